@@ -1,4 +1,4 @@
-//! What a lecture needs: another network, other timeouts, and other members, while the run goes on.
+//! Changing network quality, timeouts and membership during a run.
 
 use super::visit::{faster, leader, opened, position, set};
 use anyhow::{Context, Result, ensure};
@@ -16,15 +16,15 @@ async fn press_button(browser: &Browser, label: &str) -> Result<()> {
     Ok(())
 }
 
-/// The last change of members is committed: another one may begin.
-async fn settled(browser: &Browser) -> Result<()> {
+/// Waits until the pending membership change is committed, so that another can start.
+async fn wait_for_config_commit(browser: &Browser) -> Result<()> {
     let none = "return document.querySelector('[data-half]') === null";
     browser.wait_for(none).await?;
     Ok(())
 }
 
 #[tokio::test]
-async fn elections_without_end_in_four_clicks() -> Result<()> {
+async fn slow_network_prevents_elections() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;
@@ -36,17 +36,17 @@ async fn elections_without_end_in_four_clicks() -> Result<()> {
         .wait_for_text("#knobs-advice", "no leader can be elected")
         .await?;
     browser.wait_for_text(".situation h2", "No leader").await?;
-    let begun = position(&browser).await?;
+    let start_position = position(&browser).await?;
     until_true("three hundred events without a leader", async || {
         let text = browser.find(".situation h2").await?.text().await?;
         ensure!(text.starts_with("No leader"), "{text}");
-        Ok(position(&browser).await? > begun + 300)
+        Ok(position(&browser).await? > start_position + 300)
     })
     .await?;
     browser.screenshot(&artifact("knobs-network.png")).await?;
-    // A reload comes to the same settings.
+    // The settings survive a reload.
     browser.click("#play").await?;
-    until_true("the address follows", async || {
+    until_true("the URL stops changing", async || {
         let before = browser.script("return location.href").await?;
         tokio::time::sleep(std::time::Duration::from_millis(700)).await;
         Ok(browser.script("return location.href").await? == before)
@@ -59,7 +59,7 @@ async fn elections_without_end_in_four_clicks() -> Result<()> {
     browser
         .wait_for_text("#knobs-timeouts", "75\u{2013}150 ms")
         .await?;
-    // What makes no sense is refused with what to do.
+    // An invalid timeout is rejected with advice.
     browser.click("#knobs-timeouts summary").await?;
     set(&browser, "timeouts-min", "10").await?;
     browser.click("#timeouts-set").await?;
@@ -75,11 +75,11 @@ async fn elections_without_end_in_four_clicks() -> Result<()> {
 }
 
 #[tokio::test]
-async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<()> {
+async fn membership_change_draws_both_quorums() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let first = leader(&browser).await?;
-    // Before that it refuses to change the members.
+    // The leader rejects membership changes until it has committed an entry in its term.
     browser.find(".commit-index[data-commit='2']").await?;
     browser.click("#knobs-members summary").await?;
     browser.click("#members-add").await?;
@@ -87,7 +87,7 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
     browser
         .wait_for_text("#knobs-members summary", "5 voters, 1 learner")
         .await?;
-    // Slowly, to see it.
+    // Slow down so that the joint configuration can be observed.
     for _ in 0..10 {
         browser.press("-").await?;
     }
@@ -98,10 +98,10 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
         .wait_for_text("#knobs-members", "joint consensus")
         .await?;
     browser.click("#members-change").await?;
-    let both = "return document.querySelector('[data-half=\"old\"]') !== null \
+    let shows_both_quorums = "return document.querySelector('[data-half=\"old\"]') !== null \
         && document.querySelector('[data-half=\"new\"]') !== null \
         && document.querySelectorAll('[data-confirms]').length > 1";
-    browser.wait_for(both).await?;
+    browser.wait_for(shows_both_quorums).await?;
     browser.click("#play").await?;
     browser.screenshot(&artifact("knobs-joint.png")).await?;
     browser.wait_for("return [...document.querySelectorAll('.cell.pending')].some(cell => cell.textContent.includes('joint'))").await?;
@@ -112,17 +112,17 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
     browser
         .wait_for_text(&format!(".node[data-node='{other}']"), "not a member")
         .await?;
-    // From the panel of the node it comes back, as a learner.
-    settled(&browser).await?;
+    // Add the removed node back as a learner from its inspector, then promote it.
+    wait_for_config_commit(&browser).await?;
     browser.press(&other.to_string()).await?;
     press_button(&browser, "Add as learner").await?;
-    settled(&browser).await?;
+    wait_for_config_commit(&browser).await?;
     press_button(&browser, "Promote to voter").await?;
     browser.press("Escape").await?;
     browser
         .wait_for_text("#knobs-members summary", "6 voters")
         .await?;
-    // Without a leader the page says why nothing comes of it.
+    // Without a leader, the UI explains why the node was not added.
     let all: Vec<u64> = (1..=6).collect();
     for node in &all {
         browser.press(&node.to_string()).await?;
@@ -138,7 +138,7 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
 }
 
 #[tokio::test]
-async fn a_phone_reaches_the_knobs_of_a_link() -> Result<()> {
+async fn link_controls_work_on_phone() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE).await?;
     browser.click("#knobs-network summary").await?;
     browser
@@ -147,8 +147,11 @@ async fn a_phone_reaches_the_knobs_of_a_link() -> Result<()> {
     set(&browser, "link-lost", "500000").await?;
     browser.wait_for_text("#inspector", "50 % lost").await?;
     browser.screenshot(&artifact("knobs-phone.png")).await?;
-    let wide = "return document.documentElement.scrollWidth === 390";
-    ensure!(browser.script(wide).await? == json!(true), "nothing is cut");
+    let fits_width = "return document.documentElement.scrollWidth === 390";
+    ensure!(
+        browser.script(fits_width).await? == json!(true),
+        "the page overflows"
+    );
     browser.find(".link.lossy[data-link='1-3']").await?;
     browser.click("#link-back").await.ok();
     browser.must_be_quiet().await

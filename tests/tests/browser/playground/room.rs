@@ -1,5 +1,5 @@
-//! Windows of many sizes: everything that matters is in sight, nothing lies on anything else, and panels
-//! can be resized and closed.
+//! Layout across window sizes: key elements are visible, nothing overlaps, and panels can be resized
+//! and closed.
 
 use super::overlap::{overlaps, overlaps_at};
 use super::present::turn_to;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
 
-/// Laptops, projectors, a tablet held upright, a phone; 720 by 450 is a laptop at 200 %.
+/// Laptops, projectors, a portrait tablet and a phone. 720x450 is a laptop at 200% zoom.
 const WINDOWS: [(u32, u32); 7] = [
     (1440, 900),
     (1366, 768),
@@ -19,8 +19,8 @@ const WINDOWS: [(u32, u32); 7] = [
     (390, 844),
 ];
 
-/// Whether an element is in the window, and nothing else is above its middle.
-async fn is_seen(browser: &Browser, css: &str) -> Result<bool> {
+/// Whether an element is inside the window and not covered by another.
+async fn is_visible(browser: &Browser, css: &str) -> Result<bool> {
     let script = format!(
         "const e = document.querySelector('{css}'), r = e.getBoundingClientRect(), \
          x = r.left + Math.min(r.width, 200) / 2, y = r.top + Math.min(r.height / 2, 9), \
@@ -32,35 +32,37 @@ async fn is_seen(browser: &Browser, css: &str) -> Result<bool> {
 }
 
 #[tokio::test]
-async fn seven_nodes_and_a_sentence_fit_into_every_window() -> Result<()> {
+async fn seven_nodes_and_caption_fit_every_window() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
     browser.find("#lesson .said").await?;
-    let mut faults = Vec::new();
+    let mut problems = Vec::new();
     for (width, height) in WINDOWS {
-        faults.extend(overlaps_at(&browser, "figure-7", (width, height)).await?);
+        problems.extend(overlaps_at(&browser, "figure-7", (width, height)).await?);
         for part in [
             "#lesson .said",
             "#lesson-on",
             "#play",
             ".node[data-node=\"4\"] .body",
         ] {
-            if !is_seen(&browser, part).await? {
-                faults.push(format!("{width}x{height}: {part} is not seen"));
+            if !is_visible(&browser, part).await? {
+                problems.push(format!("{width}x{height}: {part} is not visible"));
             }
         }
-        let wide = browser
+        let page_width = browser
             .script("return document.documentElement.scrollWidth")
             .await?;
-        if wide != width {
-            faults.push(format!("{width}x{height}: the page is {wide} px wide"));
+        if page_width != width {
+            problems.push(format!(
+                "{width}x{height}: the page is {page_width} px wide"
+            ));
         }
     }
-    ensure!(faults.is_empty(), "{}", faults.join("\n"));
+    ensure!(problems.is_empty(), "{}", problems.join("\n"));
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_question_and_the_logs_that_it_is_about_are_in_sight() -> Result<()> {
+async fn question_and_logs_are_visible() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
     turn_to(&browser, "these are the seven logs").await?;
     for (width, height, part) in [
@@ -75,25 +77,25 @@ async fn a_question_and_the_logs_that_it_is_about_are_in_sight() -> Result<()> {
                 mobile: false,
             })
             .await?;
-        until_true(part, async || is_seen(&browser, part).await).await?;
+        until_true(part, async || is_visible(&browser, part).await).await?;
     }
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_partition_with_an_election_overlaps_nothing_in_any_window() -> Result<()> {
+async fn partition_with_election_has_no_overlap() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let old = leader(&browser).await?;
     browser.press(&old.to_string()).await?;
     browser.press("i").await?;
     browser.find(".stage:not(.sliding) .island").await?;
-    // An election on one side, so that votes are counted, too.
+    // Start an election on one side, so that vote indicators are drawn too.
     browser.press("Shift+t").await?;
     browser.find(".votes").await?;
     browser.press("Space").await?;
-    let faults = overlaps(&browser, "election", &WINDOWS).await?;
-    ensure!(faults.is_empty(), "{}", faults.join("\n"));
+    let problems = overlaps(&browser, "election", &WINDOWS).await?;
+    ensure!(problems.is_empty(), "{}", problems.join("\n"));
     browser.must_be_quiet().await
 }
 
@@ -101,17 +103,22 @@ async fn width(browser: &Browser, css: &str) -> Result<f64> {
     let script = format!(
         "const e = document.querySelector('{css}'); return e ? e.getBoundingClientRect().width : 0"
     );
-    browser.script(&script).await?.as_f64().context("a width")
+    browser
+        .script(&script)
+        .await?
+        .as_f64()
+        .context("the width is not a number")
 }
 
 #[tokio::test]
-async fn panels_are_resized_and_closed_and_stay_so() -> Result<()> {
+async fn panel_layout_persists() -> Result<()> {
     let (mut browser, server) = opened(Viewport::DESK).await?;
-    let first = width(&browser, ".side-column").await?;
+    let initial_width = width(&browser, ".side-column").await?;
     let (x, y) = browser.middle(".edge.right .grip").await?;
     browser.drag((x, y - 200.0), (x - 80.0, y - 200.0)).await?;
-    let is_wider = async || Ok((width(&browser, ".side-column").await? - first - 80.0).abs() < 3.0);
-    until_true("wider by dragging", is_wider).await?;
+    let is_wider =
+        async || Ok((width(&browser, ".side-column").await? - initial_width - 80.0).abs() < 3.0);
+    until_true("dragging widens the panel", is_wider).await?;
     browser.click(".edge.logs .fold").await?;
     browser.click(".edge.right .fold").await?;
     let closed = "return !document.querySelector('.side-column').checkVisibility()";
@@ -122,9 +129,9 @@ async fn panels_are_resized_and_closed_and_stay_so() -> Result<()> {
     browser.find("[data-node='1']").await?;
     ensure!(
         browser.script(closed).await? == true,
-        "closed the next time, too"
+        "the panel should stay closed after a reload"
     );
-    // What is asked for opens its panel.
+    // A shortcut that focuses a field reopens its panel.
     browser.press("w").await?;
     browser
         .wait_for("return document.activeElement.id === 'kv-key'")
@@ -138,8 +145,8 @@ async fn panels_are_resized_and_closed_and_stay_so() -> Result<()> {
         .script("document.querySelector('.edge.right .grip').focus()")
         .await?;
     browser.press("ArrowRight").await?;
-    until_true("narrower by a key", async || {
-        Ok(width(&browser, ".side-column").await? < first + 70.0)
+    until_true("the arrow key narrows the panel", async || {
+        Ok(width(&browser, ".side-column").await? < initial_width + 70.0)
     })
     .await?;
     browser.click(".edge.logs .fold").await?;
@@ -150,7 +157,7 @@ async fn panels_are_resized_and_closed_and_stay_so() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_lessons_main_button_is_on_a_short_phone_at_every_stop() -> Result<()> {
+async fn lesson_button_is_visible_on_short_phone() -> Result<()> {
     let phone = Viewport {
         height: 664,
         ..Viewport::PHONE
@@ -182,7 +189,7 @@ async fn figure_seven_has_a_ring_and_no_clients() -> Result<()> {
         mobile: false,
     };
     let (mut browser, _server) = opened_at(laptop, "?lesson=figure-7").await?;
-    // Between any two nodes there is room for half of a third.
+    // The gap between any two nodes is at least half a node wide.
     let ring = "const discs = [...document.querySelectorAll('.node .body')].map(e => e.getBoundingClientRect()); \
         return !document.querySelector('.client') && discs.length === 7 && discs.every(a => a.width >= 40 \
             && discs.every(b => a === b || Math.hypot(a.x - b.x, a.y - b.y) >= 1.5 * a.width))";
@@ -195,7 +202,7 @@ async fn figure_seven_has_a_ring_and_no_clients() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()> {
+async fn inspector_and_diagram_fit() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
@@ -204,9 +211,12 @@ async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()
     browser.press(&leader.to_string()).await?;
     for part in [".peers", ".store"] {
         browser.find(part).await?;
-        ensure!(is_seen(&browser, part).await?, "{part} is below the fold");
+        ensure!(
+            is_visible(&browser, part).await?,
+            "{part} is below the fold"
+        );
     }
-    // A follower holds its acknowledgement back while it writes.
+    // A follower delays its acknowledgment until its disk write completes.
     let follower = (leader % 5 + 1).to_string();
     put(&browser, 1, leader, "x", "1").await?;
     browser.script("document.activeElement.blur()").await?;
@@ -215,11 +225,11 @@ async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()
     let writes = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
         document.getElementById('forward').click()";
     browser.wait_for(writes).await?;
-    let beyond = "const card = document.querySelector('.two-columns').getBoundingClientRect(); \
+    let overflowing = "const card = document.querySelector('.two-columns').getBoundingClientRect(); \
         return [...document.querySelectorAll('.two-columns dd')].filter(dd => \
             dd.getBoundingClientRect().left + dd.scrollWidth > card.right).map(dd => dd.textContent)";
-    let beyond = browser.script(beyond).await?;
-    ensure!(beyond == json!([]), "{beyond}");
+    let overflowing = browser.script(overflowing).await?;
+    ensure!(overflowing == json!([]), "{overflowing}");
     browser.press("x").await?;
     let crash = format!("S{follower} crashes.");
     browser.wait_for_text(".why .what", &crash).await?;
@@ -233,7 +243,7 @@ async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()
 }
 
 #[tokio::test]
-async fn on_a_laptop_the_workbench_has_a_round_ring_beside_seven_whole_logs() -> Result<()> {
+async fn ring_and_seven_logs_fit_on_laptop() -> Result<()> {
     let laptop = Viewport {
         width: 1366,
         height: 768,
@@ -249,14 +259,14 @@ async fn on_a_laptop_the_workbench_has_a_round_ring_beside_seven_whole_logs() ->
         r#"[data-log="7"][data-entry="1"]"#,
         r#"[data-log="5"][data-entry="12"]"#,
     ] {
-        ensure!(is_seen(&browser, cell).await?, "{cell} is not seen");
+        ensure!(is_visible(&browser, cell).await?, "{cell} is not visible");
     }
     browser.screenshot(&artifact("room-figure-7.png")).await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_low_window_shows_all_deleted_lines_of_a_rule() -> Result<()> {
+async fn short_window_shows_all_deleted_lines() -> Result<()> {
     let low = Viewport {
         width: 800,
         height: 500,
@@ -271,7 +281,7 @@ async fn a_low_window_shows_all_deleted_lines_of_a_rule() -> Result<()> {
 }
 
 #[tokio::test]
-async fn on_a_phone_figure_eight_has_whole_logs_and_names_its_terms() -> Result<()> {
+async fn figure_eight_shows_logs_and_terms_on_phone() -> Result<()> {
     let (mut browser, _server) = opened_at(Viewport::PHONE, "?lesson=figure-8").await?;
     let whole = "const logs = document.querySelector('.log-scroll'), \
         cell = document.querySelector('.cell')?.getBoundingClientRect(); \
@@ -282,7 +292,7 @@ async fn on_a_phone_figure_eight_has_whole_logs_and_names_its_terms() -> Result<
 }
 
 #[tokio::test]
-async fn a_lesson_finds_its_size_without_an_error() -> Result<()> {
+async fn lesson_layout_logs_no_error() -> Result<()> {
     let wide = Viewport {
         width: 1440,
         height: 900,

@@ -1,15 +1,15 @@
-//! Break a rule: the cards, each run up to its harm, and the same run with the rule.
+//! The "Break a rule" page: its cards, the violation in each run, and the replay with the rule restored.
 
 use super::lessons::{to_text, to_the_end};
 use super::visit::{loaded, share, text};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
-/// What the page says, but for its source code.
-const WORDS: &str = "const page = document.getElementById('app').cloneNode(true); \
+/// Returns the page's text, excluding source listings.
+const PAGE_TEXT: &str = "const page = document.getElementById('app').cloneNode(true); \
     page.querySelectorAll('.source').forEach(source => source.remove()); return page.textContent";
 /// A sheet scrolls by itself, so the document alone would not show that it is too wide.
-const FITS: &str = "return [document.documentElement, document.querySelector('main')] \
+const FITS_WIDTH: &str = "return [document.documentElement, document.querySelector('main')] \
     .every(part => part.scrollWidth <= part.clientWidth)";
 
 /// Waits until the three nodes show this value.
@@ -22,10 +22,10 @@ async fn all_show(browser: &Browser, value: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<()> {
+async fn acknowledged_write_is_lost_without_rule() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::DESK, "?break").await?;
-    let motto = "Delete one line of Raft, and watch it lose your data.";
-    browser.wait_for_text("#rules h1", motto).await?;
+    let heading = "Delete one line of Raft, and watch it lose your data.";
+    browser.wait_for_text("#rules h1", heading).await?;
     browser.wait_for_text("#rules del", "theirs < mine").await?;
     browser.wait_for_text("#rules pre", "fn is_behind").await?;
     browser.screenshot(&artifact("rules-cards.png")).await?;
@@ -37,9 +37,9 @@ async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<
     all_show(&browser, "x=1").await?;
     browser.find("[data-check='Leader completeness']").await?;
     browser.screenshot(&artifact("rules-harm.png")).await?;
-    // The address names the rule and holds the moment: whoever opens it sees the same.
-    let there = "return location.search === '?break=e5-no-check' && location.hash.length > 0";
-    browser.wait_for(there).await?;
+    // The URL includes the rule and the playback position, so it can be shared.
+    let url_matches = "return location.search === '?break=e5-no-check' && location.hash.length > 0";
+    browser.wait_for(url_matches).await?;
     browser.click("#rule-keep").await?;
     browser.wait_for_text("#lesson .said", "is back").await?;
     to_the_end(&browser).await?;
@@ -48,7 +48,7 @@ async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<
     browser.wait_for_text("#rule-next", "Treat half").await?;
     browser.script("history.back()").await?;
     browser.find("#verdict[data-holds='false']").await?;
-    // On the workbench the check names its event.
+    // The playground shows the violation in a banner.
     browser.click("#workbench").await?;
     browser
         .wait_for_text("#banner-violation", "Leader completeness is violated")
@@ -58,34 +58,37 @@ async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<
 }
 
 #[tokio::test]
-async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
+async fn every_card_ends_in_violation() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::PHONE, "?break").await?;
     browser.find("#rules").await?;
     let rules = "return [...document.querySelectorAll('#rules a[href^=\"?break=\"]')].map(link => link.search)";
     let rules: Vec<String> = serde_json::from_value(browser.script(rules).await?)?;
     ensure!(rules.len() == 14, "{rules:?}");
     ensure!(
-        browser.script(FITS).await? == true,
+        browser.script(FITS_WIDTH).await? == true,
         "the cards are too wide"
     );
     for query in rules {
         browser.click(&format!("[href='{query}']")).await?;
-        let there = format!("return location.search === '{query}'");
-        browser.wait_for(&there).await?;
+        let url_matches = format!("return location.search === '{query}'");
+        browser.wait_for(&url_matches).await?;
         browser.find("#lesson .source :is(del, ins)").await?;
         // The stage and logs are sized a frame after they appear.
         browser
-            .wait_for(FITS)
+            .wait_for(FITS_WIDTH)
             .await
             .context(format!("{query} is too wide"))?;
         to_the_end(&browser).await?;
-        // Only a check that the page can put into words has a sentence.
+        // The verdict contains a sentence only if the UI has a description of the check.
         browser
             .wait_for_text("#verdict[data-holds='false'] q", ".")
             .await?;
-        let words = text(&browser, WORDS).await?;
+        let page_text = text(&browser, PAGE_TEXT).await?;
         let name = query.trim_start_matches("?break=");
-        ensure!(!words.contains(name), "an internal name: {words}");
+        ensure!(
+            !page_text.contains(name),
+            "the page shows the mutant's internal name: {page_text}"
+        );
         browser
             .script("return new Promise(done => { onpopstate = () => done(); history.back() })")
             .await?;
@@ -94,12 +97,12 @@ async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
+async fn rule_link_opens_in_german() -> Result<()> {
     let (mut browser, server) = loaded(Viewport::PHONE, "?break=no-such-rule").await?;
     browser.find("#rules").await?;
     browser.wait_for_text(".toast", "No such rule").await?;
-    let cut = format!("{}?break=r14-half#run=2BA", server.url());
-    browser.goto(&cut).await?;
+    let truncated_link = format!("{}?break=r14-half#run=2BA", server.url());
+    browser.goto(&truncated_link).await?;
     browser.wait_for_text(".toast", "damaged").await?;
     let german = "localStorage.setItem('raftwerk-language', 'de')";
     browser.script(german).await?;
@@ -119,9 +122,9 @@ async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
     browser.must_be_quiet().await
 }
 
-/// The two sides disagree about who the members are, and that is the harm.
+/// The two sides disagree about who the members are, so each has its own quorum.
 #[tokio::test]
-async fn each_side_of_a_partition_is_counted_by_its_own_members() -> Result<()> {
+async fn each_side_uses_its_own_configuration() -> Result<()> {
     let (mut browser, _server) = loaded(Viewport::DESK, "?break").await?;
     browser.click("[data-rule='m4-direct']").await?;
     let focused = "return document.activeElement.matches('#lesson h2')";

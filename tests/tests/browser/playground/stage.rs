@@ -1,12 +1,12 @@
-//! The stage under hands: nodes are moved and put back, and other gestures go on working.
+//! Stage gestures: moving nodes, resetting the layout, and how these interact with other input.
 
 use super::visit::{faster, leader, opened, opened_with};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::{Value, json};
 
-/// Where the middle of a node is seen.
-async fn place(browser: &Browser, node: u64) -> Result<(f64, f64)> {
+/// The center of a node in viewport coordinates.
+async fn node_center(browser: &Browser, node: u64) -> Result<(f64, f64)> {
     let script = format!(
         "const r = document.querySelector(\"[data-role][data-node='{node}'] .body\")\
          .getBoundingClientRect(); return [r.left + r.width / 2, r.top + r.height / 2]"
@@ -14,7 +14,7 @@ async fn place(browser: &Browser, node: u64) -> Result<(f64, f64)> {
     Ok(serde_json::from_value(browser.script(&script).await?)?)
 }
 
-async fn lane(browser: &Browser, link: &str) -> Result<Value> {
+async fn link_path(browser: &Browser, link: &str) -> Result<Value> {
     browser
         .script(&format!(
             "return document.querySelector(\"[data-link='{link}'] .line\").getAttribute('d')"
@@ -27,64 +27,80 @@ fn near((x, y): (f64, f64), (to_x, to_y): (f64, f64)) -> bool {
 }
 
 #[tokio::test]
-async fn a_node_goes_where_it_is_dragged_and_its_links_follow() -> Result<()> {
+async fn links_follow_dragged_node() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
-    let (home, lanes) = (place(&browser, 2).await?, lane(&browser, "1-2").await?);
-    let far = lane(&browser, "3-4").await?;
+    let origin = node_center(&browser, 2).await?;
+    let original_path = link_path(&browser, "1-2").await?;
+    let unrelated_path = link_path(&browser, "3-4").await?;
     browser.press("a").await?;
     browser.find("#move-tool[aria-pressed='true']").await?;
-    let to = (home.0 - 120.0, home.1 + 40.0);
-    browser.drag(home, to).await?;
+    let to = (origin.0 - 120.0, origin.1 + 40.0);
+    browser.drag(origin, to).await?;
     until_true("S2 at its new place", async || {
-        Ok(near(place(&browser, 2).await?, to))
+        Ok(near(node_center(&browser, 2).await?, to))
     })
     .await?;
-    ensure!(lane(&browser, "1-2").await? != lanes, "its link followed");
-    ensure!(lane(&browser, "3-4").await? == far, "others stayed");
+    ensure!(
+        link_path(&browser, "1-2").await? != original_path,
+        "the link should follow the node"
+    );
+    ensure!(
+        link_path(&browser, "3-4").await? == unrelated_path,
+        "other links should not move"
+    );
     browser
         .screenshot(&artifact("playground-moved.png"))
         .await?;
-    // The tool is laid down: the same gesture is a band again and cuts a link.
+    // With the move tool off, dragging between two nodes cuts their link.
     browser.press("Escape").await?;
     browser.find("#move-tool[aria-pressed='false']").await?;
     browser
-        .drag(place(&browser, 1).await?, place(&browser, 3).await?)
+        .drag(
+            node_center(&browser, 1).await?,
+            node_center(&browser, 3).await?,
+        )
         .await?;
     browser.find(".link.both[data-link='1-3']").await?;
-    ensure!(near(place(&browser, 1).await?, place(&browser, 1).await?));
+    ensure!(near(
+        node_center(&browser, 1).await?,
+        node_center(&browser, 1).await?
+    ));
     browser.press("h").await?;
-    // L puts it back.
+    // The L shortcut resets the layout.
     browser.press("l").await?;
     until_true("S2 on the ring", async || {
-        Ok(near(place(&browser, 2).await?, home))
+        Ok(near(node_center(&browser, 2).await?, origin))
     })
     .await?;
-    ensure!(lane(&browser, "1-2").await? == lanes);
+    ensure!(link_path(&browser, "1-2").await? == original_path);
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn alt_and_the_arrows_move_a_node_too_and_a_click_still_selects() -> Result<()> {
+async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
-    let home = place(&browser, 3).await?;
-    // Key and mouse at once, as the events that the page would get.
+    let origin = node_center(&browser, 3).await?;
+    // Simulate an Alt-drag by dispatching the pointer events directly.
     let drag = format!(
         "const n = document.querySelector(\"[data-role][data-node='3']\"); \
          const at = (type, dx) => n.dispatchEvent(new PointerEvent(type, {{bubbles: true, \
             pointerId: 1, altKey: true, button: 0, clientX: {x} + dx, clientY: {y}}})); \
          at('pointerdown', 0); at('pointermove', 20); at('pointermove', 70); at('pointerup', 70);",
-        x = home.0,
-        y = home.1
+        x = origin.0,
+        y = origin.1
     );
     browser.script(&drag).await?;
     until_true("S3 moved", async || {
-        Ok(near(place(&browser, 3).await?, (home.0 + 70.0, home.1)))
+        Ok(near(
+            node_center(&browser, 3).await?,
+            (origin.0 + 70.0, origin.1),
+        ))
     })
     .await?;
     ensure!(
@@ -92,39 +108,40 @@ async fn alt_and_the_arrows_move_a_node_too_and_a_click_still_selects() -> Resul
             .script("return document.querySelectorAll('.link.cut').length")
             .await?
             == json!(0),
-        "Alt is no band"
+        "Alt-drag should not cut a link"
     );
-    let alone = place(&browser, 5).await?;
+    let s5_origin = node_center(&browser, 5).await?;
     browser.click("[data-role][data-node='5']").await?;
     browser.find(".node.selected[data-node='5']").await?;
     browser.press("Shift+ArrowUp").await?;
     until_true("S5 higher", async || {
-        let now = place(&browser, 5).await?;
-        Ok((now.0 - alone.0).abs() < 3.0 && (5.0..20.0).contains(&(alone.1 - now.1)))
+        let now = node_center(&browser, 5).await?;
+        Ok((now.0 - s5_origin.0).abs() < 3.0 && (5.0..20.0).contains(&(s5_origin.1 - now.1)))
     })
     .await?;
     browser.find(".node.selected[data-node='5']").await?;
     browser.click("#ring").await?;
     until_true("both on the ring", async || {
-        Ok(near(place(&browser, 3).await?, home) && near(place(&browser, 5).await?, alone))
+        Ok(near(node_center(&browser, 3).await?, origin)
+            && near(node_center(&browser, 5).await?, s5_origin))
     })
     .await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn an_address_brings_moved_nodes_along() -> Result<()> {
+async fn url_restores_node_positions() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&at=1.250.500").await?;
     let board = "const r = document.querySelector('.board').getBoundingClientRect(); \
         return [r.left + 0.25 * r.width, r.top + 0.5 * r.height]";
     let expected: (f64, f64) = serde_json::from_value(browser.script(board).await?)?;
-    ensure!(near(place(&browser, 1).await?, expected));
+    ensure!(near(node_center(&browser, 1).await?, expected));
     browser.find("#ring").await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn letters_are_no_keys_when_that_is_switched_off() -> Result<()> {
+async fn character_shortcuts_can_be_disabled() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     browser.press("?").await?;
     browser.find("[role='dialog'] .keys").await?;
