@@ -7,7 +7,18 @@
 use crate::settings::Settings;
 use raftwerk_core::{Entry, EntryBody, LogId, View};
 use raftwerk_kv::{Answer, Store};
-use raftwerk_wire::entries::{damaged, newer};
+use raftwerk_wire::entries::{damaged, newer}; use raftwerk_wire::newer::Newer;
+
+/// Why the entries cannot be applied.
+#[derive(Debug, thiserror::Error)]
+pub enum ApplyError {
+    /// This entry fails its checksum.
+    #[error("entry {0} is damaged")]
+    Corrupt(LogId),
+    /// A newer version wrote an entry.
+    #[error("{0}")]
+    NewerVersion(Newer),
+}
 
 /// A node's unapplied command entries.
 #[derive(Debug, Default)]
@@ -50,12 +61,12 @@ impl Unapplied {
     /// # Errors
     ///
     /// An entry is corrupt or from a newer version.
-    pub fn apply(&mut self, store: &mut Store, is_main: bool) -> Result<(), String> {
+    pub fn apply(&mut self, store: &mut Store, is_main: bool) -> Result<(), ApplyError> {
         if let Some(entry) = damaged(&self.entries) {
-            return Err(format!("entry {entry} is damaged"));
+            return Err(ApplyError::Corrupt(entry));
         }
         if let Some(newer) = newer(&self.entries) {
-            return Err(newer.to_string());
+            return Err(ApplyError::NewerVersion(newer));
         }
         let mut settings = is_main.then(|| Settings::of(store));
         for entry in self.entries.drain(..) {

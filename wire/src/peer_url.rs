@@ -13,42 +13,59 @@ pub struct PeerUrl {
 /// The limit on `host:port`. A host name has at most 253 characters (RFC 1035).
 const MAX_AUTHORITY: usize = 260;
 
+/// The hint that ends most [`UrlError`] messages.
+const USAGE: &str = "expected the form http://host:port";
+
+/// Why a text is not a node URL.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    /// The scheme is missing or unsupported.
+    #[error("\"{0}\" does not begin with http:// or https://; {USAGE}")]
+    InvalidScheme(String),
+    /// No port follows the host.
+    #[error("\"{0}\" has no port; {USAGE}")]
+    MissingPort(String),
+    /// `host:port` exceeds the length limit.
+    #[error("the host and port are too long: {0} bytes")]
+    TooLong(usize),
+    /// The host is empty or malformed.
+    #[error("\"{0}\" has no usable host; {USAGE}")]
+    InvalidHost(String),
+    /// The port is not a number from 1 to 65535.
+    #[error("\"{0}\" has no usable port; {USAGE}")]
+    InvalidPort(String),
+}
+
 impl PeerUrl {
     /// Parses a URL.
     ///
     /// # Errors
     ///
-    /// A message with the problem and the expected form.
-    pub fn parse(text: &str) -> Result<PeerUrl, String> {
-        let usage = "expected the form http://host:port";
+    /// The text is not of the form `http://host:port` or `https://host:port`.
+    pub fn parse(text: &str) -> Result<PeerUrl, UrlError> {
         let Some((scheme @ ("http" | "https"), rest)) = text.split_once("://") else {
-            return Err(format!(
-                "\"{text}\" does not begin with http:// or https://; {usage}"
-            ));
+            return Err(UrlError::InvalidScheme(text.into()));
         };
         let authority = rest.strip_suffix('/').unwrap_or(rest);
         let Some((host, port)) = authority.rsplit_once(':') else {
-            return Err(format!("\"{text}\" has no port; {usage}"));
+            return Err(UrlError::MissingPort(text.into()));
         };
         let has_valid_chars = host.starts_with('[') == host.ends_with(']')
             && host
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || "-_.[]:".contains(c));
         if authority.len() > MAX_AUTHORITY {
-            return Err(format!(
-                "the host and port are too long: {} bytes",
-                authority.len()
-            ));
+            return Err(UrlError::TooLong(authority.len()));
         }
         if host.is_empty() || !has_valid_chars || (host.contains(':') && !host.starts_with('[')) {
-            return Err(format!("\"{text}\" has no usable host; {usage}"));
+            return Err(UrlError::InvalidHost(text.into()));
         }
         match port.parse::<u16>() {
             Ok(port) if port != 0 => Ok(PeerUrl {
                 authority: authority.to_string(),
                 tls: scheme == "https",
             }),
-            _ => Err(format!("\"{text}\" has no usable port; {usage}")),
+            _ => Err(UrlError::InvalidPort(text.into())),
         }
     }
 

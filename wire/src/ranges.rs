@@ -11,6 +11,7 @@
 
 mod copies;
 mod decision;
+mod error;
 mod gathering;
 mod hand_over;
 mod health;
@@ -28,6 +29,7 @@ mod tests;
 
 pub use copies::CopySearch;
 pub use decision::{Action, Decision};
+pub use error::{InvalidName, RangeChangeError};
 pub use gathering::without;
 pub use hand_over::{HandOver, Phase, Progress};
 pub use health::{Health, HealthTracker};

@@ -114,6 +114,6 @@ fn port(text: &str) -> Result<(u16, String), String> {
         .split_once('=')
         .and_then(|(port, range)| Some((port.parse().ok()?, range)));
     let (port, range) = pair.ok_or("expected the form PORT=NAME")?;
-    check_name(range)?;
+    check_name(range).map_err(|err| err.to_string())?;
     Ok((port, range.to_string()))
 }

@@ -111,6 +111,20 @@ async fn dial(
     })
 }
 
+/// Why another node's event stream cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum SubscribeError {
+    /// The TCP or TLS connection failed.
+    #[error(transparent)]
+    Connect(Box<dyn std::error::Error + Send + Sync>),
+    /// The WebSocket request is invalid, or the node rejected it.
+    #[error(transparent)]
+    Handshake(Box<tokio_tungstenite::tungstenite::Error>),
+    /// The node did not complete the handshake in time.
+    #[error("timed out")]
+    Timeout,
+}
+
 /// Opens the event stream of the node at `url`.
 ///
 /// # Errors
@@ -120,9 +134,9 @@ pub async fn subscribe(
     url: &PeerUrl,
     query: &str,
     credentials: HeaderMap,
-) -> Result<Upstream, String> {
+) -> Result<Upstream, SubscribeError> {
     let request = format!("ws://{}/v1/observe?{query}", url.authority).into_client_request();
-    let mut request = request.map_err(|why| why.to_string())?;
+    let mut request = request.map_err(|err| SubscribeError::Handshake(Box::new(err)))?;
     request.headers_mut().extend(credentials);
     let config = WebSocketConfig::default()
         .read_buffer_size(PEER_READ_BYTES)
@@ -135,7 +149,7 @@ pub async fn subscribe(
     let stream = client
         .dial(url, patience)
         .await
-        .map_err(|err| err.to_string())?;
+        .map_err(|err| SubscribeError::Connect(Box::new(err)))?;
     match timeout(
         PEER_CONNECT,
         client_async_with_config(request, stream, Some(config)),
@@ -143,8 +157,8 @@ pub async fn subscribe(
     .await
     {
         Ok(Ok((upstream, _))) => Ok(upstream),
-        Ok(Err(why)) => Err(why.to_string()),
-        Err(_) => Err("timed out".to_string()),
+        Ok(Err(err)) => Err(SubscribeError::Handshake(Box::new(err))),
+        Err(_) => Err(SubscribeError::Timeout),
     }
 }
 

@@ -96,13 +96,18 @@ fn others(options: &NodeOptions) -> Vec<String> {
     others.map(str::to_string).collect()
 }
 
+/// This node's URL seems taken, and no leader is reachable to confirm it.
+#[derive(Debug, thiserror::Error)]
+#[error("no leader confirms whether {} still belongs to member {}", .0.url, .0.owner)]
+struct UnconfirmedOwner(UrlTaken);
+
 /// Returns `status`, or the leader's if this node's URL seems taken. A lagging node may still list a member
 /// that was removed.
 async fn deciding_status(
     options: &NodeOptions,
     client: &Client,
     status: Status,
-) -> Result<Status, String> {
+) -> Result<Status, UnconfirmedOwner> {
     let leads = |status: &Status| status.leader == Some(status.node);
     let Err(taken) = check_own_url(options, &status) else {
         return Ok(status);
@@ -122,10 +127,7 @@ async fn deciding_status(
             return Ok(status);
         }
     }
-    Err(format!(
-        "no leader confirms whether {} still belongs to member {}",
-        taken.url, taken.owner
-    ))
+    Err(UnconfirmedOwner(taken))
 }
 
 /// With `--expect`, the leader removes a dead owner.

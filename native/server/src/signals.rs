@@ -5,6 +5,11 @@ use std::task::Poll;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::info;
 
+/// A signal handler cannot be installed.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot listen for signals: {0}")]
+pub struct SignalError(std::io::Error);
+
 /// Signals that are caught instead of ending the process.
 ///
 /// PID 1 of a container receives only the signals that it handles, so install the handlers before
@@ -17,7 +22,7 @@ impl Signals {
     ///
     /// # Errors
     /// A signal handler cannot be installed.
-    pub fn catch() -> Result<Signals, String> {
+    pub fn catch() -> Result<Signals, SignalError> {
         let mut signals = Signals(Vec::new());
         signals.add("SIGTERM", SignalKind::terminate())?;
         signals.add("SIGINT", SignalKind::interrupt())?;
@@ -25,12 +30,12 @@ impl Signals {
     }
 
     /// Also catches SIGHUP, which is sent when the terminal closes.
-    pub fn catch_hangup(mut self) -> Result<Signals, String> {
+    pub fn catch_hangup(mut self) -> Result<Signals, SignalError> {
         self.add("SIGHUP", SignalKind::hangup())?;
         Ok(self)
     }
 
-    fn add(&mut self, name: &'static str, kind: SignalKind) -> Result<(), String> {
+    fn add(&mut self, name: &'static str, kind: SignalKind) -> Result<(), SignalError> {
         self.0.push((name, listen(kind)?));
         Ok(())
     }
@@ -54,7 +59,7 @@ impl Signals {
 ///
 /// # Errors
 /// A signal handler cannot be installed.
-pub fn survive_hangup() -> Result<(), String> {
+pub fn survive_hangup() -> Result<(), SignalError> {
     let mut hangups = listen(SignalKind::hangup())?;
     tokio::spawn(async move {
         while hangups.recv().await.is_some() {
@@ -66,6 +71,6 @@ pub fn survive_hangup() -> Result<(), String> {
     Ok(())
 }
 
-fn listen(kind: SignalKind) -> Result<Signal, String> {
-    signal(kind).map_err(|err| format!("cannot listen for signals: {err}"))
+fn listen(kind: SignalKind) -> Result<Signal, SignalError> {
+    signal(kind).map_err(SignalError)
 }

@@ -171,8 +171,8 @@ fn archive_removed_data(options: &NodeOptions) -> Result<(), String> {
 /// The node failed to start or hit a fatal error.
 pub async fn run(flags: NodeCommand) -> Result<(), String> {
     // Install signal handlers before anything slow, such as DNS resolution.
-    let mut signals = Signals::catch()?;
-    survive_hangup()?;
+    let mut signals = Signals::catch().map_err(|err| err.to_string())?;
+    survive_hangup().map_err(|err| err.to_string())?;
     if flags.exit_with_parent {
         exit_when_parent_exits()?;
     }

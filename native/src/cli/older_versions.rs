@@ -62,7 +62,7 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
         ..
     } = &mut change
     else {
-        return view.plan(&change);
+        return view.plan(&change).map_err(|err| err.to_string());
     };
     // Any key inside the source gives the same nodes and rejections.
     *at = match view.map.named(name) {
@@ -76,7 +76,7 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     };
     let (from, to) = Default::default();
     Ok(view
-        .plan(&change)?
+        .plan(&change).map_err(|err| err.to_string())?
         .map(|plan| Migration { from, to, ..plan }))
 }
 

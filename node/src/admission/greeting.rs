@@ -77,7 +77,7 @@ pub fn check_greeting(ours: &PeerHello, theirs: &PeerHello) -> Result<PeerUrl, R
     if node == me {
         return Err(Refusal::SameId(node));
     }
-    PeerUrl::parse(&theirs.url).map_err(|reason| Refusal::BadUrl(node, reason))
+    PeerUrl::parse(&theirs.url).map_err(|err| Refusal::BadUrl(node, err.to_string()))
 }
 
 impl fmt::Display for Refusal {

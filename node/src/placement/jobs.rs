@@ -7,7 +7,7 @@
 use super::hand_over::{Attempt, Next};
 use super::{Ending, JobId, Output, Placement, Refusal, Task};
 use raftwerk_core::Time;
-use raftwerk_wire::ranges::{Action, Decision, MAIN, NodeLabel, Phase, Progress, RangeChange};
+use raftwerk_wire::ranges::{Action, Decision, MAIN, NodeLabel, Phase, Progress, RangeChange, RangeChangeError};
 use raftwerk_wire::reason;
 
 const KEYS_EXIST: &str = "keys exist in that interval, or a backup is being restored; `raftwerk range add` \
@@ -140,7 +140,7 @@ impl Placement {
 
     /// The decision for a requested change. With `migrates`, an added range takes its interval from `main`
     /// even if that is empty, and so continues above every revision that clients have seen there.
-    fn plan(&self, change: &RangeChange, migrates: bool) -> Result<Option<Decision>, String> {
+    fn plan(&self, change: &RangeChange, migrates: bool) -> Result<Option<Decision>, RangeChangeError> {
         let view = &self.view;
         let map = &self.view.map;
         if !self.options.migrates_new_ranges {
@@ -246,7 +246,7 @@ impl Placement {
                 self.run_task(job, Task::Propose(map));
             }
             Ok(None) => self.finish(now, job, Ok(None)),
-            Err(reason) => self.finish(now, job, Err(Refusal::Impossible(reason))),
+            Err(err) => self.finish(now, job, Err(Refusal::Impossible(err.to_string()))),
         }
     }
 

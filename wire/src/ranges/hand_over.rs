@@ -9,6 +9,7 @@
 //! Only `Copying` has a successor, so the single entry of `main` that ends it is the commit point.
 //! No step depends on where the replicas are, so they may move meanwhile.
 
+use super::error::RangeChangeError;
 use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, Reason, range_keys};
 use crate::reason;
 use raftwerk_kv::Keys;
@@ -248,7 +249,7 @@ impl RangesView {
         at: &str,
         to: Option<&str>,
         new: &str,
-    ) -> Result<Option<Decision>, String> {
+    ) -> Result<Option<Decision>, RangeChangeError> {
         if self
             .map
             .named(new)
@@ -259,15 +260,13 @@ impl RangesView {
         let mut after = self.clone();
         let (source, end) = match after.map.ranges.iter_mut().find(|range| range.name == name) {
             Some(_) if to.is_some() => {
-                return Err("an end key is allowed only when splitting main".into());
+                return Err(RangeChangeError::UnexpectedEndKey);
             }
             Some(range) if *range.from < *at && range.keys().contains(at.as_bytes()) => {
                 (range.group, std::mem::replace(&mut range.to, at.into()))
             }
             Some(KeyRange { from, to, .. }) => {
-                return Err(format!(
-                    "the split key must be inside {from}..{to} and after its start key"
-                ));
+                return Err(RangeChangeError::SplitKeyOutOfBounds { from: from.clone(), to: to.clone() });
             }
             None if name == MAIN => {
                 let next = self.map.ranges.iter().find(|range| *range.from > *at);
@@ -276,7 +275,7 @@ impl RangesView {
                     to.or(next.map(|range| &*range.from)).unwrap_or("").into(),
                 )
             }
-            None => return Err(no_such_range(name)),
+            None => return Err(RangeChangeError::NoSuchRange(name.into())),
         };
         let Some(Action::Add(spare)) = after.add(new, at, &end)?.map(|decision| decision.action)
         else {
@@ -293,16 +292,16 @@ impl RangesView {
     }
 
     /// Migrates all keys of a range to an adjacent range or to `main`.
-    pub(super) fn merge(&self, name: &str, into: &str) -> Result<Option<Decision>, String> {
+    pub(super) fn merge(&self, name: &str, into: &str) -> Result<Option<Decision>, RangeChangeError> {
         let Some(range) = self.map.named(name) else {
             return match self.map.hand_over.as_ref() {
                 Some(state) if state.source > 0 && self.map.name_of(state.source) == name => {
                     Ok(None)
                 }
                 _ if name == MAIN => {
-                    Err("main cannot be removed; merge a range into it instead".into())
+                    Err(RangeChangeError::CannotRemoveMain)
                 }
-                _ => Err(no_such_range(name)),
+                _ => Err(RangeChangeError::NoSuchRange(name.into())),
             };
         };
         let are_adjacent =
@@ -310,10 +309,10 @@ impl RangesView {
         let target = match self.map.named(into) {
             Some(other) if are_adjacent(other, range) || are_adjacent(range, other) => other.group,
             Some(_) => {
-                return Err(format!("{name} must be adjacent to {into}"));
+                return Err(RangeChangeError::NotAdjacent { name: name.into(), into: into.into() });
             }
             None if into == MAIN => 0,
-            None => return Err(no_such_range(into)),
+            None => return Err(RangeChangeError::NoSuchRange(into.into())),
         };
         Ok(self.begin(HandOver {
             source: range.group,
@@ -324,22 +323,19 @@ impl RangesView {
         }))
     }
 
-    pub(super) fn abort(&self) -> Result<Option<Decision>, String> {
+    pub(super) fn abort(&self) -> Result<Option<Decision>, RangeChangeError> {
         match self.map.hand_over.as_ref().map(|state| state.phase) {
             Some(Phase::Copying) => {
                 let cause = reason!("placement.requested");
                 Ok(self.map.record(Progress::Abort(cause)))
             }
-            Some(Phase::Switched) => Err(
-                "the range map has already changed, so the migration can no longer be aborted"
-                    .into(),
-            ),
+            Some(Phase::Switched) => Err(RangeChangeError::TooLateToAbort),
             Some(Phase::Aborting) | None => Ok(None),
         }
     }
 
     /// Rejects a change of bounds during a migration, unless it repeats the migration in progress.
-    pub(super) fn in_turn(&self, decision: Decision) -> Result<Option<Decision>, String> {
+    pub(super) fn in_turn(&self, decision: Decision) -> Result<Option<Decision>, RangeChangeError> {
         let Some(state) = &self.map.hand_over else {
             return Ok(Some(decision));
         };
@@ -356,18 +352,11 @@ impl RangesView {
         if is_same && state.phase == Phase::Copying {
             return Ok(None);
         }
-        Err(format!(
-            "the keys {}..{} are migrating; try again when the migration completes",
-            state.from, state.to
-        ))
+        Err(RangeChangeError::MigrationInProgress { from: state.from.clone(), to: state.to.clone() })
     }
 
     fn begin(&self, mut state: HandOver) -> Option<Decision> {
         state.id = self.map.hand_overs + 1;
         self.map.record(Progress::Begin(Box::new(state)))
     }
-}
-
-fn no_such_range(name: &str) -> String {
-    format!("there is no range {name}")
 }

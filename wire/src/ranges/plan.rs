@@ -1,6 +1,6 @@
 //! The key migration that a range change would start.
 
-use super::{Action, Progress, RangeChange, RangesView};
+use super::{Action, Progress, RangeChange, RangeChangeError, RangesView};
 use serde::{Deserialize, Serialize};
 
 /// Response to `POST /v1/ranges/plan`.
@@ -54,7 +54,7 @@ impl RangesView {
     ///
     /// # Errors
     /// Why the change is not possible.
-    pub fn plan(&self, change: &RangeChange) -> Result<Option<Migration>, String> {
+    pub fn plan(&self, change: &RangeChange) -> Result<Option<Migration>, RangeChangeError> {
         let (source, target, from, to, new) = match self
             .request(change)?
             .map(|decision| decision.action)

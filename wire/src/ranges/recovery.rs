@@ -5,6 +5,7 @@
 //! group starts in the middle of an import, so it serves no client until a restore supplies its
 //! keys and a revision far above the old ones.
 
+use super::error::RangeChangeError;
 use super::{Action, Decision, KeyRange, Phase, RangeMap, RangesView, Replica};
 use crate::reason;
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
@@ -173,13 +174,9 @@ impl RangesView {
     /// # Errors
     ///
     /// There are no live nodes, or a migration still needs the range's surviving replicas.
-    pub fn recover(&self, range: &KeyRange) -> Result<RangeMap, String> {
+    pub fn recover(&self, range: &KeyRange) -> Result<RangeMap, RangeChangeError> {
         if let Some(target) = self.awaited_target(range) {
-            return Err(format!(
-                "range {} may have the only copy of the keys migrating to {target}. First start \
-                 the nodes of {target}, or run `raftwerk range recover {target}`",
-                range.name
-            ));
+            return Err(RangeChangeError::OnlyCopy { name: range.name.clone(), target: target.into() });
         }
         let mut view = self.clone();
         view.map.ranges.retain(|other| other.group != range.group);

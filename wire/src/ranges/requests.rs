@@ -1,5 +1,6 @@
 //! Validates an operator's range change, and turns it into a decision.
 
+use super::error::{InvalidName, MAX_NAME_BYTES, RangeChangeError};
 use super::placement::{Host, Placement};
 use super::{
     Action, Decision, Health, KeyRange, MAIN, MAX_GROUPS, MAX_RANGES, NodeLabel, REPLICAS,
@@ -8,24 +9,19 @@ use super::{
 use crate::reason;
 use raftwerk_kv::MAX_SHORT_KEY_BYTES;
 
-/// The limit on range and zone names.
-const MAX_NAME_BYTES: usize = 32;
-
 /// Validates a range or zone name, which must need no escaping in paths, headers and lists.
 ///
 /// # Errors
 ///
-/// A message with the naming rules.
-pub fn check_name(name: &str) -> Result<(), String> {
+/// The name is empty, is too long or has a forbidden character.
+pub fn check_name(name: &str) -> Result<(), InvalidName> {
     let has_valid_chars = name
         .bytes()
         .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     if has_valid_chars && (1..=MAX_NAME_BYTES).contains(&name.len()) {
         return Ok(());
     }
-    Err(format!(
-        "a name must be 1 to {MAX_NAME_BYTES} lower-case letters, digits and hyphens"
-    ))
+    Err(InvalidName)
 }
 
 impl RangesView {
@@ -34,7 +30,7 @@ impl RangesView {
     /// # Errors
     ///
     /// Why the request is invalid.
-    pub fn request(&self, change: &RangeChange) -> Result<Option<Decision>, String> {
+    pub fn request(&self, change: &RangeChange) -> Result<Option<Decision>, RangeChangeError> {
         let decision = match change {
             RangeChange::Add { name, from, to } => {
                 self.check_range_limit(name)?;
@@ -45,7 +41,7 @@ impl RangesView {
             RangeChange::Undrain { node } => self.drain(*node, false),
             RangeChange::Split { name, at, to, new } => {
                 self.check_range_limit(new)?;
-                let at = at.as_ref().ok_or("specify the split key")?;
+                let at = at.as_ref().ok_or(RangeChangeError::MissingSplitKey)?;
                 self.split(name, at, to.as_deref(), new)
             }
             RangeChange::Merge { name, into } => self.merge(name, into),
@@ -55,15 +51,12 @@ impl RangesView {
         decision?.map_or(Ok(None), |decision| self.in_turn(decision))
     }
 
-    fn check_range_limit(&self, name: &str) -> Result<(), String> {
+    fn check_range_limit(&self, name: &str) -> Result<(), RangeChangeError> {
         match self.map.named(name) {
             None if self.map.ranges.len() >= MAX_RANGES => {
-                Err(format!("the limit of {MAX_RANGES} ranges is reached"))
+                Err(RangeChangeError::TooManyRanges)
             }
-            None if self.map.next_group() as usize > MAX_GROUPS => Err(format!(
-                "the cluster has reached its lifetime limit of {MAX_GROUPS} ranges; restore a \
-                 backup to a new cluster"
-            )),
+            None if self.map.next_group() as usize > MAX_GROUPS => Err(RangeChangeError::GroupIdsExhausted),
             _ => Ok(()),
         }
     }
@@ -72,17 +65,15 @@ impl RangesView {
     ///
     /// # Errors
     /// Why it is not possible.
-    pub fn add(&self, name: &str, from: &str, to: &str) -> Result<Option<Decision>, String> {
+    pub fn add(&self, name: &str, from: &str, to: &str) -> Result<Option<Decision>, RangeChangeError> {
         check_name(name)?;
         if from.len().max(to.len()) > MAX_SHORT_KEY_BYTES || (!to.is_empty() && from >= to) {
-            return Err(format!(
-                "FROM must come before TO, and each must be at most {MAX_SHORT_KEY_BYTES} bytes"
-            ));
+            return Err(RangeChangeError::InvalidBounds);
         }
         match self.map.named(name) {
             Some(existing) if existing.from == from && existing.to == to => return Ok(None),
             None if name != MAIN => {}
-            _ => return Err(format!("the name {name} is taken; choose another")),
+            _ => return Err(RangeChangeError::NameTaken(name.into())),
         }
         let mut range = KeyRange {
             group: self.map.next_group(),
@@ -96,9 +87,7 @@ impl RangesView {
         if let Some(KeyRange { name, from, to, .. }) =
             others.find(|other| other.keys().overlap(&keys).is_some())
         {
-            return Err(format!(
-                "it overlaps range {name}, {from}..{to}; choose other bounds"
-            ));
+            return Err(RangeChangeError::Overlap { name: name.clone(), from: from.clone(), to: to.clone() });
         }
         let placement = Placement::new(self);
         let mut fewest_leaders = usize::MAX;
@@ -128,17 +117,17 @@ impl RangesView {
             }
         }
         if range.replicas.is_empty() {
-            return Err("every node is unresponsive or drained".to_string());
+            return Err(RangeChangeError::NoUsableNode);
         }
         Ok(Action::Add(range).because(reason!("placement.added", name)))
     }
 
     /// An operator's replica move. It pins the range, so that balancing does not undo it.
-    fn move_replica(&self, name: &str, from: u64, to: u64) -> Result<Option<Decision>, String> {
+    fn move_replica(&self, name: &str, from: u64, to: u64) -> Result<Option<Decision>, RangeChangeError> {
         let range = self
             .map
             .named(name)
-            .ok_or("there is no range of that name")?;
+            .ok_or(RangeChangeError::NoRangeToMove)?;
         let has_replica = |node| range.on(node).is_some_and(|replica| !replica.leaving);
         if has_replica(to) && !has_replica(from) {
             return Ok(None);
@@ -147,20 +136,13 @@ impl RangesView {
             .move_in_progress()
             .or((range.moving > 0).then_some(range))
         {
-            return Err(format!(
-                "range {} is moving; try again when the move completes",
-                busy.name
-            ));
+            return Err(RangeChangeError::MoveInProgress(busy.name.clone()));
         }
         if has_replica(to) || !has_replica(from) {
-            return Err(format!(
-                "node {from} must have a replica of {name}, and node {to} must not"
-            ));
+            return Err(RangeChangeError::InvalidMove { name: name.into(), from, to });
         }
         if !self.health(to).is_alive() || !self.map.label(to).serves() {
-            return Err(format!(
-                "node {to} is unresponsive, drained, or not a member"
-            ));
+            return Err(RangeChangeError::UnusableNode(to));
         }
         let placement = Placement::new(self);
         let decision = placement.shift(
@@ -169,16 +151,16 @@ impl RangesView {
             placement.host(to),
             reason!("placement.requested"),
         );
-        let mut decision = decision.ok_or("too few replicas would be reachable after the move")?;
+        let mut decision = decision.ok_or(RangeChangeError::TooFewReplicas)?;
         if let Action::Move { pinned, .. } = &mut decision.action {
             *pinned = true;
         }
         Ok(Some(decision))
     }
 
-    fn drain(&self, node: u64, draining: bool) -> Result<Option<Decision>, String> {
+    fn drain(&self, node: u64, draining: bool) -> Result<Option<Decision>, RangeChangeError> {
         self.position(node)
-            .ok_or_else(|| format!("there is no member {node}"))?;
+            .ok_or(RangeChangeError::NoSuchMember(node))?;
         let label = self.map.label(node);
         if label.draining == draining {
             return Ok(None);
@@ -192,9 +174,7 @@ impl RangesView {
         let has_replicated_range =
             self.health(node).is_alive() && held.any(|range| range.replicas.len() > 1);
         if draining && others.count() < if has_replicated_range { REPLICAS } else { 1 } {
-            return Err(
-                "too few other nodes could hold its replicas; add a node first".to_string(),
-            );
+            return Err(RangeChangeError::TooFewNodes);
         }
         let summary = if draining {
             reason!("placement.draining", node)

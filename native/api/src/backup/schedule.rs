@@ -136,13 +136,13 @@ impl Backups {
         time: u64,
         revision: u64,
         is_restored: bool,
-    ) -> Result<Option<PathBuf>, String> {
+    ) -> Result<Option<PathBuf>, ScheduleError> {
         let would_shadow = self.would_shadow(revision, is_restored);
         let dir = &match would_shadow {
             true => self.unrestored_dir(),
             false => self.schedule.dir.clone(),
         };
-        let failed = |why: io::Error| format!("{}: {why}", dir.display());
+        let failed = |err| ScheduleError::Write { dir: dir.clone(), err };
         let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
         made.map_err(failed)?;
         if revision <= 1 {
@@ -155,9 +155,9 @@ impl Backups {
         ));
         // The disk may be full, for example until a lower --backup-keep takes effect.
         self.prune(revision);
-        let partial = Partial::begin(&path).map_err(|err| err.to_string())?;
+        let partial = Partial::begin(&path).map_err(|err| ScheduleError::File(err.into()))?;
         write(&mut BufWriter::new(&partial.file)).map_err(failed)?;
-        partial.finish(true).map_err(|why| why.to_string())?;
+        partial.finish(true).map_err(|err| ScheduleError::File(err.into()))?;
         self.newest.store(time, Relaxed);
         self.prune(revision);
         Ok(Some(path))
@@ -262,7 +262,7 @@ pub async fn keep_schedule(groups: &Groups) {
         drop(leader.wait_for(|known| known.leader.is_some()).await);
         let began = now();
         let outcome = back_up(groups, Arc::clone(backups), began).await;
-        backups.failure.send_replace(outcome.clone().err());
+        backups.failure.send_replace(outcome.as_ref().err().map(ToString::to_string));
         wait = match outcome {
             Ok(None) => {
                 backups.newest.store(began, Relaxed);
@@ -280,25 +280,41 @@ pub async fn keep_schedule(groups: &Groups) {
     }
 }
 
+/// Why a scheduled backup failed.
+#[derive(Debug, thiserror::Error)]
+enum ScheduleError {
+    /// This node's data differs from the other replicas'.
+    #[error("{0}")]
+    Diverged(String),
+    #[error("{}", .0.problem().detail)]
+    Read(ApiError),
+    #[error("{}: {err}", .dir.display())]
+    Write { dir: PathBuf, err: io::Error },
+    /// The temporary file cannot be created or renamed.
+    #[error(transparent)]
+    File(Box<dyn std::error::Error + Send + Sync>),
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
 async fn back_up(
     groups: &Groups,
     backups: Arc<Backups>,
     time: u64,
-) -> Result<Option<PathBuf>, String> {
-    let said = |error: ApiError| error.problem().detail.clone();
+) -> Result<Option<PathBuf>, ScheduleError> {
     // Backups of wrong data would rotate out the good ones.
     if let Some(problem) = comparison::own_problem(&groups.node) {
-        return Err(problem.message);
+        return Err(ScheduleError::Diverged(problem.message));
     }
-    let permit = queued_permit().await.map_err(said)?;
-    let store = groups.main.store(true).await.map_err(said)?;
+    let permit = queued_permit().await.map_err(ScheduleError::Read)?;
+    let store = groups.main.store(true).await.map_err(ScheduleError::Read)?;
     let is_restored = is_restored(&store);
-    let (content, revision) = content(groups, store).await.map_err(said)?;
+    let (content, revision) = content(groups, store).await.map_err(ScheduleError::Read)?;
     let saved = spawn_blocking(move || {
         let _permit = permit;
         backups.save(content, time, revision, is_restored)
     });
-    saved.await.map_err(|why| why.to_string())?
+    saved.await?
 }
 
 /// Whether a store comes from a full restore or from `raftwerk recover`, which skips far more revisions
@@ -369,7 +385,7 @@ mod tests {
         let [same, other] = ["c", "d"].map(|cluster| after_a_loss(dir.path(), cluster));
         assert!(!same.would_shadow(5, false), "only a node was replaced");
         // The cluster was wiped, and starts again at revision 1.
-        assert_eq!(same.save(Box::new(|_| Ok(())), now(), 1, false), Ok(None));
+        assert_eq!(same.save(Box::new(|_| Ok(())), now(), 1, false).unwrap(), None);
         for new in [same, other] {
             assert!(new.would_shadow(2, false) && new.would_shadow(9, false));
             assert!(!new.would_shadow(2, true));

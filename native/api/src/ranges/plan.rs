@@ -9,6 +9,7 @@ use raftwerk_wire::figures::{counted, size};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{Migration, MigrationSize, RangeChange, range_keys, without};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// The current keys of a group, inside and outside some intervals.
 #[derive(Default, Serialize, Deserialize)]
@@ -101,33 +102,50 @@ async fn usage_of(ranges: &Ranges, name: &str, migration: &Migration) -> Result<
     Ok(usage(&group, Origin::NODE, parts).await?.result)
 }
 
-fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<(), String> {
+/// Why the stored data prevents a merge.
+#[derive(Debug)]
+enum MergeError {
+    KeysOutsideBounds { range: String, example: String, count: u64 },
+    OverQuota { range: String, bytes: u64, quota: u64 },
+}
+
+impl fmt::Display for MergeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            MergeError::KeysOutsideBounds { range, example, count } => write!(
+                f,
+                "{range} has keys outside its bounds, such as {example:?}, and the merge would \
+                 lose {}; review them with `raftwerk list --range {range}`",
+                counted(*count, "key")
+            ),
+            MergeError::OverQuota { range, bytes, quota } => write!(
+                f,
+                "{range} would hold {} with a quota of {}, so the whole cluster would reject new \
+                 data; delete keys or raise --quota-bytes first",
+                size(*bytes),
+                size(*quota)
+            ),
+        }
+    }
+}
+
+fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<(), MergeError> {
     for (name, blocking) in [
         (&migration.source, &source.outside),
         (&migration.target, &target.inside),
     ] {
         if let Some(key) = &blocking.first_key {
-            return Err(format!(
-                "{name} has keys outside its bounds, such as {key:?}, and the merge would lose {}; \
-                 review them with `raftwerk list --range {name}`",
-                counted(blocking.keys, "key")
-            ));
+            return Err(MergeError::KeysOutsideBounds { range: name.clone(), example: key.clone(), count: blocking.keys });
         }
     }
     let merged = target.outside.bytes + source.inside.bytes;
     match target.quota {
-        Some(quota) if merged >= quota && source.inside.keys > 0 => Err(format!(
-            "{} would hold {} with a quota of {}, so the whole cluster would reject new data; \
-             delete keys or raise --quota-bytes first",
-            migration.target,
-            size(merged),
-            size(quota)
-        )),
+        Some(quota) if merged >= quota && source.inside.keys > 0 => Err(MergeError::OverQuota { range: migration.target.clone(), bytes: merged, quota }),
         _ => Ok(()),
     }
 }
 
-fn impossible(message: String) -> ApiError {
+fn impossible(message: impl fmt::Display) -> ApiError {
     ApiError::new(
         ErrorKind::NotPossible,
         format!("{message}. Nothing was changed"),

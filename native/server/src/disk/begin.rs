@@ -58,14 +58,13 @@ pub fn begin(
     options: &NodeOptions,
     identity: &Identity,
     wal: &mut Wal<DirFiles>,
-) -> Result<(), String> {
+) -> std::io::Result<()> {
     let first = first_state(options, identity);
     let state = wal.group(MAIN);
     if *state == State::default() {
-        let begun = wal.append(&[(MAIN, first_write(&first))]);
-        begun.map_err(|error| error.to_string())?;
+        wal.append(&[(MAIN, first_write(&first))]).map_err(std::io::Error::other)?;
     } else if *state != first {
-        return Err(NO_IDENTITY.to_string());
+        return Err(std::io::Error::other(NO_IDENTITY));
     }
     Ok(())
 }

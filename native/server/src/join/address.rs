@@ -7,7 +7,7 @@ use crate::options::{ListenUrl, NodeOptions};
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{Addresses, read_small};
 use raftwerk_peers::seeds;
-use std::net::{IpAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -61,10 +61,21 @@ async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
     }
 }
 
+/// Why none of the given nodes can be reached.
+#[derive(Debug, thiserror::Error)]
+enum RouteError {
+    #[error("{0}")]
+    Unresolved(String),
+    #[error("there is no route from {0} to those nodes")]
+    NoRoute(SocketAddr),
+}
+
 /// The local IP address from which one of the URLs in `to` can be reached.
-async fn route(options: &NodeOptions, to: &[String]) -> Result<IpAddr, String> {
+async fn route(options: &NodeOptions, to: &[String]) -> Result<IpAddr, RouteError> {
     let (mut seeds, mut failures) = seeds::resolve(to, options.listen_tls).await;
     seeds.retain(|seed| seed.address.is_ipv4() || options.listen.is_ipv6());
-    let no_route = || format!("there is no route from {} to those nodes", options.listen);
-    seeds::own_address(&seeds).ok_or_else(|| failures.pop().unwrap_or_else(no_route))
+    seeds::own_address(&seeds).ok_or_else(|| match failures.pop() {
+        Some(failure) => RouteError::Unresolved(failure),
+        None => RouteError::NoRoute(options.listen),
+    })
 }

@@ -109,6 +109,19 @@ struct Driver<'a> {
 /// The result of a round, or what the node waits for.
 type Round = Result<Assignment, String>;
 
+/// Why a member did not reserve a node ID.
+#[derive(Debug, thiserror::Error)]
+enum ReserveError {
+    #[error(transparent)]
+    Request(#[from] raftwerk_peers::seeds::SeedError),
+    #[error("its version cannot assign node IDs: upgrade it, or use --id and --cluster")]
+    Unsupported,
+    #[error("{0}")]
+    Rejected(String),
+    #[error("it returned {0} without an id")]
+    InvalidResponse(axum::http::StatusCode),
+}
+
 impl Driver<'_> {
     async fn run(mut self) -> Result<Assignment, NodeError> {
         let (until, mut logged) = (Instant::now() + JOIN, String::new());
@@ -218,19 +231,15 @@ impl Driver<'_> {
         Err(why)
     }
 
-    async fn reserve_id(&self, seed: &Seed) -> Result<u64, String> {
-        let answer = seed
+    async fn reserve_id(&self, seed: &Seed) -> Result<u64, ReserveError> {
+        let response = seed
             .ask(&self.client, Method::POST, "/v1/cluster/ids", &[])
-            .await
-            .map_err(|err| err.to_string())?;
-        match serde_json::from_slice::<Problem>(&answer.body) {
-            Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => Err(
-                "its version cannot assign node IDs: upgrade it, or use --id and --cluster"
-                    .to_string(),
-            ),
-            Ok(problem) => Err(problem.detail),
-            Err(_) => serde_json::from_slice(&answer.body)
-                .map_err(|_| format!("it returned {} without an id", answer.status)),
+            .await?;
+        match serde_json::from_slice::<Problem>(&response.body) {
+            Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => Err(ReserveError::Unsupported),
+            Ok(problem) => Err(ReserveError::Rejected(problem.detail)),
+            Err(_) => serde_json::from_slice(&response.body)
+                .map_err(|_| ReserveError::InvalidResponse(response.status)),
         }
     }
 }

@@ -88,7 +88,8 @@ impl NodeOptions {
 /// # Errors
 /// What it must look like.
 pub fn name(text: &str) -> Result<String, String> {
-    check_name(text).map(|()| text.to_string())
+    check_name(text).map_err(|err| err.to_string())?;
+    Ok(text.to_string())
 }
 
 /// The two ends of `FROM..TO`.

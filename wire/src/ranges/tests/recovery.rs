@@ -47,7 +47,7 @@ fn advice(view: &RangesView, name: &str) -> Option<String> {
     view.advice(&range)
 }
 
-fn phase_after_recovery(view: &RangesView, name: &str) -> Result<Phase, String> {
+fn phase_after_recovery(view: &RangesView, name: &str) -> Result<Phase, crate::ranges::RangeChangeError> {
     Ok(view.recover(&range(view, name))?.hand_over.unwrap().phase)
 }
 
@@ -88,7 +88,7 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
         }];
         match phase_after_recovery(&view, "r0") {
             Ok(phase) => assert!(is_possible && phase == Phase::Switched),
-            Err(err) => assert!(!is_possible && err.contains("range recover top")),
+            Err(err) => assert!(!is_possible && err.to_string().contains("range recover top")),
         }
     }
 
