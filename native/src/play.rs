@@ -57,7 +57,9 @@ const NODE_PORT_OFFSET: u16 = 23;
 
 /// Runs until Ctrl-C, SIGTERM or SIGHUP. When it returns, every process that it started is gone.
 pub async fn run(flags: PlayFlags) -> Result<(), String> {
-    let mut signals = Signals::catch().and_then(Signals::catch_hangup).map_err(|err| err.to_string())?;
+    let mut signals = Signals::catch()
+        .and_then(Signals::catch_hangup)
+        .map_err(|err| err.to_string())?;
     let file_limit_warning = open_files::raise();
     let listener = inherited_listener(flags.port).map_or_else(|| flags.listen(), Ok)?;
     let listener = into_async(listener)?;

@@ -7,7 +7,8 @@
 use crate::settings::Settings;
 use raftwerk_core::{Entry, EntryBody, LogId, View};
 use raftwerk_kv::{Answer, Store};
-use raftwerk_wire::entries::{damaged, newer}; use raftwerk_wire::newer::Newer;
+use raftwerk_wire::entries::{damaged, newer};
+use raftwerk_wire::newer::Newer;
 
 /// Why the entries cannot be applied.
 #[derive(Debug, thiserror::Error)]

@@ -1,12 +1,11 @@
 //! `GET /v1/observe?node=N`: the stream of another node, relayed unchanged.
 //!
-//! A browser often reaches only one node: the others are in a container's network, or the browser
-//! does not let a page of this server connect to them. So the node that serves the page fetches
-//! their streams, too.
+//! A browser can often reach only one node, because the others are on a container network or are
+//! blocked by the same-origin policy. The node that serves the web UI therefore relays their streams.
 //!
-//! Guarantees: this node connects only to nodes that it knows, and sends them nothing but the
-//! user and the position. What they send is limited in size and relayed word for word, including
-//! the reason of a close. A page that does not keep up is disconnected, and so is the other node then.
+//! This node connects only to known nodes, and sends only the user's credentials and the position.
+//! Their messages are limited in size and relayed verbatim, including the close reason. If the
+//! browser falls behind, both connections are closed.
 
 use super::HttpResult;
 use super::console::Console;
@@ -36,7 +35,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 /// The event stream of another node.
 pub type Upstream = WebSocketStream<Stream>;
 
-/// Where a stream continues: a run of the process, and the number of its last item that is known.
+/// Where a stream resumes: the node's boot ID, and the sequence number of the last item received.
 #[derive(Clone, Copy, Debug)]
 pub struct Position(pub Option<(u64, u64)>);
 
@@ -49,7 +48,7 @@ impl Position {
     }
 }
 
-/// Opens the stream of another node, and passes it on.
+/// Opens another node's stream and relays it to the client.
 pub(super) async fn relay(
     group: Arc<Group>,
     console: &Console,
@@ -59,8 +58,8 @@ pub(super) async fn relay(
     upgrade: WebSocketUpgrade,
 ) -> HttpResult {
     let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
-        let why = "too many relayed streams on this node; try again shortly";
-        return Err(ApiError::new(ErrorKind::Overloaded, why));
+        let message = "too many relayed streams on this node; try again shortly";
+        return Err(ApiError::new(ErrorKind::Overloaded, message));
     };
     let mut upstream = dial(&group, node, position, credentials).await?;
     Ok(upgrade.on_upgrade(async move |mut socket| {
@@ -85,13 +84,13 @@ async fn dial(
             .node
             .known_nodes()
             .iter()
-            .map(|at| at.0.to_string())
+            .map(|(id, _)| id.to_string())
             .collect();
-        let why = format!(
+        let message = format!(
             "there is no node {node}; the known nodes are {}",
             known.join(", ")
         );
-        return Err(ApiError::new(ErrorKind::NoSuchNode, why));
+        return Err(ApiError::new(ErrorKind::NoSuchNode, message));
     };
     let mut query = Vec::from_iter(position.query());
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
@@ -105,9 +104,9 @@ async fn dial(
         credentials,
     )
     .await;
-    opened.map_err(|why| {
-        let why = format!("cannot reach node {node} at {url}: {why}");
-        ApiError::new(ErrorKind::RelayFailed, why)
+    opened.map_err(|err| {
+        let message = format!("cannot reach node {node} at {url}: {err}");
+        ApiError::new(ErrorKind::RelayFailed, message)
     })
 }
 
@@ -142,12 +141,12 @@ pub async fn subscribe(
         .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(Some(OBSERVE_ITEM_BYTES))
         .max_frame_size(Some(OBSERVE_ITEM_BYTES));
-    let patience = Patience {
+    let timeouts = Patience {
         name: REQUEST,
         connect: PEER_CONNECT,
     };
     let stream = client
-        .dial(url, patience)
+        .dial(url, timeouts)
         .await
         .map_err(|err| SubscribeError::Connect(Box::new(err)))?;
     match timeout(
@@ -162,7 +161,7 @@ pub async fn subscribe(
     }
 }
 
-/// Relays everything until one of the two is gone. The reason is the other node's if it gave one.
+/// Relays messages until either side disconnects. Returns the other node's close reason, if any.
 pub async fn pass_on(upstream: &mut Upstream, socket: &mut WebSocket) -> End {
     copy(upstream, Subscriber::new(socket))
         .await
@@ -170,51 +169,53 @@ pub async fn pass_on(upstream: &mut Upstream, socket: &mut WebSocket) -> End {
         .flatten()
 }
 
-async fn copy(upstream: &mut Upstream, mut to: Subscriber<'_>) -> Result<(), End> {
+async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result<(), End> {
     let mut upstream = pin!(upstream.peekable());
-    let mut clocks = Clocks::default();
+    let mut clock_offset = ClockOffset::default();
     loop {
         tokio::select! {
             item = upstream.next() => match item {
                 Some(Ok(Message::Text(text))) => {
-                    to.feed(|| clocks.label(&text), || text.as_str().into()).await?;
-                    // What has arrived together leaves together.
+                    subscriber.feed(|| clock_offset.label(&text), || text.as_str().into()).await?;
+                    // Messages that arrived together are flushed together.
                     let next = upstream.as_mut().peek().now_or_never();
                     if matches!(next, Some(Some(Ok(Message::Text(_))))) {
                         continue;
                     }
                 }
-                // Pings are answered underneath.
+                // The WebSocket library responds to pings.
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
                 Some(Ok(Message::Close(Some(close)))) => {
                     return Err(Some((close.code.into(), close.reason.as_str().into())));
                 }
                 _ => return Err(reason(GOING, "the other node's stream ended")),
             },
-            said = to.listen() => said?,
+            result = subscriber.listen() => result?,
         }
-        to.flush().await?;
+        subscriber.flush().await?;
     }
 }
 
-/// How far this clock is ahead of the other node's, at the least, and when that was found.
+/// A lower bound on how far the local clock is ahead of the other node's, and the local time of
+/// that estimate.
 #[derive(Default)]
-struct Clocks(Option<(i128, u64)>);
+struct ClockOffset(Option<(i128, u64)>);
 
-impl Clocks {
-    /// The class of an item, and when it was made by this clock.
+impl ClockOffset {
+    /// An item's class, and its creation time on the local clock.
     fn label(&mut self, text: &str) -> (Class, u64) {
         let now = clock::now().0;
         let Ok(report) = serde_json::from_str::<Report>(text) else {
-            // It is of a newer version. The page gets a sample, and says so.
+            // The report is from a newer version. The web UI receives a sample and shows a notice.
             return (Class::Routine(0), now);
         };
-        let seen = i128::from(now) - i128::from(report.clock);
-        // Clocks drift by far less than a hundredth. More than that is delay.
-        let drifted = |(ahead, then): (i128, u64)| ahead + i128::from((now - then) / 100);
-        let ahead = self.0.map_or(seen, drifted).min(seen);
-        self.0 = Some((ahead, now));
-        let made = u64::try_from(i128::from(report.clock) + ahead);
-        (Class::of(&report), made.unwrap_or(0))
+        let observed = i128::from(now) - i128::from(report.clock);
+        // Clocks drift by far less than 1%, so any larger increase is network delay.
+        let drifted =
+            |(offset, measured_at): (i128, u64)| offset + i128::from((now - measured_at) / 100);
+        let offset = self.0.map_or(observed, drifted).min(observed);
+        self.0 = Some((offset, now));
+        let created_at = u64::try_from(i128::from(report.clock) + offset);
+        (Class::of(&report), created_at.unwrap_or(0))
     }
 }

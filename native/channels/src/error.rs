@@ -4,10 +4,10 @@ use raftwerk_disk::identity::{DataError, RandomError};
 use raftwerk_wire::newer::Newer;
 use std::fmt;
 
-/// Why a node did not start, or why it stopped without being asked to.
+/// Why a node failed to start, or stopped unexpectedly.
 #[derive(Debug)]
 pub enum NodeError {
-    /// The options are wrong: every reason, one sentence each.
+    /// The options are invalid. Holds one message for each problem.
     Options(Vec<String>),
     /// The data directory cannot be used, or belongs to another node.
     Data(String),
@@ -26,10 +26,10 @@ impl fmt::Display for NodeError {
         match self {
             NodeError::Options(reasons) => f.write_str(&reasons.join("\n")),
             NodeError::Newer(newer) => newer.fmt(f),
-            NodeError::Data(why)
-            | NodeError::Listen(why)
-            | NodeError::Disk(why)
-            | NodeError::Fenced(why) => f.write_str(why),
+            NodeError::Data(message)
+            | NodeError::Listen(message)
+            | NodeError::Disk(message)
+            | NodeError::Fenced(message) => f.write_str(message),
         }
     }
 }
@@ -39,7 +39,7 @@ impl std::error::Error for NodeError {}
 impl From<DataError> for NodeError {
     fn from(error: DataError) -> NodeError {
         match error {
-            DataError::Unusable(why) => NodeError::Data(why),
+            DataError::Unusable(message) => NodeError::Data(message),
             DataError::Newer(newer) => NodeError::Newer(newer),
         }
     }

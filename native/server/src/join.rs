@@ -1,12 +1,12 @@
-//! Joining a running cluster: what a new node asks for before and after it starts.
+//! Joins a running cluster.
 //!
-//! Before: who the first members were, and the URLs of the current members. After: to be added as a
-//! learner; the autopilot or an operator may promote it later. A node that has run before knows all
-//! that from its data directory and does not ask. If it then reaches no other node, `raftwerk_peers`
-//! asks for it.
+//! Before it starts, a new node fetches the initial members and the current members' URLs. After it
+//! starts, it requests to be added as a learner, which the autopilot or an operator may promote. A
+//! restarted node reads this information from its data directory instead, and `raftwerk_peers`
+//! rediscovers the URLs if no peer is reachable.
 //!
-//! A node without `--id` first gets one (`assign`). When it is removed (`removal`), it sets its data
-//! `aside` and begins again. The decisions are those of `raftwerk_node::admission::joining`.
+//! A node without `--id` first obtains one (`assign`). If it is later removed (`removal`), it
+//! archives its data and joins as a new node. `raftwerk_node::admission::joining` has the rules.
 
 pub mod address;
 pub mod aside;
@@ -34,51 +34,52 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-/// A new member that no leader has reached by then logs a warning.
-const UNREACHED: Duration = Duration::from_secs(10);
+/// A new member logs a warning if no leader has contacted it within this time.
+const LEADER_CONTACT_WARNING: Duration = Duration::from_secs(10);
 
-/// Asks the cluster about itself; `None`: this node has run before and does not ask.
+/// Fetches the cluster's members through `--join`. Returns `None` if this node has run before.
 ///
 /// # Errors
-/// This node is new, and no other node answers in time, or one of another cluster does.
+/// No node responds in time, or the responding node belongs to another cluster.
 pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<ClusterInfo>, NodeError> {
     if options.data.join("identity.json").exists() {
         return Ok(None);
     }
-    if others(options).is_empty() {
-        let why = "--join lists only this node; specify existing cluster members";
-        return Err(NodeError::Options(vec![why.to_string()]));
+    if other_join_urls(options).is_empty() {
+        let message = "--join lists only this node; specify existing cluster members";
+        return Err(NodeError::Options(vec![message.to_string()]));
     }
-    let until = Instant::now() + JOIN;
+    let deadline = Instant::now() + JOIN;
     let mut logged = false;
     loop {
-        // All at once: those that start at the same moment do not answer each other yet.
-        let mut questions = JoinSet::new();
-        let (seeds, mut failures) = seeds::resolve(&others(options), options.listen_tls).await;
+        // Query concurrently, because nodes that are also starting do not respond yet.
+        let mut requests = JoinSet::new();
+        let (seeds, mut failures) =
+            seeds::resolve(&other_join_urls(options), options.listen_tls).await;
         for seed in seeds {
             let client = client.clone();
-            questions.spawn(async move { (seed.status(&client).await, seed.to_string()) });
+            requests.spawn(async move { (seed.status(&client).await, seed.to_string()) });
         }
-        while let Some(asked) = questions.join_next().await {
-            match asked {
+        while let Some(joined) = requests.join_next().await {
+            match joined {
                 Ok((Ok(status), url)) => match deciding_status(options, client, status).await {
                     Ok(status) => return cluster_info(options, &url, status).map(Some),
                     Err(err) => failures.push(format!("{url}: {err}")),
                 },
-                Ok((Err(why), url)) => failures.push(format!("{url}: {why}")),
-                Err(why) => failures.push(why.to_string()),
+                Ok((Err(err), url)) => failures.push(format!("{url}: {err}")),
+                Err(err) => failures.push(err.to_string()),
             }
         }
-        let why = failures.join("; ");
+        let reasons = failures.join("; ");
         if !logged {
             let seconds = JOIN.as_secs();
             warn!(parent: &logging::node(options.id), "no --join address has responded yet; retrying for \
-                                                       {seconds} s: {why}");
+                                                       {seconds} s: {reasons}");
             logged = true;
         }
-        if Instant::now() >= until {
+        if Instant::now() >= deadline {
             return Err(NodeError::Options(vec![format!(
-                "cannot join the cluster: no --join address responded: {why}"
+                "cannot join the cluster: no --join address responded: {reasons}"
             )]));
         }
         sleep(JOIN_PAUSE).await;
@@ -86,14 +87,14 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
 }
 
 /// The URLs of `--join` without this node's own, since all nodes may be started with the same list.
-fn others(options: &NodeOptions) -> Vec<String> {
+fn other_join_urls(options: &NodeOptions) -> Vec<String> {
     let urls = options.join.iter().map(|url| url.trim_end_matches('/'));
-    let own = options
+    let own_url = options
         .advertise
         .as_deref()
-        .map(|own| own.trim_end_matches('/'));
-    let others = urls.filter(|url| Some(*url) != own);
-    others.map(str::to_string).collect()
+        .map(|own_url| own_url.trim_end_matches('/'));
+    let other_join_urls = urls.filter(|url| Some(*url) != own_url);
+    other_join_urls.map(str::to_string).collect()
 }
 
 /// This node's URL seems taken, and no leader is reachable to confirm it.
@@ -108,21 +109,21 @@ async fn deciding_status(
     client: &Client,
     status: Status,
 ) -> Result<Status, UnconfirmedOwner> {
-    let leads = |status: &Status| status.leader == Some(status.node);
+    let is_leader = |status: &Status| status.leader == Some(status.node);
     let Err(taken) = check_own_url(options, &status) else {
         return Ok(status);
     };
-    if leads(&status) || status.cluster != options.cluster.to_string() {
+    if is_leader(&status) || status.cluster != options.cluster.to_string() {
         return Ok(status);
     }
     let leader = status
         .members
         .iter()
-        .filter(|it| Some(it.id) == status.leader);
-    let leader = Vec::from_iter(leader.map(|it| it.url.clone()));
+        .filter(|member| Some(member.id) == status.leader);
+    let leader = Vec::from_iter(leader.map(|member| member.url.clone()));
     for seed in seeds::resolve(&leader, options.listen_tls).await.0 {
         if let Ok(status) = seed.status(client).await
-            && leads(&status)
+            && is_leader(&status)
         {
             return Ok(status);
         }
@@ -153,7 +154,7 @@ fn cluster_info(
     }
     let own_url = options.advertise.as_deref().unwrap_or_default();
     let free = check_id(options.id, own_url, &status);
-    free.map_err(|why| NodeError::Options(vec![why.to_string()]))?;
+    free.map_err(|err| NodeError::Options(vec![err.to_string()]))?;
     let unused = check_own_url(options, &status);
     unused.map_err(|err| NodeError::Options(vec![format!("cannot join: {err}")]))?;
     let members = status.members.into_iter();
@@ -164,12 +165,14 @@ fn cluster_info(
     })
 }
 
-/// Asks to be added as a learner, until this node is a member.
+/// Requests to be added as a learner, and retries until this node is a member.
 ///
 /// # Errors
-/// It can never be a member with this id.
+/// This ID or URL belongs to another member.
 pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Result<(), NodeError> {
-    let (client, mut said) = (&peers.client, BTreeMap::new());
+    let client = &peers.client;
+    // The last failure for each URL, so that repeated failures are logged once.
+    let mut logged = BTreeMap::new();
     let change = MemberChange::Add {
         id: options.id,
         url: options.advertise.clone().unwrap_or_default(),
@@ -179,21 +182,22 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
         if joining == Joining::Unconfirmed && peers.roster.is_member() {
             return Ok(());
         }
-        // All at once: a node that hangs delays nothing, and a second request changes nothing.
-        let mut questions = JoinSet::new();
-        let (mut seeds, failures) = seeds::resolve(&others(&options), options.listen_tls).await;
+        // Send concurrently, so that a hung node delays nothing. The request is idempotent.
+        let mut requests = JoinSet::new();
+        let (mut seeds, failures) =
+            seeds::resolve(&other_join_urls(&options), options.listen_tls).await;
         seeds.retain(|seed| Some(seed.to_string()) != options.advertise);
-        for why in failures {
-            if said.insert(why.clone(), String::new()).is_none() {
-                info!("{why}");
+        for reason in failures {
+            if logged.insert(reason.clone(), String::new()).is_none() {
+                info!("{reason}");
             }
         }
         for seed in seeds {
             let (client, body) = (client.clone(), body.clone());
-            questions.spawn(async move {
+            requests.spawn(async move {
                 let added = async {
-                    // A new node has just checked that. Since this one did, `raftwerk recover` may
-                    // have begun another cluster at the same address.
+                    // A new node has just verified the cluster ID. A restarted node must verify it
+                    // again, since `raftwerk recover` may have created a new cluster there.
                     if joining == Joining::Unconfirmed {
                         check_cluster(&client, &seed, options.cluster).await?;
                     }
@@ -202,31 +206,35 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
                 (added.await, seed.to_string())
             });
         }
-        while let Some(asked) = questions.join_next().await {
-            match asked {
+        while let Some(joined) = requests.join_next().await {
+            match joined {
                 Ok((Ok(()), _)) => {
                     info!("joined the cluster");
                     return wait_for_leader(&options, peers).await;
                 }
-                // It has moved or was removed since, and a leader will contact it.
-                Ok((Err(Refusal::Permanent(_)), _)) if joining == Joining::Unconfirmed => {
+                // This node has moved or was removed since it joined. A leader will contact it.
+                Ok((Err(AddError::Permanent(_)), _)) if joining == Joining::Unconfirmed => {
                     return Ok(());
                 }
                 // With --expect, the leader removes the dead owner.
-                Ok((Err(Refusal::UrlInUse(err)), _)) if options.placement.expect.is_none() => {
+                Ok((Err(AddError::UrlInUse(err)), _)) if options.placement.expect.is_none() => {
                     return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
                 }
-                Ok((Err(Refusal::Permanent(why)), _)) if !options.names.assigned_id => {
-                    return Err(NodeError::Data(format!("cannot join: {why}")));
+                Ok((Err(AddError::Permanent(reason)), _)) if !options.names.assigned_id => {
+                    return Err(NodeError::Data(format!("cannot join: {reason}")));
                 }
-                // An assigned id is this node's own. The cluster has yet to learn its new address, or
-                // has removed it, which `removal` finds out.
+                // An assigned ID cannot belong to another node. Either the cluster does not know the
+                // new address yet, or it has removed this node, which `removal` detects.
                 Ok((
-                    Err(Refusal::Temporary(why) | Refusal::Permanent(why) | Refusal::UrlInUse(why)),
+                    Err(
+                        AddError::Temporary(reason)
+                        | AddError::Permanent(reason)
+                        | AddError::UrlInUse(reason),
+                    ),
                     url,
                 )) => {
-                    let line = format!("asked {url} to add this node: {why}");
-                    if said.insert(url, why.clone()) != Some(why) {
+                    let line = format!("asked {url} to add this node: {reason}");
+                    if logged.insert(url, reason.clone()) != Some(reason) {
                         info!("{line}");
                     }
                 }
@@ -238,8 +246,8 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
 }
 
 /// Why a node was not added.
-enum Refusal {
-    /// It may work later, or at another node.
+enum AddError {
+    /// A retry may succeed, possibly at another node.
     Temporary(String),
     /// The id belongs to another node.
     Permanent(String),
@@ -247,66 +255,71 @@ enum Refusal {
     UrlInUse(String),
 }
 
-async fn check_cluster(client: &Client, seed: &Seed, own: ClusterId) -> Result<(), Refusal> {
-    let theirs = seed
+async fn check_cluster(
+    client: &Client,
+    seed: &Seed,
+    own_cluster: ClusterId,
+) -> Result<(), AddError> {
+    let peer_cluster = seed
         .status(client)
         .await
-        .map_err(|err| Refusal::Temporary(err.to_string()))?
+        .map_err(|err| AddError::Temporary(err.to_string()))?
         .cluster;
-    if theirs == own.to_string() {
+    if peer_cluster == own_cluster.to_string() {
         return Ok(());
     }
-    Err(Refusal::Temporary(format!(
-        "it belongs to cluster {theirs}, and this node to {own}"
+    Err(AddError::Temporary(format!(
+        "it belongs to cluster {peer_cluster}, and this node to {own_cluster}"
     )))
 }
 
-async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(), Refusal> {
-    let answer = seed
+async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(), AddError> {
+    let response = seed
         .ask(client, Method::POST, "/v1/cluster/members", &body)
         .await;
-    let answer = answer.map_err(|err| Refusal::Temporary(err.to_string()))?;
-    if answer.status.is_success() {
+    let response = response.map_err(|err| AddError::Temporary(err.to_string()))?;
+    if response.status.is_success() {
         return Ok(());
     }
-    Err(match serde_json::from_slice::<Problem>(&answer.body) {
+    Err(match serde_json::from_slice::<Problem>(&response.body) {
         Ok(problem) if matches!(problem.error_kind(), ErrorKind::IdUsed | ErrorKind::IdInUse) => {
-            Refusal::Permanent(problem.detail)
+            AddError::Permanent(problem.detail)
         }
         Ok(problem) if problem.error_kind() == ErrorKind::UrlInUse => {
-            Refusal::UrlInUse(problem.detail)
+            AddError::UrlInUse(problem.detail)
         }
-        // Without TLS, a node cannot prove that it is one.
+        // Without TLS, a node cannot authenticate as a peer.
         Ok(problem) if problem.error_kind() == ErrorKind::Unauthenticated => {
             let status = seed
                 .status(client)
                 .await
-                .map_err(|err| Refusal::Temporary(err.to_string()))?;
+                .map_err(|err| AddError::Temporary(err.to_string()))?;
             if status.members.iter().any(|member| member.id == id) {
                 return Ok(());
             }
-            Refusal::Temporary(
+            AddError::Temporary(
                 "authentication is enabled, so root must run `raftwerk member add`".into(),
             )
         }
-        Ok(problem) => Refusal::Temporary(problem.detail),
-        Err(_) => Refusal::Temporary(format!("it returned {}", answer.status)),
+        Ok(problem) => AddError::Temporary(problem.detail),
+        Err(_) => AddError::Temporary(format!("it returned {}", response.status)),
     })
 }
 
-/// Waits until a leader has sent the members. Until then, nodes that have met this id with another
-/// disk may refuse this node for good.
+/// Waits until a leader has sent the membership. Until then, a peer that knows this ID with another
+/// disk may still reject this node permanently.
 async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), NodeError> {
-    let (late, mut warned) = (Instant::now() + UNREACHED, false);
+    let warn_at = Instant::now() + LEADER_CONTACT_WARNING;
+    let mut warned = false;
     let disks = &peers.disks;
     while peers.roster.members().is_none() {
-        if !warned && Instant::now() >= late {
+        if !warned && Instant::now() >= warn_at {
             let url = options.advertise.as_deref().unwrap_or_default();
             warn!("no leader has reached this node yet. Peers connect to {url}; check --advertise");
             warned = true;
         }
-        if let Some(why) = disks.outside().filter(|_| disks.has_forgotten()) {
-            return Err(NodeError::Data(why.to_string()));
+        if let Some(reason) = disks.outside().filter(|_| disks.has_forgotten()) {
+            return Err(NodeError::Data(reason.to_string()));
         }
         sleep(JOIN_PAUSE).await;
     }
@@ -321,21 +334,21 @@ mod tests {
 
     /// Otherwise a restart would wait for nodes that may be down.
     #[tokio::test]
-    async fn a_node_that_has_lived_before_asks_nobody() {
-        let place = tempfile::tempdir().expect("a folder");
-        std::fs::write(place.path().join("identity.json"), "{}").expect("writable");
+    async fn restarted_node_contacts_no_peer() {
+        let dir = tempfile::tempdir().expect("create a directory");
+        std::fs::write(dir.path().join("identity.json"), "{}").expect("writable");
         let other = TcpListener::bind("127.0.0.1:0").expect("a free port");
         other.set_nonblocking(true).expect("a socket");
         let address = other.local_addr().expect("bound");
-        let data = place.path().to_path_buf();
+        let data = dir.path().to_path_buf();
         let mut options = NodeOptions::new(4, data, ClusterId(1), Vec::new());
         options.join = vec![format!("http://{address}")];
         assert_eq!(
             ask(&options, &Client::default())
                 .await
-                .expect("nothing is wrong"),
+                .expect("a restart needs no peer"),
             None
         );
-        assert!(other.accept().is_err(), "nobody came");
+        assert!(other.accept().is_err(), "the node connected to a peer");
     }
 }

@@ -42,44 +42,44 @@ use raftwerk_net::open_files;
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
-// A server follows every rule: the switches that break one must not even be compiled in.
+// Mutants deliberately break Raft's rules, so they must never be compiled into a server.
 const _: () = assert!(
     !raftwerk_core::SABOTAGE && !raftwerk_kv::SABOTAGE,
     "build the server alone: another crate of this build asks for the feature `sabotage`"
 );
 
-/// How a node has ended without an error.
+/// Why a node exited without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// It was asked to stop.
+    /// It received a termination signal.
     Stopped,
-    /// It has no `--id` and was removed. Started again, it joins as a new node.
+    /// It has no `--id` and was removed from the cluster. On restart, it joins as a new node.
     Removed,
 }
 
-/// Runs a node until it must stop, or until a signal arrives. The first signal stops it in order, a
-/// second one at once.
+/// Runs a node until it fails or a signal arrives. The first signal starts a graceful shutdown, and
+/// a second one exits immediately.
 ///
 /// Call it inside a multi-threaded tokio runtime with I/O and time enabled.
 ///
 /// # Errors
-/// Why it did not start, or why it had to stop.
+/// The node failed to start, or a failure stopped it.
 pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Ending, NodeError> {
     raftwerk_api::report_panics();
-    let few_files = open_files::raise();
+    let file_limit_warning = open_files::raise();
     open_files::check().map_err(|err| NodeError::Options(vec![err.to_string()]))?;
     let (mut node, client) = tokio::select! {
-        begun = begin(&mut options) => begun?,
+        started = start_node(&mut options) => started?,
         signal = signals.next() => {
             info!(parent: &logging::node(options.id), "received {signal} during startup; stopping");
             return Ok(Ending::Stopped);
         }
     };
     let span = logging::node(options.id);
-    if let Err(why) = systemd::notify_ready() {
-        warn!(parent: &span, "cannot notify systemd: {why}");
+    if let Err(err) = systemd::notify_ready() {
+        warn!(parent: &span, "cannot notify systemd: {err}");
     }
-    if let Some(warning) = few_files {
+    if let Some(warning) = file_limit_warning {
         warn!(parent: &span, "{warning}");
     }
     let ended = tokio::select! {
@@ -93,9 +93,9 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
             Ok(Ending::Stopped)
         }
     };
-    let leaves = options.placement.leave && matches!(ended, Ok(Ending::Stopped));
+    let should_leave = options.placement.leave && matches!(ended, Ok(Ending::Stopped));
     let stop = async {
-        if leaves {
+        if should_leave {
             node.leave().await;
         }
         node.stop().await;
@@ -109,9 +109,9 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
     }
 }
 
-/// Starts a node. Reading the log may take long and must not delay signals; it may be interrupted
-/// at any moment. Also returns a client for the nodes of `--join`.
-async fn begin(options: &mut NodeOptions) -> Result<(Node, Client), NodeError> {
+/// Starts a node, and returns it with a client for the `--join` nodes. Log recovery may be slow, so
+/// it runs on a blocking thread and does not delay signals. It is safe to interrupt at any point.
+async fn start_node(options: &mut NodeOptions) -> Result<(Node, Client), NodeError> {
     options.check_early()?;
     options.check_data()?;
     let listener = start::listen(options.listen)?;

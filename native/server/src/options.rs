@@ -1,7 +1,7 @@
-//! The options of a node, and their checks.
+//! Node options and their validation.
 //!
-//! Guarantee: [`NodeOptions::check`] finds every error that shows without disk or network, and
-//! describes each in one sentence that names the flag.
+//! [`NodeOptions::check`] finds every error that needs no disk or network access, and describes
+//! each in one sentence that names the flag.
 
 mod api;
 mod early;
@@ -144,28 +144,28 @@ pub struct NodeOptions {
     pub version: &'static str,
 }
 
-/// What a node has to know about a cluster that it joins.
+/// The information that a node needs to join a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterInfo {
-    /// Ids of the first members of the cluster.
+    /// The IDs of the initial members.
     pub founders: Vec<u64>,
     /// The URLs of the current members.
     pub urls: Vec<(u64, String)>,
 }
 
-/// Where a node listens by default: only this machine can reach it.
+/// The default listen address, which only this machine can reach.
 pub const DEFAULT_LISTEN: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 7878);
 
-/// The default for the largest error of a clock where leases are on. Linux lets time services
-/// correct a clock by a tenth of its rate at most; chrony uses up to 83,333 parts per million.
+/// The default clock drift bound for lease reads. Linux lets a time service adjust the clock rate
+/// by at most 10%; chrony uses up to 83,333 parts per million.
 pub(crate) const CLOCK_DRIFT_PPM: u64 = 100_000;
 
-/// The most first members of a cluster.
-const MAX_FIRST_MEMBERS: usize = 9;
+/// The maximum number of initial members.
+const MAX_INITIAL_MEMBERS: usize = 9;
 
-/// The longest time that the core takes, in milliseconds.
-const LONGEST_MS: u64 = 24 * 3_600_000;
+/// The maximum duration that the core accepts, in milliseconds.
+const MAX_DURATION_MS: u64 = 24 * 3_600_000;
 
 impl NodeOptions {
     /// Options with defaults for everything that has one.
@@ -185,45 +185,46 @@ impl NodeOptions {
     /// Checks all options, and converts them for the node.
     ///
     /// # Errors
-    /// Every reason, one sentence each.
+    /// One message for each invalid option.
     pub fn check(&self) -> Result<ValidOptions, Vec<String>> {
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         if self.id == 0 || self.initial_cluster.iter().any(|(id, _)| *id == 0) {
-            wrong.push("0 is not a valid node ID; IDs start at 1".to_string());
+            errors.push("0 is not a valid node ID; IDs start at 1".to_string());
         }
         let mut urls = if self.join.is_empty() && self.cluster_info.is_none() {
-            self.check_first(&mut wrong)
+            self.check_initial_member(&mut errors)
         } else {
-            self.check_joining(&mut wrong)
+            self.check_joining(&mut errors)
         };
-        self.check_tls(&mut urls, &mut wrong);
-        if let Some(id) = self.beyond_json() {
-            wrong.push(format!(
+        self.check_tls(&mut urls, &mut errors);
+        if let Some(id) = self.oversized_id() {
+            errors.push(format!(
                 "node id {id} is too large; the largest is 2^53 - 1"
             ));
         }
-        wrong.extend(self.wrong_values());
-        if wrong.is_empty() {
+        errors.extend(self.wrong_values());
+        if errors.is_empty() {
             let config = self.config(0);
             Ok(ValidOptions { config, urls })
         } else {
-            Err(wrong)
+            Err(errors)
         }
     }
 
-    /// The errors that do not depend on the node's place in its cluster.
+    /// Validates the options that do not depend on cluster membership.
     fn wrong_values(&self) -> Vec<String> {
-        let (config, mut wrong) = (self.config(0), Vec::new());
+        let config = self.config(0);
+        let mut errors = Vec::new();
         if let Err(reasons) = config.validate() {
-            wrong.extend(reasons.iter().map(|why| with_flags(why)));
+            errors.extend(reasons.iter().map(|reason| with_flags(reason)));
         }
-        // With less, a leader could use up the reserve before it learns that it is in use.
+        // A leader could exhaust a smaller reserve before it notices that the disk is full.
         let reserve = self.disk_reserve.unwrap_or(RESERVE_BYTES);
-        let least = config.limits.uncommitted_bytes + RESERVE_RECORDS;
-        if reserve != 0 && reserve < least {
-            wrong.push(format!(
+        let minimum = config.limits.uncommitted_bytes + RESERVE_RECORDS;
+        if reserve != 0 && reserve < minimum {
+            errors.push(format!(
                 "--disk-reserve {reserve} is too small for a leader's pending writes. Use at \
-                 least {least} bytes, or 0 to disable the reserve"
+                 least {minimum} bytes, or 0 to disable the reserve"
             ));
         }
         for (flag, ms) in [
@@ -233,58 +234,60 @@ impl NodeOptions {
             ("--autopilot-stable-ms", self.autopilot_stable_ms),
             ("--autopilot-dead-ms", self.autopilot_dead_ms),
         ] {
-            if ms > Some(LONGEST_MS) {
-                wrong.push(format!("{flag} must be at most {LONGEST_MS} (one day)"));
+            if ms > Some(MAX_DURATION_MS) {
+                errors.push(format!(
+                    "{flag} must be at most {MAX_DURATION_MS} (one day)"
+                ));
             }
         }
-        self.check_range_ports(&mut wrong);
-        self.check_tls_dir(&mut wrong);
-        wrong.extend(self.tls.protocols.server().err().map(|err| err.to_string()));
-        wrong
+        self.check_range_ports(&mut errors);
+        self.check_tls_dir(&mut errors);
+        errors.extend(self.tls.protocols.server().err().map(|err| err.to_string()));
+        errors
     }
 
-    /// An id that JSON in browsers cannot hold exactly.
-    fn beyond_json(&self) -> Option<u64> {
+    /// The first node ID that a JavaScript number cannot represent exactly.
+    fn oversized_id(&self) -> Option<u64> {
         let named = self.initial_cluster.iter().map(|(id, _)| *id);
         named.chain([self.id]).find(|id| *id > MAX_NODE_ID)
     }
 
-    /// Flags of a first member.
-    fn check_first(&self, wrong: &mut Vec<String>) -> BTreeMap<u64, PeerUrl> {
+    /// Validates the flags of an initial member, and returns the members' URLs.
+    fn check_initial_member(&self, errors: &mut Vec<String>) -> BTreeMap<u64, PeerUrl> {
         let mut urls = BTreeMap::new();
         for (id, text) in &self.initial_cluster {
             match PeerUrl::parse(text) {
                 Ok(url) => {
                     if let Some((other, _)) = urls.iter().find(|(_, known)| **known == url) {
-                        wrong.push(format!(
+                        errors.push(format!(
                             "--initial-cluster lists {url} for nodes {other} and {id}"
                         ));
                     } else if urls.insert(*id, url).is_some() {
-                        wrong.push(format!("--initial-cluster lists node {id} twice"));
+                        errors.push(format!("--initial-cluster lists node {id} twice"));
                     }
                 }
-                Err(why) => wrong.push(format!("--initial-cluster, node {id}: {why}")),
+                Err(err) => errors.push(format!("--initial-cluster, node {id}: {err}")),
             }
         }
-        if self.initial_cluster.is_empty() || self.initial_cluster.len() > MAX_FIRST_MEMBERS {
-            wrong.push(format!(
-                "--initial-cluster lists {} nodes; expected 1 to {MAX_FIRST_MEMBERS}",
+        if self.initial_cluster.is_empty() || self.initial_cluster.len() > MAX_INITIAL_MEMBERS {
+            errors.push(format!(
+                "--initial-cluster lists {} nodes; expected 1 to {MAX_INITIAL_MEMBERS}",
                 self.initial_cluster.len()
             ));
         }
         match &self.advertise {
             Some(text) => match PeerUrl::parse(text) {
                 Ok(url) => drop(urls.insert(self.id, url)),
-                Err(why) => wrong.push(format!("--advertise: {why}")),
+                Err(err) => errors.push(format!("--advertise: {err}")),
             },
-            None if !urls.contains_key(&self.id) && wrong.is_empty() => wrong.push(format!(
+            None if !urls.contains_key(&self.id) && errors.is_empty() => errors.push(format!(
                 "--initial-cluster does not include this node, {}: add {}=http://host:port",
                 self.id, self.id
             )),
             None => {}
         }
         if !self.initial_cluster.iter().any(|(id, _)| *id == self.id) && self.advertise.is_some() {
-            wrong.push(format!(
+            errors.push(format!(
                 "--initial-cluster does not include this node, {}",
                 self.id
             ));
@@ -292,16 +295,16 @@ impl NodeOptions {
         urls
     }
 
-    /// Flags of a node that joins.
-    fn check_joining(&self, wrong: &mut Vec<String>) -> BTreeMap<u64, PeerUrl> {
+    /// Validates the flags of a joining node, and returns the members' URLs.
+    fn check_joining(&self, errors: &mut Vec<String>) -> BTreeMap<u64, PeerUrl> {
         if !self.initial_cluster.is_empty() {
-            let why = "a joining node cannot be an initial member: use either --initial-cluster \
+            let message = "a joining node cannot be an initial member: use either --initial-cluster \
                        or --join";
-            wrong.push(why.to_string());
+            errors.push(message.to_string());
         }
         for text in &self.join {
-            if let Err(why) = raftwerk_peers::seeds::check(text) {
-                wrong.push(format!("--join: {why}"));
+            if let Err(err) = raftwerk_peers::seeds::check(text) {
+                errors.push(format!("--join: {err}"));
             }
         }
         let mut urls = BTreeMap::new();
@@ -312,15 +315,15 @@ impl NodeOptions {
         {
             match PeerUrl::parse(text) {
                 Ok(url) => drop(urls.insert(*id, url)),
-                Err(why) => wrong.push(format!(
-                    "the cluster reports an unusable URL for node {id}: {why}"
+                Err(err) => errors.push(format!(
+                    "the cluster reports an unusable URL for node {id}: {err}"
                 )),
             }
         }
         match self.advertise.as_deref().map(PeerUrl::parse) {
             Some(Ok(url)) => drop(urls.insert(self.id, url)),
-            Some(Err(why)) => wrong.push(format!("--advertise: {why}")),
-            None => wrong.push("--join needs --advertise http://host:port".to_string()),
+            Some(Err(err)) => errors.push(format!("--advertise: {err}")),
+            None => errors.push("--join needs --advertise http://host:port".to_string()),
         }
         urls
     }
@@ -329,7 +332,7 @@ impl NodeOptions {
     #[must_use]
     pub fn config(&self, seed: u64) -> Config {
         let mut config = Config::server(NodeId(self.id), self.cluster, seed);
-        // Whatever this node's flags, it may lead one that takes larger requests.
+        // Regardless of this node's flags, a follower may forward larger requests to it.
         config.limits.command_bytes = MAX_COMMAND_BYTES as u64;
         let timing = &mut config.timing;
         config.switches.lease_reads = self.api.lease_reads;
@@ -353,7 +356,7 @@ impl NodeOptions {
         config
     }
 
-    /// When snapshots are taken, and what is kept of the log.
+    /// Applies the snapshot and log retention flags.
     fn snapshot_limits(&self, limits: &mut Limits) {
         let entries = self.snapshot_entries.unwrap_or(limits.snapshot_entries);
         limits.snapshot_entries = entries;
@@ -362,23 +365,23 @@ impl NodeOptions {
         limits.retained_entries = self.snapshot_keep.unwrap_or(keep);
     }
 
-    /// The numbers of the autopilot.
+    /// The autopilot policy for `target` voters.
     pub(crate) fn policy(&self, target: u64, timing: &Timing) -> Policy {
-        let server = Policy::server(target);
-        let or = |ms: Option<u64>, other: Span| ms.map_or(other, millis);
-        let stable_after = or(self.autopilot_stable_ms, server.stable_after);
+        let defaults = Policy::server(target);
+        let millis_or = |ms: Option<u64>, default: Span| ms.map_or(default, millis);
+        let stable_after = millis_or(self.autopilot_stable_ms, defaults.stable_after);
         Policy {
             contact: timing.election_max,
             stable_after,
-            dead_after: or(self.autopilot_dead_ms, server.dead_after),
-            // Half as long as a learner is watched, and no less than the core allows.
+            dead_after: millis_or(self.autopilot_dead_ms, defaults.dead_after),
+            // Half the stabilization time, but at least the core's minimum of one heartbeat.
             pause: Span(stable_after.0 / 2).max(timing.heartbeat),
-            ..server
+            ..defaults
         }
     }
 }
 
-/// Names in `core::Config`, and the flags of `raftwerk node` behind them.
+/// Maps field names in the core's error messages to the flags of `raftwerk node`.
 const FLAGS: [(&str, &str); 10] = [
     ("election_min", "--election-ms-min"),
     ("election_max", "--election-ms-max"),
@@ -392,7 +395,7 @@ const FLAGS: [(&str, &str); 10] = [
     ("contact", "--election-ms-max"),
 ];
 
-/// An error of the core about its configuration, with the flags in the place of its own names.
+/// Rewrites a configuration error from the core so that it names flags instead of fields.
 fn with_flags(reason: &str) -> String {
     let reason = reason.trim_start_matches("autopilot: ").to_string();
     FLAGS
@@ -400,9 +403,9 @@ fn with_flags(reason: &str) -> String {
         .fold(reason, |text, (name, flag)| text.replace(name, flag))
 }
 
-/// Milliseconds from a flag, kept far from overflow.
+/// Converts a flag's milliseconds, capped to prevent overflow.
 fn millis(ms: u64) -> Span {
-    Span(ms.min(LONGEST_MS) * 1_000)
+    Span(ms.min(MAX_DURATION_MS) * 1_000)
 }
 
 /// Options that passed all checks.
@@ -427,19 +430,26 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn invalid_options_are_reported() {
         assert!(
             options(1, &[(1, "http://a:1"), (2, "http://b:1")])
                 .check()
                 .is_ok()
         );
-        let wrong = |o: NodeOptions| o.check().expect_err("must be refused").join("; ");
-        assert!(wrong(options(3, &[(1, "http://a:1")])).contains("does not include this node, 3"));
-        assert!(wrong(options(1, &[(1, "http://a:1"), (1, "http://b:1")])).contains("twice"));
-        let same = wrong(options(1, &[(1, "http://a:1"), (2, "http://a:1")]));
+        let error_of = |invalid: NodeOptions| {
+            invalid
+                .check()
+                .expect_err("the options are invalid")
+                .join("; ")
+        };
+        assert!(
+            error_of(options(3, &[(1, "http://a:1")])).contains("does not include this node, 3")
+        );
+        assert!(error_of(options(1, &[(1, "http://a:1"), (1, "http://b:1")])).contains("twice"));
+        let same = error_of(options(1, &[(1, "http://a:1"), (2, "http://a:1")]));
         assert!(same.contains("http://a:1 for nodes 1 and 2"), "{same}");
-        assert!(wrong(options(1, &[])).contains("0 nodes"));
-        assert!(wrong(options(0, &[(0, "http://a:1")])).contains("start at 1"));
+        assert!(error_of(options(1, &[])).contains("0 nodes"));
+        assert!(error_of(options(0, &[(0, "http://a:1")])).contains("start at 1"));
         let joining = |advertise: Option<&str>, members: &[(u64, &str)]| {
             let mut joining = options(4, members);
             joining.join = vec!["http://a:1".to_string()];
@@ -447,34 +457,40 @@ mod tests {
             joining
         };
         assert!(joining(Some("http://d:4"), &[]).check().is_ok());
-        assert!(wrong(joining(None, &[])).contains("--advertise"));
+        assert!(error_of(joining(None, &[])).contains("--advertise"));
         let both = joining(Some("http://d:4"), &[(4, "http://d:4")]);
-        assert!(wrong(both).contains("cannot be an initial member"));
-        assert!(wrong(options(1 << 53, &[(1 << 53, "http://a:1")])).contains("too large"));
-        let mut piloted = options(1, &[(1, "http://a:1")]);
-        piloted.autopilot = Some(3);
-        assert!(piloted.check().is_ok());
-        piloted.autopilot = Some(4);
-        assert!(wrong(piloted.clone()).contains("--autopilot must be 3, 5 or 7"));
-        (piloted.autopilot, piloted.autopilot_dead_ms) = (Some(3), Some(100));
-        assert!(wrong(piloted).contains("--autopilot-dead-ms"));
-        let mut keeping = options(1, &[(1, "http://a:1")]);
-        for (bytes, good) in [(0, true), (1, false), (20 << 20, true), (8 << 20, false)] {
-            keeping.disk_reserve = Some(bytes);
-            assert_eq!(keeping.check().is_ok(), good, "{bytes}");
+        assert!(error_of(both).contains("cannot be an initial member"));
+        assert!(error_of(options(1 << 53, &[(1 << 53, "http://a:1")])).contains("too large"));
+        let mut autopilot = options(1, &[(1, "http://a:1")]);
+        autopilot.autopilot = Some(3);
+        assert!(autopilot.check().is_ok());
+        autopilot.autopilot = Some(4);
+        assert!(error_of(autopilot.clone()).contains("--autopilot must be 3, 5 or 7"));
+        autopilot.autopilot = Some(3);
+        autopilot.autopilot_dead_ms = Some(100);
+        assert!(error_of(autopilot).contains("--autopilot-dead-ms"));
+        let mut reserving = options(1, &[(1, "http://a:1")]);
+        for (bytes, is_valid) in [(0, true), (1, false), (20 << 20, true), (8 << 20, false)] {
+            reserving.disk_reserve = Some(bytes);
+            assert_eq!(reserving.check().is_ok(), is_valid, "{bytes}");
         }
-        assert!(wrong(keeping).contains("at least 20971520 bytes, or 0"));
-        let mut leasing = options(1, &[(1, "http://a:1")]);
-        leasing.api.lease_reads = true;
-        let drift = leasing.check().expect("good").config.timing.drift_ppm;
+        assert!(error_of(reserving).contains("at least 20971520 bytes, or 0"));
+        let mut lease_reads = options(1, &[(1, "http://a:1")]);
+        lease_reads.api.lease_reads = true;
+        let drift = lease_reads
+            .check()
+            .expect("the options are valid")
+            .config
+            .timing
+            .drift_ppm;
         assert!(
             drift > 83_333,
             "as fast as chrony corrects a clock: {drift}"
         );
-        leasing.clock_drift_ppm = Some(500_000);
-        assert!(wrong(leasing).contains("nothing of --election-ms-min for a lease"));
+        lease_reads.clock_drift_ppm = Some(500_000);
+        assert!(error_of(lease_reads).contains("nothing of --election-ms-min for a lease"));
         let mut fast = options(1, &[(1, "http://a:1")]);
         fast.heartbeat_ms = Some(400);
-        assert!(wrong(fast).contains("two heartbeats"));
+        assert!(error_of(fast).contains("two heartbeats"));
     }
 }

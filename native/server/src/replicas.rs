@@ -1,5 +1,5 @@
-//! Creates, boots and destroys the replicas of ranges on the disk, as the machine `Node` says. They all share
-//! the log and the connections of the node. Everything here waits for the disk.
+//! Creates, boots and destroys range replicas on disk, as directed by the `Node` state machine. All
+//! replicas share the node's log and connections. Every function here blocks on disk I/O.
 
 use crate::disk::{GroupDisk, Writers};
 use crate::event_loop::Parts;
@@ -32,21 +32,22 @@ pub struct Replicas {
     pub settings: Arc<LocalSettings>,
     pub main: Arc<Inbox>,
     pub writers: Writers,
-    /// The event loop takes a replica from here when its step is done.
+    /// Sends a booted replica to the event loop.
     pub booted: UnboundedSender<Parts>,
-    /// The name of each range that was booted, which the map forgets when that is merged away.
+    /// The name of each booted range. The range map drops the name when the range is merged.
     pub names: Mutex<BTreeMap<u32, String>>,
 }
 
 impl Replicas {
-    /// Carries out a step. A replica that is to be destroyed must not run.
+    /// Executes a step. A replica must be stopped before it is destroyed.
     pub fn carry_out(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
-        let done = self.take_step(range, step);
-        done.map_err(|why| NodeError::Data(format!("range {}: {why}", range.name)))
+        let result = self.take_step(range, step);
+        result.map_err(|err| NodeError::Data(format!("range {}: {err}", range.name)))
     }
 
     fn take_step(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
-        let (group, data) = (range.group, &self.options.data);
+        let group = range.group;
+        let data = &self.options.data;
         let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         match step {
             ReplicaStep::Create(id) => {
@@ -78,21 +79,22 @@ impl Replicas {
         entries: Vec<Entry>,
     ) -> Result<(), NodeError> {
         let log = &self.writers.log;
-        let set = log.call(move |wal| wal.set_replica(group, replica, entries));
-        set.map_err(|why| NodeError::disk(&why.to_string()))
+        let result = log.call(move |wal| wal.set_replica(group, replica, entries));
+        result.map_err(|err| NodeError::disk(&err.to_string()))
     }
 
     /// Boots the replica with this id, which is in the log.
     fn start(&self, range: &KeyRange, id: u64) -> Result<Parts, NodeError> {
         let span = logging::replica(self.options.id, &range.name, id);
-        let _speaks = span.clone().entered();
+        let _span_guard = span.clone().entered();
         let config = Config {
             id: NodeId(id),
             cluster: cluster_of(self.options.cluster, range.group),
             autopilot: None,
             ..self.options.config(new_id()?)
         };
-        let (inbox, metrics) = (Arc::new(self.main.sibling()), Arc::new(Metrics::default()));
+        let inbox = Arc::new(self.main.sibling());
+        let metrics = Arc::new(Metrics::default());
         let disk = self.load(range, id)?;
         Ok(Parts {
             group: range.group,
@@ -110,15 +112,16 @@ impl Replicas {
     }
 
     fn load(&self, range: &KeyRange, id: u64) -> Result<GroupDisk, NodeError> {
-        let (group, log) = (range.group, &self.writers.log);
+        let group = range.group;
+        let log = &self.writers.log;
         let state = log.call(move |wal| Ok(wal.group(group).clone()));
-        let state = state.map_err(|why| NodeError::disk(&why.to_string()))?;
+        let state = state.map_err(|err| NodeError::disk(&err.to_string()))?;
         let others = Others {
             me: NodeId(id),
             noted: None,
             addresses: range.replicas.len() > 1,
         };
-        let repair = |how| log.call(move |wal| wal.repair(group, how));
+        let repair = |method| log.call(move |wal| wal.repair(group, method));
         let disk = GroupDisk::load(&self.options, group, state, None, &others, repair)?;
         if disk.loaded.durable.condition != Condition::Clean {
             warn!("log: {}", disk.condition);
@@ -129,13 +132,13 @@ impl Replicas {
 
 /// Removes the snapshots of a group whose replica is gone.
 pub fn remove_snapshots(data: &Path, group: u32) -> Result<(), NodeError> {
-    let folder = data.join(snapshots_folder(group));
-    if !folder.exists() {
+    let dir = data.join(snapshots_folder(group));
+    if !dir.exists() {
         return Ok(());
     }
-    std::fs::remove_dir_all(folder).map_err(|why| {
+    std::fs::remove_dir_all(dir).map_err(|err| {
         NodeError::Data(format!(
-            "cannot remove the snapshots of group {group}: {why}"
+            "cannot remove the snapshots of group {group}: {err}"
         ))
     })
 }

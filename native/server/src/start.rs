@@ -1,4 +1,4 @@
-//! Starts a node, in a safe order. `stop` stops it.
+//! Node startup. `stop` has the shutdown sequence.
 
 mod listeners;
 mod stop;
@@ -65,16 +65,19 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node on a listening socket; must be called inside a tokio runtime.
+    /// Starts a node on a listening socket. Must be called inside a Tokio runtime.
+    ///
+    /// It validates the options, binds the listeners and recovers the log before it spawns the
+    /// event loop, the API server and the join task.
     ///
     /// # Errors
-    /// Why it cannot start. Nothing is left running then.
+    /// The options, a listener or the data directory cannot be used. No task is left running.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
     pub fn start(mut options: NodeOptions, listener: TcpListener) -> Result<Node, NodeError> {
         let span = logging::node(options.id);
-        let _speaks = span.clone().entered();
+        let _span_guard = span.clone().entered();
         let checked = options.check().map_err(NodeError::Options)?;
         options.check_data()?;
         let tls = options.certificates(&checked)?;
@@ -86,8 +89,8 @@ impl Node {
             .map(raftwerk_api::dns::Sockets::bind)
             .transpose()?;
         let disk = Disk::open(&options, &checked)?;
-        let drawn = || new_id().map_err(NodeError::from);
-        let (boot, seed) = (drawn()?, drawn()?);
+        let boot = new_id()?;
+        let seed = new_id()?;
         disk.say();
         if let Some(tls) = &tls {
             tls.follow();
@@ -97,28 +100,29 @@ impl Node {
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
         let removed = disk.removed;
-        // A removed node connects to no other node; it only answers.
+        // A removed node accepts connections but opens none.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
         let disks = PeerDisks::new(disk.dir)?;
         let mut admission = disks.admission().clone();
         admission.begin(clock::now(), &disk.start);
         disks.publish(&admission);
         let peers = common.peers(&checked, hello, urls, disk.moved, disks);
-        // An earlier run may have ended right after it synced these entries.
+        // The previous process may have crashed after syncing these entries, before acting on them.
         let entries = &disk.main.loaded.durable.entries;
         common.settings.note_logged(entries);
         let noted = peers.levels.note_entries(entries);
         noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
         let mut config = checked.config.clone();
         config.seed = seed;
-        let (metrics, activity) = (Arc::clone(&common.metrics), Arc::clone(&common.activity));
+        let metrics = Arc::clone(&common.metrics);
+        let activity = Arc::clone(&common.activity);
         let writers = Writers::start(&options, disk.wal, metrics, activity);
         let main = disk
             .main
             .boot(config, &writers, &common.inbox, &peers, &common.settings)?;
         let joins = asks_to_join(&main.raft, removed).filter(|_| !options.join.is_empty());
-        let ((work, to_do), (send_booted, booted)) =
-            (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let (helper_sender, helper_receiver) = mpsc::unbounded_channel();
+        let (send_booted, booted) = mpsc::unbounded_channel();
         let replicas = common.replicas(&options, boot, &peers, writers, send_booted);
         let (leader, leaderships) = watch::channel(Leadership::default());
         let parts = common.parts(main, &peers, status);
@@ -127,10 +131,10 @@ impl Node {
             peers: Arc::clone(&peers),
             settings: Arc::clone(&common.settings),
             leader,
-            helper: work,
+            helper: helper_sender,
             booted,
         };
-        // Before the loop runs, because what it records in the data directory at once needs the
+        // Dial before the loop runs, because the loop's first writes to the data directory need the
         // runtime.
         peers.dial_all(options.seeds());
         let machine = options.for_machine(&checked, admission);
@@ -138,17 +142,17 @@ impl Node {
         let (phase, phases) = watch::channel(ShutdownPhase::default());
         let shared = common.shared(&peers, leaderships, phases);
         let api = Arc::new(Api::new(&options.api, options.node_info(&checked), shared));
-        let helper = helper::run(to_do, replicas, Arc::clone(&common.node));
+        let helper = helper::run(helper_receiver, replicas, Arc::clone(&common.node));
         let helper = tokio::spawn(helper.in_current_span());
         let server = serve(api, listeners, dns, Arc::clone(&common.inbox));
         let server = tokio::spawn(server.in_current_span());
         let inbox = Arc::clone(&common.inbox);
         tokio::spawn(warning::warn(options.clone(), inbox, common.settings).in_current_span());
-        let (refuse, refused) = oneshot::channel();
+        let (join_error_sender, refused) = oneshot::channel();
         let join_peers = Arc::clone(&peers);
         let enter = |joining| async move {
-            if let Err(why) = join::enter(options, &join_peers, joining).await {
-                let _ = refuse.send(why);
+            if let Err(err) = join::enter(options, &join_peers, joining).await {
+                let _ = join_error_sender.send(err);
             }
         };
         let joining = joins.map(|joining| tokio::spawn(enter(joining).in_current_span()));
@@ -174,26 +178,26 @@ impl Node {
         })
     }
 
-    /// The address on which it listens.
+    /// The address of `--listen`.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.listens[0].address
     }
 
-    /// Waits until the node has to stop by itself.
+    /// Waits until the node stops on its own.
     ///
     /// # Errors
-    /// Why it had to.
+    /// The failure that stopped it.
     pub async fn ended(&mut self) -> Result<(), NodeError> {
         let end = tokio::select! {
-            Ok(why) = &mut self.refused => return Err(why),
+            Ok(err) = &mut self.refused => return Err(err),
             end = &mut self.end => end,
         };
         end.unwrap_or_else(|_| Err(bug()))
     }
 }
 
-/// What all parts of a node share.
+/// The state that all components of a node share.
 struct Common {
     client: Client,
     settings: Arc<LocalSettings>,
@@ -207,7 +211,8 @@ struct Common {
 
 impl Common {
     fn new(options: &NodeOptions, boot: u64, client: Client) -> Common {
-        let (metrics, node) = (Arc::new(Metrics::default()), NodeHandle::default());
+        let metrics = Arc::new(Metrics::default());
+        let node = NodeHandle::default();
         Common {
             client,
             settings: Arc::default(),
@@ -259,7 +264,7 @@ impl Common {
         }
     }
 
-    /// What the replicas of ranges work with.
+    /// The dependencies of the range replicas.
     fn replicas(
         &self,
         options: &NodeOptions,
@@ -280,7 +285,7 @@ impl Common {
         }
     }
 
-    /// What the HTTP server works with.
+    /// The dependencies of the HTTP server.
     fn shared(
         &self,
         peers: &Arc<Peers>,
@@ -301,7 +306,7 @@ impl Common {
     }
 }
 
-/// The replicas of ranges that the log holds. A crash may have left snapshots of those that are destroyed.
+/// The range replicas in the log. Also removes snapshots that a crash left of destroyed replicas.
 fn replicas_in_log(options: &NodeOptions, disk: &Disk) -> Result<Vec<(u32, Replica)>, NodeError> {
     let ranges = disk.wal.groups().filter(|(group, _)| *group != MAIN);
     let replicas: Vec<_> = ranges.map(|(group, log)| (group, log.replica)).collect();
@@ -311,8 +316,8 @@ fn replicas_in_log(options: &NodeOptions, disk: &Disk) -> Result<Vec<(u32, Repli
     Ok(replicas)
 }
 
-/// Serves clients until the node stops. A node without its listeners could not report that, so a panic
-/// here stops it.
+/// Serves clients until the node stops. A panic here stops the node, which could not otherwise
+/// report that it has lost its listeners.
 async fn serve(
     api: Arc<Api>,
     listeners: Vec<Listener>,
@@ -328,13 +333,13 @@ async fn serve(
 
 type End = oneshot::Receiver<Result<(), NodeError>>;
 
-/// Starts the event loop, which logs in the current span. The receiver learns of its end even if it panics.
+/// Spawns the event loop in the current span. The receiver also completes if the loop panics.
 fn start_loop(mut event_loop: EventLoop) -> (JoinHandle<()>, End) {
     let (report_end, end) = oneshot::channel();
     let span = Span::current();
     let task = tokio::spawn(async move {
         let ended = event_loop.run().instrument(span).await;
-        // That waits for the threads that write to the disk.
+        // Dropping the loop blocks until its disk writer threads exit.
         let _ = spawn_blocking(|| drop(event_loop)).await;
         let _ = report_end.send(ended);
     });
@@ -343,8 +348,8 @@ fn start_loop(mut event_loop: EventLoop) -> (JoinHandle<()>, End) {
 
 /// The error after the event loop has panicked.
 pub(super) fn bug() -> NodeError {
-    let why = "the node has stopped because of a bug. Keep its data directory, and report the message above";
-    NodeError::Fenced(why.to_string())
+    let message = "the node has stopped because of a bug. Keep its data directory, and report the message above";
+    NodeError::Fenced(message.to_string())
 }
 
 fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {

@@ -109,7 +109,8 @@ pub async fn bench(endpoints: &Endpoints, flags: &BenchFlags) -> Result<Output, 
     };
     let mut connections = Vec::new();
     for url in endpoints.urls().iter().cycle().take(count) {
-        let url = PeerUrl::parse(url).map_err(|err| Failure::new("bad_endpoint", err.to_string()))?;
+        let url =
+            PeerUrl::parse(url).map_err(|err| Failure::new("bad_endpoint", err.to_string()))?;
         let opened = Connection::open(endpoints, url, flags.api).await;
         connections.push(opened.map_err(|err| Failure::new("unreachable", err.to_string()))?);
     }

@@ -76,7 +76,8 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     };
     let (from, to) = Default::default();
     Ok(view
-        .plan(&change).map_err(|err| err.to_string())?
+        .plan(&change)
+        .map_err(|err| err.to_string())?
         .map(|plan| Migration { from, to, ..plan }))
 }
 

@@ -7,7 +7,9 @@
 use super::hand_over::{Attempt, Next};
 use super::{Ending, JobId, Output, Placement, Refusal, Task};
 use raftwerk_core::Time;
-use raftwerk_wire::ranges::{Action, Decision, MAIN, NodeLabel, Phase, Progress, RangeChange, RangeChangeError};
+use raftwerk_wire::ranges::{
+    Action, Decision, MAIN, NodeLabel, Phase, Progress, RangeChange, RangeChangeError,
+};
 use raftwerk_wire::reason;
 
 const KEYS_EXIST: &str = "keys exist in that interval, or a backup is being restored; `raftwerk range add` \
@@ -140,7 +142,11 @@ impl Placement {
 
     /// The decision for a requested change. With `migrates`, an added range takes its interval from `main`
     /// even if that is empty, and so continues above every revision that clients have seen there.
-    fn plan(&self, change: &RangeChange, migrates: bool) -> Result<Option<Decision>, RangeChangeError> {
+    fn plan(
+        &self,
+        change: &RangeChange,
+        migrates: bool,
+    ) -> Result<Option<Decision>, RangeChangeError> {
         let view = &self.view;
         let map = &self.view.map;
         if !self.options.migrates_new_ranges {

@@ -266,7 +266,10 @@ impl RangesView {
                 (range.group, std::mem::replace(&mut range.to, at.into()))
             }
             Some(KeyRange { from, to, .. }) => {
-                return Err(RangeChangeError::SplitKeyOutOfBounds { from: from.clone(), to: to.clone() });
+                return Err(RangeChangeError::SplitKeyOutOfBounds {
+                    from: from.clone(),
+                    to: to.clone(),
+                });
             }
             None if name == MAIN => {
                 let next = self.map.ranges.iter().find(|range| *range.from > *at);
@@ -292,15 +295,17 @@ impl RangesView {
     }
 
     /// Migrates all keys of a range to an adjacent range or to `main`.
-    pub(super) fn merge(&self, name: &str, into: &str) -> Result<Option<Decision>, RangeChangeError> {
+    pub(super) fn merge(
+        &self,
+        name: &str,
+        into: &str,
+    ) -> Result<Option<Decision>, RangeChangeError> {
         let Some(range) = self.map.named(name) else {
             return match self.map.hand_over.as_ref() {
                 Some(state) if state.source > 0 && self.map.name_of(state.source) == name => {
                     Ok(None)
                 }
-                _ if name == MAIN => {
-                    Err(RangeChangeError::CannotRemoveMain)
-                }
+                _ if name == MAIN => Err(RangeChangeError::CannotRemoveMain),
                 _ => Err(RangeChangeError::NoSuchRange(name.into())),
             };
         };
@@ -309,7 +314,10 @@ impl RangesView {
         let target = match self.map.named(into) {
             Some(other) if are_adjacent(other, range) || are_adjacent(range, other) => other.group,
             Some(_) => {
-                return Err(RangeChangeError::NotAdjacent { name: name.into(), into: into.into() });
+                return Err(RangeChangeError::NotAdjacent {
+                    name: name.into(),
+                    into: into.into(),
+                });
             }
             None if into == MAIN => 0,
             None => return Err(RangeChangeError::NoSuchRange(into.into())),
@@ -352,7 +360,10 @@ impl RangesView {
         if is_same && state.phase == Phase::Copying {
             return Ok(None);
         }
-        Err(RangeChangeError::MigrationInProgress { from: state.from.clone(), to: state.to.clone() })
+        Err(RangeChangeError::MigrationInProgress {
+            from: state.from.clone(),
+            to: state.to.clone(),
+        })
     }
 
     fn begin(&self, mut state: HandOver) -> Option<Decision> {

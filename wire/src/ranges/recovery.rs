@@ -176,7 +176,10 @@ impl RangesView {
     /// There are no live nodes, or a migration still needs the range's surviving replicas.
     pub fn recover(&self, range: &KeyRange) -> Result<RangeMap, RangeChangeError> {
         if let Some(target) = self.awaited_target(range) {
-            return Err(RangeChangeError::OnlyCopy { name: range.name.clone(), target: target.into() });
+            return Err(RangeChangeError::OnlyCopy {
+                name: range.name.clone(),
+                target: target.into(),
+            });
         }
         let mut view = self.clone();
         view.map.ranges.retain(|other| other.group != range.group);

@@ -53,10 +53,10 @@ impl RangesView {
 
     fn check_range_limit(&self, name: &str) -> Result<(), RangeChangeError> {
         match self.map.named(name) {
-            None if self.map.ranges.len() >= MAX_RANGES => {
-                Err(RangeChangeError::TooManyRanges)
+            None if self.map.ranges.len() >= MAX_RANGES => Err(RangeChangeError::TooManyRanges),
+            None if self.map.next_group() as usize > MAX_GROUPS => {
+                Err(RangeChangeError::GroupIdsExhausted)
             }
-            None if self.map.next_group() as usize > MAX_GROUPS => Err(RangeChangeError::GroupIdsExhausted),
             _ => Ok(()),
         }
     }
@@ -65,7 +65,12 @@ impl RangesView {
     ///
     /// # Errors
     /// Why it is not possible.
-    pub fn add(&self, name: &str, from: &str, to: &str) -> Result<Option<Decision>, RangeChangeError> {
+    pub fn add(
+        &self,
+        name: &str,
+        from: &str,
+        to: &str,
+    ) -> Result<Option<Decision>, RangeChangeError> {
         check_name(name)?;
         if from.len().max(to.len()) > MAX_SHORT_KEY_BYTES || (!to.is_empty() && from >= to) {
             return Err(RangeChangeError::InvalidBounds);
@@ -87,7 +92,11 @@ impl RangesView {
         if let Some(KeyRange { name, from, to, .. }) =
             others.find(|other| other.keys().overlap(&keys).is_some())
         {
-            return Err(RangeChangeError::Overlap { name: name.clone(), from: from.clone(), to: to.clone() });
+            return Err(RangeChangeError::Overlap {
+                name: name.clone(),
+                from: from.clone(),
+                to: to.clone(),
+            });
         }
         let placement = Placement::new(self);
         let mut fewest_leaders = usize::MAX;
@@ -123,7 +132,12 @@ impl RangesView {
     }
 
     /// An operator's replica move. It pins the range, so that balancing does not undo it.
-    fn move_replica(&self, name: &str, from: u64, to: u64) -> Result<Option<Decision>, RangeChangeError> {
+    fn move_replica(
+        &self,
+        name: &str,
+        from: u64,
+        to: u64,
+    ) -> Result<Option<Decision>, RangeChangeError> {
         let range = self
             .map
             .named(name)
@@ -139,7 +153,11 @@ impl RangesView {
             return Err(RangeChangeError::MoveInProgress(busy.name.clone()));
         }
         if has_replica(to) || !has_replica(from) {
-            return Err(RangeChangeError::InvalidMove { name: name.into(), from, to });
+            return Err(RangeChangeError::InvalidMove {
+                name: name.into(),
+                from,
+                to,
+            });
         }
         if !self.health(to).is_alive() || !self.map.label(to).serves() {
             return Err(RangeChangeError::UnusableNode(to));

@@ -1,5 +1,5 @@
-//! A backup of all groups at one moment. [`Rounds`] decides how that is found; this file asks the leaders
-//! of the groups (`pins`), and fetches their copies.
+//! A consistent backup of all groups. [`Rounds`] has the algorithm that finds a consistent cut. This
+//! module asks each group's leader to pin a copy of its store (`pins`), and then fetches the copies.
 
 use super::pins::{HOLD, SILENCE, Size, Step, pin, take_step};
 use super::{STALL_TIMEOUT, head_of};
@@ -25,7 +25,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{sleep, timeout};
 
-/// The copies of all groups, which their leaders keep as long as this exists.
+/// A consistent cut: one copy of each group's store, which its leader retains until this is dropped.
 pub struct Moment {
     /// Length of the backup in bytes.
     pub length: u64,
@@ -33,7 +33,7 @@ pub struct Moment {
     pub revisions: Vec<u64>,
     pins: Vec<Pin>,
     backup: Backup,
-    _keeping: oneshot::Sender<()>,
+    _keep_alive: oneshot::Sender<()>,
 }
 
 /// The copy of one group, and the node that has it.
@@ -44,20 +44,21 @@ struct Pin {
     revision: u64,
 }
 
-/// The way to the nodes that work on one backup.
+/// A client for the nodes that take part in one backup.
 #[derive(Clone)]
 struct Backup {
     id: u64,
     main: Arc<Group>,
-    /// Its own connections, so that a backup delays no client request.
+    /// Dedicated connections, so that a backup delays no client request.
     forwarder: Arc<Mutex<Forwarder>>,
 }
 
 impl Moment {
-    /// Finds a moment, and has the copies prepared.
+    /// Finds a consistent cut, pins each group's copy and measures the backup.
     pub async fn take(groups: &Groups) -> Result<Moment, ApiError> {
         let settings = groups.node.settings();
-        let (map, ranges) = (&settings.ranges, &settings.ranges.ranges);
+        let map = &settings.ranges;
+        let ranges = &map.ranges;
         let backup = Backup {
             id: new_id().map_err(|err| ApiError::new(ErrorKind::Internal, err.to_string()))?,
             main: Arc::clone(&groups.main),
@@ -66,19 +67,20 @@ impl Moment {
                 &groups.node.machine.inbox,
             ))),
         };
-        let (_keeping, dropped) = oneshot::channel();
+        let (_keep_alive, dropped) = oneshot::channel();
         tokio::spawn(backup.clone().keep_until(dropped));
-        let mut all = vec![Arc::clone(&groups.main)];
-        all.extend(ranges.iter().map(|range| groups.of_range(range, false)));
-        let (hold, until) = (Span(HOLD.as_micros() as u64), clock::now() + REQUEST);
-        let mut rounds = Rounds::new(map.clone(), hold, until);
-        let pins = backup.agree(&mut rounds, &all).await?;
+        let mut all_groups = vec![Arc::clone(&groups.main)];
+        all_groups.extend(ranges.iter().map(|range| groups.of_range(range, false)));
+        let hold = Span(HOLD.as_micros() as u64);
+        let deadline = clock::now() + REQUEST;
+        let mut rounds = Rounds::new(map.clone(), hold, deadline);
+        let pins = backup.agree(&mut rounds, &all_groups).await?;
         groups.main.refresh_settings(true).await?;
         if !rounds.fits(&groups.node.settings().ranges) {
             return Err(old_map());
         }
 
-        let parts = pins.iter().zip(&all).skip(1);
+        let parts = pins.iter().zip(&all_groups).skip(1);
         let parts = parts.map(|(pin, group)| backup.measure(*pin, head_of(group), &rounds, map));
         let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
         let head = Head {
@@ -95,35 +97,36 @@ impl Moment {
             revisions: sizes.iter().map(|size| size.revision).collect(),
             pins,
             backup,
-            _keeping,
+            _keep_alive,
         })
     }
 
-    /// Fetches the backup and writes it, on a thread that may block.
-    pub fn write(&self, to: &mut dyn Write) -> io::Result<()> {
+    /// Fetches the backup and writes it. Must run on a blocking thread.
+    pub fn write(&self, output: &mut dyn Write) -> io::Result<()> {
         let runtime = Handle::current();
         for pin in &self.pins {
             loop {
-                let piece = runtime.block_on(self.backup.ask(pin.node, Step::Read(pin.group)));
-                let piece = piece.map_err(|why| io::Error::other(why.problem().detail.clone()))?;
-                if piece.is_empty() {
+                let chunk = runtime.block_on(self.backup.ask(pin.node, Step::Read(pin.group)));
+                let chunk = chunk.map_err(|err| io::Error::other(err.problem().detail.clone()))?;
+                if chunk.is_empty() {
                     break;
                 }
-                to.write_all(&piece)?;
+                output.write_all(&chunk)?;
             }
         }
-        to.flush()
+        output.flush()
     }
 }
 
 impl Backup {
-    /// Makes rounds until two agree.
+    /// Pins all groups repeatedly, until two consecutive rounds see the same revisions.
     async fn agree(
         &self,
         rounds: &mut Rounds,
         groups: &[Arc<Group>],
     ) -> Result<Vec<Pin>, ApiError> {
-        let (mut next, mut pins) = (Next::FIRST, Vec::new());
+        let mut next = Next::FIRST;
+        let mut pins = Vec::new();
         loop {
             match next {
                 Next::Round { pause, hold } => {
@@ -135,13 +138,13 @@ impl Backup {
                     next = rounds.after_round(clock::now(), revisions);
                 }
                 Next::Confirm => {
-                    tokio::spawn(self.clone().tell_all(Step::Resume));
+                    tokio::spawn(self.clone().broadcast(Step::Resume));
                     return Ok(pins);
                 }
                 Next::NoMoment => {
-                    let why = "cannot take a consistent backup because the ranges kept changing. \
+                    let message = "cannot take a consistent backup because the ranges kept changing. \
                                Try again, or back up each range with --range";
-                    return Err(ApiError::new(ErrorKind::Overloaded, why));
+                    return Err(ApiError::new(ErrorKind::Overloaded, message));
                 }
             }
         }
@@ -180,19 +183,20 @@ impl Backup {
 
     async fn keep_until(self, mut dropped: oneshot::Receiver<()>) {
         while timeout(SILENCE / 4, &mut dropped).await.is_err() {
-            tokio::spawn(self.clone().tell_all(Step::Keep));
+            tokio::spawn(self.clone().broadcast(Step::Keep));
         }
-        self.tell_all(Step::Release).await;
+        self.broadcast(Step::Release).await;
     }
 
-    /// Any node may have led a group in some round. One that misses this has its time limits.
-    async fn tell_all(self, step: Step) {
+    /// Sends a step to every node, since any may have led a group in some round. A node that misses
+    /// it releases its pins after a timeout.
+    async fn broadcast(self, step: Step) {
         let nodes = self.main.node.known_nodes().into_iter();
-        let asked = nodes.map(|(node, _)| self.ask(node, step.clone()));
-        join_all(Vec::from_iter(asked)).await;
+        let requests = nodes.map(|(node, _)| self.ask(node, step.clone()));
+        join_all(Vec::from_iter(requests)).await;
     }
 
-    /// A step that concerns a node, whether or not that still has its replica.
+    /// Executes a step on a node, even if that node no longer has the replica.
     async fn ask(&self, node: u64, step: Step) -> Result<Bytes, ApiError> {
         let response = async {
             if node == self.main.node.id {

@@ -1,7 +1,7 @@
-//! The backups that a node writes by itself, at an interval (`--backup-dir`).
+//! Scheduled backups (`--backup-dir`).
 //!
-//! Time and revision are in the name of each file, so the folder is all the state there is, and a node
-//! that starts again keeps its rhythm.
+//! Each file name includes the time and revision, so the directory is the only state, and the
+//! schedule continues across restarts.
 //!
 //! A cluster that replaces a lost one writes to a subdirectory until it is restored, so that the lost
 //! cluster's last backup remains the newest file.
@@ -26,11 +26,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-/// Longest wait after a failure, in seconds.
-const RETRY: u64 = 60;
+/// The maximum delay after a failure, in seconds.
+const RETRY_SECONDS: u64 = 60;
 
 /// Another node's partial file is abandoned after this long without a write.
-const ABANDONED: Duration = Duration::from_secs(3_600);
+const ABANDONED_AFTER: Duration = Duration::from_secs(3_600);
 
 /// Where and how often a node writes backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,18 +60,18 @@ pub struct Backups {
     pub is_unrestored: AtomicBool,
     /// When the data directory was created. Older backups are of data that was lost, and are never removed.
     created: SystemTime,
-    /// When the newest one was made, or else when the node started; in seconds since 1970.
+    /// The Unix time of the newest backup, or of the node's start if there is none.
     newest: AtomicU64,
     /// Why the last attempt failed, if it did.
     pub failure: watch::Sender<Option<String>>,
 }
 
 /// Writes a backup.
-type Content = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+type WriteBackup = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
-/// A file in the folder.
+/// A backup file, as described by its name.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Saved {
+struct BackupFile {
     time: u64,
     revision: u64,
     cluster: String,
@@ -99,7 +99,7 @@ impl Backups {
         }
     }
 
-    /// The metric: its name, its help and its value.
+    /// The name, help text and value of the backup age metric.
     pub fn age(&self) -> (&'static str, &'static str, usize) {
         let help = "Age of the newest scheduled backup, or the uptime if there is none. Requires \
                     --backup-dir";
@@ -117,10 +117,10 @@ impl Backups {
     /// Whether the newest file holds data that this cluster does not continue.
     fn would_shadow(&self, revision: u64, is_restored: bool) -> bool {
         let newest = files_in(&self.schedule.dir)
-            .filter(|one| one.is_complete)
+            .filter(|file| file.is_complete)
             .max();
         newest
-            .filter(|one| self.predates(one))
+            .filter(|file| self.predates(file))
             .is_some_and(|newest| {
                 // A wiped cluster may keep its ID and overtake the old revision. The subdirectory records
                 // that it was once behind, which a replaced node never is.
@@ -132,7 +132,7 @@ impl Backups {
     /// Writes a backup unless the cluster is unused, and then removes the old ones.
     fn save(
         &self,
-        write: Content,
+        write: WriteBackup,
         time: u64,
         revision: u64,
         is_restored: bool,
@@ -142,9 +142,12 @@ impl Backups {
             true => self.unrestored_dir(),
             false => self.schedule.dir.clone(),
         };
-        let failed = |err| ScheduleError::Write { dir: dir.clone(), err };
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        made.map_err(failed)?;
+        let failed = |err| ScheduleError::Write {
+            dir: dir.clone(),
+            err,
+        };
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+        created.map_err(failed)?;
         if revision <= 1 {
             return Ok(None);
         }
@@ -157,7 +160,9 @@ impl Backups {
         self.prune(revision);
         let partial = Partial::begin(&path).map_err(|err| ScheduleError::File(err.into()))?;
         write(&mut BufWriter::new(&partial.file)).map_err(failed)?;
-        partial.finish(true).map_err(|err| ScheduleError::File(err.into()))?;
+        partial
+            .finish(true)
+            .map_err(|err| ScheduleError::File(err.into()))?;
         self.newest.store(time, Relaxed);
         self.prune(revision);
         Ok(Some(path))
@@ -165,51 +170,51 @@ impl Backups {
 
     fn prune(&self, revision: u64) {
         for old in self.surplus(revision) {
-            if let Err(why) = std::fs::remove_file(&old) {
-                warn!("cannot remove the old backup {}: {why}", old.display());
+            if let Err(err) = std::fs::remove_file(&old) {
+                warn!("cannot remove the old backup {}: {err}", old.display());
             }
         }
     }
 
-    /// The files that are not kept. One of a later revision stays: the cluster has lost its data, and
-    /// its new backups must not displace those that are needed now.
+    /// The files to delete. Backups of a later revision are kept: the cluster has lost its data,
+    /// and its new backups must not displace those needed to restore it.
     fn surplus(&self, revision: u64) -> Vec<PathBuf> {
-        let mut surplus = Vec::from_iter(self.saved().filter(|one| one.revision <= revision));
+        let mut surplus = Vec::from_iter(self.saved().filter(|file| file.revision <= revision));
         // By revision first, since the clock may have been set back.
-        surplus.sort_by_key(|one| (one.revision, one.time));
+        surplus.sort_by_key(|file| (file.revision, file.time));
         surplus.truncate(surplus.len().saturating_sub(self.schedule.keep));
         surplus.extend(
             self.files()
-                .filter(|one| !one.is_complete && self.is_abandoned(one)),
+                .filter(|file| !file.is_complete && self.is_abandoned(file)),
         );
-        surplus.into_iter().map(|one| one.path).collect()
+        surplus.into_iter().map(|file| file.path).collect()
     }
 
     /// A writer locks its partial file, but not every network file system shares locks between hosts.
-    fn is_abandoned(&self, partial: &Saved) -> bool {
+    fn is_abandoned(&self, partial: &BackupFile) -> bool {
         let written = modified(&partial.path);
-        let is_old =
-            written.is_some_and(|at| at < self.created || at + ABANDONED < SystemTime::now());
+        let is_old = written
+            .is_some_and(|time| time < self.created || time + ABANDONED_AFTER < SystemTime::now());
         (self.is_own(partial) || is_old)
             && File::open(&partial.path).is_ok_and(|file| file.try_lock_shared().is_ok())
     }
 
     /// The complete backups written from this data directory.
-    fn saved(&self) -> impl Iterator<Item = Saved> {
+    fn saved(&self) -> impl Iterator<Item = BackupFile> {
         self.files()
-            .filter(|one| one.is_complete && self.is_own(one) && !self.predates(one))
+            .filter(|file| file.is_complete && self.is_own(file) && !self.predates(file))
     }
 
-    fn files(&self) -> impl Iterator<Item = Saved> {
+    fn files(&self) -> impl Iterator<Item = BackupFile> {
         files_in(&self.schedule.dir).chain(files_in(&self.unrestored_dir()))
     }
 
-    fn is_own(&self, file: &Saved) -> bool {
+    fn is_own(&self, file: &BackupFile) -> bool {
         file.cluster == self.cluster && file.node == self.node
     }
 
     /// Whether a file is older than the data directory.
-    fn predates(&self, file: &Saved) -> bool {
+    fn predates(&self, file: &BackupFile) -> bool {
         let created = self.created.duration_since(SystemTime::UNIX_EPOCH);
         // Names survive copying, but have a resolution of only one second.
         match file.time.cmp(&created.unwrap_or_default().as_secs()) {
@@ -220,22 +225,22 @@ impl Backups {
 }
 
 /// The scheduled backups of all nodes and clusters in a directory.
-fn files_in(dir: &Path) -> impl Iterator<Item = Saved> + use<> {
+fn files_in(dir: &Path) -> impl Iterator<Item = BackupFile> + use<> {
     let files = std::fs::read_dir(dir).into_iter().flatten();
     files.filter_map(|file| {
         let path = file.ok()?.path();
-        let (name, ending) = path.file_name()?.to_str()?.split_once('.')?;
+        let (name, extension) = path.file_name()?.to_str()?.split_once('.')?;
         let [cluster, node, time, revision] = Vec::from_iter(name.split('-'))[..] else {
             return None;
         };
         ["backup", "backup.partial"]
-            .contains(&ending)
-            .then_some(Saved {
+            .contains(&extension)
+            .then_some(BackupFile {
                 time: time.parse().ok()?,
                 revision: revision.strip_prefix('r')?.parse().ok()?,
                 cluster: cluster.to_string(),
                 node: node.strip_prefix("node")?.parse().ok()?,
-                is_complete: ending == "backup",
+                is_complete: extension == "backup",
                 path: path.clone(),
             })
     })
@@ -247,8 +252,9 @@ pub async fn keep_schedule(groups: &Groups) {
     let Some(backups) = &main.node.backups else {
         return std::future::pending().await;
     };
-    let (interval, own) = (backups.schedule.interval, Arc::clone(backups));
-    let saved = spawn_blocking(move || own.saved().max())
+    let interval = backups.schedule.interval;
+    let scanner = Arc::clone(backups);
+    let saved = spawn_blocking(move || scanner.saved().max())
         .await
         .unwrap_or_default();
     let mut wait = 0;
@@ -260,21 +266,25 @@ pub async fn keep_schedule(groups: &Groups) {
         sleep(Duration::from_secs(wait)).await;
         let mut leader = main.leader.clone();
         drop(leader.wait_for(|known| known.leader.is_some()).await);
-        let began = now();
-        let outcome = back_up(groups, Arc::clone(backups), began).await;
-        backups.failure.send_replace(outcome.as_ref().err().map(ToString::to_string));
+        let started_at = now();
+        let outcome = back_up(groups, Arc::clone(backups), started_at).await;
+        backups
+            .failure
+            .send_replace(outcome.as_ref().err().map(ToString::to_string));
         wait = match outcome {
             Ok(None) => {
-                backups.newest.store(began, Relaxed);
-                interval.min(RETRY)
+                backups.newest.store(started_at, Relaxed);
+                interval.min(RETRY_SECONDS)
             }
             Ok(Some(path)) => {
                 info!("wrote the backup {}", path.display());
-                interval.saturating_sub(now().saturating_sub(began)).max(1)
+                interval
+                    .saturating_sub(now().saturating_sub(started_at))
+                    .max(1)
             }
-            Err(why) => {
-                warn!("cannot write a backup; will try again: {why}");
-                interval.min(RETRY)
+            Err(err) => {
+                warn!("cannot write a backup; will try again: {err}");
+                interval.min(RETRY_SECONDS)
             }
         };
     }
@@ -324,15 +334,15 @@ fn is_restored(store: &Store) -> bool {
 }
 
 /// A backup of the cluster, and the highest revision of its groups.
-async fn content(groups: &Groups, store: Store) -> Result<(Content, u64), ApiError> {
+async fn content(groups: &Groups, store: Store) -> Result<(WriteBackup, u64), ApiError> {
     if groups.node.settings().ranges.groups().next().is_none() {
         let revision = store.revision();
         let copy = copy_with(head_of(&groups.main), store, Default::default()).await?;
-        return Ok((Box::new(move |to| copy.write(to)), revision));
+        return Ok((Box::new(move |output| copy.write(output)), revision));
     }
     let moment = Moment::take(groups).await?;
     let revision = moment.revisions.iter().copied().fold(0, u64::max);
-    Ok((Box::new(move |to| moment.write(to)), revision))
+    Ok((Box::new(move |output| moment.write(output)), revision))
 }
 
 fn modified(path: &Path) -> Option<SystemTime> {
@@ -351,8 +361,9 @@ mod tests {
 
     #[test]
     fn surplus_backups_are_removed_even_if_the_new_one_fails() {
-        let folder = tempfile::tempdir().unwrap();
-        let (dir, later) = (folder.path().to_path_buf(), now() + 1_000);
+        let temp_dir = tempfile::tempdir().unwrap();
+        let dir = temp_dir.path().to_path_buf();
+        let later = now() + 1_000;
         let names = ["r2.backup", "r3.backup", "r4.backup.partial", "r99.backup"];
         let files = names.map(|name| dir.join(format!("c-node1-{later}-{name}")));
         files
@@ -363,8 +374,8 @@ mod tests {
             interval: 1,
             keep: 1,
         };
-        let backups = Backups::new(schedule, "c", 1, folder.path());
-        let full: Content = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
+        let backups = Backups::new(schedule, "c", 1, temp_dir.path());
+        let full: WriteBackup = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
         assert!(backups.save(full, later, 5, false).is_err());
         assert_eq!(files.map(|file| file.exists()), [false, true, false, true]);
     }
@@ -380,12 +391,15 @@ mod tests {
     }
 
     #[test]
-    fn only_a_cluster_that_continues_the_data_writes_next_to_its_backups() {
+    fn new_cluster_does_not_shadow_a_lost_clusters_backups() {
         let dir = tempfile::tempdir().unwrap();
         let [same, other] = ["c", "d"].map(|cluster| after_a_loss(dir.path(), cluster));
         assert!(!same.would_shadow(5, false), "only a node was replaced");
         // The cluster was wiped, and starts again at revision 1.
-        assert_eq!(same.save(Box::new(|_| Ok(())), now(), 1, false).unwrap(), None);
+        assert_eq!(
+            same.save(Box::new(|_| Ok(())), now(), 1, false).unwrap(),
+            None
+        );
         for new in [same, other] {
             assert!(new.would_shadow(2, false) && new.would_shadow(9, false));
             assert!(!new.would_shadow(2, true));
@@ -405,7 +419,7 @@ mod tests {
         let (abandoned, _) = partial("c-node2-8-r99", SystemTime::UNIX_EPOCH);
         let (_, locked) = partial("c-node3-8-r99", SystemTime::UNIX_EPOCH);
         locked.lock().unwrap();
-        partial("d-node2-8-r2", SystemTime::now() + ABANDONED);
+        partial("d-node2-8-r2", SystemTime::now() + ABANDONED_AFTER);
         partial("monday", SystemTime::UNIX_EPOCH);
         assert_eq!(backups.surplus(2), [abandoned]);
     }

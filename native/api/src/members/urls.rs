@@ -38,7 +38,8 @@ const RESERVATION_TTL: Duration = REQUEST.saturating_mul(2);
 
 /// The URL of a new member. With TLS it is `https://`, however it was written.
 pub fn parse(main: &Group, text: &str) -> Result<PeerUrl, ApiError> {
-    let mut url = PeerUrl::parse(text).map_err(|err| ApiError::new(ErrorKind::BadUrl, err.to_string()))?;
+    let mut url =
+        PeerUrl::parse(text).map_err(|err| ApiError::new(ErrorKind::BadUrl, err.to_string()))?;
     url.tls |= main.node.own_url.tls;
     Ok(url)
 }

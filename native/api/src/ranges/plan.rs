@@ -105,20 +105,36 @@ async fn usage_of(ranges: &Ranges, name: &str, migration: &Migration) -> Result<
 /// Why the stored data prevents a merge.
 #[derive(Debug)]
 enum MergeError {
-    KeysOutsideBounds { range: String, example: String, count: u64 },
-    OverQuota { range: String, bytes: u64, quota: u64 },
+    KeysOutsideBounds {
+        range: String,
+        example: String,
+        count: u64,
+    },
+    OverQuota {
+        range: String,
+        bytes: u64,
+        quota: u64,
+    },
 }
 
 impl fmt::Display for MergeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            MergeError::KeysOutsideBounds { range, example, count } => write!(
+            MergeError::KeysOutsideBounds {
+                range,
+                example,
+                count,
+            } => write!(
                 f,
                 "{range} has keys outside its bounds, such as {example:?}, and the merge would \
                  lose {}; review them with `raftwerk list --range {range}`",
                 counted(*count, "key")
             ),
-            MergeError::OverQuota { range, bytes, quota } => write!(
+            MergeError::OverQuota {
+                range,
+                bytes,
+                quota,
+            } => write!(
                 f,
                 "{range} would hold {} with a quota of {}, so the whole cluster would reject new \
                  data; delete keys or raise --quota-bytes first",
@@ -135,12 +151,20 @@ fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<
         (&migration.target, &target.inside),
     ] {
         if let Some(key) = &blocking.first_key {
-            return Err(MergeError::KeysOutsideBounds { range: name.clone(), example: key.clone(), count: blocking.keys });
+            return Err(MergeError::KeysOutsideBounds {
+                range: name.clone(),
+                example: key.clone(),
+                count: blocking.keys,
+            });
         }
     }
     let merged = target.outside.bytes + source.inside.bytes;
     match target.quota {
-        Some(quota) if merged >= quota && source.inside.keys > 0 => Err(MergeError::OverQuota { range: migration.target.clone(), bytes: merged, quota }),
+        Some(quota) if merged >= quota && source.inside.keys > 0 => Err(MergeError::OverQuota {
+            range: migration.target.clone(),
+            bytes: merged,
+            quota,
+        }),
         _ => Ok(()),
     }
 }

@@ -195,7 +195,9 @@ impl Operation for Recover<'_> {
                 Some(_) => Err(impossible(&format!("range {} has a majority", range.name))),
             };
         }
-        let next = view.recover(range).map_err(|err| impossible(&err.to_string()))?;
+        let next = view
+            .recover(range)
+            .map_err(|err| impossible(&err.to_string()))?;
         if !main.is_importing() {
             // This only raises the feature level, because an older member would misread the new
             // map.

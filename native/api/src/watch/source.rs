@@ -55,7 +55,7 @@ impl Source {
         }))
     }
 
-    /// The next piece of the event after its [`head`]. Returns `None` when the event is complete.
+    /// The next chunk of the event after its [`head`]. Returns `None` when the event is complete.
     pub async fn piece(&mut self) -> io::Result<Option<Bytes>> {
         match self {
             Source::Local(stream, first) => match first.take() {
@@ -90,11 +90,11 @@ impl Events {
     }
 
     async fn start(&mut self) -> Result<Option<Start>, ApiError> {
-        let unreadable = |why: String| ApiError::new(ErrorKind::UnreadableEvent, why);
+        let unreadable = |message: String| ApiError::new(ErrorKind::UnreadableEvent, message);
         let mut text = Vec::new();
         while self.fill().await.map_err(|_| ApiError::no_leader())? {
             let end = self.unread.iter().position(|byte| b"[\n".contains(byte));
-            let length = end.map_or(self.unread.len(), |at| at + 1);
+            let length = end.map_or(self.unread.len(), |index| index + 1);
             text.extend_from_slice(&self.unread.split_to(length));
             if text.len() > BUDGET_MEDIUM {
                 return Err(unreadable("an event has an unknown format".to_string()));
@@ -121,7 +121,7 @@ impl Events {
                     Some(WatchEvent::Update(_)) => {
                         return Err(unreadable("an event has an unknown format".to_string()));
                     }
-                    Some(WatchEvent::End(why)) => return Err(ApiError::from_problem(why)),
+                    Some(WatchEvent::End(problem)) => return Err(ApiError::from_problem(problem)),
                     None => text.clear(),
                 }
             }
@@ -136,7 +136,8 @@ impl Events {
         if !self.fill().await? {
             return Err(UnexpectedEof.into());
         }
-        let (mut rest, mut length) = (&self.unread[..], 0);
+        let mut rest = &self.unread[..];
+        let mut length = 0;
         while self.open_lines > 0 && !rest.is_empty() {
             length += rest.skip_until(b'\n')?;
             self.open_lines -= u8::from(self.unread[length - 1] == b'\n');
@@ -184,7 +185,8 @@ mod tests {
             );
             let mut events = Events::new(Body::from_stream(futures_util::stream::iter(chunks)));
             for (revision, expected) in [(4, ""), (15, changes)] {
-                let (has_changes, mut rest) = (!expected.is_empty(), Vec::new());
+                let has_changes = !expected.is_empty();
+                let mut rest = Vec::new();
                 assert_eq!(
                     events.start().await.unwrap(),
                     Some(Start {

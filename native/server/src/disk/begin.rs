@@ -62,7 +62,8 @@ pub fn begin(
     let first = first_state(options, identity);
     let state = wal.group(MAIN);
     if *state == State::default() {
-        wal.append(&[(MAIN, first_write(&first))]).map_err(std::io::Error::other)?;
+        wal.append(&[(MAIN, first_write(&first))])
+            .map_err(std::io::Error::other)?;
     } else if *state != first {
         return Err(std::io::Error::other(NO_IDENTITY));
     }

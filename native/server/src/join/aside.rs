@@ -1,7 +1,7 @@
-//! Sets the data of a removed node aside, so that a new node can start in its directory.
+//! Archives a removed node's data, so that a new node can start in its directory.
 //!
-//! Only the data before the last removal is kept. While the folder [`DRAFT`] exists, the move is
-//! unfinished, and the next start continues it.
+//! Only the latest archive is kept. While the directory [`STAGING_DIR`] exists, archiving is
+//! incomplete, and the next start resumes it.
 
 use super::record;
 use raftwerk_channels::error::NodeError;
@@ -10,21 +10,22 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The folder with the old data.
-const OLD: &str = "before-removal";
+/// The archived data.
+const ARCHIVE_DIR: &str = "before-removal";
 
-const DRAFT: &str = "before-removal.new";
+const STAGING_DIR: &str = "before-removal.new";
 
-/// What does not belong to one life of a node.
-const STAYS: [&str; 4] = [DRAFT, "lock", "tls", "lost+found"];
+/// Entries that are not tied to a node ID, and so are not archived.
+const PRESERVED: [&str; 4] = [STAGING_DIR, "lock", "tls", "lost+found"];
 
-/// Makes the next start set the data aside.
+/// Makes the next start archive the data.
 pub fn schedule(data: &Path) -> Result<(), NodeError> {
-    let made = fs::create_dir_all(data.join(DRAFT)).and_then(|()| sync(data));
-    made.map_err(|why| cannot_move(data, &why))
+    let created = fs::create_dir_all(data.join(STAGING_DIR)).and_then(|()| sync(data));
+    created.map_err(|err| archive_error(data, &err))
 }
 
-/// Sets the data aside if the node was removed, and returns where. `needed`: files that flags name.
+/// Archives the data if the node was removed, and returns the archive's path. The files in `needed`
+/// stay, because flags refer to them.
 ///
 /// # Errors
 /// The directory is in use, or cannot be changed.
@@ -32,7 +33,7 @@ pub fn set_aside_if_removed(
     data: &Path,
     needed: &[&PathBuf],
 ) -> Result<Option<PathBuf>, NodeError> {
-    if !data.join(DRAFT).exists()
+    if !data.join(STAGING_DIR).exists()
         && !matches!(read_small(&data.join("removed.json")), Ok(Some(true)))
     {
         return Ok(None);
@@ -40,37 +41,39 @@ pub fn set_aside_if_removed(
     let _locked = DataDir::lock(data)?;
     check_layout(data).map_err(NodeError::Newer)?;
     schedule(data)?;
-    move_all(data, needed).map_err(|why| cannot_move(data, &why))?;
+    move_all(data, needed).map_err(|err| archive_error(data, &err))?;
     record::write(&record::new(true)?, data)?;
-    let finished = fs::rename(data.join(DRAFT), data.join(OLD)).and_then(|()| sync(data));
-    finished.map_err(|why| cannot_move(data, &why))?;
-    Ok(Some(data.join(OLD)))
+    let finished =
+        fs::rename(data.join(STAGING_DIR), data.join(ARCHIVE_DIR)).and_then(|()| sync(data));
+    finished.map_err(|err| archive_error(data, &err))?;
+    Ok(Some(data.join(ARCHIVE_DIR)))
 }
 
 fn move_all(data: &Path, needed: &[&PathBuf]) -> io::Result<()> {
-    if data.join(OLD).exists() {
-        fs::remove_dir_all(data.join(OLD))?;
+    if data.join(ARCHIVE_DIR).exists() {
+        fs::remove_dir_all(data.join(ARCHIVE_DIR))?;
     }
     let needed: Vec<PathBuf> = needed.iter().flat_map(|path| path.canonicalize()).collect();
     for entry in fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()? {
-        let (name, path) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let path = entry.path();
         let is_needed = path
             .canonicalize()
             .is_ok_and(|real| needed.iter().any(|file| file.starts_with(&real)));
-        if !is_needed && !STAYS.iter().any(|stays| name == *stays) {
-            fs::rename(path, data.join(DRAFT).join(name))?;
+        if !is_needed && !PRESERVED.iter().any(|preserved| name == *preserved) {
+            fs::rename(path, data.join(STAGING_DIR).join(name))?;
         }
     }
-    sync(&data.join(DRAFT))
+    sync(&data.join(STAGING_DIR))
 }
 
-fn sync(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+fn sync(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
 }
 
-fn cannot_move(data: &Path, why: &io::Error) -> NodeError {
+fn archive_error(data: &Path, err: &io::Error) -> NodeError {
     NodeError::Data(format!(
-        "this node was removed from its cluster and cannot archive the data in {}: {why}. Empty \
+        "this node was removed from its cluster and cannot archive the data in {}: {err}. Empty \
          the directory and restart the node",
         data.display()
     ))
@@ -81,9 +84,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_old_life_is_kept_and_an_interrupted_move_is_finished() {
-        let place = tempfile::tempdir().unwrap();
-        let (data, config) = (place.path(), place.path().join("node.toml"));
+    fn keeps_one_archive_and_resumes_an_interrupted_move() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let data = temp_dir.path();
+        let config = data.join("node.toml");
         let write = |name: &str| {
             fs::create_dir_all(data.join(name).parent().unwrap()).unwrap();
             fs::write(data.join(name), "true").unwrap();
@@ -101,7 +105,9 @@ mod tests {
             .for_each(write);
         let old = run().unwrap();
         assert!(
-            old.join("log/1").exists() && !old.join("ranges").exists() && !old.join(OLD).exists()
+            old.join("log/1").exists()
+                && !old.join("ranges").exists()
+                && !old.join(ARCHIVE_DIR).exists()
         );
         assert!(config.exists() && data.join("tls/ca.pem").exists());
         assert!(record::read(data).unwrap().unwrap().was_member);

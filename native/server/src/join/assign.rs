@@ -1,5 +1,5 @@
-//! Gets an id and a cluster for a node without `--id`, by driving a [`Search`]. Afterwards the node
-//! starts as if flags had named them.
+//! Obtains a node ID and a cluster ID for a node without `--id`, by driving a [`Search`]. The node
+//! then starts as if both had been given as flags.
 
 use super::{lobby, record};
 use crate::limits::JOIN;
@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-/// Pause between two rounds.
+/// The delay between discovery rounds.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Completes the options of a node without `--id`.
@@ -46,22 +46,23 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         let number = u128::from_str_radix(&cluster, 16);
         let number = number
             .map_err(|_| NodeError::Data(format!("{cluster:?} is not a valid cluster ID")))?;
-        (options.id, options.cluster) = (id, ClusterId(number));
+        options.id = id;
+        options.cluster = ClusterId(number);
     } else if cluster != options.cluster.to_string() {
-        // `raftwerk recover` has made another cluster of it.
+        // `raftwerk recover` has created a new cluster from this data.
         return Ok(());
     }
     if founders.contains(&id) {
         options.names.founder_seeds = std::mem::take(&mut options.join);
     }
-    let knows_newer = options.data.join("addresses.json").exists();
-    let urls = if knows_newer { Vec::new() } else { urls };
+    let has_stored_urls = options.data.join("addresses.json").exists();
+    let urls = if has_stored_urls { Vec::new() } else { urls };
     options.cluster_info = Some(ClusterInfo { founders, urls });
     Ok(())
 }
 
 async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignment, NodeError> {
-    // A certificate names the address of a node, so any id will do.
+    // Certificates identify a node's address, so a placeholder ID is enough.
     let with_id = NodeOptions {
         id: 1,
         ..options.clone()
@@ -72,7 +73,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         warn!(parent: &logging::node(0), "{note}");
     }
     let tls = with_id.certificates(&checked)?;
-    // The wait has no limit, so files may be renewed, and closed connections must be forgotten.
+    // The wait is unbounded, so reload renewed certificates and release closed connections.
     if let Some(tls) = &tls {
         logging::node(0).in_scope(|| tls.follow());
     }
@@ -95,10 +96,10 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     };
     lobby::serve(socket, tls, probes, state, driver.run())
         .await
-        .map_err(|why| NodeError::Listen(format!("cannot listen: {why}")))?
+        .map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?
 }
 
-/// Gives a search its network and its disk.
+/// Performs the network and disk I/O for a [`Search`].
 struct Driver<'a> {
     options: &'a NodeOptions,
     client: Client,
@@ -106,7 +107,7 @@ struct Driver<'a> {
     shown: watch::Sender<Newcomer>,
 }
 
-/// The result of a round, or what the node waits for.
+/// The result of a round. `Err` is not a failure: it is the log line that says what the node awaits.
 type Round = Result<Assignment, String>;
 
 /// Why a member did not reserve a node ID.
@@ -124,7 +125,8 @@ enum ReserveError {
 
 impl Driver<'_> {
     async fn run(mut self) -> Result<Assignment, NodeError> {
-        let (until, mut logged) = (Instant::now() + JOIN, String::new());
+        let deadline = Instant::now() + JOIN;
+        let mut logged = String::new();
         loop {
             match self.round().await? {
                 Ok(assignment) => {
@@ -134,14 +136,16 @@ impl Driver<'_> {
                     info!(parent: &span, "assigned a node ID by cluster {}", assignment.cluster);
                     return Ok(assignment);
                 }
-                Err(why) if self.options.placement.expect.is_none() && Instant::now() >= until => {
+                Err(waiting_for)
+                    if self.options.placement.expect.is_none() && Instant::now() >= deadline =>
+                {
                     return Err(NodeError::Options(vec![format!(
-                        "cannot join: this node {why}"
+                        "cannot join: this node {waiting_for}"
                     )]));
                 }
-                Err(why) if why != logged => {
-                    info!(parent: &logging::node(0), "{why}");
-                    logged = why;
+                Err(waiting_for) if waiting_for != logged => {
+                    info!(parent: &logging::node(0), "{waiting_for}");
+                    logged = waiting_for;
                 }
                 Err(_) => {}
             }
@@ -151,9 +155,9 @@ impl Driver<'_> {
 
     async fn round(&mut self) -> Result<Round, NodeError> {
         let (survey, seeds) = lobby::survey(self.options, &self.client).await;
-        let drawn = ClusterId(new_id()?.into());
-        Ok(match self.search.decide(&survey, drawn) {
-            Decision::Wait(why) => Err(why),
+        let random_id = ClusterId(new_id()?.into());
+        Ok(match self.search.decide(&survey, random_id) {
+            Decision::Wait(waiting_for) => Err(waiting_for),
             Decision::Plan(plan, line) => {
                 self.search.record.plan = plan;
                 record::write(&self.search.record, &self.options.data)?;
@@ -162,11 +166,11 @@ impl Driver<'_> {
             }
             Decision::AskForId(members) => {
                 let members = members.into_iter();
-                let members = members.map(|at| (&seeds[at], &survey.members[at]));
+                let members = members.map(|index| (&seeds[index], &survey.members[index]));
                 let members = Vec::from_iter(members);
                 match self.own_member(&members) {
                     Ok(Some(assignment)) => Ok(assignment),
-                    Ok(None) => self.ask_for_id(members).await,
+                    Ok(None) => self.request_id(members).await,
                     Err(err) => {
                         return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
                     }
@@ -215,20 +219,20 @@ impl Driver<'_> {
     }
 
     /// Reserves a new ID.
-    async fn ask_for_id(&self, members: Vec<(&Seed, &Status)>) -> Round {
-        let mut why = String::new();
+    async fn request_id(&self, members: Vec<(&Seed, &Status)>) -> Round {
+        let mut last_failure = String::new();
         for (seed, status) in members {
             match self.reserve_id(seed).await {
                 Ok(id) => return Ok(Assignment::new(id, status)),
                 Err(error) => {
-                    why = format!(
+                    last_failure = format!(
                         "waits for an id from cluster {}: {seed}: {error}",
                         status.cluster
                     );
                 }
             }
         }
-        Err(why)
+        Err(last_failure)
     }
 
     async fn reserve_id(&self, seed: &Seed) -> Result<u64, ReserveError> {
@@ -236,7 +240,9 @@ impl Driver<'_> {
             .ask(&self.client, Method::POST, "/v1/cluster/ids", &[])
             .await?;
         match serde_json::from_slice::<Problem>(&response.body) {
-            Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => Err(ReserveError::Unsupported),
+            Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => {
+                Err(ReserveError::Unsupported)
+            }
             Ok(problem) => Err(ReserveError::Rejected(problem.detail)),
             Err(_) => serde_json::from_slice(&response.body)
                 .map_err(|_| ReserveError::InvalidResponse(response.status)),

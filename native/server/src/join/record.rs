@@ -16,18 +16,18 @@ pub fn new(was_member: bool) -> Result<Record, NodeError> {
 
 pub fn read(data: &Path) -> Result<Option<Record>, NodeError> {
     let path = data.join(JOINING_FILE);
-    read_small(&path).map_err(|why| {
+    read_small(&path).map_err(|err| {
         NodeError::Data(format!(
-            "{} cannot be used: {why}. If the cluster is running, delete this file",
+            "{} cannot be used: {err}. If the cluster is running, delete this file",
             path.display()
         ))
     })
 }
 
 pub fn write(record: &Record, data: &Path) -> Result<(), NodeError> {
-    replace(data, JOINING_FILE, record).map_err(|why| {
+    replace(data, JOINING_FILE, record).map_err(|err| {
         NodeError::Data(format!(
-            "cannot write {JOINING_FILE} in {}: {why}",
+            "cannot write {JOINING_FILE} in {}: {err}",
             data.display()
         ))
     })

@@ -1,4 +1,4 @@
-//! The files that flags name.
+//! The files that flags refer to.
 
 use super::NodeOptions;
 use raftwerk_channels::error::NodeError;
@@ -6,7 +6,7 @@ use raftwerk_disk::identity::location::{self, Owner};
 use std::path::PathBuf;
 
 impl NodeOptions {
-    /// The files and folders that flags name, other than the data directory.
+    /// The files and directories given as flags, except the data directory.
     #[must_use]
     pub fn named_files(&self) -> Vec<&PathBuf> {
         let tls = &self.tls;
@@ -27,7 +27,7 @@ impl NodeOptions {
     /// Checks `--data`, before anything is written to it.
     ///
     /// # Errors
-    /// It is neither the directory of a node, nor a place for a new one.
+    /// It is neither a node's data directory nor a suitable location for a new one.
     pub fn check_data(&self) -> Result<(), NodeError> {
         location::check(&self.data, Owner::Node, &self.named_files())
             .map_err(|err| NodeError::Data(err.to_string()))

@@ -1,4 +1,4 @@
-//! What the options of a node say about TLS, and what they leave open.
+//! Validates the TLS options, loads certificates, and warns about insecure configurations.
 
 use super::{NodeOptions, ValidOptions};
 use raftwerk_channels::error::NodeError;
@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl NodeOptions {
-    /// `--listen` alone decides whether nodes use TLS. What asks for TLS without getting it is wrong.
-    pub(super) fn check_tls(&self, urls: &mut BTreeMap<u64, PeerUrl>, wrong: &mut Vec<String>) {
+    /// Only `--listen` enables TLS between nodes. Without it, any option that needs TLS is an error.
+    pub(super) fn check_tls(&self, urls: &mut BTreeMap<u64, PeerUrl>, errors: &mut Vec<String>) {
         if self.listen_tls {
             return urls.values_mut().for_each(|url| url.tls = true);
         }
@@ -18,25 +18,25 @@ impl NodeOptions {
             protocols: self.tls.protocols.clone(),
             ..TlsOptions::default()
         };
-        let what = match urls.values().cloned().chain(join).find(|url| url.tls) {
+        let needs_tls = match urls.values().cloned().chain(join).find(|url| url.tls) {
             Some(url) => format!("a cluster with the node {url}"),
             None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),
             None if self.tls.require_peer_cert => "--require-peer-cert".to_string(),
             None if self.uses_tls() || self.tls == without_certificates => return,
             None => "a certificate flag".to_string(),
         };
-        wrong.push(format!(
-            "{what} needs TLS: use --listen https://{}",
+        errors.push(format!(
+            "{needs_tls} needs TLS: use --listen https://{}",
             self.listen
         ));
     }
 
-    /// An authority that signs nothing would be taken for one that is trusted.
-    pub(super) fn check_tls_dir(&self, wrong: &mut Vec<String>) {
+    /// Rejects an unused `--tls-dir`, because an operator would assume that its CA is trusted.
+    pub(super) fn check_tls_dir(&self, errors: &mut Vec<String>) {
         if self.tls.tls_dir.is_some() && !self.tls.need_authority(self.listen_tls) {
-            let why = "--tls-dir has no effect because all certificates are set explicitly: omit \
+            let message = "--tls-dir has no effect because all certificates are set explicitly: omit \
                        it";
-            wrong.push(why.to_string());
+            errors.push(message.to_string());
         }
     }
 
@@ -47,63 +47,69 @@ impl NodeOptions {
     /// Loads the certificates, if the node needs any.
     ///
     /// # Errors
-    /// Which file cannot be used, and why.
+    /// A certificate or key file cannot be used.
     pub fn certificates(&self, checked: &ValidOptions) -> Result<Option<Arc<Tls>>, NodeError> {
         if !self.uses_tls() {
             return Ok(None);
         }
         let mut hosts = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(String::from));
         hosts.extend(self.all_urls().map(|url| url.address.ip().to_string()));
-        let named = self.own_hosts(checked);
-        hosts.extend(named.iter().map(|host| host.replace(['[', ']'], "")));
-        let own = self.listen_tls.then(|| &checked.urls[&self.id]);
+        let own_hosts = self.own_hosts(checked);
+        hosts.extend(own_hosts.iter().map(|host| host.replace(['[', ']'], "")));
+        let peer_url = self.listen_tls.then(|| &checked.urls[&self.id]);
         let loaded = Tls::load(Sources {
             given: self.tls.clone(),
             folder: self.tls.tls_dir.clone().unwrap_or(self.data.join("tls")),
             hosts: hosts.into_iter().collect(),
-            node_host: own.map(|url| url.host().replace(['[', ']'], "")),
+            node_host: peer_url.map(|url| url.host().replace(['[', ']'], "")),
         });
         loaded
             .map(Some)
             .map_err(|err| NodeError::Options(vec![err.to_string()]))
     }
 
-    /// Warnings if the flags look as if every client needed a certificate, but that is not so.
+    /// Warnings for flags that seem to require a certificate from every client, but do not.
     #[must_use]
     pub fn gaps(&self) -> Vec<String> {
         if self.tls.require_client_cert {
             let plain = self.listen_urls().filter(|url| !url.tls);
-            let gap = |url| {
+            let warning = |url| {
                 format!(
                     "{url} serves keys to clients without a certificate, despite \
                      --require-client-cert. Use https://, or --listen-metrics-urls for probes"
                 )
             };
-            return plain.map(gap).collect();
+            return plain.map(warning).collect();
         }
-        let gap = "--client-ca accepts clients without a certificate, unlike etcd's \
+        let warning = "--client-ca accepts clients without a certificate, unlike etcd's \
                    --trusted-ca-file. To reject them, add --require-client-cert";
-        self.tls.client_ca.iter().map(|_| gap.to_string()).collect()
+        self.tls
+            .client_ca
+            .iter()
+            .map(|_| warning.to_string())
+            .collect()
     }
 
-    /// A warning if other machines can reach this node and it lacks TLS or users.
+    /// A warning if other machines can reach this node and it lacks TLS or authentication.
     #[must_use]
-    pub fn unguarded(&self, users: bool) -> Option<String> {
-        let is_guarded = |address| self.tls.require_peer_cert && address == self.listen;
-        let open = self.exposed_urls().filter(|url| !is_guarded(url.address));
-        let url = open.min_by_key(|url| url.tls)?;
-        let all = "read and change everything";
-        let (lacks, danger) = match (url.tls, users) {
-            (false, false) => ("TLS and authentication", all),
+    pub fn unguarded(&self, has_auth: bool) -> Option<String> {
+        let requires_peer_cert = |address| self.tls.require_peer_cert && address == self.listen;
+        let exposed = self
+            .exposed_urls()
+            .filter(|url| !requires_peer_cert(url.address));
+        let url = exposed.min_by_key(|url| url.tls)?;
+        let full_access = "read and change everything";
+        let (missing, danger) = match (url.tls, has_auth) {
+            (false, false) => ("TLS and authentication", full_access),
             (false, true) if url.address == self.listen => {
                 ("TLS", "impersonate a node without a password")
             }
             (false, true) => ("TLS", "read passwords and data in transit"),
-            (true, false) if !self.tls.require_client_cert => ("authentication", all),
+            (true, false) if !self.tls.require_client_cert => ("authentication", full_access),
             (true, _) => return None,
         };
         Some(format!(
-            "Node {} listens on {url} without {lacks}: anyone on its network can {danger}.",
+            "Node {} listens on {url} without {missing}: anyone on its network can {danger}.",
             self.id
         ))
     }
@@ -120,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn tls_is_never_left_out_silently() {
+    fn tls_options_require_an_https_listener() {
         let mut with_file = options("http://a:1");
         with_file.tls.tls_cert = Some("cert.pem".into());
         let mut guarded = options("http://a:1");
@@ -133,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_around_client_certificates_gets_a_warning() {
+    fn warns_if_clients_can_bypass_certificates() {
         let mut options = options("http://a:1");
         assert!(options.gaps().is_empty());
         options.tls.client_ca = Some("ca.pem".into());
@@ -146,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_warning_names_what_is_missing() {
+    fn exposure_warning_names_the_missing_protection() {
         let mut options = options("http://a:1");
         assert_eq!(options.unguarded(false), None);
         options.listen = "0.0.0.0:1".parse().unwrap();

@@ -47,7 +47,10 @@ fn advice(view: &RangesView, name: &str) -> Option<String> {
     view.advice(&range)
 }
 
-fn phase_after_recovery(view: &RangesView, name: &str) -> Result<Phase, crate::ranges::RangeChangeError> {
+fn phase_after_recovery(
+    view: &RangesView,
+    name: &str,
+) -> Result<Phase, crate::ranges::RangeChangeError> {
     Ok(view.recover(&range(view, name))?.hand_over.unwrap().phase)
 }
 
