@@ -1,5 +1,5 @@
-//! Users and roles, as in etcd: a user has roles, a role may read or write intervals of keys, and the
-//! role `root` may do everything. One set serves all APIs. Nothing here knows a protocol.
+//! Role-based access control, as in etcd: a user has roles, a role may read or write key intervals, and
+//! the role `root` may do everything. All APIs share these users, and this module is protocol-independent.
 //!
 //! This file has the data and its changes. `permissions` decides what a caller may do. `freshness`, `reads`
 //! and `tickets` keep those decisions current. Authentication needs cryptography and a clock, so it is left
@@ -25,19 +25,19 @@ use std::num::NonZeroU32;
 /// The role that may do everything, and the user that always has it.
 pub const ROOT: &str = "root";
 
-/// Who may do what.
+/// The users, roles and authentication state of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Access {
-    /// Whether requests need a user.
+    /// Whether authentication is enabled.
     pub enabled: bool,
-    /// Counts the changes of users and roles.
+    /// Incremented by each change to users or roles.
     pub revision: u64,
     /// The users, by name.
     pub users: BTreeMap<String, User>,
-    /// The roles by name, each with its permissions in the order of their keys.
+    /// The roles by name, each with its permissions sorted by key.
     pub roles: BTreeMap<String, Vec<Permission>>,
-    /// Signs tokens. It is new each time that users are enabled.
+    /// The token signing key. It is regenerated whenever authentication is enabled.
     pub secret: Secret,
 }
 
@@ -46,9 +46,9 @@ pub struct Access {
 pub struct User {
     /// The names of its roles.
     pub roles: BTreeSet<String>,
-    /// Without one, only a certificate identifies the user.
+    /// Without a password, the user can authenticate only with a client certificate.
     pub password: Option<Password>,
-    /// The revision at which it got this password. Tokens from before are invalid.
+    /// The revision at which the password was set. Older tokens are invalid.
     pub since: u64,
     /// The first value of `since`, once the password has changed. Callers from that revision on are this
     /// user, and not a deleted one of the same name. If an older node drops the field, their streams end.
@@ -56,7 +56,7 @@ pub struct User {
     pub first_since: Option<u64>,
 }
 
-/// Bytes that no log line shows.
+/// Bytes that are redacted in `Debug` output.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret(pub [u8; 32]);
 
@@ -70,16 +70,16 @@ impl fmt::Debug for Secret {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Password {
-    /// One that was set here.
+    /// A password that was set in Raftwerk.
     Pbkdf2 {
         /// The number of rounds.
         rounds: NonZeroU32,
-        /// Random bytes of this password alone.
+        /// A random salt, unique to this password.
         salt: Secret,
-        /// The result.
+        /// The derived key.
         hash: Secret,
     },
-    /// One from etcd, in the text form of bcrypt. Only a restore brings it, which needs feature level 6.
+    /// A bcrypt hash from an etcd backup, in text form. Restoring it needs feature level 6.
     Bcrypt(String),
 }
 
@@ -89,46 +89,46 @@ impl fmt::Debug for Password {
     }
 }
 
-/// A change of users and roles.
+/// A change to users or roles.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// Require users, and sign their tokens with this secret.
+    /// Enable authentication, and sign tokens with this secret.
     Enable(Secret),
-    /// Admit everybody.
+    /// Disable authentication.
     Disable,
     /// Add a user.
     AddUser(String, Option<Password>),
-    /// Give a user another password.
+    /// Change a user's password.
     SetPassword(String, Password),
     /// Delete a user.
     DeleteUser(String),
-    /// Give a user (first) a role (second).
+    /// Grant a role: `(user, role)`.
     GrantRole(String, String),
-    /// Take from a user (first) a role (second).
+    /// Revoke a role: `(user, role)`.
     RevokeRole(String, String),
     /// Add a role.
     AddRole(String),
-    /// Delete a role, and take it from all users.
+    /// Delete a role, and revoke it from all users.
     DeleteRole(String),
-    /// Give a role a permission, in place of one for the same interval.
+    /// Grant a role a permission, replacing any for the same interval.
     Permit(String, Permission),
-    /// Take from a role the permission with this key and end.
+    /// Revoke a permission: `(role, key, range end)`.
     Forbid(String, Vec<u8>, Vec<u8>),
 }
 
 impl Access {
-    /// Makes a change.
+    /// Applies a change.
     ///
     /// # Errors
-    /// It is not possible; nothing was changed.
+    /// The change is invalid. Nothing was changed.
     pub fn change(&mut self, change: Change) -> Result<(), AccessError> {
-        let next = self.revision + 1;
-        let is_needed = |name: &str| self.enabled && name == ROOT;
+        let next_revision = self.revision + 1;
+        let is_protected = |name: &str| self.enabled && name == ROOT;
         match change {
-            Change::DeleteUser(name) | Change::DeleteRole(name) if is_needed(&name) => {
+            Change::DeleteUser(name) | Change::DeleteRole(name) if is_protected(&name) => {
                 return Err(AccessError::RootIsNeeded);
             }
-            Change::RevokeRole(user, role) if is_needed(&user) && role == ROOT => {
+            Change::RevokeRole(user, role) if is_protected(&user) && role == ROOT => {
                 return Err(AccessError::RootIsNeeded);
             }
             Change::AddUser(name, _) | Change::AddRole(name) if name.len() > NAME_BYTES => {
@@ -139,8 +139,9 @@ impl Access {
             Change::Enable(secret) => {
                 let root = self.users.get(ROOT).ok_or(AccessError::NoRootUser)?;
                 require(root.roles.contains(ROOT), AccessError::NoRootRole)?;
-                (self.enabled, self.secret) = (true, secret);
-                // etcd does not count it.
+                self.enabled = true;
+                self.secret = secret;
+                // As in etcd, enabling authentication does not increment the revision.
                 return Ok(());
             }
             Change::Disable => self.enabled = false,
@@ -148,12 +149,14 @@ impl Access {
                 require(!name.is_empty(), AccessError::EmptyUser)?;
                 require(!self.users.contains_key(&name), AccessError::UserExists)?;
                 let user = self.users.entry(name).or_default();
-                (user.password, user.since) = (password, next);
+                user.password = password;
+                user.since = next_revision;
             }
             Change::SetPassword(name, password) => {
                 let user = self.user(&name)?;
                 user.first_since.get_or_insert(user.since);
-                (user.password, user.since) = (Some(password), next);
+                user.password = Some(password);
+                user.since = next_revision;
             }
             Change::DeleteUser(name) => {
                 self.users.remove(&name).ok_or(AccessError::NoSuchUser)?;
@@ -184,17 +187,17 @@ impl Access {
             Change::Permit(role, new) => {
                 let permissions = self.role(&role)?;
                 match position(permissions, &new.key, &new.end) {
-                    Ok(at) => permissions[at] = new,
-                    Err(at) => permissions.insert(at, new),
+                    Ok(index) => permissions[index] = new,
+                    Err(index) => permissions.insert(index, new),
                 }
             }
             Change::Forbid(role, key, end) => {
                 let permissions = self.role(&role)?;
-                let at = position(permissions, &key, &end);
-                permissions.remove(at.map_err(|_| AccessError::NotPermitted)?);
+                let index = position(permissions, &key, &end);
+                permissions.remove(index.map_err(|_| AccessError::NotPermitted)?);
             }
         }
-        self.revision = next;
+        self.revision = next_revision;
         Ok(())
     }
 
@@ -216,11 +219,11 @@ impl Access {
     }
 }
 
-/// Where the permission for an interval is, or where it belongs.
+/// The index of an interval's permission, or its insertion point.
 fn position(permissions: &[Permission], key: &[u8], end: &[u8]) -> Result<usize, usize> {
-    permissions.binary_search_by_key(&(key, end), |one| (&one.key, &one.end))
+    permissions.binary_search_by_key(&(key, end), |permission| (&permission.key, &permission.end))
 }
 
-fn require(holds: bool, otherwise: AccessError) -> Result<(), AccessError> {
-    holds.then_some(()).ok_or(otherwise)
+fn require(condition: bool, error: AccessError) -> Result<(), AccessError> {
+    condition.then_some(()).ok_or(error)
 }

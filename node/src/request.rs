@@ -1,4 +1,4 @@
-//! What callers ask a replica for, and what they get back. All of it is plain data.
+//! The requests that a replica accepts, and its replies. All are plain data.
 
 use crate::access::LeaseGuard;
 use crate::members::Objection;
@@ -10,16 +10,16 @@ use std::sync::Arc;
 /// A request. It gets exactly one [`Reply`] of the same kind, unless the replica stops first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Put this encoded `kv` request into the log.
+    /// Append this encoded `kv` request to the log.
     Write(Payload),
-    /// Say when the store may be read.
+    /// Reply once the store may be read.
     Read {
-        /// How the store is proven fresh; `None`: it may be stale.
+        /// The linearizable read protocol, or `None` for a stale read.
         path: Option<ReadPath>,
         /// What is read.
         subject: Subject,
     },
-    /// Change the group itself.
+    /// Change the membership or the leader.
     Admin(AdminRequest),
     /// A write or leader read that the leader begins only if the guard holds.
     Guarded(Arc<LeaseGuard>, Box<Request>),
@@ -36,29 +36,29 @@ impl Request {
     }
 }
 
-/// What a read is about, as far as the replica has to know.
+/// What a read accesses, if that affects how the replica handles it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
     /// The contents of the store.
     Store,
-    /// Also the time that leases have left, which only the leader knows.
+    /// Also the remaining TTL of leases, which only the leader knows.
     LeaseTimes,
-    /// Whether this lease exists. If it does, its time begins again.
+    /// Whether this lease exists. If it does, it is renewed.
     Renewal(i64),
 }
 
-/// A change of the group itself.
+/// A change to the group's membership or leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdminRequest {
-    /// Change the members by one step.
+    /// Make one membership change.
     Change(MemberChange),
-    /// Give the group these members.
+    /// Replace the membership.
     Reconfigure(Box<Members>),
     /// Transfer leadership, to this node or to one that the leader picks.
     Transfer(Option<u64>),
 }
 
-/// How a request ended.
+/// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// A write.
@@ -69,33 +69,33 @@ pub enum Reply {
     Admin(AdminOutcome),
 }
 
-/// How a write ended.
+/// The result of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteOutcome {
     /// Committed and applied.
     Applied(AppliedWrite),
-    /// Nothing was done.
+    /// Not executed: the core rejected the proposal.
     Refused(Refusal),
-    /// Nothing was done: the command was damaged in memory.
+    /// Not executed: the command was corrupted in memory.
     Damaged,
-    /// Nothing was done: the disk is full.
+    /// Not executed: the disk is full.
     NoSpace,
-    /// Nothing was done: this member does not understand the command.
+    /// Not executed: the member with this ID is too old to apply the command.
     TooOld(u64),
-    /// Nothing was done: it does not fit the ranges that were there when its turn came.
+    /// Not executed: the range map changed while the write was queued.
     OldMap,
     /// It was not committed, and never will be.
     Lost,
     /// Leadership was lost while it was in the log: it may or may not be committed.
     Unknown,
-    /// Nothing was done: its [`LeaseGuard`] may not hold.
+    /// Not executed: its [`LeaseGuard`] may not hold.
     Unauthorized,
 }
 
 /// A write that the leader has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedWrite {
-    /// The answer of the store.
+    /// The state machine's result.
     pub answer: Answer,
     /// The term of its entry.
     pub term: u64,
@@ -105,23 +105,23 @@ pub struct AppliedWrite {
     pub leader: u64,
 }
 
-/// The read may be answered from the store as it is now, before the replica applies anything else.
+/// Permission to serve a read from the current store, before the replica applies another entry.
 ///
 /// The driver looks the value up itself, or takes a cheap copy of the store and does that elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadPermit {
-    /// The read point: the store covers at least this entry.
+    /// The read index. The store has applied at least this entry.
     pub index: Index,
     /// The end of the leader's lease, if the read relies on it.
     pub lease: Option<Time>,
-    /// For reads that may be stale: the greatest possible age of the store, if it is known.
+    /// For a stale read, an upper bound on the store's age, if one is known.
     pub age: Option<Span>,
 }
 
 /// Why a read is not served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadError {
-    /// The store cannot be proven fresh here and now.
+    /// The replica cannot currently confirm that its store is up to date.
     Refused(Refusal),
     /// The store has not caught up yet with what it held before the last restart.
     Starting,
@@ -129,24 +129,24 @@ pub enum ReadError {
     Unauthorized,
 }
 
-/// How an admin request ended.
+/// The result of an admin request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdminOutcome {
-    /// The core has ended it.
+    /// The core accepted the request and reported its outcome.
     Ended(AdminEnd),
-    /// Nothing was done.
+    /// Not executed: the core rejected the request.
     Refused(Refusal),
-    /// Nothing was done: the change is not possible with the current members.
+    /// Not executed: the change is invalid for the current membership.
     Impossible(Objection),
 }
 
-/// An admin request that the core has ended.
+/// The outcome of an admin request that the core accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdminEnd {
-    /// How.
+    /// Whether it succeeded.
     pub outcome: Outcome,
-    /// The members in force at that moment.
+    /// The membership when it completed.
     pub members: Box<Members>,
-    /// The term at that moment.
+    /// The term when it completed.
     pub term: u64,
 }

@@ -1,4 +1,4 @@
-//! Users who try to profit from lagging replicas, in `main` and in ranges.
+//! Checks that stale state on lagging replicas never authorizes a request, in `main` or in a range.
 //!
 //! Ada reads through any replica while her permissions are revoked and restored, and while authentication
 //! is disabled and enabled. Bob has no permission, and revokes and renews leases while an administrator
@@ -25,8 +25,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const BOB: &str = "bob";
-/// Bob also revokes this lease, which never exists. That tells his entries from expiries.
-const BOBS_MARK: i64 = -7;
+/// Bob also revokes this nonexistent lease, which distinguishes his entries from expiries.
+const MARKER_LEASE: i64 = -7;
 
 /// One of Ada's reads.
 #[derive(Clone, Copy)]
@@ -39,7 +39,7 @@ struct Read {
     epoch: usize,
 }
 
-/// What a call is for.
+/// The purpose of an outstanding call.
 enum Pending {
     /// Reads this key.
     Read(Read, String),
@@ -142,8 +142,9 @@ impl Permissions {
             self.notice = None;
         } else if self.notice.is_none() {
             let notice = settings.authentication_notice();
-            self.notice = notice.map(|it| raftwerk_kv::Request::from(it).encode());
-            self.unnotified = Vec::from_iter(settings.ranges.ranges.iter().map(|it| it.group));
+            self.notice = notice.map(|command| raftwerk_kv::Request::from(command).encode());
+            self.unnotified =
+                Vec::from_iter(settings.ranges.ranges.iter().map(|range| range.group));
         }
         let map = cx.cluster.map();
         self.unnotified.retain(|group| map.group(*group).is_some());
@@ -160,15 +161,16 @@ impl Permissions {
 
     /// Begins the next epoch. Disabling authentication is one way to grant everything.
     fn change_access(&mut self, cx: &mut Context) -> Option<u64> {
-        let also = match self.history.epoch() {
+        let extra_change = match self.history.epoch() {
             0 => Change::AddUser(BOB.into(), None),
             epoch if !is_granted(epoch) && self.rng.below(3) == 0 => Change::Disable,
             _ => Change::Enable(Secret::default()),
         };
-        let change = self.history.next_change(&mut self.rng, Some(also));
+        let change = self.history.next_change(&mut self.rng, Some(extra_change));
         cx.send(cx.any_replica(MAIN, &mut self.rng)?, write(change))
     }
 
+    /// Randomly changes access or sends one of Bob's revocations, then starts a lease grant or a read.
     fn act(&mut self, cx: &mut Context) -> Option<()> {
         if !self.unnotified.is_empty() {
             if self.rng.below(4) == 0 {
@@ -188,13 +190,14 @@ impl Permissions {
         let group = cx.cluster.map().group_of(key.as_bytes());
         let target = cx.any_replica(group, &mut self.rng)?;
         let (call, pending) = if self.rng.below(4) == 0 {
-            let (lease, seconds) = (cx.clients.next_id().cast_signed(), 1);
+            let lease = cx.clients.next_id().cast_signed();
+            let seconds = 1;
             let grant = write(Command::GrantLease { lease, seconds });
             (cx.send(target, grant)?, Pending::Grant(lease, key))
         } else {
             let range = cx.cluster.map().group(group);
             let read = Read {
-                node: range.map_or(Some(target.1), |it| it.node_of(target.1))?,
+                node: range.map_or(Some(target.1), |range| range.node_of(target.1))?,
                 group,
                 path: pick(&mut self.rng, &[ReadPath::Follower, ReadPath::Quorum])?,
                 epoch: self.acknowledged,
@@ -208,7 +211,7 @@ impl Permissions {
         Some(())
     }
 
-    /// The value starts with the epoch in which it was sent.
+    /// Attaches a key to a lease. The value starts with the epoch in which it was sent.
     fn attach(&mut self, cx: &mut Context, lease: i64, key: &str) -> Option<()> {
         let group = cx.cluster.map().group_of(key.as_bytes());
         let put = leased_put(key, format!("{} {lease}", self.acknowledged), lease);
@@ -219,7 +222,7 @@ impl Permissions {
     }
 
     fn revoke(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<u64> {
-        let leases = vec![lease, BOBS_MARK];
+        let leases = vec![lease, MARKER_LEASE];
         self.send_as_bob(cx, group, lease, write(Command::RevokeLeases { leases }))
     }
 
@@ -249,7 +252,8 @@ impl Permissions {
             ticket: None,
         };
         let mut call = Call::new(group, request, RetryWindow::Short);
-        (call.guard, call.policy.executor) = (Some(Arc::new(guard)), Executor::LeaderHere);
+        call.guard = Some(Arc::new(guard));
+        call.policy.executor = Executor::LeaderHere;
         let leaders = Vec::from_iter(cx.cluster.world(group).leaders());
         cx.send_call(pick(&mut self.rng, &leaders)?.0, call, TIMEOUT)
     }
@@ -258,9 +262,12 @@ impl Permissions {
     fn known_settings(&self, main: &Store, group: u32, range: &Store) -> KnownSettings {
         let settings = Settings::of(main);
         let notices = self.notices.iter();
-        let seen = notices.filter(|it| it.0 == group && it.1 <= range.applied());
-        let own = settings.access.enabled.then_some(settings.revision);
-        let enabled = seen.filter_map(|it| enabling_revision(&it.2)).chain(own);
+        let seen =
+            notices.filter(|(notified, index, _)| *notified == group && *index <= range.applied());
+        let in_main = settings.access.enabled.then_some(settings.revision);
+        let enabled = seen
+            .filter_map(|(.., entry)| enabling_revision(entry))
+            .chain(in_main);
         KnownSettings {
             applied: settings.revision,
             enabled: enabled.max().unwrap_or(0),
@@ -279,7 +286,7 @@ impl Permissions {
     ) -> Result<(), String> {
         let value = store.get(key.as_bytes()).map(|item| item.value);
         let written =
-            value.and_then(|it| str::from_utf8(&it).ok()?.split(' ').next()?.parse().ok());
+            value.and_then(|bytes| str::from_utf8(&bytes).ok()?.split(' ').next()?.parse().ok());
         read.epoch = read.epoch.max(written.unwrap_or(0));
         let main = match read.group {
             MAIN => Some(store.clone()),
@@ -315,15 +322,16 @@ impl Permissions {
         Ok(())
     }
 
+    /// Fails if outdated permissions decided a read differently than the required epoch would have.
     fn check_read(&self, cx: &mut Context, read: Read, main: &Store) -> Result<(), String> {
         let access = Settings::of(main).access;
-        let is_allowed = is_allowed_by(&access, |it| it.keys(Right::Read, &Keys::all()));
-        let (
-            Read {
-                node, group, epoch, ..
-            },
-            used,
-        ) = (read, self.history.epoch_of(main));
+        let is_allowed = is_allowed_by(&access, |permissions| {
+            permissions.keys(Right::Read, &Keys::all())
+        });
+        let Read {
+            node, group, epoch, ..
+        } = read;
+        let used = self.history.epoch_of(main);
         if used < epoch && is_allowed != is_granted(epoch) {
             let verb = if is_allowed { "allow" } else { "deny" };
             return Err(format!(
@@ -337,6 +345,7 @@ impl Permissions {
         Ok(())
     }
 
+    /// Tracks applied notices, and fails if one of Bob's revocations deleted a key.
     fn check_applied(&mut self, cx: &mut Context) -> Result<(), String> {
         let mut revoked = 0;
         for (seen, entry, answer) in cx.clients.applied() {
@@ -354,12 +363,13 @@ impl Permissions {
                 self.last_disabled = Some(seen.store.clone());
                 continue;
             }
-            if let [lease, BOBS_MARK] = raftwerk_kv::Request::revoked_leases(entry)[..]
+            if let [lease, MARKER_LEASE] = raftwerk_kv::Request::revoked_leases(entry)[..]
                 && let (Answer::LeasesRevoked { count, .. }, Some(before)) =
                     (answer, &seen.previous)
             {
                 if let Some(key) = before.keys_of_lease(lease).next() {
-                    let (key, group) = (String::from_utf8_lossy(key), seen.group);
+                    let key = String::from_utf8_lossy(key);
+                    let group = seen.group;
                     return Err(format!(
                         "a revocation deletes a key without permission: {key} in group {group}"
                     ));
@@ -384,6 +394,8 @@ fn leased_put(key: &str, value: String, lease: i64) -> Command {
 }
 
 fn read_by(path: ReadPath) -> Request {
-    let (path, subject) = (Some(path), Subject::Store);
-    Request::Read { path, subject }
+    Request::Read {
+        path: Some(path),
+        subject: Subject::Store,
+    }
 }

@@ -31,8 +31,9 @@ use std::pin::pin;
 pub(super) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
     let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
-    let (groups, mut requests) = (&*api.groups, pin!(requests.peekable()));
-    // d4c2f89d opens a separate connection for its streams.
+    let groups = &*api.groups;
+    let mut requests = pin!(requests.peekable());
+    // Release d4c2f89d opens a separate connection for its streams.
     let has_streams = tokio::select! {
         first = requests.as_mut().peek() => first?.step.is_some(),
         () = groups.main.closed() => false,
@@ -111,7 +112,7 @@ async fn execute(groups: &Groups, request: ForwardedRequest) -> Result<Reply, Ap
     written(&group.propose(origin, command, Lane::Small).await?)
 }
 
-/// Only d4c2f89d sets `renew`, after checking the permissions itself.
+/// Returns a lease's TTL. Only release d4c2f89d sets `renew`, after checking permissions itself.
 async fn time_to_live(
     group: &Group,
     origin: Origin<'_>,
@@ -122,14 +123,16 @@ async fn time_to_live(
         let found = group
             .read(origin, Some(ReadPath::Leader), &Query::KeepAlive(lease))
             .await?;
-        found
-            .typed::<Option<Lease>>()
-            .map(|lease| lease.map_or((None, false), |it| (Some(it.seconds), it.copies.is_some())))
+        found.typed::<Option<Lease>>().map(|lease| {
+            lease.map_or((None, false), |lease| {
+                (Some(lease.seconds), lease.copies.is_some())
+            })
+        })
     } else {
         Lookup::time_to_live(lease)
             .at(group, origin)
             .await?
-            .map(|it| (it.seconds, it.has_copies))
+            .map(|ttl| (ttl.seconds, ttl.has_copies))
     };
     let (seconds, has_copies) = found.result;
     Ok(Reply {
@@ -143,23 +146,24 @@ pub(super) fn head_of<O: DeserializeOwned>(
     main: &Group,
     request: &ForwardedRequest,
 ) -> Result<Head<O>, ApiError> {
-    serde_json::from_slice(&request.head).map_err(|why| {
+    serde_json::from_slice(&request.head).map_err(|err| {
         let node = main.node.id;
-        let why = format!("node {node} does not support this request ({why}). Nothing was done");
-        ApiError::new(ErrorKind::TooOld, why)
+        let message =
+            format!("node {node} does not support this request ({err}). Nothing was done");
+        ApiError::new(ErrorKind::TooOld, message)
     })
 }
 
 /// Waits until the local settings are as new as the sender's, in which users may have changed.
-pub(super) async fn catch_up(main: &Group, theirs: Option<u64>) -> Result<(), ApiError> {
-    let is_behind = match theirs {
+pub(super) async fn catch_up(main: &Group, sender_revision: Option<u64>) -> Result<(), ApiError> {
+    let is_behind = match sender_revision {
         Some(revision) => revision > main.node.settings().revision,
         None => main.node.local_settings.may_need_users(),
     };
     main.refresh_settings(is_behind).await
 }
 
-/// Executes an operation with the checks that a client of this node would meet.
+/// Executes an operation with the same checks as for a local client.
 async fn perform(
     main: &Group,
     group: &Group,
@@ -196,8 +200,8 @@ async fn perform(
         Operation::StaleLease(id) => lease(group, origin, None, Query::LeaseToChange(id)).await,
         Operation::Lease(id) => lease_with_keys(group, origin, id).await,
         Operation::LeasesAfter(after) => json(Lookup::leases(after).at(group, origin).await?).await,
-        Operation::Browse(asked) => json(browse::page(group, origin, asked).await?).await,
-        Operation::Versions(asked) => json(browse::versions_of(group, origin, asked).await?).await,
+        Operation::Browse(query) => json(browse::page(group, origin, query).await?).await,
+        Operation::Versions(query) => json(browse::versions_of(group, origin, query).await?).await,
         Operation::Change(requested) => {
             check_root()?;
             json(members::make_change(main, origin, &requested).await?).await
@@ -237,11 +241,11 @@ async fn perform(
     }
 }
 
-/// An entry that the members cannot read would stop them all.
+/// Validates a request before it is proposed, because an undecodable entry would stop every member.
 fn decode(request: &[u8]) -> Result<Request, ApiError> {
-    Request::decode(request).map_err(|why| {
-        let why = format!("the leader cannot decode this request: {why}. Nothing was done");
-        ApiError::new(ErrorKind::Damaged, why)
+    Request::decode(request).map_err(|err| {
+        let message = format!("the leader cannot decode this request: {err}. Nothing was done");
+        ApiError::new(ErrorKind::Damaged, message)
     })
 }
 
@@ -273,8 +277,8 @@ async fn write(
     let write = group.write_command(origin, &command, request.into(), Lane::Small);
     let mut applied = write.await?;
     if paged {
-        let most = crate::txn::page_bytes(cut(&mut applied.answer, LIST_BYTES)).await;
-        cut(&mut applied.answer, most);
+        let max_bytes = crate::txn::page_bytes(cut(&mut applied.answer, LIST_BYTES)).await;
+        cut(&mut applied.answer, max_bytes);
     }
     written(&applied)
 }
@@ -289,8 +293,8 @@ async fn read(
     let (found, served) = Lookup::page(path, range).at(group, origin).await?.split();
     let mut answer = found.map_or_else(Answer::Refused, |found| result_of(found, served.revision));
     if !large && cut(&mut answer, LIST_BYTES) > BUDGET_SMALL {
-        let why = "the response requires the large-message connection";
-        return Err(ApiError::new(ErrorKind::AnswerTooLarge, why));
+        let message = "the response requires the large-message connection";
+        return Err(ApiError::new(ErrorKind::AnswerTooLarge, message));
     }
     encoded(served.with(answer), LIST_BYTES).await
 }

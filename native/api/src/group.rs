@@ -53,11 +53,11 @@ use tokio::sync::{Mutex, watch};
 /// A handle for one Raft group.
 pub(super) struct Group {
     pub node: Arc<LocalNode>,
-    /// The range that it holds; `None`: it is `main`.
+    /// The group's range, or `None` for `main`.
     pub range: Option<RangeScope>,
     /// Its leader, as far as this node knows.
     pub leader: Leaderships,
-    /// Without one, every request is forwarded.
+    /// The local replica. If there is none, every request is forwarded.
     replica: Option<Replica>,
     /// The log index of the last forwarded write that this node has acknowledged.
     acknowledged: AtomicU64,
@@ -75,14 +75,15 @@ pub struct RangeScope {
     confirmed_revision: AtomicU64,
     /// Held during such a confirmation, so that watches share it.
     confirming: Mutex<()>,
-    /// The secret for which the range was told that authentication is enabled. Enabling it again changes that.
+    /// The token secret when the range was last notified that authentication is enabled. Enabling
+    /// it again generates a new secret, and so requires a new notice.
     announced: Mutex<Option<Secret>>,
     main: Arc<Group>,
 }
 
 /// The replica of a group on this node.
 pub struct Replica {
-    /// Its id in the group.
+    /// The replica's ID within its group.
     pub id: u64,
     pub inbox: Arc<Inbox>,
     pub observer: Arc<Observer>,
@@ -119,24 +120,24 @@ impl Group {
                 main: Arc::clone(main),
             }),
             leader: main.node.peers.groups.get(range.group).leader.subscribe(),
-            replica: replica.map(|own| Replica {
-                id: own.id,
-                inbox: Arc::clone(&own.inbox),
-                observer: Arc::clone(&own.observer),
-                metrics: Arc::clone(&own.metrics),
-                ended: Some(own.ended.clone()),
+            replica: replica.map(|local| Replica {
+                id: local.id,
+                inbox: Arc::clone(&local.inbox),
+                observer: Arc::clone(&local.observer),
+                metrics: Arc::clone(&local.metrics),
+                ended: Some(local.ended.clone()),
             }),
             acknowledged: AtomicU64::new(0),
             large_writes: Budget::new(WRITES_BYTES),
         }
     }
 
-    /// Its number, which is 0 for `main`.
+    /// The group number, which is 0 for `main`.
     pub fn number(&self) -> u32 {
         self.range.as_ref().map_or(0, |range| range.number)
     }
 
-    /// Whether it was made for these bounds of its range.
+    /// Whether this handle was created for the range's current bounds.
     pub fn has_bounds_of(&self, range: &KeyRange) -> bool {
         let (from, to) = match self.range.as_ref().map(|range| &range.keys) {
             Some(Keys::Between(from, to)) => (from, &to[..]),
@@ -166,10 +167,10 @@ impl Group {
             .expect("a group without a replica forwards its requests")
     }
 
-    /// Returns when the connections of clients have to close, or the replica that serves them has ended.
+    /// Waits until client connections must close, or the local replica stops.
     pub async fn closed(&self) {
         let closing = reached(self.node.phases.clone(), ShutdownPhase::Closing);
-        let Some(mut ended) = self.replica.as_ref().and_then(|own| own.ended.clone()) else {
+        let Some(mut ended) = self.replica.as_ref().and_then(|local| local.ended.clone()) else {
             return closing.await;
         };
         tokio::select! {
@@ -178,7 +179,7 @@ impl Group {
         }
     }
 
-    /// The group that has the settings.
+    /// The group `main`, which stores the settings.
     fn main(&self) -> &Group {
         self.range.as_ref().map_or(self, |range| &range.main)
     }

@@ -8,7 +8,7 @@
 //! A user without the `root` role needs permission for the keys of every copy, so each copy's leader has to
 //! respond. Attachments and revocations are ordered across groups by a [`LeaseTicket`].
 //!
-//! Each function fails with `old_map` while a migration is in its way, and may then be called again.
+//! Each function fails with `old_map` if a migration interferes. The caller may then retry.
 
 use super::group::{Group, Origin, Served, before_write};
 use super::groups::{Groups, old_map};
@@ -26,16 +26,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A renewal has to finish well within the shortest TTL.
-const FOR_RENEWAL: Reach = Reach::Within(Duration::from_millis(500));
-const FOR_ROOT: Reach = Reach::Within(Duration::from_secs(2));
+/// The timeout for each copy during a renewal, which must finish well within the shortest TTL.
+const RENEWAL_SCOPE: SearchScope = SearchScope::Within(Duration::from_millis(500));
+/// The timeout for each copy when root revokes a lease.
+const ROOT_SCOPE: SearchScope = SearchScope::Within(Duration::from_secs(2));
 
 const KEYS_REMAIN: &str =
     "the lease has ended, but its keys may remain until their range is available";
 
 /// Which copies a search has to reach.
 #[derive(Clone, Copy)]
-enum Reach {
+enum SearchScope {
     All,
     /// The copies that respond within this timeout. If permissions apply, all copies.
     Within(Duration),
@@ -87,7 +88,7 @@ impl Groups {
         if !is_root {
             // A user who is denied must not cancel the reservations of others.
             let query = Query::LeaseToChange(id);
-            self.search(group, as_user(&ticket.user), query, Reach::All)
+            self.search(group, as_user(&ticket.user), query, SearchScope::All)
                 .await?;
         }
         let reserved = take_step(group, &ticket.at(TicketStep::Reserve), id).await?;
@@ -107,7 +108,7 @@ impl Groups {
         Ok(reserved.term)
     }
 
-    /// Takes the ticket's check at the leader of each copy.
+    /// Runs the ticket's `Check` step at the leader of each copy.
     async fn check_all_copies(
         &self,
         group: &Group,
@@ -119,10 +120,15 @@ impl Groups {
             ..as_user(&ticket.user)
         };
         let query = Query::LeaseToChange(id);
-        let (search, map) = self.search(group, origin, query, Reach::All).await?;
+        let (search, map) = self.search(group, origin, query, SearchScope::All).await?;
         // A migration may have moved keys to a group that was already checked, or made another copy.
         self.main.refresh_settings(true).await?;
-        let progress = |map: &RangeMap| (map.hand_overs, map.hand_over.as_ref().map(|it| it.phase));
+        let progress = |map: &RangeMap| {
+            (
+                map.hand_overs,
+                map.hand_over.as_ref().map(|state| state.phase),
+            )
+        };
         if progress(&self.node.settings().ranges) != progress(&map) {
             return Err(old_map());
         }
@@ -134,7 +140,7 @@ impl Groups {
         let query = Query::LeaseToChange(lease);
         if self.is_leaderless(group)
             && let Ok((search, map)) =
-                Box::pin(self.search(group, Origin::NODE, query, FOR_RENEWAL)).await
+                Box::pin(self.search(group, Origin::NODE, query, RENEWAL_SCOPE)).await
             && let Some(other) = search.found().first()
         {
             return self.numbered(&map, *other);
@@ -166,14 +172,14 @@ impl Groups {
     ) -> Result<bool, ApiError> {
         let query = Query::LeaseToChange(id);
         let (mut search, mut map) = self
-            .search(group, as_user(caller), query, FOR_RENEWAL)
+            .search(group, as_user(caller), query, RENEWAL_SCOPE)
             .await?;
         // If it has just ended, the next attempt reports that.
         let lease = search.lease().ok_or_else(old_map)?;
         // A copy whose expiry `main` rejected during an upgrade revokes itself, and the lease log cannot
         // stop that. So the first renewal also restarts the copies, which fails if one is being revoked.
         if !search.has_gap() && !Box::pin(self.is_logged(lease)).await {
-            let renewal = self.search(group, Origin::NODE, Query::KeepAlive(id), FOR_RENEWAL);
+            let renewal = self.search(group, Origin::NODE, Query::KeepAlive(id), RENEWAL_SCOPE);
             (search, map) = Box::pin(renewal).await?;
         }
         if !search.has_gap() {
@@ -182,7 +188,12 @@ impl Groups {
                 Some(false) => {}
                 None => {
                     (search, map) = self
-                        .search(group, as_user(caller), Query::KeepAlive(id), Reach::All)
+                        .search(
+                            group,
+                            as_user(caller),
+                            Query::KeepAlive(id),
+                            SearchScope::All,
+                        )
                         .await?;
                     if search.is_early(&map) {
                         return Err(old_map());
@@ -224,15 +235,17 @@ impl Groups {
         Ok(existed.then_some(revoked))
     }
 
+    /// Revokes a shared lease: checks permissions at each copy, ends the lease in the lease log, and
+    /// then deletes the copies. Returns `None` if the lease had already ended.
     async fn revoke_copies(
         &self,
         group: &Group,
         caller: &Caller,
         id: i64,
     ) -> Result<Option<Revoked>, ApiError> {
-        let find = |reach| async move {
+        let find = |scope| async move {
             let (search, map) = self
-                .search(group, as_user(caller), Query::LeaseToChange(id), reach)
+                .search(group, as_user(caller), Query::LeaseToChange(id), scope)
                 .await?;
             // Sealed keys could not be deleted before the response.
             if search.meets_hand_over(&map) {
@@ -242,7 +255,12 @@ impl Groups {
         };
         // An unavailable copy may have keys that the caller must not delete.
         let is_root = self.node.is_root(caller);
-        let (mut search, mut map) = find(if is_root { FOR_ROOT } else { Reach::All }).await?;
+        let (mut search, mut map) = find(if is_root {
+            ROOT_SCOPE
+        } else {
+            SearchScope::All
+        })
+        .await?;
         let lease = search.lease().ok_or_else(old_map)?;
         let entry = shared_entry(LeaseStep::Release, lease);
         group.check_alarms(&entry).await?;
@@ -261,7 +279,7 @@ impl Groups {
             let revoked = self.delete_ended_copies(&search, &map, entry).await?;
             return Ok(was_alive.then_some(revoked));
         }
-        (search, map) = find(Reach::All).await?;
+        (search, map) = find(SearchScope::All).await?;
         Box::pin(self.release_copies(&search, &map, caller, lease)).await
     }
 
@@ -397,7 +415,7 @@ impl Groups {
         first: &Group,
         origin: Origin<'_>,
         query: Query,
-        reach: Reach,
+        scope: SearchScope,
     ) -> Result<(CopySearch, RangeMap), ApiError> {
         self.main.refresh_settings(true).await?;
         let map = self.node.settings().ranges.clone();
@@ -407,7 +425,7 @@ impl Groups {
         };
         // A replica that lags may lack a key, so only the leader can approve another user.
         let is_root = self.node.is_root(origin.caller);
-        let reach = if is_root { reach } else { Reach::All };
+        let scope = if is_root { scope } else { SearchScope::All };
         let mut search = CopySearch::new(first.number());
         while let Some(number) = search.due() {
             if map.is_retired(number) {
@@ -416,9 +434,9 @@ impl Groups {
             let group = self.numbered(&map, number);
             let read =
                 || Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
-            let found = match reach {
-                Reach::Within(_) if self.is_leaderless(&group) => None,
-                Reach::Within(limit) if number != first.number() => {
+            let found = match scope {
+                SearchScope::Within(_) if self.is_leaderless(&group) => None,
+                SearchScope::Within(limit) if number != first.number() => {
                     let found = timeout(limit, read()).await.ok();
                     found.filter(|found| {
                         !found.as_ref().is_err_and(|err| err.kind().status() >= 500)
@@ -507,12 +525,12 @@ async fn write(
 
 /// The error once a copy has been deleted. It must not tell the client that nothing was done.
 fn partly_revoked(cause: &ApiError) -> ApiError {
-    let why = format!(
+    let message = format!(
         "the lease may have been revoked in only some of its ranges ({}). It cannot be renewed, \
          and any remaining keys expire with its TTL",
         cause.problem().kind
     );
-    ApiError::new(ErrorKind::OutcomeUnknown, why)
+    ApiError::new(ErrorKind::OutcomeUnknown, message)
 }
 
 /// The result of a revocation, and whether the group had the lease.

@@ -1,4 +1,4 @@
-//! This node among the others: what all of its groups share.
+//! The node-wide state that the API shares across all Raft groups.
 
 use super::connection_pool::ConnectionPool;
 use super::{ApiOptions, NodeInfo, Shared};
@@ -34,17 +34,17 @@ pub struct LocalNode {
     pub id: u64,
     /// The id of the cluster.
     pub cluster: String,
-    /// The backups that it writes by itself.
+    /// The scheduled backups, if `--backup-dir` is set.
     pub backups: Option<Arc<Backups>>,
-    /// What it keeps for backups of all groups.
+    /// The store copies that this node retains for cluster-wide backups.
     pub pins: Arc<Pins>,
     pub own_url: PeerUrl,
     pub peers: Arc<Peers>,
     /// The settings of the cluster, as far as this node knows them.
     pub local_settings: Arc<LocalSettings>,
-    /// The machine `Node` in the event loop.
+    /// A handle to the `Node` state machine in the event loop.
     pub machine: Arc<NodeHandle>,
-    /// What it has done since its last sample for a console.
+    /// Request statistics since the last metrics sample.
     pub activity: Arc<Activity>,
     pub phases: ShutdownPhases,
     pub watch_progress_ms: Option<u64>,
@@ -68,7 +68,7 @@ pub struct LocalNode {
     /// The limit in effect, which follows the cgroup by default.
     pub memory_limit: watch::Sender<Option<u64>>,
     pub memory_full: AtomicBool,
-    /// The warning of a node that is open to other machines: without users, and with them.
+    /// The warning for a node that other machines can reach, with authentication disabled and enabled.
     unguarded: [Option<String>; 2],
     pool: ConnectionPool,
 }
@@ -110,7 +110,7 @@ impl LocalNode {
         }
     }
 
-    /// Whether it has no memory for more data.
+    /// Whether the node has reached its memory limit.
     pub fn is_memory_full(&self) -> bool {
         self.memory_full.load(Relaxed)
     }

@@ -14,8 +14,8 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::check_name;
 use std::path::PathBuf;
 
-/// Serves one file of the embedded page: called with the path of the URL (such as `/` or
-/// `/app.js`) and the headers of the request. `None`: there is no such file.
+/// Serves a file of the embedded web UI, given the URL path (such as `/app.js`) and the request
+/// headers. Returns `None` if there is no such file.
 pub type PageFn = fn(path: &str, headers: &HeaderMap) -> Option<Response>;
 
 /// Client API flags. `None` selects the default.
@@ -81,25 +81,25 @@ pub struct NodeInfo {
     pub id: u64,
     /// The id of its cluster.
     pub cluster: ClusterId,
-    /// Where other nodes reach it.
+    /// The URL at which peers reach this node.
     pub own_url: PeerUrl,
-    /// `--data`, whose free space is among the figures.
+    /// `--data`, whose free space is reported in the metrics.
     pub data: PathBuf,
-    /// The names by which browsers may open this node.
+    /// The host names that browsers may use for this node.
     pub guard: Guard,
-    /// The warning of a node that is open to other machines: without users, and with them.
+    /// The warning for a node that other machines can reach, with authentication disabled and enabled.
     pub unguarded: [Option<String>; 2],
-    /// The embedded page, served for paths outside `/v1/`.
+    /// The embedded web UI, served for paths outside `/v1/`.
     pub page: Option<PageFn>,
     /// The client URLs in etcd's member list. Empty: `own_url`.
     pub client_urls: Vec<String>,
-    /// `--expect` is given: the cluster chooses its learners by itself.
+    /// Whether `--expect` is set, so that the cluster manages its own membership.
     pub scales: bool,
     /// How long a confirmation of the range map lasts.
     pub confirmed_for: Span,
 }
 
-/// Clients such as Patroni fail on any other form.
+/// Parses `MAJOR.MINOR.PATCH`. Clients such as Patroni fail on any other form.
 fn version(text: &str) -> Result<String, &'static str> {
     let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
     match numbers.as_deref() {

@@ -1,4 +1,4 @@
-//! The settings of the cluster, as one node knows them.
+//! A node's local copy of the cluster settings.
 
 use crate::clock;
 use raftwerk_core::{Entry, EntryBody, Time};
@@ -12,10 +12,11 @@ use tokio::sync::watch;
 #[derive(Debug, Default)]
 pub struct LocalSettings {
     applied: watch::Sender<Arc<Settings>>,
-    /// Their revision, to be read without a lock.
+    /// The revision of `applied`, readable without a lock.
     revision: AtomicU64,
-    /// The newest revision with users enabled that was applied, logged, or named by a peer; 0: none.
-    guarded: AtomicU64,
+    /// The newest revision with authentication enabled that was applied, logged or reported by a
+    /// peer, or 0.
+    auth_enabled_revision: AtomicU64,
     /// When this node applied the settings that last enabled authentication.
     enabled_at: AtomicU64,
     /// Until this time, the replicas of ranges may rely on the map.
@@ -25,19 +26,19 @@ pub struct LocalSettings {
 }
 
 impl LocalSettings {
-    /// The settings as they are applied here.
+    /// The settings that this node has applied.
     #[must_use]
     pub fn get(&self) -> Arc<Settings> {
         Arc::clone(&self.applied.borrow())
     }
 
-    /// Their revision.
+    /// The revision of the applied settings.
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.revision.load(SeqCst)
     }
 
-    /// Reports when they change.
+    /// Subscribes to changes of the settings.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<Arc<Settings>> {
         self.applied.subscribe()
@@ -53,12 +54,12 @@ impl LocalSettings {
     /// The inputs of the node's decision whether a read has to consult `main`.
     #[must_use]
     pub fn known(&self) -> KnownSettings {
-        // Each load must include whatever has made the previous one look safe.
+        // The order matters: each load must see every update that made the previous value look safe.
         let may_have_missed_notice = self.confirmations_due.load(SeqCst) > 0;
         let applied = self.revision.load(SeqCst);
         KnownSettings {
             applied,
-            enabled: self.guarded.load(SeqCst),
+            enabled: self.auth_enabled_revision.load(SeqCst),
             may_have_missed_notice,
         }
     }
@@ -69,13 +70,13 @@ impl LocalSettings {
         Time(self.enabled_at.load(SeqCst))
     }
 
-    /// Whether there are newer settings with users enabled.
+    /// Whether newer settings are known to exist, in which authentication is enabled.
     #[must_use]
     pub fn is_behind(&self) -> bool {
-        self.revision.load(SeqCst) < self.guarded.load(SeqCst)
+        self.revision.load(SeqCst) < self.auth_enabled_revision.load(SeqCst)
     }
 
-    /// Until when the replicas of ranges may rely on the map.
+    /// The time until which range replicas may rely on the range map.
     #[must_use]
     pub fn confirmed_until(&self) -> Time {
         Time(self.confirmed_until.load(SeqCst))
@@ -98,10 +99,10 @@ impl LocalSettings {
 
     /// Records that authentication is enabled at a revision.
     pub fn note_guarded(&self, revision: u64) {
-        self.guarded.fetch_max(revision, SeqCst);
+        self.auth_enabled_revision.fetch_max(revision, SeqCst);
     }
 
-    /// Notes entries in the log of any group. After a start, it may be long before they are applied again.
+    /// Scans log entries of any group, which may not be applied until long after a restart.
     pub fn note_logged(&self, entries: &[Entry]) {
         for entry in entries {
             if let EntryBody::Command(request) = &entry.body {

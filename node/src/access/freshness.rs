@@ -71,7 +71,7 @@ fn leased_puts(transaction: &Transaction) -> Vec<(i64, &Payload)> {
 /// A condition on a write or leader read: its caller may write every key of these leases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaseGuard {
-    /// Who has sent the request.
+    /// The sender of the request.
     pub caller: Caller,
     /// The leases that it changes.
     pub leases: Vec<i64>,
@@ -141,14 +141,17 @@ impl PendingChanges {
     }
 
     fn scan(&mut self, raft: &Raft, applied: Index) {
-        let (term, last) = (raft.view().term(), raft.view().last().index);
+        let term = raft.view().term();
+        let last = raft.view().last().index;
         if term != self.term {
             *self = PendingChanges {
                 term,
                 ..PendingChanges::default()
             };
         }
-        let obsolete = self.attachments.partition_point(|it| it.0 <= applied);
+        let obsolete = self
+            .attachments
+            .partition_point(|(index, ..)| *index <= applied);
         self.attachments.drain(..obsolete);
         let first = self.scanned.max(applied).next();
         self.scanned = last;

@@ -121,7 +121,7 @@ mod tests {
         };
         let follower = Some(ReadPath::Follower);
         assert_eq!(
-            [lagging, notified, restored, disabled_again].map(|it| it.settings_read(read)),
+            [lagging, notified, restored, disabled_again].map(|known| known.settings_read(read)),
             [None, follower, follower, None]
         );
         assert!(restored.must_confirm_change(read.caller, read.group));

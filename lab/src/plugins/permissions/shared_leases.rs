@@ -75,7 +75,8 @@ impl SharedLeases {
         if rng.below(4) == 0 {
             self.start_race(cx, rng, bob, settings);
         }
-        self.attempts.retain_mut(|it| it.advance(cx, rng).is_some());
+        self.attempts
+            .retain_mut(|attempt| attempt.advance(cx, rng).is_some());
         Ok(())
     }
 
@@ -102,6 +103,7 @@ impl SharedLeases {
         Some(())
     }
 
+    /// Picks a lease that has become shared, and starts an attachment and a revocation for it.
     fn start_race(
         &mut self,
         cx: &mut Context,
@@ -114,8 +116,8 @@ impl SharedLeases {
             let store = cx.clients.stores.get(&map.group_of(key.as_bytes()))?;
             store.shared_lease(id)
         };
-        let is_granting = |id: i64| self.grants.iter().any(|grant| grant.1 == id);
-        let mut leases = self.unshared.iter().filter(|it| !is_granting(*it.0));
+        let is_granting = |id: i64| self.grants.iter().any(|(_, lease)| *lease == id);
+        let mut leases = self.unshared.iter().filter(|(id, _)| !is_granting(**id));
         let lease = leases.find_map(|(id, key)| copy_at(key, *id))?;
         let mut prefixes = cx.key_prefixes();
         prefixes.retain(|prefix| copy_at(prefix, lease.id).is_some());
@@ -128,7 +130,7 @@ impl SharedLeases {
             return None;
         }
         self.unshared.remove(&lease.id);
-        let all_groups = map.ranges.iter().map(|it| it.group).chain([MAIN]);
+        let all_groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
         let attacher = (Caller::Supervisor, Some(key.clone()), [MAIN].into());
         for (user, key, unchecked) in [attacher, (bob, None, all_groups.collect())] {
             let id = cx.clients.next_id();
@@ -137,7 +139,9 @@ impl SharedLeases {
                 lease,
                 ticket: LeaseTicket { id, user, step },
                 settings: Arc::new(settings.clone()),
-                home: key.as_ref().map_or(MAIN, |it| map.group_of(it.as_bytes())),
+                home: key
+                    .as_ref()
+                    .map_or(MAIN, |key| map.group_of(key.as_bytes())),
                 unchecked,
                 key,
                 term: None,
@@ -153,6 +157,7 @@ impl SharedLeases {
         Some(())
     }
 
+    /// Fails if both the attachment and the revocation of a race succeeded.
     fn check(&mut self, cx: &mut Context) -> Result<(), String> {
         for mut race in std::mem::take(&mut self.races) {
             let stores = &cx.clients.stores;
@@ -160,7 +165,7 @@ impl SharedLeases {
             let has_ended = log.is_some_and(|log| log.has_ended(race.lease));
             let is_attached = stores
                 .values()
-                .any(|it| it.get(race.key.as_bytes()).is_some());
+                .any(|store| store.get(race.key.as_bytes()).is_some());
             if is_attached && !std::mem::replace(&mut race.was_attached, true) {
                 cx.count("permissions.shared_leases_attached", 1);
             }
@@ -172,7 +177,7 @@ impl SharedLeases {
             }
             // A race is over once no copy is left to attach the key to.
             let mut stores = cx.clients.stores.values();
-            if has_ended && stores.all(|it| it.lease(race.lease.id).is_none()) {
+            if has_ended && stores.all(|store| store.lease(race.lease.id).is_none()) {
                 cx.count("permissions.shared_leases_revoked", 1);
             } else {
                 self.races.push(race);

@@ -26,7 +26,8 @@ impl Group {
             leader => leader,
         };
         if let Request::Write(_) = call.request {
-            (call.settings, call.is_throttled) = (origin.unconfirmed, true);
+            call.settings = origin.unconfirmed;
+            call.is_throttled = true;
             call.is_anonymous = origin.caller.is_anonymous();
             if origin.has_session {
                 call.policy.effect = Effect::Idempotent;
@@ -49,7 +50,7 @@ impl Group {
         call.replica = self
             .replica
             .as_ref()
-            .map_or(OwnReplica::None, |own| OwnReplica::Only(own.id));
+            .map_or(OwnReplica::None, |replica| OwnReplica::Only(replica.id));
         call.queue_for = Span(origin.queue_timeout().as_micros() as u64);
         call
     }
@@ -64,14 +65,19 @@ impl Group {
         envelope: Option<Envelope>,
         memory: Reservation,
     ) -> impl Future<Output = Result<Completion, ApiError>> + use<'_> {
-        let (kind, envelope) = (Kind::of(&call.request), envelope.map(Arc::new));
-        let (forwarded, queue_timeout) = (origin.forwarded, origin.queue_timeout());
+        let kind = Kind::of(&call.request);
+        let envelope = envelope.map(Arc::new);
+        let forwarded = origin.forwarded;
+        let queue_timeout = origin.queue_timeout();
         let (mut submission, result) = Submission::new(call);
         let pending = &mut submission.pending;
-        (pending.query, pending.memory) = (query, memory);
+        pending.query = query;
+        pending.memory = memory;
         pending.envelope = envelope.as_ref().map(Arc::downgrade).unwrap_or_default();
         async move {
-            let (_wanted, inbox) = (envelope, &self.node.machine.inbox);
+            // The node has only a weak reference, so dropping this future stops any forwarding.
+            let _envelope = envelope;
+            let inbox = &self.node.machine.inbox;
             self.node.takes_part(forwarded)?;
             if let Some(waiting) = inbox.try_request(submission) {
                 let queued =
@@ -100,10 +106,10 @@ impl Group {
         let current = settings.may_need_users().then(|| settings.get());
         let refreshed = current
             .as_ref()
-            .map(|it| it.access.refreshed(origin.caller));
+            .map(|settings| settings.access.refreshed(origin.caller));
         let head = Head {
             caller: refreshed.unwrap_or_else(|| origin.caller.clone()),
-            settings: current.map(|it| it.revision),
+            settings: current.map(|settings| settings.revision),
             names_range: origin.names_range,
             ticket: origin.ticket.cloned(),
             operation,
@@ -147,7 +153,9 @@ impl Group {
                 age_ms: None,
                 result: describe(self, end)?,
             }),
-            Completion::Admin(AdminOutcome::Impossible(why)) => Err(crate::members::objection(why)),
+            Completion::Admin(AdminOutcome::Impossible(objection)) => {
+                Err(crate::members::objection(objection))
+            }
             Completion::Forwarded(node, reply) => Served::from_json(Kind::Change, node, &reply),
             _ => unreachable!("a reply matches its request"),
         }

@@ -28,7 +28,7 @@ pub struct Origin<'a> {
     pub names_range: bool,
     /// A write has a session and a sequence number.
     pub has_session: bool,
-    /// The settings revision that identified the caller, if nothing has yet shown it to be current.
+    /// The settings revision that authenticated the caller, unless it is confirmed to be current.
     pub unconfirmed: Option<u64>,
     /// Another step of the request confirms the settings, so a read of a range does not.
     pub skips_confirmation: bool,
@@ -36,7 +36,7 @@ pub struct Origin<'a> {
     pub leases: &'a [i64],
     /// Orders that check with those in the other groups that share the leases.
     pub ticket: Option<&'a LeaseTicket>,
-    /// When the client stops waiting, if it has said so.
+    /// The client's deadline, if it sent one.
     pub deadline: Option<Instant>,
     pub retry_window: RetryWindow,
 }
@@ -93,13 +93,13 @@ impl Client for ApiCall {
     }
 }
 
-/// A result, and the state of the node that has made it.
+/// A result, with the state of the node that served it.
 pub struct Served<T> {
     pub result: T,
     pub node: u64,
     pub term: u64,
     pub revision: u64,
-    /// For reads that may be stale: their greatest possible age in milliseconds, if it is known.
+    /// For a stale read, an upper bound on its age in milliseconds, if one is known.
     pub age_ms: Option<u64>,
 }
 
@@ -134,13 +134,13 @@ impl<T> Served<T> {
         }
     }
 
-    /// The result, and the rest.
+    /// Separates the result from its metadata.
     pub fn split(self) -> (T, Served<()>) {
-        let rest = self.with(());
-        (self.result, rest)
+        let metadata = self.with(());
+        (self.result, metadata)
     }
 
-    /// Another result of the same moment.
+    /// The same metadata with another result.
     pub fn with<U>(&self, result: U) -> Served<U> {
         Served {
             result,
@@ -151,8 +151,8 @@ impl<T> Served<T> {
         }
     }
 
-    pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Served<U> {
-        let (result, rest) = self.split();
-        rest.with(change(result))
+    pub fn map<U>(self, transform: impl FnOnce(T) -> U) -> Served<U> {
+        let (result, metadata) = self.split();
+        metadata.with(transform(result))
     }
 }

@@ -1,4 +1,4 @@
-//! The settings of the cluster, which the group `main` holds.
+//! Reads and updates the cluster settings, which `main` stores.
 
 use super::{Group, Origin};
 use crate::limits::REQUEST;
@@ -11,7 +11,7 @@ use raftwerk_wire::problem::ErrorKind;
 use tokio::time::Instant;
 
 impl Group {
-    /// Makes sure that the settings are current: `always`, or if they are known not to be.
+    /// Refreshes the local settings if they are known to be stale, or if `always` is set.
     pub async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
         if always || self.node.local_settings.is_behind() {
             self.sync_settings(Origin::NODE).await?;
@@ -45,8 +45,8 @@ impl Group {
         &self,
         change: &mut (dyn FnMut(&mut Settings) -> bool + Send),
     ) -> Result<(), ApiError> {
-        let until = Instant::now() + REQUEST;
-        while Instant::now() < until {
+        let deadline = Instant::now() + REQUEST;
+        while Instant::now() < deadline {
             self.barrier(Origin::NODE).await?;
             let before = self.node.settings();
             let mut after = Settings::clone(&before);
@@ -64,14 +64,14 @@ impl Group {
                 return Ok(());
             }
         }
-        let why = "conflict with concurrent settings changes. Nothing was changed; try again \
+        let message = "conflict with concurrent settings changes. Nothing was changed; try again \
                    shortly";
-        Err(ApiError::new(ErrorKind::Overloaded, why))
+        Err(ApiError::new(ErrorKind::Overloaded, message))
     }
 }
 
-/// The error of a read that may precede a write. After a 504, a client would not know that its write was
-/// never begun.
+/// Converts the error of a read that may precede a write. A timeout (504) would wrongly suggest that
+/// the write may have been executed.
 pub fn before_write(error: ApiError) -> ApiError {
     match error.kind() {
         ErrorKind::Timeout => ApiError::no_leader(),
@@ -79,9 +79,9 @@ pub fn before_write(error: ApiError) -> ApiError {
     }
 }
 
-/// The error if the settings would be larger than a value may be.
+/// The error for settings that would exceed the maximum value size.
 pub fn settings_too_large() -> ApiError {
-    let why =
+    let message =
         "users, roles and other settings would exceed 1.5 MiB. Nothing was changed; delete some";
-    ApiError::new(ErrorKind::TooLarge, why)
+    ApiError::new(ErrorKind::TooLarge, message)
 }

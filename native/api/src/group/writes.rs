@@ -55,7 +55,7 @@ impl Group {
     /// Executes a valid command of this node, and waits until this node has applied it, too.
     ///
     /// # Errors
-    /// What happened instead, and whether the write may still happen.
+    /// The write failed. The error says whether it may still commit.
     pub async fn execute(&self, command: Command) -> Result<Answer, ApiError> {
         let request = Request::from(command).encode().into();
         let applied = self.write_despite_alarms(Origin::NODE, request).await?;
@@ -127,8 +127,8 @@ impl Group {
 
 fn unless_moved(origin: Origin, applied: AppliedWrite) -> Result<AppliedWrite, ApiError> {
     match applied.answer {
-        Answer::Refused(why @ (StoreError::Sealed | StoreError::Moved)) => {
-            Err(origin.lacks_keys(why))
+        Answer::Refused(err @ (StoreError::Sealed | StoreError::Moved)) => {
+            Err(origin.lacks_keys(err))
         }
         // The session remembers that this write was rejected (`Command::void`).
         Answer::Refused(StoreError::NoSuchHandOver) if origin.has_session => {

@@ -83,10 +83,10 @@ impl Groups {
             .ranges
             .ranges
             .iter()
-            .map(|it| self.notify(it.group));
+            .map(|range| self.notify(range.group));
         let elapsed = clock::now().since(self.node.local_settings.enabled_at());
-        let left = Duration::from_micros(lifetime.saturating_sub(elapsed.0));
-        let _ = timeout(left, join_all(notices)).await;
+        let remaining = Duration::from_micros(lifetime.saturating_sub(elapsed.0));
+        let _ = timeout(remaining, join_all(notices)).await;
     }
 
     /// Returns once a range has the notice, or has been removed.

@@ -79,7 +79,8 @@ impl Write {
     }
 
     pub(super) fn authorize(&self, cx: &Context<'_>) -> Result<(), ApiError> {
-        let (group, origin) = (cx.group, &cx.origin);
+        let group = cx.group;
+        let origin = &cx.origin;
         group.check_command(origin.caller, &self.request.command)?;
         if let Command::Put { key, .. } | Command::Delete { key } = &self.request.command
             && self.detail != Detail::Revisions
@@ -122,9 +123,9 @@ impl Write {
             _ if group.node.settings().ranges.hand_overs == 0 => Ok(()),
             Answer::StaleSequence { last } if last != tag.sequence => Ok(()),
             _ => {
-                let why = "this write was already processed before its keys migrated. Nothing was \
+                let message = "this write was already processed before its keys migrated. Nothing was \
                            done by this retry; read the keys to determine the outcome";
-                Err(ApiError::new(ErrorKind::StaleSequence, why))
+                Err(ApiError::new(ErrorKind::StaleSequence, message))
             }
         }
     }
@@ -155,7 +156,9 @@ impl Operation for Write {
 /// another client's session in `main`, whose sequence must not jump ahead.
 fn is_session_of(main: &Store, tag: SessionTag) -> bool {
     let is_unique = tag.session > main.applied();
-    let session = main.sessions().find(|it| it.id == tag.session);
+    let session = main.sessions().find(|session| session.id == tag.session);
     main.request_version() >= IMPORT_VERSION
-        && session.is_some_and(|it| is_unique || tag.sequence <= it.last_sequence.saturating_add(1))
+        && session.is_some_and(|session| {
+            is_unique || tag.sequence <= session.last_sequence.saturating_add(1)
+        })
 }

@@ -6,7 +6,7 @@ use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
 
 impl NodeOptions {
-    /// The listeners must have their ports by now.
+    /// Describes this node to the API. The listeners must already be bound.
     pub(crate) fn node_info(&self, checked: &ValidOptions) -> NodeInfo {
         let own_url = checked.urls[&self.id].clone();
         NodeInfo {
@@ -16,7 +16,7 @@ impl NodeOptions {
             own_url,
             data: self.data.clone(),
             guard: self.guard(checked),
-            unguarded: [false, true].map(|users| self.unguarded(users)),
+            unguarded: [false, true].map(|has_auth| self.unguarded(has_auth)),
             page: self.page,
             confirmed_for: checked.confirmed_for(),
             scales: self.placement.expect.is_some(),
@@ -30,16 +30,24 @@ impl NodeOptions {
         Guard::new(address.ip(), names.chain(self.own_hosts(checked)))
     }
 
-    /// Clients replace their endpoints by these URLs. So a listener on loopback is listed only if the
-    /// whole node is on loopback.
-    fn client_urls(&self, own: &PeerUrl) -> Vec<String> {
+    /// The client URLs for etcd's member list. Clients replace their endpoints with these, so a
+    /// loopback listener is included only if the node listens only on loopback.
+    fn client_urls(&self, own_url: &PeerUrl) -> Vec<String> {
         let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
             (_, 0) => None,
-            (_, port) if self.api.etcd_range.iter().any(|(at, _)| *at == port) => None,
+            (_, port)
+                if self
+                    .api
+                    .etcd_range
+                    .iter()
+                    .any(|(range_port, _)| *range_port == port) =>
+            {
+                None
+            }
             (ip, _) if ip.is_loopback() && !self.listen.ip().is_loopback() => None,
             (ip, port) if ip.is_unspecified() => {
                 let scheme = if url.tls { "https" } else { "http" };
-                Some(format!("{scheme}://{}:{port}", own.host()))
+                Some(format!("{scheme}://{}:{port}", own_url.host()))
             }
             _ => Some(url.to_string()),
         };
@@ -56,7 +64,7 @@ mod tests {
     use raftwerk_core::ClusterId;
 
     #[test]
-    fn only_urls_that_other_machines_reach_are_listed() {
+    fn client_urls_omit_unreachable_listeners() {
         let mut options = NodeOptions::new(1, "data".into(), ClusterId(1), Vec::new());
         options.listen = "0.0.0.0:7001".parse().unwrap();
         for address in ["127.0.0.1:1", "0.0.0.0:2", "192.0.2.1:3", "0.0.0.0:0"] {

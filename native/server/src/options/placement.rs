@@ -1,4 +1,4 @@
-//! The flags about ranges, and about a cluster that grows and shrinks by itself.
+//! The flags for ranges and automatic scaling.
 
 use super::{NodeOptions, ValidOptions};
 use crate::limits::{
@@ -44,7 +44,7 @@ impl ValidOptions {
 }
 
 impl NodeOptions {
-    /// The options of the machine `Node`.
+    /// The options for the `Node` state machine.
     pub(crate) fn for_machine(
         &self,
         checked: &ValidOptions,
@@ -86,16 +86,16 @@ impl NodeOptions {
 /// The name of a range or a zone.
 ///
 /// # Errors
-/// What it must look like.
+/// A message that describes the expected form.
 pub fn name(text: &str) -> Result<String, String> {
     check_name(text).map_err(|err| err.to_string())?;
     Ok(text.to_string())
 }
 
-/// The two ends of `FROM..TO`.
+/// Parses the bounds `FROM..TO`.
 ///
 /// # Errors
-/// What it must look like.
+/// A message that describes the expected form.
 pub fn bounds(text: &str) -> Result<(String, String), String> {
     let ends = text
         .split_once("..")

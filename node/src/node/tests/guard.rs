@@ -62,7 +62,8 @@ impl Rig {
         ] {
             settings.access.change(change).unwrap();
         }
-        let (lease, seconds) = (LEASE, 3_600);
+        let lease = LEASE;
+        let seconds = 3_600;
         for command in [
             settings.to_command(),
             Command::GrantLease { lease, seconds },
@@ -73,13 +74,13 @@ impl Rig {
         rig
     }
 
-    fn begin_as_bob(&mut self, at: usize, request: Request) {
-        self.begin_guarded(at, bob(), None, request);
+    fn begin_as_bob(&mut self, node: usize, request: Request) {
+        self.begin_guarded(node, bob(), None, request);
     }
 
     fn begin_guarded(
         &mut self,
-        at: usize,
+        node: usize,
         caller: access::Caller,
         ticket: Option<LeaseTicket>,
         request: Request,
@@ -88,16 +89,16 @@ impl Rig {
             caller,
             ticket,
             leases: vec![LEASE],
-            settings: self.nodes[at].settings(),
+            settings: self.nodes[node].settings(),
         };
         let mut call = Call::new(MAIN, request, RetryWindow::Short);
         call.guard = Some(Arc::new(guard));
-        self.call(at, call);
+        self.call(node, call);
     }
 
-    fn assert_bob_is_rejected(&mut self, at: usize) {
+    fn assert_bob_is_rejected(&mut self, node: usize) {
         for (request, rejection) in guarded_requests() {
-            self.begin_as_bob(at, request);
+            self.begin_as_bob(node, request);
             assert!(matches!(self.answer(), Err(Failure::Replied(reply)) if reply == rejection));
         }
     }
