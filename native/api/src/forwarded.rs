@@ -277,8 +277,9 @@ async fn write(
     let write = group.write_command(origin, &command, request.into(), Lane::Small);
     let mut applied = write.await?;
     if paged {
-        let max_bytes = crate::txn::page_bytes(cut(&mut applied.answer, LIST_BYTES)).await;
-        cut(&mut applied.answer, max_bytes);
+        let max_bytes =
+            crate::txn::page_bytes(truncate_reads(&mut applied.answer, LIST_BYTES)).await;
+        truncate_reads(&mut applied.answer, max_bytes);
     }
     written(&applied)
 }
@@ -292,14 +293,14 @@ async fn read(
 ) -> Result<Reply, ApiError> {
     let (found, served) = Lookup::page(path, range).at(group, origin).await?.split();
     let mut answer = found.map_or_else(Answer::Refused, |found| result_of(found, served.revision));
-    if !large && cut(&mut answer, LIST_BYTES) > BUDGET_SMALL {
+    if !large && truncate_reads(&mut answer, LIST_BYTES) > BUDGET_SMALL {
         let message = "the response requires the large-message connection";
         return Err(ApiError::new(ErrorKind::AnswerTooLarge, message));
     }
     encoded(served.with(answer), LIST_BYTES).await
 }
 
-/// Keys in the form that the store can encode.
+/// Wraps a range result in a transaction result, which is the form that the store can encode.
 fn result_of(found: RangeResult, revision: u64) -> Answer {
     Answer::Transaction {
         succeeded: true,
@@ -308,9 +309,9 @@ fn result_of(found: RangeResult, revision: u64) -> Answer {
     }
 }
 
-/// Encodes a store result, truncated to about `most` bytes.
-async fn encoded(mut served: Served<Answer>, most: usize) -> Result<Reply, ApiError> {
-    response::reserve(cut(&mut served.result, most)).await?;
+/// Encodes a store result, truncated to about `max_bytes`.
+async fn encoded(mut served: Served<Answer>, max_bytes: usize) -> Result<Reply, ApiError> {
+    response::reserve(truncate_reads(&mut served.result, max_bytes)).await?;
     Ok(served.reply(served.result.encode()))
 }
 
@@ -336,7 +337,7 @@ async fn lease_with_keys(group: &Group, origin: Origin<'_>, id: i64) -> Result<R
     };
     let mut items = state.items;
     // One key beyond the page shows that there are more.
-    items.truncate(fitting(&items, &mut 0, LIST_BYTES) + 1);
+    items.truncate(count_fitting(&items, &mut 0, LIST_BYTES) + 1);
     let answer = result_of(
         RangeResult {
             count: items.len() as u64,
@@ -354,41 +355,43 @@ async fn lease_with_keys(group: &Group, origin: Origin<'_>, id: i64) -> Result<R
 
 /// The reply with a result in JSON.
 async fn json<T: Serialize>(served: Served<T>) -> Result<Reply, ApiError> {
-    let text = serde_json::to_vec(&served.result).expect("all keys are texts");
+    let text = serde_json::to_vec(&served.result).expect("all map keys are strings");
     // A membership change has been executed by now, so it can no longer be rejected.
     response::wait(text.len()).await;
     Ok(served.reply(text))
 }
 
-/// Truncates a transaction's reads to about `most` bytes. Returns the remaining size.
-fn cut(answer: &mut Answer, most: usize) -> usize {
-    fn cut_all(answers: &mut [OperationAnswer], bytes: &mut usize, most: usize) {
+/// Truncates a transaction's reads to about `max_bytes`. Returns the remaining size.
+fn truncate_reads(answer: &mut Answer, max_bytes: usize) -> usize {
+    fn truncate_all(answers: &mut [OperationAnswer], bytes: &mut usize, max_bytes: usize) {
         for answer in answers {
             match answer {
                 OperationAnswer::Range { found, .. } => {
-                    let fit = fitting(&found.items, bytes, most);
+                    let fit = count_fitting(&found.items, bytes, max_bytes);
                     found.more |= fit < found.items.len();
                     found.items.truncate(fit);
                 }
-                OperationAnswer::Transaction { answers, .. } => cut_all(answers, bytes, most),
+                OperationAnswer::Transaction { answers, .. } => {
+                    truncate_all(answers, bytes, max_bytes)
+                }
                 OperationAnswer::Put { .. } | OperationAnswer::Deleted { .. } => {}
             }
         }
     }
     let mut bytes = 0;
     if let Answer::Transaction { answers, .. } = answer {
-        cut_all(answers, &mut bytes, most);
+        truncate_all(answers, &mut bytes, max_bytes);
     }
     bytes
 }
 
-/// How many of these begin before `bytes` has reached `most`. Adds their lengths.
-fn fitting(items: &[KeyValue], bytes: &mut usize, most: usize) -> usize {
+/// The number of items that start before `bytes` reaches `max_bytes`. Adds their sizes to `bytes`.
+fn count_fitting(items: &[KeyValue], bytes: &mut usize, max_bytes: usize) -> usize {
     let mut count = 0;
-    while *bytes < most
+    while *bytes < max_bytes
         && let Some(item) = items.get(count)
     {
-        // The numbers of a key take room, too.
+        // 32 bytes allow for the key's revisions, version and lease.
         *bytes += item.key.len() + item.value.len() + 32;
         count += 1;
     }

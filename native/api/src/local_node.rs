@@ -179,20 +179,20 @@ impl LocalNode {
         }
     }
 
-    /// A warning if other machines can reach this node and it lacks TLS or users.
+    /// A warning if other machines can reach this node and it lacks TLS or authentication.
     pub fn unguarded(&self) -> Option<String> {
         self.unguarded[usize::from(self.settings().access.enabled)].clone()
     }
 
-    /// Checks whether this node takes part in the cluster.
+    /// Checks that this node is admitted to its cluster.
     ///
     /// # Errors
-    /// Why it does not. A node that took this one for the leader gets 421, and looks for another.
+    /// The reason that it is not. A forwarded request gets 421 instead, so its sender tries another node.
     pub fn takes_part(&self, forwarded: bool) -> Result<(), ApiError> {
         match self.peers.disks.outside() {
             None => Ok(()),
             Some(_) if forwarded => Err(ApiError::not_leader()),
-            Some(why) => Err(outside_error(&why)),
+            Some(reason) => Err(outside_error(&reason)),
         }
     }
 
@@ -202,7 +202,7 @@ impl LocalNode {
         self.local_settings.get()
     }
 
-    /// The reports of the leaders of ranges that were heard lately.
+    /// The recent reports from range leaders.
     pub fn reports(&self) -> Vec<LeaderReport> {
         self.machine.view().reports.clone()
     }
@@ -232,10 +232,10 @@ impl LocalNode {
     }
 }
 
-/// The error for a request to a node that takes no part in its cluster.
-pub(crate) fn outside_error(why: &Outside) -> ApiError {
+/// The error for a request to a node that is not admitted to its cluster.
+pub(crate) fn outside_error(reason: &Outside) -> ApiError {
     ApiError::new(
-        why.kind(),
-        format!("{why}. Nothing was done; try another node"),
+        reason.kind(),
+        format!("{reason}. Nothing was done; try another node"),
     )
 }

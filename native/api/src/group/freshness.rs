@@ -182,9 +182,9 @@ impl Group {
                 return Err(lost_reservation());
             }
             if Instant::now() >= deadline {
-                let why = "timed out waiting for earlier changes of the lease or the permissions. \
+                let message = "timed out waiting for earlier changes of the lease or the permissions. \
                            Nothing was done; try again";
-                return Err(ApiError::new(ErrorKind::NoMajority, why));
+                return Err(ApiError::new(ErrorKind::NoMajority, message));
             }
             sleep(GUARD_RETRY).await;
         }

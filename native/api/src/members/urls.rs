@@ -86,7 +86,7 @@ pub async fn add(
         .result
         .members
         .iter_mut()
-        .find(|it| it.url.is_empty() && it.id == id)
+        .find(|member| member.url.is_empty() && member.id == id)
     {
         member.trouble = None;
         node.fill_in(std::slice::from_mut(member));
@@ -105,7 +105,7 @@ fn id_in_use(id: u64, url: &str) -> ApiError {
 /// Reserves `id` and `url`, waiting briefly for a conflicting addition to succeed or fail.
 async fn reserve(main: &Group, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
     let deadline = Instant::now() + CONFLICT_WAIT;
-    let mut is_first = true;
+    let mut is_first_attempt = true;
     loop {
         // Read before the barrier, so each of these IDs is then known to be a member or removed.
         let used = main.node.peers.roster.used();
@@ -124,10 +124,10 @@ async fn reserve(main: &Group, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
         match decision {
             Err(err) if err.kind() == ErrorKind::ChangePending && Instant::now() < deadline => {}
             // The event loop may end the barrier just before it publishes the members.
-            Err(_) if is_first => {}
+            Err(_) if is_first_attempt => {}
             decision => return decision,
         }
-        is_first = false;
+        is_first_attempt = false;
         sleep(CONFLICT_CHECK).await;
     }
 }
@@ -149,7 +149,8 @@ fn claim(
     if is_removed(id) {
         return Err(objection(Objection::UsedId(id)));
     }
-    let (urls, text) = (&mut settings.member_urls, url.to_string());
+    let urls = &mut settings.member_urls;
+    let text = url.to_string();
     urls.retain(|id, _| !is_removed(*id));
     let pending = |id: u64, url: &str| {
         let change = format!("node {id} is being added at {url}");
@@ -157,7 +158,10 @@ fn claim(
     };
     // A member that has restarted at another address is known by that one.
     let has_moved_here = members.contains(&id) && node.address(id).as_ref() == Some(url);
-    if let Some(first) = urls.get(&id).filter(|it| **it != text && !has_moved_here) {
+    if let Some(first) = urls
+        .get(&id)
+        .filter(|reserved| **reserved != text && !has_moved_here)
+    {
         return Err(match members.contains(&id) {
             true => id_in_use(id, first),
             false => pending(id, first),
@@ -190,7 +194,7 @@ async fn release(main: &Group, id: u64, url: &str) -> Result<(), ApiError> {
         let members = main.node.peers.roster.members();
         if members.is_some_and(|members| !members.contains(&id)) {
             let urls = &mut settings.member_urls;
-            urls.retain(|other, at| *other != id || at.as_str() != url);
+            urls.retain(|other, reserved| *other != id || reserved.as_str() != url);
         }
         Ok(())
     };

@@ -1,4 +1,4 @@
-//! What a new data directory starts with: an identity, and the first write of the log.
+//! Initializes a new data directory with an identity and the first log write.
 
 use super::words::NO_IDENTITY;
 use crate::options::NodeOptions;
@@ -12,15 +12,16 @@ use raftwerk_node::admission::first_log;
 pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Identity, NodeError> {
     let founders = match (&options.cluster_info, found) {
         (Some(cluster_info), _) => cluster_info.founders.clone(),
-        // It joined in an earlier run, and learned the first members then.
+        // The node joined in an earlier run, and stored the initial members then.
         (None, Some(found)) if !options.join.is_empty() => found.founders.clone(),
         (None, _) => options.initial_cluster.iter().map(|(id, _)| *id).collect(),
     };
     let mut founders: Vec<u64> = founders;
     founders.sort_unstable();
     if founders.is_empty() {
-        let why = "the cluster did not report its initial members; it may run a different version";
-        return Err(NodeError::Options(vec![why.to_string()]));
+        let message =
+            "the cluster did not report its initial members; it may run a different version";
+        return Err(NodeError::Options(vec![message.to_string()]));
     }
     Ok(Identity {
         format: FORMAT,
