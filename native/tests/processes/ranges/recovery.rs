@@ -1,4 +1,4 @@
-//! The ways back for a range, and for a cluster with ranges, when no majority is left.
+//! Recovery from permanent quorum loss, for one range and for a whole cluster with ranges.
 
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use crate::launcher::PROGRAM;
@@ -14,53 +14,55 @@ use std::process::Stdio;
 
 const LOCK_ADVICE: &str = "Stop all lock holders";
 
-/// The nodes of a range.
+/// The nodes that hold a range's replicas.
 pub(super) fn nodes(view: &RangesView, name: &str) -> Vec<u64> {
     let range = view.map.groups().find(|range| range.name == name).unwrap();
     range.replicas.iter().map(|replica| replica.node).collect()
 }
 
 impl Cluster {
-    /// Kills two nodes of `low`, and returns the third when it has noticed. It has the last write.
+    /// Kills two replicas of `low`. Returns the third replica's node, which has the latest write,
+    /// once it has detected the loss of quorum.
     async fn lose_low(&mut self, view: &RangesView) -> u64 {
         let nodes = nodes(view, "low");
         self.run(nodes[0], "get c --read follower").unwrap();
         nodes[1..].iter().for_each(|node| self.kill(*node));
         let low = view.map.named("low").unwrap();
-        let has_noticed = |view: &RangesView| {
+        let has_lost_quorum = |view: &RangesView| {
             let leads = view.leader.is_some_and(|node| !nodes[1..].contains(&node));
             leads && view.advice(low).is_some()
         };
-        self.until(nodes[0], has_noticed).await;
+        self.until(nodes[0], has_lost_quorum).await;
         nodes[0]
     }
 
-    /// Takes only the first step of a recovery of `low`.
+    /// Performs only the first step of recovering `low`: replacing its group with an empty one.
     pub(super) async fn replace_low(&self, node: u64) {
-        let named = [("raftwerk-range", "low".to_string())];
+        let range_header = [("raftwerk-range", "low".to_string())];
         let replace = async || {
-            let answer = self
+            let response = self
                 .client(node)
-                .with_headers(&named)
+                .with_headers(&range_header)
                 .try_post("/v1/restore?do=recover", "");
-            answer.await.is_ok_and(|answer| answer.status == 204)
+            response.await.is_ok_and(|response| response.status == 204)
         };
         wait_for("the group is replaced", replace).await;
         let waits = |view: &RangesView| view.awaits_keys(view.map.named("low").unwrap());
         self.until(node, waits).await;
     }
 
-    /// `range recover` with these arguments.
+    /// Runs `range recover` with these arguments.
     pub(super) fn recover(&self, node: u64, arguments: &str) -> Result<String, String> {
-        let folder = tempfile::tempdir().unwrap();
-        let place = folder.path().display();
+        let dir = tempfile::tempdir().unwrap();
+        let save_dir = dir.path().display();
         self.run(
             node,
-            &format!("range recover {arguments} --yes --save-to {place}"),
+            &format!("range recover {arguments} --yes --save-to {save_dir}"),
         )
     }
 
-    /// Makes a new cluster of a stopped node, and starts it. Returns what `recover` has said.
+    /// Runs `recover` on a stopped node and starts it as a new cluster. Returns the command's
+    /// stderr and the node's process.
     pub(super) fn recover_cluster(&self, node: u64, others: &[u64]) -> (String, Process) {
         let mut command = std::process::Command::new(PROGRAM);
         command.args(["recover", "--yes", "--cluster", "abc1"]);
@@ -78,7 +80,7 @@ impl Cluster {
         (String::from_utf8(output.stderr).unwrap(), process)
     }
 
-    /// The HTTP status of a renewal.
+    /// Renews a lease and returns the HTTP status.
     pub(super) async fn renewal_status(&self, node: u64, range: &str, lease: i64) -> u16 {
         let client = self.client(node).with_headers(&[("raftwerk-range", range)]);
         client
@@ -95,35 +97,36 @@ impl Cluster {
         self.until(node, has_reported).await;
     }
 
-    /// The revision of a new write.
+    /// Writes a key and returns the new revision.
     fn write(&self, node: u64, key: &str) -> u64 {
-        let said = self.run(node, &format!("put {key} new --json")).unwrap();
-        let said: Value = serde_json::from_str(&said).unwrap();
-        said["revision"].as_u64().unwrap()
+        let printed = self.run(node, &format!("put {key} new --json")).unwrap();
+        let printed: Value = serde_json::from_str(&printed).unwrap();
+        printed["revision"].as_u64().unwrap()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
+async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     let (mut cluster, view) = Cluster::partitioned().await;
     cluster.run(1, "put c kept").unwrap();
-    let refused = cluster.run(1, "range recover low --yes").unwrap_err();
-    assert!(refused.contains("has a majority"), "{refused}");
+    let rejected = cluster.run(1, "range recover low --yes").unwrap_err();
+    assert!(rejected.contains("has a majority"), "{rejected}");
     let watch = format!("watch b --from {} --count 2", cluster.write(1, "b"));
     let mut watch = cluster.command(nodes(&view, "low")[0], &watch);
     let mut watch = watch.stderr(Stdio::piped()).spawn().unwrap();
     let mut events = BufReader::new(watch.stdout.take().unwrap()).lines();
     events.next().unwrap().unwrap();
     let survivor = cluster.lose_low(&view).await;
-    let (lost, remedy) = (&nodes(&view, "low")[1..], "`raftwerk range recover low`");
+    let lost = &nodes(&view, "low")[1..];
+    let remedy = "`raftwerk range recover low`";
 
-    let refused = cluster
+    let rejected = cluster
         .run(survivor, &format!("drain {}", lost[0]))
         .unwrap_err();
-    assert!(refused.contains(remedy) && !refused.contains("still in progress"));
+    assert!(rejected.contains(remedy) && !rejected.contains("still in progress"));
     wait_blocking("a removal names the remedy", || {
-        let refused = cluster.run(survivor, &format!("member remove {}", lost[0]));
-        refused.unwrap_err().contains(remedy).then_some(())
+        let rejected = cluster.run(survivor, &format!("member remove {}", lost[0]));
+        rejected.unwrap_err().contains(remedy).then_some(())
     });
     wait_blocking("status names the remedy", || {
         let status = cluster
@@ -131,8 +134,8 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
             .output()
             .unwrap();
         assert!(!status.status.success());
-        let said = String::from_utf8(status.stdout).unwrap();
-        said.contains(remedy).then_some(())
+        let printed = String::from_utf8(status.stdout).unwrap();
+        printed.contains(remedy).then_some(())
     });
     let write = cluster.client(survivor).put("/v1/kv/d", "").await;
     assert!(problem(&write).detail.contains(remedy));
@@ -141,17 +144,17 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     assert!(figures.ranges[1].stopped && figures.ranges[1].name == "low");
     cluster.write(survivor, "a");
 
-    let folder = tempfile::tempdir().unwrap();
-    let line = format!("range recover low --save-to {}", folder.path().display());
+    let dir = tempfile::tempdir().unwrap();
+    let line = format!("range recover low --save-to {}", dir.path().display());
     let unconfirmed = cluster.run(survivor, &line).unwrap_err();
     assert!(
         unconfirmed.contains("--yes") && unconfirmed.contains(LOCK_ADVICE),
         "{unconfirmed}"
     );
-    let nowhere = cluster.run(survivor, &format!("{line}/missing --yes --accept-loss"));
-    assert!(nowhere.unwrap_err().contains("Use --save-to"));
+    let missing_dir = cluster.run(survivor, &format!("{line}/missing --yes --accept-loss"));
+    assert!(missing_dir.unwrap_err().contains("Use --save-to"));
     cluster.run(survivor, &format!("{line} --yes")).unwrap();
-    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     assert_eq!(cluster.run(survivor, "get c").unwrap(), "kept");
     assert!(cluster.write(survivor, "e") > 1_000_000_000);
     // A watch must not continue past writes that may be lost.
@@ -159,7 +162,8 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     let error = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();
     assert!(error.contains("compacted"), "{error}");
 
-    // They return together, with their old map, and meet no node that could tell them.
+    // The lost nodes return together with their old range map. The others are frozen, so they
+    // cannot learn of the recovery.
     let others = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
     others
         .iter()
@@ -183,7 +187,7 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
+async fn interrupted_recovery_blocks_range_until_restored() {
     let (mut cluster, view) = Cluster::partitioned().await;
     let file = cluster.data(9).display().to_string();
     for line in ["put c saved", &format!("backup {file}"), "put c later"] {
@@ -191,7 +195,7 @@ async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
     }
     let survivor = cluster.lose_low(&view).await;
     cluster.replace_low(survivor).await;
-    let named = [("raftwerk-range", "low".to_string())];
+    let range_header = [("raftwerk-range", "low".to_string())];
     for (method, path) in [
         (Method::GET, "/v1/kv/c"),
         (Method::GET, "/v1/kv/c?read=stale"),
@@ -200,25 +204,25 @@ async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
         (Method::POST, "/v1/restore?do=abort"),
     ] {
         let is_refused = async || {
-            let answer = cluster
+            let response = cluster
                 .client(survivor)
-                .with_headers(&named)
+                .with_headers(&range_header)
                 .send(method.clone(), path, "")
                 .await;
             assert!(
-                answer.status.is_server_error(),
-                "{method} {path}: {answer:?}"
+                response.status.is_server_error(),
+                "{method} {path}: {response:?}"
             );
-            problem(&answer)
+            problem(&response)
                 .detail
                 .contains("range recover low --from FILE")
         };
         wait_for(path, is_refused).await;
     }
-    let refused = cluster
+    let rejected = cluster
         .run(survivor, "range recover low --yes")
         .unwrap_err();
-    assert!(refused.contains("--from FILE"), "{refused}");
+    assert!(rejected.contains("--from FILE"), "{rejected}");
     let line = format!("range recover low --yes --from {file}");
     cluster.run(survivor, &line).unwrap();
     assert_eq!(cluster.run(survivor, "get c").unwrap(), "saved");
@@ -226,7 +230,7 @@ async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
+async fn recover_merges_ranges_from_surviving_directories() {
     let mut cluster = Cluster::start(3, &["--snapshot-entries=4", "--autopilot-stable-ms=500"]);
     cluster.leader().await;
     for line in [
@@ -248,13 +252,13 @@ async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
     }
     cluster.kill(2);
     cluster.kill(3);
-    let mut held = Vec::new();
+    let mut last_entries = Vec::new();
     for node in [1, 2] {
         let found = raftwerk_disk::recover::Survivor::read(&cluster.data(node)).unwrap();
-        held.push(((found.main.last.term, found.main.last.index), node));
+        last_entries.push(((found.main.last.term, found.main.last.index), node));
     }
-    // With equal logs of `main`, this is node 1, which lacks the writes to `low`.
-    let (node, other) = if held[1].0 > held[0].0 {
+    // If both have the same `main` log, this picks node 1, which lacks the writes to `low`.
+    let (node, other) = if last_entries[1].0 > last_entries[0].0 {
         (2, 1)
     } else {
         (1, 2)
@@ -277,9 +281,10 @@ async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
     assert_eq!(cluster.run(node, "get z").unwrap(), "leased");
 }
 
-/// `low` grows by a merge and shrinks by a split after the backups, so each has too many keys and too few.
+/// After the backups, `low` grows by a merge and shrinks by a split. Each backup therefore both
+/// lacks keys and has keys that `low` no longer owns.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_them_back() {
+async fn outdated_backup_is_clipped_to_current_range_bounds() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     let [full, range] = [8, 9].map(|id| cluster.data(id).display().to_string());
@@ -301,12 +306,12 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
     let view = cluster.settled(1, 5).await;
     let node = cluster.lose_low(&view).await;
 
-    let refused = cluster
+    let rejected = cluster
         .recover(node, &format!("low --from {range}"))
         .unwrap_err();
     assert!(
-        refused.contains("may lack keys in") && refused.contains("full cluster backup"),
-        "{refused}"
+        rejected.contains("may lack keys in") && rejected.contains("full cluster backup"),
+        "{rejected}"
     );
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().display();
@@ -326,12 +331,12 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
         .await;
     let page: ListPage = serde_json::from_slice(&page.body).unwrap();
     assert!(page.items.iter().map(|item| &item.key).eq(["c", "e", "z"]));
-    let refused = cluster.run(node, "put n unseen --range low").unwrap_err();
-    assert!(refused.contains("handed over"), "{refused}");
+    let rejected = cluster.run(node, "put n unseen --range low").unwrap_err();
+    assert!(rejected.contains("handed over"), "{rejected}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
+async fn lease_from_pre_split_backup_is_relinked() {
     let cluster = &mut Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     let file = cluster.data(9).display().to_string();
@@ -342,7 +347,8 @@ async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
         "lease grant 3600 --id 8",
         "put d leased --lease 8",
         &format!("backup {file}"),
-        // Another lease gets that id, and an anchor among the keys of DNS. Those are within the bounds of `low`.
+        // An unrelated lease reuses ID 8. Migrating it gives it an anchor key under the DNS prefix,
+        // which lies inside the bounds of `low`.
         "lease revoke 8",
         "lease grant 3600 --id 8",
         "put z other --lease 8",
@@ -406,12 +412,13 @@ async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_the_survivor_lacks_is_not_renewed_but_keeps_its_other_keys() {
+async fn lease_missing_on_survivor_is_not_renewed() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     cluster.run_all(&["range add low b..f", "put c kept"]);
     let view = cluster.settled(1, 5).await;
-    let (holders, node) = (nodes(&view, "low"), super::outsider(&view, "low"));
+    let holders = nodes(&view, "low");
+    let node = super::outsider(&view, "low");
     cluster.run(holders[0], "get c --read follower").unwrap();
     cluster.kill(holders[0]);
     cluster
@@ -431,7 +438,7 @@ async fn a_lease_that_the_survivor_lacks_is_not_renewed_but_keeps_its_other_keys
         .await;
     holders[1..].iter().for_each(|node| cluster.kill(*node));
     cluster.restart(holders[0]);
-    let has_noticed = |view: &RangesView| {
+    let has_lost_quorum = |view: &RangesView| {
         view.leader
             .is_some_and(|node| !holders[1..].contains(&node))
             && holders
@@ -440,7 +447,7 @@ async fn a_lease_that_the_survivor_lacks_is_not_renewed_but_keeps_its_other_keys
                 .eq([true, false, false])
             && view.has_lost_majority(view.map.named("low").unwrap())
     };
-    cluster.until(node, has_noticed).await;
+    cluster.until(node, has_lost_quorum).await;
     cluster.recover(node, "low --accept-loss").unwrap();
     cluster.wait_for_leader_of_low(node).await;
     assert_eq!(cluster.renewal_status(node, "main", 7).await, 404);
@@ -449,10 +456,10 @@ async fn a_lease_that_the_survivor_lacks_is_not_renewed_but_keeps_its_other_keys
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_root_revokes_a_lease_that_a_lost_range_shares() {
+async fn only_root_revokes_lease_shared_with_lost_range() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
-    // The user may not write digits.
+    // The user has no permission for keys that are digits.
     for id in 7..=9 {
         cluster.run_all(&[
             &format!("lease grant 3600 --id {id}"),
@@ -473,12 +480,12 @@ async fn only_root_revokes_a_lease_that_a_lost_range_shares() {
         let app = cluster
             .client(node)
             .with_headers(&[("authorization", "Basic YXBwOmE=")]);
-        let own = format!("/v1/leases/{id}");
+        let lease_path = format!("/v1/leases/{id}");
         let root = [("authorization", "Basic cm9vdDpy")];
         let root = cluster.client(node).with_headers(&root);
-        crate::common::wait_until(|| root.post(&own, ""), |it| it.status == 200).await;
-        assert_eq!(app.post(&own, "").await.status, 503);
-        assert_eq!(app.delete(&own).await.status, 503);
+        crate::common::wait_until(|| root.post(&lease_path, ""), |reply| reply.status == 200).await;
+        assert_eq!(app.post(&lease_path, "").await.status, 503);
+        assert_eq!(app.delete(&lease_path).await.status, 503);
         run(&format!("get n{id}")).unwrap();
         cluster
             .run(node, &format!("lease revoke {id} --user root:r"))
