@@ -141,13 +141,13 @@ enum Verb {
         #[arg(long)]
         check: bool,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Check node liveness. Exits with status 0 if the node responds.
     #[command(after_help = HEALTH_HELP)]
     Health {
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Discard past revisions to free space.
     #[command(after_help = maintenance::HELP)]
@@ -155,7 +155,7 @@ enum Verb {
         /// Oldest revision to retain [default: the current revision].
         revision: Option<u64>,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// List or disarm alarms.
     #[command(subcommand, after_help = maintenance::HELP)]
@@ -199,7 +199,7 @@ enum Verb {
         /// [default: the most up-to-date voter].
         to: Option<u64>,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Measure the throughput and latency of a Raftwerk or etcd cluster.
     #[command(after_help = bench::HELP)]
@@ -339,22 +339,22 @@ pub fn main() -> ExitCode {
         Verb::Check(flags) => check::run(flags),
         Verb::Node(flags) => serve("node", node::run(*flags)),
         Verb::Config(flags) => output::print(settings.show(), flags.json, Kind::Question),
-        Verb::Put(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+        Verb::Put(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
             kv::put(endpoints, &flags).await
         }),
-        Verb::Get(flags) => ask(&flags.reach, Kind::Lookup, async |endpoints| {
+        Verb::Get(flags) => ask(&flags.client_flags, Kind::Lookup, async |endpoints| {
             kv::get(endpoints, &flags).await
         }),
-        Verb::Del(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+        Verb::Del(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
             kv::del(endpoints, &flags).await
         }),
-        Verb::List(flags) => ask(&flags.reach, Kind::Question, async |endpoints| {
+        Verb::List(flags) => ask(&flags.client_flags, Kind::Question, async |endpoints| {
             kv::list(endpoints, &flags).await
         }),
-        Verb::Txn(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+        Verb::Txn(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
             txn::txn(endpoints, &flags).await
         }),
-        Verb::Watch(flags) => follow(&flags.reach, Kind::Question, async |endpoints| {
+        Verb::Watch(flags) => follow(&flags.client_flags, Kind::Question, async |endpoints| {
             watch::watch(endpoints, &flags).await
         }),
         Verb::Lease(what) => lease::run(what),
@@ -362,15 +362,18 @@ pub fn main() -> ExitCode {
         Verb::Elect(flags) => elect::run(&flags),
         Verb::Register(flags) => register::run(&flags),
         Verb::Member { what } => {
-            let (reach, change_request) = what.split();
+            let (client_flags, change_request) = what.split();
             let kind = change_request
                 .as_ref()
                 .map_or(Kind::Question, |_| Kind::Change);
-            ask(&reach, kind, async |endpoints| {
+            ask(&client_flags, kind, async |endpoints| {
                 member::member(endpoints, change_request).await
             })
         }
-        Verb::Compact { revision, reach } => ask(&reach, Kind::Change, async |endpoints| {
+        Verb::Compact {
+            revision,
+            client_flags,
+        } => ask(&client_flags, Kind::Change, async |endpoints| {
             maintenance::compact(endpoints, revision).await
         }),
         Verb::Alarm(command) => maintenance::alarm(command),
@@ -379,34 +382,42 @@ pub fn main() -> ExitCode {
         Verb::Access(flags) => {
             let change = flags.change.as_ref();
             let kind = change.map_or(Kind::Question, |_| Kind::Change);
-            ask(&flags.reach, kind, async |endpoints| {
+            ask(&flags.client_flags, kind, async |endpoints| {
                 access::access(endpoints, change).await
             })
         }
-        Verb::Transfer { to: node, reach } => ask(&reach, Kind::Change, async |endpoints| {
+        Verb::Transfer {
+            to: node,
+            client_flags,
+        } => ask(&client_flags, Kind::Change, async |endpoints| {
             member::transfer(endpoints, node).await
         }),
         Verb::Inspect(flags) => print_checked(inspect::inspect(&flags), flags.json, flags.check),
-        Verb::Backup(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+        Verb::Backup(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
             backup::backup(endpoints, &flags).await
         }),
-        Verb::Record(flags) => ask(&flags.reach, Kind::Question, async |endpoints| {
+        Verb::Record(flags) => ask(&flags.client_flags, Kind::Question, async |endpoints| {
             record::record(endpoints, &flags).await
         }),
-        Verb::Restore(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+        Verb::Restore(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
             restore::restore(endpoints, &flags).await
         }),
         Verb::Recover(flags) => output::print(recover::recover(&flags), flags.json, Kind::Change),
-        Verb::Status { check, reach } => {
-            let result = execute(&reach, async |endpoints| status::status(endpoints).await);
-            print_checked(result, reach.json, check)
+        Verb::Status {
+            check,
+            client_flags,
+        } => {
+            let result = execute(&client_flags, async |endpoints| {
+                status::status(endpoints).await
+            });
+            print_checked(result, client_flags.json, check)
         }
-        Verb::Bench(flags) => ask(&flags.reach, Kind::Change, async |endpoints| {
+        Verb::Bench(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
             bench::bench(endpoints, &flags).await
         }),
         Verb::Completion { shell } => reference::completion(program(), shell),
         Verb::Man { dir } => reference::man(program(), &dir),
-        Verb::Health { reach } => ask(&reach, Kind::Question, async |endpoints| {
+        Verb::Health { client_flags } => ask(&client_flags, Kind::Question, async |endpoints| {
             status::health(endpoints).await
         }),
     }
@@ -482,28 +493,28 @@ fn serve<E: Into<FatalError>>(name: &str, work: impl Future<Output = Result<(), 
 
 /// Runs a one-shot client command and prints its result.
 fn ask(
-    reach: &ClientFlags,
+    client_flags: &ClientFlags,
     kind: Kind,
     work: impl AsyncFnOnce(&Endpoints) -> Result<Output, Failure>,
 ) -> ExitCode {
-    output::print(execute(reach, work), reach.json, kind)
+    output::print(execute(client_flags, work), client_flags.json, kind)
 }
 
 /// Runs a command that prints while it runs, and returns its exit status.
 fn follow(
-    reach: &ClientFlags,
+    client_flags: &ClientFlags,
     kind: Kind,
     work: impl AsyncFnOnce(&Endpoints) -> Result<u8, Failure>,
 ) -> ExitCode {
-    output::finish(execute(reach, work), reach.json, kind)
+    output::finish(execute(client_flags, work), client_flags.json, kind)
 }
 
 /// Runs an async client operation to completion on a single-threaded runtime.
 fn execute<T>(
-    reach: &ClientFlags,
+    client_flags: &ClientFlags,
     work: impl AsyncFnOnce(&Endpoints) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let endpoints = reach.connect()?;
+    let endpoints = client_flags.connect()?;
     let mut result = None;
     block_on(pin!(async { result = Some(work(&endpoints).await) }))?;
     result.expect("the future has completed")

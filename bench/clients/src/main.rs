@@ -38,7 +38,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// A runtime with more threads would take more of the CPU that the nodes need.
+/// Uses a single-threaded runtime, to leave as much CPU as possible to the nodes.
 fn on_this_thread<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(work)

@@ -1,4 +1,4 @@
-//! `access`: manages users and roles. Also the credentials of all commands.
+//! `access`: manages users and roles. Also builds the credentials for all commands.
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, read};
@@ -30,8 +30,8 @@ const PATH: &str = "/v1/access";
 /// While a range is unavailable, a node with the default timing delays its response to `enable` this long.
 const ENABLE_WAIT: Duration = Duration::from_secs(11);
 
-/// Longest line with a password, in bytes.
-const LINE_BYTES: usize = 4_096;
+/// The maximum length of a password line.
+const MAX_LINE_BYTES: usize = 4_096;
 
 /// Flags of `access`.
 #[derive(Debug, Args)]
@@ -40,10 +40,10 @@ pub struct AccessFlags {
     #[command(subcommand)]
     pub change: Option<AccessChange>,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
 }
 
-/// The headers for `--user`.
+/// Builds the `Authorization` header from `--user` or `RAFTWERK_USER`.
 pub fn credentials(login: Option<&str>) -> Result<HeaderMap, Failure> {
     let login = login.map_or_else(
         || std::env::var("RAFTWERK_USER").unwrap_or_default(),
@@ -64,9 +64,12 @@ pub fn credentials(login: Option<&str>) -> Result<HeaderMap, Failure> {
 }
 
 /// `access [CHANGE]`.
-pub async fn access(to: &Endpoints, change: Option<&AccessChange>) -> Result<Output, Failure> {
+pub async fn access(
+    endpoints: &Endpoints,
+    change: Option<&AccessChange>,
+) -> Result<Output, Failure> {
     let Some(change) = change else {
-        return list(to).await;
+        return list(endpoints).await;
     };
     if let AccessChange::Permit {
         key,
@@ -76,23 +79,25 @@ pub async fn access(to: &Endpoints, change: Option<&AccessChange>) -> Result<Out
     } = change
         && key.is_empty()
     {
-        let why = "an empty KEY matches every key; add --all to permit all keys";
-        return Err(Failure::new("usage", why));
+        let message = "an empty KEY matches every key; add --all to permit all keys";
+        return Err(Failure::new("usage", message));
     }
-    let to = match change {
-        AccessChange::Enable { .. } => &to.with_extra_time(ENABLE_WAIT),
-        _ => to,
+    let endpoints = match change {
+        AccessChange::Enable { .. } => &endpoints.with_extra_time(ENABLE_WAIT),
+        _ => endpoints,
     };
     let mut change = json!(change);
     if change["password"] == "-" {
         change["password"] = read_password()?.into();
     }
-    let asked = to.ask(Method::POST, PATH, change.to_string().into()).await;
-    asked.map_err(|mut failure| {
-        // Whoever has swapped two names needs to see which was taken for which.
+    let result = endpoints
+        .ask(Method::POST, PATH, change.to_string().into())
+        .await;
+    result.map_err(|mut failure| {
+        // Name the user and the role, in case the arguments were swapped.
         if failure.answer == Some(ErrorKind::NotPossible) {
-            let named = |kind| Some(format!("{kind} {}", change.get(kind)?));
-            let names: Vec<String> = ["user", "role"].into_iter().filter_map(named).collect();
+            let describe = |kind| Some(format!("{kind} {}", change.get(kind)?));
+            let names: Vec<String> = ["user", "role"].into_iter().filter_map(describe).collect();
             if !names.is_empty() {
                 failure.detail += &format!(" ({})", names.join(", "));
             }
@@ -115,31 +120,32 @@ fn read_password() -> Result<String, Failure> {
 
 /// The first line, without a byte order mark or line ending.
 fn password_from(input: impl BufRead) -> Result<String, Failure> {
-    let (mut input, mut line) = (input.take(LINE_BYTES as u64), String::new());
+    let mut input = input.take(MAX_LINE_BYTES as u64);
+    let mut line = String::new();
     let length = input.read_line(&mut line);
     let mut lines = line.trim_start_matches('\u{feff}').split(['\r', '\n']);
     match (length, lines.next()) {
-        (Ok(..LINE_BYTES), Some(password)) if !password.is_empty() => Ok(password.to_string()),
+        (Ok(..MAX_LINE_BYTES), Some(password)) if !password.is_empty() => Ok(password.to_string()),
         _ => {
-            let why = format!(
-                "the password must be a line of UTF-8 text, shorter than {LINE_BYTES} bytes"
+            let message = format!(
+                "the password must be a line of UTF-8 text, shorter than {MAX_LINE_BYTES} bytes"
             );
-            Err(Failure::new("input", why))
+            Err(Failure::new("input", message))
         }
     }
 }
 
 /// Whether the cluster has authentication enabled.
-pub async fn is_enabled(to: &Endpoints) -> Result<bool, Failure> {
-    match to.ask(Method::GET, PATH, Bytes::new()).await {
+pub async fn is_enabled(endpoints: &Endpoints) -> Result<bool, Failure> {
+    match endpoints.ask(Method::GET, PATH, Bytes::new()).await {
         Ok((_, response)) => Ok(read::<AccessList>(&response)?.enabled),
         Err(failure) if failure.answer == Some(ErrorKind::Denied) => Ok(true),
         Err(failure) => Err(failure),
     }
 }
 
-async fn list(to: &Endpoints) -> Result<Output, Failure> {
-    let list: AccessList = read(&to.ask(Method::GET, PATH, Bytes::new()).await?.1)?;
+async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
+    let list: AccessList = read(&endpoints.ask(Method::GET, PATH, Bytes::new()).await?.1)?;
     let text = |name: &str| shown(name.as_bytes());
     let state = if list.enabled { "enabled" } else { "disabled" };
     let mut lines = vec![format!("users are {state}")];
@@ -165,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_file_may_have_a_bom_and_any_line_ending() {
+    fn password_file_allows_bom_and_any_line_ending() {
         for bom in ["", "\u{feff}"] {
             for ending in ["", "\n", "\r\n", "\r", "\rnext\r"] {
                 let read = |text| password_from(format!("{bom}{text}{ending}").as_bytes());

@@ -1,4 +1,4 @@
-//! `backup`: the keys, leases and users of one moment in a file, while the cluster is running.
+//! `backup`: saves a point-in-time copy of a running cluster's keys, leases and users.
 
 mod file;
 
@@ -48,45 +48,46 @@ pub struct BackupFlags {
     #[arg(long)]
     uncommitted: bool,
     #[command(flatten)]
-    pub reach: ClientFlags,
+    pub client_flags: ClientFlags,
 }
 
 /// `backup FILE`.
-pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
-    let to = accepting_all(to);
+pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
+    let endpoints = accepting_all(endpoints);
     let mut path = format!(
         "/v1/backup?read={}&prefix={}",
         flags.read,
         encode(&bytes(&flags.prefix, flags.base64)?)
     );
-    // Only then, since older nodes refuse the parameter.
+    // Send this only when set, because older nodes reject the parameter.
     if flags.uncommitted {
         path += "&uncommitted=true";
     }
     if flags.file == Path::new("-") {
-        if flags.reach.json || flags.force {
-            let why = "--json and --force cannot be used when writing the backup to standard \
+        if flags.client_flags.json || flags.force {
+            let message = "--json and --force cannot be used when writing the backup to standard \
                        output; omit them or specify a file";
-            return Err(Failure::new("usage", why));
+            return Err(Failure::new("usage", message));
         }
-        let mut answer = to.open(&path).await?;
-        let taken = take(&mut answer, &mut std::io::stdout().lock()).await?;
-        let warning = warning(omitted(&answer, flags));
+        let mut response = endpoints.open(&path).await?;
+        let written_bytes = download(&mut response, &mut std::io::stdout().lock()).await?;
+        let warning = warning(omitted(&response, flags));
         let warning = warning.map_or(String::new(), |warning| format!("\n{warning}"));
         return Ok(Output {
-            json: json!({ "bytes": taken }),
+            json: json!({ "bytes": written_bytes }),
             plain: Vec::new(),
-            note: Some(format!("{taken} bytes{warning}")),
+            note: Some(format!("{written_bytes} bytes{warning}")),
         });
     }
-    let (head, bytes, answer) = save(&to, &path, &flags.file, flags.force).await?;
-    let place = flags.file.display();
-    let (keys, revision) = (head.all_keys(), head.revision);
-    let of = match head.ranges.len() {
+    let (head, bytes, response) = save(&endpoints, &path, &flags.file, flags.force).await?;
+    let file_name = flags.file.display();
+    let keys = head.all_keys();
+    let revision = head.revision;
+    let scope = match head.ranges.len() {
         0 => format!("of revision {revision}"),
         ranges => format!("in main and {}", counted(ranges, "range")),
     };
-    let omitted = omitted(&answer, flags);
+    let omitted = omitted(&response, flags);
     let log = match (head.last_term, head.last_index) {
         (Some(term), Some(index)) if flags.uncommitted => {
             format!("; the log ends in term {term} at index {index}")
@@ -97,7 +98,10 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
         json!({ "file": flags.file, "bytes": bytes, "keys": keys, "revision": revision,
             "cluster": head.cluster, "node": head.node, "omitted_entries": omitted,
             "last_term": head.last_term, "last_index": head.last_index, "ranges": head.ranges }),
-        format!("{place}: {} {of}, {bytes} bytes{log}", counted(keys, "key")),
+        format!(
+            "{file_name}: {} {scope}, {bytes} bytes{log}",
+            counted(keys, "key")
+        ),
     );
     Ok(Output {
         note: warning(omitted),
@@ -105,50 +109,51 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
     })
 }
 
-/// The same endpoints, asking for the newest format.
-pub fn accepting_all(to: &Endpoints) -> Endpoints {
-    let mut to = to.clone();
+/// Returns endpoints that request the newest backup format.
+pub fn accepting_all(endpoints: &Endpoints) -> Endpoints {
+    let mut endpoints = endpoints.clone();
     let format = HeaderValue::from_static(MEDIA_TYPE);
-    to.credentials.insert(header::ACCEPT, format);
-    to
+    endpoints.credentials.insert(header::ACCEPT, format);
+    endpoints
 }
 
-/// Writes the backup at a path of the API to a file. Returns its head, its length and the answer.
+/// Downloads the backup at the API `path` to a file. Returns its header, its size and the response.
 pub async fn save(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     path: &str,
     file: &Path,
     force: bool,
 ) -> Result<(Head, u64, ResponseStream), Failure> {
     let partial = begin(file, force)?;
-    let mut answer = to.open(path).await?;
-    let bytes = take(&mut answer, &mut &partial.file).await?;
-    let saved = partial.finish(force).map_err(|why| Failure {
-        unknown: matches!(why, SaveError::NotSynced(_)),
-        ..Failure::new("backup", why.to_string())
+    let mut response = endpoints.open(path).await?;
+    let bytes = download(&mut response, &mut &partial.file).await?;
+    let saved = partial.finish(force).map_err(|err| Failure {
+        unknown: matches!(err, SaveError::NotSynced(_)),
+        ..Failure::new("backup", err.to_string())
     });
-    Ok((saved?.head, bytes, answer))
+    Ok((saved?.head, bytes, response))
 }
 
-/// The entries in the log of the node that a backup lacks; `None`: an older node does not count them.
-fn omitted(answer: &ResponseStream, flags: &BackupFlags) -> Option<u64> {
-    let header = answer.headers.get(HEADER_OMITTED);
+/// The number of log entries on the node that the backup omits, or `None` if an older node does not
+/// report it.
+fn omitted(response: &ResponseStream, flags: &BackupFlags) -> Option<u64> {
+    let header = response.headers.get(HEADER_OMITTED);
     let counted = header.and_then(|value| value.to_str().ok()?.parse().ok());
     counted.or((flags.read != "stale").then_some(0))
 }
 
 fn warning(omitted: Option<u64>) -> Option<String> {
     let Some(omitted) = omitted else {
-        let why = "warning: this backup may omit acknowledged writes in the node's log. The \
+        let message = "warning: this backup may omit acknowledged writes in the node's log. The \
                    node's version does not report them; upgrade it to find out";
-        return Some(why.to_string());
+        return Some(message.to_string());
     };
-    lacks(omitted).map(|what| {
-        format!("{what}. If quorum is permanently lost, take another backup with --uncommitted")
+    lacks(omitted).map(|omission| {
+        format!("{omission}. If quorum is permanently lost, take another backup with --uncommitted")
     })
 }
 
-/// The warning about a backup that lacks so many entries, if it lacks any.
+/// The warning for a backup that omits this many entries, if any.
 fn lacks(omitted: u64) -> Option<String> {
     let entries = match omitted {
         0 => return None,
@@ -161,34 +166,41 @@ fn lacks(omitted: u64) -> Option<String> {
     ))
 }
 
-/// Writes the whole answer, and returns its length.
-async fn take(answer: &mut ResponseStream, to: &mut impl Write) -> Result<u64, Failure> {
-    let mut progress = Progress::new("backup", "bytes", answer.length.unwrap_or_default());
-    let mut taken = 0;
-    let failed = |why: String| Failure::new("backup", format!("{why}. No new backup was made"));
-    while let Some(piece) = answer.next().await.map_err(|why| failed(why.to_string()))? {
-        let written = to.write_all(&piece);
-        written.map_err(|why| failed(format!("cannot write the backup: {why}")))?;
-        taken += piece.len() as u64;
-        progress.at(taken);
+/// Copies the response body to `writer` and returns its size.
+async fn download(response: &mut ResponseStream, writer: &mut impl Write) -> Result<u64, Failure> {
+    let mut progress = Progress::new("backup", "bytes", response.length.unwrap_or_default());
+    let mut written_bytes = 0;
+    let failed =
+        |message: String| Failure::new("backup", format!("{message}. No new backup was made"));
+    while let Some(chunk) = response
+        .next()
+        .await
+        .map_err(|message| failed(message.to_string()))?
+    {
+        let written = writer.write_all(&chunk);
+        written.map_err(|message| failed(format!("cannot write the backup: {message}")))?;
+        written_bytes += chunk.len() as u64;
+        progress.at(written_bytes);
     }
-    let flushed = to.flush();
-    flushed.map_err(|why| failed(format!("cannot write the backup: {why}")))?;
-    Ok(taken)
+    let flushed = writer.flush();
+    flushed.map_err(|message| failed(format!("cannot write the backup: {message}")))?;
+    Ok(written_bytes)
 }
 
+/// Creates the temporary file for a backup, unless `target` must not be overwritten.
 pub fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
-    let place = target.display();
+    let file_name = target.display();
     if target.exists() && !target.is_file() {
-        let why = format!(
-            "{place} exists and is not a file; choose another name, or use - for standard \
+        let message = format!(
+            "{file_name} exists and is not a file; choose another name, or use - for standard \
                      output"
         );
-        return Err(Failure::new("file", why));
+        return Err(Failure::new("file", message));
     }
     if !force && target.exists() {
-        let why = format!("{place} exists; choose another name, or replace it with --force");
-        return Err(Failure::new("exists", why));
+        let message =
+            format!("{file_name} exists; choose another name, or replace it with --force");
+        return Err(Failure::new("exists", message));
     }
     Partial::begin(target).map_err(|err| Failure::new("file", err.to_string()))
 }

@@ -77,7 +77,7 @@ pub struct BenchFlags {
     #[arg(long, value_name = "MS", value_parser = units::within::<u64>(units::millis, 1..=u64::MAX))]
     give_up_ms: Option<u64>,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

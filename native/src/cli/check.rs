@@ -181,7 +181,9 @@ pub fn run(flags: CheckFlags) -> ExitCode {
 
 /// Catches signals while the check runs, so that it can kill its process groups before exiting.
 async fn supervise(flags: CheckFlags) -> Result<u8, String> {
-    let mut signals = Signals::catch().and_then(Signals::catch_hangup).map_err(|err| err.to_string())?;
+    let mut signals = Signals::catch()
+        .and_then(Signals::catch_hangup)
+        .map_err(|err| err.to_string())?;
     // Bind first, so that a port in use is reported before the check and not after it.
     let listener = match flags.open {
         true => Some(viewer::bind(flags.port.unwrap_or(0)).await?),

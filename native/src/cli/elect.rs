@@ -1,5 +1,5 @@
-//! `elect`: an election among clients, which has nothing to do with the leader of the cluster. The
-//! leader is the owner of a lock, and the value of its key names it.
+//! `elect`: leader election among clients, unrelated to the cluster's Raft leader. The leader is
+//! the holder of a lock, and the value of its key identifies it.
 
 use super::endpoints::Endpoints;
 use super::lock::{self, HoldFlags, Queue};
@@ -46,15 +46,15 @@ fn campaign() -> ArgGroup {
 pub fn run(flags: &ElectFlags) -> ExitCode {
     match &flags.value {
         Some(value) => lock::run(&flags.name, value.as_bytes(), &flags.hold),
-        None => super::follow(&flags.hold.reach, Kind::Change, async |to| {
-            print_leader(to, flags).await
+        None => super::follow(&flags.hold.client_flags, Kind::Change, async |endpoints| {
+            print_leader(endpoints, flags).await
         }),
     }
 }
 
-async fn print_leader(to: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
-    let queue = Queue::open(to, &flags.name).await?;
-    let print = |leader: Option<&Item>| emit(&line(leader)?, flags.hold.reach.json);
+async fn print_leader(endpoints: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
+    let queue = Queue::open(endpoints, &flags.name).await?;
+    let print = |leader: Option<&Item>| emit(&line(leader)?, flags.hold.client_flags.json);
     if flags.listen {
         queue.observe(print).await?;
         return Ok(0);

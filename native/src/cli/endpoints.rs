@@ -1,12 +1,12 @@
-//! The nodes that a command talks to: a list of endpoints, of which one gets the request.
+//! Sends a command's requests to one of its endpoints, with retries and failover.
 //!
-//! With several endpoints, all of them are probed at the same time (`probe`), and their answers
-//! decide which one gets the request. So a node that hangs costs only a moment.
+//! Several endpoints are probed concurrently (see `probe`), so a hung node causes only a short
+//! delay.
 //!
-//! Guarantees: a write goes to a second node only if the first one certainly did not execute it. A
-//! request that certainly did nothing is repeated until the time limit. One that can never succeed
-//! fails at once. [`Endpoints::repeating`] also retries a write whose outcome is unknown; if it then
-//! fails, the outcome stays unknown.
+//! A write is sent to a second node only if the first definitely did not execute it. A request that
+//! had no effect is retried until the timeout, and a permanent error fails immediately.
+//! [`Endpoints::repeating`] also retries a write whose outcome is unknown; if it then fails, the
+//! outcome stays unknown.
 
 mod failures;
 mod probe;
@@ -31,33 +31,34 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Pause before a request that did nothing is sent again.
+/// The delay before retrying a request that had no effect.
 pub const PAUSE: Duration = Duration::from_millis(100);
-/// After this time the command prints what it is waiting for.
-const SILENCE: Duration = Duration::from_secs(2);
+/// After this long, the command prints why it is still waiting.
+const REPORT_DELAY: Duration = Duration::from_secs(2);
 
-/// The last attempt starts this long before the time limit, since a node without a leader waits for
-/// one before it answers that it did nothing.
-const LAST: Duration = LEADERLESS.saturating_add(Duration::from_millis(500));
+/// The last attempt starts this long before the timeout, because a node without a leader waits for
+/// one before it rejects the request.
+const LAST_ATTEMPT_MARGIN: Duration = LEADERLESS.saturating_add(Duration::from_millis(500));
 
-/// Kinds of refusals that another attempt would only repeat, although nothing was done.
-const FINAL: [ErrorKind; 2] = [ErrorKind::TimeLimit, ErrorKind::Suspect];
-/// Kinds of refusals of a node that needs its operator: only another node can help.
-const OUT: [ErrorKind; 3] = [ErrorKind::Removed, ErrorKind::EmptyDisk, ErrorKind::Fenced];
+/// Errors that a retry would only repeat, although the request had no effect.
+const PERMANENT_ERRORS: [ErrorKind; 2] = [ErrorKind::TimeLimit, ErrorKind::Suspect];
+/// Errors of a node that needs operator action. Only another node can serve the request.
+const NODE_ERRORS: [ErrorKind; 3] = [ErrorKind::Removed, ErrorKind::EmptyDisk, ErrorKind::Fenced];
 
 /// The endpoints of one command.
 #[derive(Clone, Debug)]
 pub struct Endpoints {
     urls: Vec<String>,
-    /// The one that gets the first attempt, without a probe.
+    /// The endpoint to try first, without probing.
     first: Option<String>,
     /// Applies to requests other than `GET`.
     effect: Effect,
     client: Client,
     limits: Limits,
-    /// Headers of every request.
+    /// The headers sent with every request.
     pub credentials: HeaderMap,
-    /// The first cluster that has given its id. Later requests name it, so that no other serves them.
+    /// The first cluster ID seen in a response. Later requests send it, so that no other cluster
+    /// serves them.
     cluster: Arc<OnceLock<HeaderValue>>,
 }
 
@@ -69,26 +70,26 @@ enum Effect {
     Write,
 }
 
-/// How one attempt at one node ended.
+/// The result of one attempt at one node.
 enum Attempt {
-    Answered(Response),
-    /// For good: it was refused, or its outcome is unknown.
+    Success(Response),
+    /// A final failure: the request was rejected, or its outcome is unknown.
     Failed(Failure),
     /// It is safe to retry on any node.
     Retry(Failure),
 }
 
 impl Endpoints {
-    /// These endpoints, with a time limit in seconds.
+    /// Creates endpoints with a command timeout in seconds.
     ///
     /// # Errors
-    /// There is none, or one cannot be used.
+    /// The list is empty or has an invalid URL.
     pub fn new(urls: &[String], seconds: i64) -> Result<Endpoints, Failure> {
         let urls = urls.iter().map(|url| complete(url));
         let urls: Vec<String> = urls.filter(|url| !url.is_empty()).collect();
         if urls.is_empty() {
-            let why = "there is no endpoint; set --endpoint or RAFTWERK_ENDPOINT";
-            return Err(Failure::new("no_endpoint", why));
+            let message = "there is no endpoint; set --endpoint or RAFTWERK_ENDPOINT";
+            return Err(Failure::new("no_endpoint", message));
         }
         for url in &urls {
             raftwerk_net::client::check(url)
@@ -110,10 +111,10 @@ impl Endpoints {
         })
     }
 
-    /// The same endpoints, reached with these certificates.
+    /// Configures TLS.
     ///
     /// # Errors
-    /// A file cannot be used, or is missing.
+    /// A required certificate file is missing or invalid.
     pub fn secured(self, tls: &ClientTlsOptions) -> Result<Endpoints, Failure> {
         let https = self.urls.iter().find(|url| url.starts_with("https://"));
         let client = match (https, &tls.cacert) {
@@ -124,7 +125,7 @@ impl Endpoints {
         Ok(Endpoints { client, ..self })
     }
 
-    /// Only one of them, with another time limit.
+    /// Restricts requests to one URL, with a different timeout.
     pub fn only(&self, url: &str, total: Duration) -> Endpoints {
         Endpoints {
             urls: vec![url.to_string()],
@@ -145,23 +146,22 @@ impl Endpoints {
         to
     }
 
-    /// All of them.
+    /// The endpoint URLs.
     pub fn urls(&self) -> &[String] {
         &self.urls
     }
 
-    /// What connects to them.
+    /// The HTTP client.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// How long a command may take.
+    /// The command timeout.
     pub fn patience(&self) -> Duration {
         self.limits.total
     }
 
-    /// The same endpoints, for many small requests: this one, which answered a moment ago, is tried
-    /// first.
+    /// Tries `url` first without probing, which speeds up a series of small requests.
     pub fn first(&self, url: &str) -> Endpoints {
         Endpoints {
             first: Some(url.to_string()),
@@ -169,7 +169,7 @@ impl Endpoints {
         }
     }
 
-    /// The same endpoints, for writes that do no harm if they are executed twice.
+    /// Marks writes as idempotent, so that they are retried after an unknown outcome.
     pub fn repeating(&self) -> Endpoints {
         Endpoints {
             effect: Effect::IdempotentWrite,
@@ -200,7 +200,7 @@ impl Endpoints {
         to
     }
 
-    /// Asks one URL, once.
+    /// Sends a single `GET` to a full URL, without retries.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -208,10 +208,11 @@ impl Endpoints {
         self.send(Method::GET, url, Bytes::new(), total).await
     }
 
-    /// Asks the endpoint that answers first; returns the endpoint and its answer.
+    /// Sends a request with retries and failover. Returns the endpoint that served it and the
+    /// response.
     ///
     /// # Errors
-    /// It was refused, its outcome is not known, or nothing could be done within the time limit.
+    /// The request was rejected, its outcome is unknown, or the timeout expired.
     pub fn ask<'a: 'b, 'b>(
         &'a self,
         method: Method,
@@ -220,10 +221,12 @@ impl Endpoints {
     ) -> BoxFuture<'b, Result<(&'a str, Response), Failure>> {
         // Boxed, so that this state machine is compiled once instead of into every caller.
         Box::pin(async move {
-            let (start, total) = (Instant::now(), self.limits.total);
-            // The outcome of a write that is sent at the last moment would only be unknown.
-            let last_start = start + total.saturating_sub(LAST.min(total / 2));
-            let (mut failures, mut reported) = (Failures::new(self, path), false);
+            let start = Instant::now();
+            let total = self.limits.total;
+            // A write sent just before the timeout would only end with an unknown outcome.
+            let last_start = start + total.saturating_sub(LAST_ATTEMPT_MARGIN.min(total / 2));
+            let mut failures = Failures::new(self, path);
+            let mut reported = false;
             loop {
                 let url = match (&self.urls[..], &self.first) {
                     ([only], _) => only,
@@ -233,17 +236,20 @@ impl Endpoints {
                         Err(reasons) => return Err(failures.timed_out(Some(reasons))),
                     },
                 };
-                let full = format!("{url}{path}");
-                let left = total.saturating_sub(start.elapsed());
-                let failure = match self.attempt(&method, &full, body.clone(), left).await {
-                    Attempt::Answered(answer) => return Ok((url, answer)),
+                let full_url = format!("{url}{path}");
+                let remaining = total.saturating_sub(start.elapsed());
+                let failure = match self
+                    .attempt(&method, &full_url, body.clone(), remaining)
+                    .await
+                {
+                    Attempt::Success(response) => return Ok((url, response)),
                     Attempt::Failed(failure) => return Err(failures.conclude(failure)),
                     Attempt::Retry(failure) => failure,
                 };
                 let is_last = Instant::now() + PAUSE >= last_start;
                 if !reported
                     && !is_last
-                    && start.elapsed() > SILENCE
+                    && start.elapsed() > REPORT_DELAY
                     && std::io::stderr().is_terminal()
                 {
                     complain(&format!("still trying: {}", failure.detail));
@@ -258,18 +264,18 @@ impl Endpoints {
         })
     }
 
-    /// Requests a path whose answer is too long for memory, and returns it as soon as it begins.
+    /// Sends a `GET` with retries, and returns the streaming response once its headers arrive.
     ///
     /// # Errors
-    /// No endpoint answers within the time limit, or the request was refused for good.
+    /// The timeout expired, or the request was permanently rejected.
     pub fn open<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Result<ResponseStream, Failure>> {
         Box::pin(async move {
-            let until = Instant::now() + self.limits.total;
+            let deadline = Instant::now() + self.limits.total;
             let mut failures = Failures::new(self, path);
             loop {
                 let url = match &self.urls[..] {
                     [only] => only.as_str(),
-                    _ => match probe::choose(self, failures.last_url, until).await {
+                    _ => match probe::choose(self, failures.last_url, deadline).await {
                         Ok(url) => url,
                         Err(reasons) => return Err(failures.timed_out(Some(reasons))),
                     },
@@ -282,24 +288,24 @@ impl Endpoints {
                 )
                 .await
                 {
-                    Ok(Ok(answer)) => {
-                        self.note_cluster(&answer.headers);
-                        return Ok(answer);
+                    Ok(Ok(response)) => {
+                        self.record_cluster_id(&response.headers);
+                        return Ok(response);
                     }
-                    Ok(Err(answer))
-                        if nothing_done(answer.status)
-                            || answer.status == StatusCode::GATEWAY_TIMEOUT =>
+                    Ok(Err(response))
+                        if nothing_done(response.status)
+                            || response.status == StatusCode::GATEWAY_TIMEOUT =>
                     {
-                        refusal(&answer)
+                        refusal(&response)
                     }
-                    Ok(Err(answer)) => return Err(refusal(&answer)),
-                    Err(ClientError::Invalid(why)) if self.urls.len() == 1 => {
-                        return Err(Failure::new("bad_endpoint", why));
+                    Ok(Err(response)) => return Err(refusal(&response)),
+                    Err(ClientError::Invalid(err)) if self.urls.len() == 1 => {
+                        return Err(Failure::new("bad_endpoint", err));
                     }
-                    Err(why) => Failure::new("unreachable", why.to_string()),
+                    Err(err) => Failure::new("unreachable", err.to_string()),
                 };
                 failures.add(url, failure);
-                if Instant::now() + PAUSE >= until {
+                if Instant::now() + PAUSE >= deadline {
                     return Err(failures.timed_out(None));
                 }
                 sleep(PAUSE).await;
@@ -308,34 +314,40 @@ impl Endpoints {
     }
 
     /// One attempt at one node.
-    async fn attempt(&self, method: &Method, url: &str, body: Bytes, left: Duration) -> Attempt {
+    async fn attempt(
+        &self,
+        method: &Method,
+        url: &str,
+        body: Bytes,
+        remaining: Duration,
+    ) -> Attempt {
         let effect = if method == Method::GET {
             Effect::Read
         } else {
             self.effect
         };
         // Leave time for another node, but let this one report that it has no leader.
-        let left = if effect != Effect::Write && self.urls.len() > 1 {
-            (left / 2).max(LAST).min(left)
+        let remaining = if effect != Effect::Write && self.urls.len() > 1 {
+            (remaining / 2).max(LAST_ATTEMPT_MARGIN).min(remaining)
         } else {
-            left
+            remaining
         };
-        let sent = self.send(method.clone(), url, body, left).await;
+        let sent = self.send(method.clone(), url, body, remaining).await;
         let (mut failure, may_have_executed, is_transient) = match sent {
-            Ok(answer) if answer.status.is_success() => {
-                self.note_cluster(&answer.headers);
-                return Attempt::Answered(answer);
+            Ok(response) if response.status.is_success() => {
+                self.record_cluster_id(&response.headers);
+                return Attempt::Success(response);
             }
-            Ok(answer) => (
-                refusal(&answer),
-                may_have_executed(&answer),
-                self.is_transient(&answer),
+            Ok(response) => (
+                refusal(&response),
+                may_have_executed(&response),
+                self.is_transient(&response),
             ),
-            Err(ClientError::NotSent(why)) => (Failure::new("unreachable", why), false, true),
-            Err(ClientError::Unknown(why)) => (Failure::new("unreachable", why), true, true),
-            Err(ClientError::Invalid(why)) => (Failure::new("bad_answer", why), false, false),
-            Err(why @ ClientError::TooLarge { .. }) => {
-                (Failure::new("bad_answer", why.to_string()), true, false)
+            Err(ClientError::NotSent(err)) => (Failure::new("unreachable", err), false, true),
+            Err(ClientError::Unknown(err)) => (Failure::new("unreachable", err), true, true),
+            Err(ClientError::Invalid(err)) => (Failure::new("bad_answer", err), false, false),
+            Err(err @ ClientError::TooLarge { .. }) => {
+                (Failure::new("bad_answer", err.to_string()), true, false)
             }
         };
         failure.unknown = may_have_executed && effect != Effect::Read;
@@ -347,12 +359,12 @@ impl Endpoints {
     }
 
     /// Whether another attempt could succeed after this error response.
-    fn is_transient(&self, answer: &Response) -> bool {
-        match problem(answer).map(|problem| problem.error_kind()) {
-            Some(kind) if FINAL.contains(&kind) => false,
-            Some(kind) if OUT.contains(&kind) => self.urls.len() > 1,
+    fn is_transient(&self, response: &Response) -> bool {
+        match problem(response).map(|problem| problem.error_kind()) {
+            Some(kind) if PERMANENT_ERRORS.contains(&kind) => false,
+            Some(kind) if NODE_ERRORS.contains(&kind) => self.urls.len() > 1,
             Some(ErrorKind::ChangePending) => true,
-            _ => nothing_done(answer.status) || answer.status == StatusCode::GATEWAY_TIMEOUT,
+            _ => nothing_done(response.status) || response.status == StatusCode::GATEWAY_TIMEOUT,
         }
     }
 
@@ -380,14 +392,14 @@ impl Endpoints {
         headers
     }
 
-    fn note_cluster(&self, answer: &HeaderMap) {
-        if let Some(cluster) = answer.get(HEADER_CLUSTER) {
+    fn record_cluster_id(&self, response: &HeaderMap) {
+        if let Some(cluster) = response.get(HEADER_CLUSTER) {
             self.cluster.get_or_init(|| cluster.clone());
         }
     }
 }
 
-/// Statuses that prove that a node did nothing, so that another one may be asked.
+/// Whether the status proves that a node did not execute the request.
 fn nothing_done(status: StatusCode) -> bool {
     matches!(
         status,
@@ -396,25 +408,26 @@ fn nothing_done(status: StatusCode) -> bool {
 }
 
 /// Whether a write may have taken effect despite this error response.
-fn may_have_executed(answer: &Response) -> bool {
+fn may_have_executed(response: &Response) -> bool {
     // Only a node can rule it out. A proxy may have forwarded the write before it gave up.
-    let is_ruled_out = problem(answer).is_some_and(|problem| {
-        nothing_done(answer.status) || problem.error_kind() == ErrorKind::Timeout
+    let is_ruled_out = problem(response).is_some_and(|problem| {
+        nothing_done(response.status) || problem.error_kind() == ErrorKind::Timeout
     });
-    answer.status.is_server_error() && !is_ruled_out
+    response.status.is_server_error() && !is_ruled_out
 }
 
-/// `None`: the error does not come from a node but from something else, such as a proxy.
-fn problem(answer: &Response) -> Option<Problem> {
-    serde_json::from_slice(&answer.body).ok()
+/// Parses a node's error body. Returns `None` if the error came from something else, such as a
+/// proxy.
+fn problem(response: &Response) -> Option<Problem> {
+    serde_json::from_slice(&response.body).ok()
 }
 
-/// The refusal of a node.
+/// Converts an error response to a failure.
 fn refusal(answer: &Response) -> Failure {
     let status = answer.status;
     let problem = problem(answer).unwrap_or_else(|| {
-        let why = format!("the server returned {status}; is this endpoint a Raftwerk node?");
-        Problem::new(ErrorKind::Unrecognized(status.as_u16()), why)
+        let message = format!("the server returned {status}; is this endpoint a Raftwerk node?");
+        Problem::new(ErrorKind::Unrecognized(status.as_u16()), message)
     });
     let kind = problem.error_kind();
     Failure {
@@ -425,17 +438,18 @@ fn refusal(answer: &Response) -> Failure {
     }
 }
 
-/// The JSON of a successful answer.
+/// Parses the JSON body of a successful response.
 ///
 /// # Errors
 /// See [`not_understood`].
-pub fn read<T: DeserializeOwned>(answer: &Response) -> Result<T, Failure> {
-    serde_json::from_slice(&answer.body).map_err(not_understood)
+pub fn read<T: DeserializeOwned>(response: &Response) -> Result<T, Failure> {
+    serde_json::from_slice(&response.body).map_err(not_understood)
 }
 
-/// The error for a success without a usable body: a write may have been done.
-pub fn not_understood(why: impl Display) -> Failure {
-    let detail = format!("cannot decode the response: {why}; is this endpoint a Raftwerk node?");
+/// The error for a successful response with an invalid body. A write may have been applied.
+pub fn not_understood(message: impl Display) -> Failure {
+    let detail =
+        format!("cannot decode the response: {message}; is this endpoint a Raftwerk node?");
     Failure {
         unknown: true,
         answer: Some(ErrorKind::Unrecognized(StatusCode::OK.as_u16())),
@@ -443,7 +457,7 @@ pub fn not_understood(why: impl Display) -> Failure {
     }
 }
 
-/// A key or prefix as part of a URL.
+/// Percent-encodes a key or prefix for a URL.
 pub fn encode(bytes: &[u8]) -> String {
     let mut encoded = String::with_capacity(bytes.len());
     for byte in bytes {

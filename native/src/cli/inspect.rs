@@ -1,4 +1,4 @@
-//! `inspect`: what a node's data directory or a backup holds. It contacts no node, and changes nothing.
+//! `inspect`: describes a data directory or backup offline, without modifying it.
 
 use super::backup::{BackupFile, Kind};
 use super::output::{Failure, Output};
@@ -32,12 +32,12 @@ pub struct InspectFlags {
     pub json: bool,
 }
 
-/// `inspect`. Also returns whether nothing is damaged.
+/// Runs `inspect`. Also returns whether the data is free of corruption.
 pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
     if flags.dir == Path::new("-") || (flags.dir.exists() && !flags.dir.is_dir()) {
         if flags.entries.is_some() {
-            let why = "--entries needs a data directory: a backup has no log";
-            return Err(Failure::new("usage", why));
+            let message = "--entries needs a data directory: a backup has no log";
+            return Err(Failure::new("usage", message));
         }
         return Ok((backup(&BackupFile::open(&flags.dir)?), true));
     }
@@ -45,27 +45,29 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
     let mut found = found.map_err(|err| Failure::new("unreadable", err.to_string()))?;
     if let Some(name) = flags.range.as_ref().filter(|name| *name != MAIN) {
         let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
-        let replica = replicas.find(|one| one.range.as_ref() == Some(name));
-        let why = format!("this directory has no replica of range {name}");
-        let replica = replica.ok_or_else(|| Failure::new("no_such_range", why))?;
+        let replica = replicas.find(|item| item.range.as_ref() == Some(name));
+        let message = format!("this directory has no replica of range {name}");
+        let replica = replica.ok_or_else(|| Failure::new("no_such_range", message))?;
         found.entries = replica.entries.clone();
     }
     let output = Output {
-        plain: words(&found).into_bytes(),
+        plain: format_report(&found).into_bytes(),
         json: json!(found),
         note: None,
     };
     let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
-    let is_suspect = found.suspect.is_some() || replicas.any(|one| one.suspect.is_some());
-    let sound = found.damage.is_empty() && !is_suspect && found.newer.is_none();
-    Ok((output, sound))
+    let is_suspect = found.suspect.is_some() || replicas.any(|item| item.suspect.is_some());
+    let is_intact = found.damage.is_empty() && !is_suspect && found.newer.is_none();
+    Ok((output, is_intact))
 }
 
-/// What a backup holds, which is whole.
+/// Describes a verified backup.
 fn backup(file: &BackupFile) -> Output {
-    let (head, leases) = (&file.preamble.head, file.preamble.leases.len());
+    let head = &file.preamble.head;
+    let leases = file.preamble.leases.len();
     let access = file.users.clone().unwrap_or_default();
-    let (users, roles) = (access.users.len(), access.roles.len());
+    let users = access.users.len();
+    let roles = access.roles.len();
     let (format, mut lines) = match file.kind {
         Kind::Raftwerk(format) => (
             format.to_string(),
@@ -96,7 +98,8 @@ fn backup(file: &BackupFile) -> Output {
         lines.push(format!("only the range {}", head.range));
     }
     for (range, store) in head.ranges.iter().zip(&file.ranges) {
-        let (from, to) = (range.from.escape_debug(), range.to.escape_debug());
+        let from = range.from.escape_debug();
+        let to = range.to.escape_debug();
         let leases = store.preamble.leases.len();
         lines.push(format!(
             "range {}, {from}..{to}, revision {}: {}",
@@ -141,13 +144,14 @@ fn date(seconds: u64) -> Option<String> {
 }
 
 fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
-    let form = || "expected an interval such as 17..20, 17.. or ..20".to_string();
-    let (from, to) = text.split_once("..").ok_or_else(form)?;
+    let syntax_error = || "expected an interval such as 17..20, 17.. or ..20".to_string();
+    let (from, to) = text.split_once("..").ok_or_else(syntax_error)?;
     let number = |text: &str, other: u64| match text {
         "" => Ok(other),
-        text => text.parse().map_err(|_| form()),
+        text => text.parse().map_err(|_| syntax_error()),
     };
-    let (from, to) = (number(from, 0)?, number(to, u64::MAX)?);
+    let from = number(from, 0)?;
+    let to = number(to, u64::MAX)?;
     if from <= to {
         Ok(from..=to)
     } else {
@@ -155,17 +159,17 @@ fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
     }
 }
 
-/// What was found, for people.
-fn words(found: &Inspected) -> String {
+/// Formats a data directory's report as text.
+fn format_report(found: &Inspected) -> String {
     let mut lines: Vec<String> = Vec::new();
     if found.in_use {
-        let why = "a node is using this directory: data that it is writing may look incomplete";
-        lines.push(why.to_string());
+        let message = "a node is using this directory: data that it is writing may look incomplete";
+        lines.push(message.to_string());
     }
     lines.push(match &found.identity {
-        Some(one) => format!(
+        Some(item) => format!(
             "node {} of cluster {}, disk {}, first members {:?}",
-            one.node, one.cluster, one.disk, one.founders
+            item.node, item.cluster, item.disk, item.founders
         ),
         None => "the identity of the node cannot be read".to_string(),
     });
@@ -193,8 +197,8 @@ fn words(found: &Inspected) -> String {
     }
     lines.extend(found.suspect.iter().map(|lost| format!("suspect: {lost}")));
     lines.extend(found.newer.iter().map(|newer| format!("NEWER: {newer}")));
-    for one in &found.damage {
-        lines.push(format!("DAMAGE {}: {}", one.place, one.what));
+    for item in &found.damage {
+        lines.push(format!("DAMAGE {}: {}", item.place, item.what));
     }
     if found.damage.is_empty() {
         lines.push("no damage found".to_string());
@@ -206,7 +210,9 @@ fn words(found: &Inspected) -> String {
             .map(|name| format!("kept from earlier damage: {name}")),
     );
     for entry in &found.entries {
-        let (index, term, text) = (entry.index, entry.term, &entry.text);
+        let index = entry.index;
+        let term = entry.term;
+        let text = &entry.text;
         lines.push(format!("{index}\tterm {term}\t{}\t{text}", entry.kind));
     }
     lines.join("\n") + "\n"
@@ -241,38 +247,38 @@ fn shared(log: &Shared) -> Vec<String> {
     lines
 }
 
-fn replica(one: &Replica) -> Vec<String> {
-    let node = |id: u64| match one.nodes.get(&id) {
+fn replica(item: &Replica) -> Vec<String> {
+    let node = |id: u64| match item.nodes.get(&id) {
         Some(node) => format!("node {node}"),
         None => format!("replica {id}"),
     };
-    let vote = one.vote.map_or("nobody".to_string(), node);
+    let vote = item.vote.map_or("nobody".to_string(), node);
     let mut facts = vec![format!(
         "term {}, vote for {vote}, log up to {}",
-        one.term, one.last
+        item.term, item.last
     )];
-    facts.extend(one.snapshots.iter().map(snapshot));
-    facts.extend(one.suspect.iter().map(|lost| format!("suspect: {lost}")));
-    // Entries that change the members have these ids.
-    let ids = one.nodes.iter();
+    facts.extend(item.snapshots.iter().map(snapshot));
+    facts.extend(item.suspect.iter().map(|lost| format!("suspect: {lost}")));
+    // Membership entries refer to nodes by these replica IDs.
+    let ids = item.nodes.iter();
     let ids = Vec::from_iter(ids.map(|(id, node)| format!("node {node} is member {id}")));
-    facts.extend((!ids.is_empty() && !one.entries.is_empty()).then(|| ids.join(", ")));
-    let group = match &one.range {
+    facts.extend((!ids.is_empty() && !item.entries.is_empty()).then(|| ids.join(", ")));
+    let group = match &item.range {
         Some(range) => format!("range {range}"),
-        None => format!("group {}", one.group),
+        None => format!("group {}", item.group),
     };
     Vec::from_iter(facts.iter().map(|fact| format!("{group}: {fact}")))
 }
 
-fn snapshot(one: &Snapshot) -> String {
+fn snapshot(item: &Snapshot) -> String {
     format!(
         "snapshot {}: up to entry {} of term {}, {} bytes, {}, revision {}",
-        one.name,
-        one.last,
-        one.term,
-        one.bytes,
-        counted(one.keys, "key"),
-        one.revision
+        item.name,
+        item.last,
+        item.term,
+        item.bytes,
+        counted(item.keys, "key"),
+        item.revision
     )
 }
 
@@ -297,7 +303,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_read_strictly() {
+    fn parses_index_intervals() {
         assert_eq!(range("3..5"), Ok(3..=5));
         assert_eq!(range("3.."), Ok(3..=u64::MAX));
         assert_eq!(range("..5"), Ok(0..=5));

@@ -49,7 +49,7 @@ pub struct PutFlags {
     #[arg(long)]
     base64: bool,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
 }
 
 /// Flags of `get`.
@@ -68,7 +68,7 @@ pub struct GetFlags {
     #[arg(long)]
     base64: bool,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
 }
 
 /// Flags of `del`.
@@ -95,7 +95,7 @@ pub struct DelFlags {
     #[arg(long)]
     base64: bool,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
 }
 
 /// The condition of a write.

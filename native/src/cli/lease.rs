@@ -36,7 +36,7 @@ pub enum What {
         #[arg(long, value_parser = 1..)]
         id: Option<i64>,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Renew a lease until interrupted. Exits with status 1 if the lease expires or is revoked.
     Keep {
@@ -60,39 +60,52 @@ pub struct LeaseFlags {
     /// Lease ID.
     id: i64,
     #[command(flatten)]
-    reach: ClientFlags,
+    client_flags: ClientFlags,
 }
 
 /// `lease ...`.
 pub fn run(what: What) -> ExitCode {
     match what {
-        What::Grant { seconds, id, reach } => ask(&reach, Kind::Change, async |endpoints| {
+        What::Grant {
+            seconds,
+            id,
+            client_flags,
+        } => ask(&client_flags, Kind::Change, async |endpoints| {
             let lease: LeaseTime = read(&grant(endpoints, &NewLease { seconds, id }).await?)?;
             Ok(Output::line(json!(lease), lease.lease.to_string()))
         }),
-        What::Keep { once, flags } => follow(&flags.reach, Kind::Question, async |endpoints| {
-            let keeper = Keeper::start(endpoints, flags.id).await?;
-            let line = format!("lease {} lasts {} s", flags.id, keeper.lease.seconds);
-            emit(&Output::line(json!(keeper.lease), line), flags.reach.json)?;
-            if once {
-                Ok(0)
-            } else {
-                Err(keeper.keep().await)
-            }
-        }),
-        What::Revoke(LeaseFlags { id, reach }) => ask(&reach, Kind::Change, async |endpoints| {
-            endpoints
-                .ask(Method::DELETE, &path(id), Bytes::new())
-                .await?;
-            Ok(Output::line(
-                json!({"lease": id}),
-                format!("revoked lease {id}"),
-            ))
-        }),
-        What::Show(LeaseFlags { id, reach }) => ask(&reach, Kind::Question, async |endpoints| {
-            show(endpoints, id).await
-        }),
-        What::List(reach) => ask(&reach, Kind::Question, list),
+        What::Keep { once, flags } => {
+            follow(&flags.client_flags, Kind::Question, async |endpoints| {
+                let keeper = Keeper::start(endpoints, flags.id).await?;
+                let line = format!("lease {} lasts {} s", flags.id, keeper.lease.seconds);
+                emit(
+                    &Output::line(json!(keeper.lease), line),
+                    flags.client_flags.json,
+                )?;
+                if once {
+                    Ok(0)
+                } else {
+                    Err(keeper.keep().await)
+                }
+            })
+        }
+        What::Revoke(LeaseFlags { id, client_flags }) => {
+            ask(&client_flags, Kind::Change, async |endpoints| {
+                endpoints
+                    .ask(Method::DELETE, &path(id), Bytes::new())
+                    .await?;
+                Ok(Output::line(
+                    json!({"lease": id}),
+                    format!("revoked lease {id}"),
+                ))
+            })
+        }
+        What::Show(LeaseFlags { id, client_flags }) => {
+            ask(&client_flags, Kind::Question, async |endpoints| {
+                show(endpoints, id).await
+            })
+        }
+        What::List(client_flags) => ask(&client_flags, Kind::Question, list),
     }
 }
 

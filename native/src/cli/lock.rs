@@ -62,11 +62,12 @@ The exit status is COMMAND's, except:
   2  The key was lost while it was held.
   3  --wait expired before COMMAND started.";
 
-/// When this percentage of the lease has passed without a renewal, the command is asked to end.
+/// The job gets SIGTERM once this percentage of the TTL has elapsed without a renewal.
 const TERM_AT: u32 = 80;
-/// And here it is killed. The rest allows for a clock of the leader that is faster.
+/// The job gets SIGKILL at this percentage. The remainder allows for a faster clock on the leader.
 const KILL_AT: u32 = 90;
-/// The longest time between the two: after a deletion, the next owner has already begun.
+/// The maximum delay from SIGTERM to SIGKILL. If the key was deleted, the next holder is already
+/// running.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// Flags of `lock`.
@@ -90,7 +91,7 @@ pub struct HoldFlags {
     #[arg(value_parser = units::within::<u32>(units::seconds, 0..=u32::MAX.into()))]
     wait: Option<u32>,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
     /// Command to run, with its arguments.
     #[arg(last = true)]
     command: Vec<OsString>,
@@ -99,13 +100,13 @@ pub struct HoldFlags {
 /// Takes a lock, holds it and releases it.
 pub fn run(name: &OsString, value: &[u8], flags: &HoldFlags) -> ExitCode {
     let has_job = !flags.command.is_empty();
-    wrapper::run(&flags.reach, has_job, async |to, signals| {
+    wrapper::run(&flags.client_flags, has_job, async |to, signals| {
         lock(to, name, value, flags, signals).await
     })
 }
 
 async fn lock(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     name: &OsString,
     value: &[u8],
     flags: &HoldFlags,
@@ -113,11 +114,11 @@ async fn lock(
 ) -> Result<u8, Failure> {
     let mut lease = None;
     let acquired = tokio::select! {
-        acquired = acquire(to, name, value, flags, &mut lease) => acquired.map_err(not_run),
+        acquired = acquire(endpoints, name, value, flags, &mut lease) => acquired.map_err(not_run),
         failure = signals.interruption() => Err(failure),
     };
     let status = match acquired {
-        Ok((queue, own, keeper)) => hold(&queue, &own, keeper, flags, signals).await,
+        Ok((queue, own_key, keeper)) => hold(&queue, &own_key, keeper, flags, signals).await,
         Err(failure) => Err(failure),
     };
     if let Some(keeper) = lease {
@@ -126,7 +127,7 @@ async fn lock(
     status
 }
 
-/// Whatever became of a request, the command did not run.
+/// Marks a failure as definite: whatever happened to the request, the job did not run.
 pub fn not_run(failure: Failure) -> Failure {
     Failure {
         unknown: false,
@@ -135,26 +136,26 @@ pub fn not_run(failure: Failure) -> Failure {
 }
 
 async fn acquire<'a>(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     name: &OsString,
     value: &[u8],
     flags: &HoldFlags,
     lease: &'a mut Option<Keeper>,
 ) -> Result<(Queue, Item, &'a Keeper), Failure> {
-    let queue = Queue::open(to, name).await?;
+    let queue = Queue::open(endpoints, name).await?;
     let key = queue.join(lease, flags.ttl, value).await?;
     let keeper = lease.as_ref().expect("joining grants a lease");
-    let taken = Notify::new();
+    let contended = Notify::new();
     let turn = async {
-        let own = queue.turn(&key, keeper, || taken.notify_one()).await?;
+        let own_key = queue.turn(&key, keeper, || contended.notify_one()).await?;
         // After an outage, the lease has to be renewed before anything relies on it.
         while keeper.time_until(TERM_AT / 2).is_none() {
             sleep(PAUSE).await;
         }
-        Ok(own)
+        Ok(own_key)
     };
-    let too_long = async {
-        taken.notified().await;
+    let wait_expired = async {
+        contended.notified().await;
         let seconds = flags.wait?;
         sleep(Duration::from_secs(seconds.into())).await;
         Some(Failure {
@@ -165,26 +166,26 @@ async fn acquire<'a>(
             )
         })
     };
-    let own = tokio::select! {
-        own = turn => own,
-        ended = keeper.keep() => Err(ended),
-        Some(failure) = too_long => Err(failure),
+    let own_key = tokio::select! {
+        own_key = turn => own_key,
+        lease_error = keeper.keep() => Err(lease_error),
+        Some(failure) = wait_expired => Err(failure),
     };
-    Ok((queue, own?, keeper))
+    Ok((queue, own_key?, keeper))
 }
 
 async fn hold(
     queue: &Queue,
-    own: &Item,
+    own_key: &Item,
     keeper: &Keeper,
     flags: &HoldFlags,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     terminal::prevent_suspension();
-    let loss = loss(queue, own, keeper);
+    let loss = loss(queue, own_key, keeper);
     let Some((program, arguments)) = flags.command.split_first() else {
-        let key = shown(&queue::key_of(own)?);
-        emit(&Output::line(json!(own), key), flags.reach.json)?;
+        let key = shown(&queue::key_of(own_key)?);
+        emit(&Output::line(json!(own_key), key), flags.client_flags.json)?;
         return tokio::select! {
             biased;
             failure = loss => Err(failure),
@@ -192,10 +193,13 @@ async fn hold(
         };
     };
     let environment = vec![
-        ("RAFTWERK_LOCK_KEY", OsString::from_vec(queue::key_of(own)?)),
+        (
+            "RAFTWERK_LOCK_KEY",
+            OsString::from_vec(queue::key_of(own_key)?),
+        ),
         (
             "RAFTWERK_LOCK_REVISION",
-            own.create_revision.to_string().into(),
+            own_key.create_revision.to_string().into(),
         ),
     ];
     let mut job = Job::start(program, arguments, environment)?;
@@ -213,20 +217,20 @@ async fn hold(
     Err(failure)
 }
 
-/// Keeps the lock, and returns when it is lost or about to be.
-async fn loss(queue: &Queue, own: &Item, keeper: &Keeper) -> Failure {
+/// Keeps renewing the lease, and returns when the lock is lost or about to be.
+async fn loss(queue: &Queue, own_key: &Item, keeper: &Keeper) -> Failure {
     let deleted = async {
-        // While no node answers, the lease decides.
-        while queue.departure(own, keeper).await.is_err() {
+        // While no node responds, rely on the lease's expiry instead.
+        while queue.departure(own_key, keeper).await.is_err() {
             sleep(PAUSE).await;
         }
     };
-    let why = tokio::select! {
+    let message = tokio::select! {
         () = keeper.elapsed(TERM_AT) => "its lease could not be renewed in time",
         _ = keeper.keep() => "its lease expired or was revoked",
         () = deleted => "it was deleted",
     };
-    let detail = format!("lost {}: {why}", shown(own.key.as_bytes()));
+    let detail = format!("lost {}: {message}", shown(own_key.key.as_bytes()));
     Failure {
         unknown: true,
         ..Failure::new("lock_lost", detail)

@@ -32,23 +32,26 @@ pub enum AlarmCommand {
         #[arg(default_value = "NOSPACE", value_parser = ["NOSPACE", "CORRUPT"], ignore_case = true)]
         alarm: String,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
 }
 
 /// `alarm list` and `alarm disarm`.
 pub fn alarm(command: AlarmCommand) -> ExitCode {
     match command {
-        AlarmCommand::List(reach) => super::ask(&reach, Kind::Question, async |endpoints| {
-            Ok(format_alarms(
-                &request(endpoints, Method::GET, "/v1/alarms").await?,
-            ))
-        }),
-        AlarmCommand::Disarm { alarm, reach } => {
-            super::ask(&reach, Kind::Change, async |endpoints| {
-                disarm(endpoints, &alarm.to_uppercase()).await
+        AlarmCommand::List(client_flags) => {
+            super::ask(&client_flags, Kind::Question, async |endpoints| {
+                Ok(format_alarms(
+                    &request(endpoints, Method::GET, "/v1/alarms").await?,
+                ))
             })
         }
+        AlarmCommand::Disarm {
+            alarm,
+            client_flags,
+        } => super::ask(&client_flags, Kind::Change, async |endpoints| {
+            disarm(endpoints, &alarm.to_uppercase()).await
+        }),
     }
 }
 

@@ -19,7 +19,7 @@ pub enum What {
     /// List the members known to the responding node.
     List {
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Add a node as a learner. `raftwerk node --join` does this automatically.
     Add {
@@ -31,7 +31,7 @@ pub enum What {
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Promote a learner to voter once it has caught up.
     Promote {
@@ -40,7 +40,7 @@ pub enum What {
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Demote a voter to learner.
     Demote {
@@ -49,7 +49,7 @@ pub enum What {
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Remove a voter or a learner.
     Remove {
@@ -58,7 +58,7 @@ pub enum What {
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Promote a learner and remove a voter in one change.
     Replace {
@@ -71,7 +71,7 @@ pub enum What {
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
 }
 
@@ -88,26 +88,38 @@ impl What {
     /// Splits the subcommand into its client flags and its membership change, which is `None` for
     /// `list`.
     pub fn split(self) -> (ClientFlags, Option<ChangeRequest>) {
-        let (reach, change, flags) = match self {
-            What::List { reach } => return (reach, None),
+        let (client_flags, change, flags) = match self {
+            What::List { client_flags } => return (client_flags, None),
             What::Add {
                 id,
                 url,
                 flags,
-                reach,
-            } => (reach, MemberChange::Add { id, url }, flags),
-            What::Promote { id, flags, reach } => (reach, MemberChange::Promote { id }, flags),
-            What::Demote { id, flags, reach } => (reach, MemberChange::Demote { id }, flags),
-            What::Remove { id, flags, reach } => (reach, MemberChange::Remove { id }, flags),
+                client_flags,
+            } => (client_flags, MemberChange::Add { id, url }, flags),
+            What::Promote {
+                id,
+                flags,
+                client_flags,
+            } => (client_flags, MemberChange::Promote { id }, flags),
+            What::Demote {
+                id,
+                flags,
+                client_flags,
+            } => (client_flags, MemberChange::Demote { id }, flags),
+            What::Remove {
+                id,
+                flags,
+                client_flags,
+            } => (client_flags, MemberChange::Remove { id }, flags),
             What::Replace {
                 id,
                 by,
                 flags,
-                reach,
-            } => (reach, MemberChange::Replace { id, by }, flags),
+                client_flags,
+            } => (client_flags, MemberChange::Replace { id, by }, flags),
         };
         let force = flags.force;
-        (reach, Some(ChangeRequest { change, force }))
+        (client_flags, Some(ChangeRequest { change, force }))
     }
 }
 

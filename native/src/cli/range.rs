@@ -30,7 +30,7 @@ pub enum What {
     /// List ranges with their replicas (+ joining, - leaving), size, load and suggested splits.
     List {
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Create a range with its own Raft group. Existing keys in the interval migrate to it.
     #[command(after_help = examples(&["range add users u..v", "range add users --prefix user/ --dry-run"]))]
@@ -81,7 +81,7 @@ pub enum What {
     /// Abort an add, split, merge or remove that is still copying keys.
     Abort {
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Move a replica. This pins the range to its nodes until one of them is drained or dies.
     #[command(after_help = examples(&["range move users 1 4"]))]
@@ -93,7 +93,7 @@ pub enum What {
         /// Destination node ID.
         to: u64,
         #[command(flatten)]
-        reach: ClientFlags,
+        client_flags: ClientFlags,
     },
     /// Recover a range from permanent quorum loss, using a surviving replica or a backup.
     #[command(after_help = recover::HELP)]
@@ -109,13 +109,13 @@ pub struct DrainFlags {
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
-    reach: ClientFlags,
+    client_flags: ClientFlags,
 }
 
 /// `range`.
 pub fn run(what: What) -> ExitCode {
     match what {
-        What::List { reach } => super::ask(&reach, Kind::Question, list::list),
+        What::List { client_flags } => super::ask(&client_flags, Kind::Question, list::list),
         What::Add {
             name,
             bounds,
@@ -140,14 +140,14 @@ pub fn run(what: What) -> ExitCode {
             hand_over::run(&flags, |_| RangeChange::Merge { name, into })
         }
         What::Remove { name, flags } => hand_over::run(&flags, |_| RangeChange::Remove { name }),
-        What::Abort { reach } => hand_over::abort(&reach),
+        What::Abort { client_flags } => hand_over::abort(&client_flags),
         What::Move {
             name,
             from,
             to,
-            reach,
-        } => change(&reach, &RangeChange::Move { name, from, to }),
-        What::Recover(flags) => super::ask(&flags.reach, Kind::Change, async |to| {
+            client_flags,
+        } => change(&client_flags, &RangeChange::Move { name, from, to }),
+        What::Recover(flags) => super::ask(&flags.client_flags, Kind::Change, async |to| {
             recover::recover(to, &flags).await
         }),
     }
@@ -171,7 +171,7 @@ fn prefix_bounds(prefix: &str) -> Result<(String, String), &'static str> {
 pub fn drain(flags: &DrainFlags) -> ExitCode {
     let node = flags.node;
     change(
-        &flags.reach,
+        &flags.client_flags,
         &if flags.undo {
             RangeChange::Undrain { node }
         } else {
@@ -182,8 +182,8 @@ pub fn drain(flags: &DrainFlags) -> ExitCode {
 
 /// Requests a placement change and waits for it to complete. The timeout restarts whenever the
 /// range map changes.
-fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
-    super::ask(reach, Kind::Change, async |endpoints| {
+fn change(client_flags: &ClientFlags, change: &RangeChange) -> ExitCode {
+    super::ask(client_flags, Kind::Change, async |endpoints| {
         if let Some(reason) = quorum_loss_advice(&look(endpoints).await?, change) {
             return Err(Failure::new(
                 "no_majority",

@@ -22,7 +22,7 @@ pub struct RecordFlags {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    pub reach: ClientFlags,
+    pub client_flags: ClientFlags,
 }
 
 /// `record FILE`.

@@ -1,4 +1,4 @@
-//! `recover`: turns the last data directory that is left into a new cluster of one node.
+//! `recover`: turns a surviving data directory into a new single-node cluster.
 
 use super::node::cluster_id;
 use super::output::{Failure, Output, complain, warn};
@@ -61,13 +61,13 @@ pub struct RecoverFlags {
 
 /// `recover DIR`.
 pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
-    let failed = |why: String| Failure {
-        // The new cluster exists, although not all of its files are in place.
+    let failed = |message: String| Failure {
+        // Past the commit point, the new cluster exists even if some files are not yet in place.
         unknown: switch::is_due(&flags.dir),
-        ..Failure::new("recover", why)
+        ..Failure::new("recover", message)
     };
     let not_recovered = |err: RecoverError| failed(err.to_string());
-    if let Some(output) = resumed(&flags.dir).map_err(failed)? {
+    if let Some(output) = resume_interrupted(&flags.dir).map_err(failed)? {
         return Ok(output);
     }
     let mut found = Survivor::read(&flags.dir).map_err(not_recovered)?;
@@ -77,34 +77,39 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     }
     complain(&report(&found));
     if !found.lost().is_empty() && !flags.accept_loss {
-        let why = "this directory has lost data that the cluster had acknowledged. Nothing was \
+        let message = "this directory has lost data that the cluster had acknowledged. Nothing was \
                    changed. Use an intact directory of another node; or add --accept-loss to \
                    continue with the remaining data";
-        return Err(Failure::new("damaged", why));
+        return Err(Failure::new("damaged", message));
     }
     warn(LOST_LOCKS);
     if !flags.yes {
         confirm("Create a new single-node cluster from this node?")?;
     }
-    let drawn = || new_id().map(|id| ClusterId(id.into()));
+    let random_id = || new_id().map(|id| ClusterId(id.into()));
     let cluster = flags
         .cluster
-        .map_or_else(drawn, Ok)
+        .map_or_else(random_id, Ok)
         .map_err(|err| failed(err.to_string()))?;
     if cluster.to_string() == found.identity.cluster {
-        let why = "--cluster must differ from the old cluster ID so that old nodes cannot join. \
+        let message = "--cluster must differ from the old cluster ID so that old nodes cannot join. \
                    Nothing was changed; choose another ID or omit the flag";
-        return Err(Failure::new("same_cluster", why));
+        return Err(Failure::new("same_cluster", message));
     }
     let stores = found.replicas.values().chain([&found.main]);
     let keys = stores.map(|state| state.store.keys()).sum();
     let node = found.identity.node;
     let revision = found.create_cluster(cluster).map_err(not_recovered)?;
-    Ok(done(&flags.dir, node, cluster, Some((keys, revision))))
+    Ok(success_output(
+        &flags.dir,
+        node,
+        cluster,
+        Some((keys, revision)),
+    ))
 }
 
 /// Finishes an earlier recovery that was interrupted while it moved its files into place.
-fn resumed(dir: &Path) -> Result<Option<Output>, String> {
+fn resume_interrupted(dir: &Path) -> Result<Option<Output>, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", dir.display());
     if !switch::is_due(dir) {
         return Ok(None);
@@ -115,12 +120,17 @@ fn resumed(dir: &Path) -> Result<Option<Output>, String> {
     let identity = identity.ok_or_else(|| failed(&"identity.json is missing"))?;
     complain("An earlier recovery was interrupted; it is complete now.");
     let cluster = cluster_id(&identity.cluster)?;
-    Ok(Some(done(dir, identity.node, cluster, None)))
+    Ok(Some(success_output(dir, identity.node, cluster, None)))
 }
 
-fn done(dir: &Path, node: u64, cluster: ClusterId, held: Option<(usize, u64)>) -> Output {
+fn success_output(
+    dir: &Path,
+    node: u64,
+    cluster: ClusterId,
+    contents: Option<(usize, u64)>,
+) -> Output {
     let start = start_command(dir);
-    let (keys, revision) = held.unzip();
+    let (keys, revision) = contents.unzip();
     let text = format!(
         "Node {node} is the only member of the new cluster {cluster}. Start it with\n\n    \
          {start}\n\nFor remote access, replace 127.0.0.1 with the host's address. If the cluster \
@@ -143,42 +153,48 @@ fn start_command(dir: &Path) -> String {
     format!("raftwerk node --data {dir} --listen {DEFAULT_LISTEN}")
 }
 
-/// What the directory holds, and what may be missing.
+/// Describes the directory's contents and what may be missing.
 fn report(found: &Survivor) -> String {
-    let (node, cluster) = (found.identity.node, &found.identity.cluster);
-    let (keys, revision) = (found.main.store.keys(), found.main.store.revision());
+    let node = found.identity.node;
+    let cluster = &found.identity.cluster;
+    let keys = found.main.store.keys();
+    let revision = found.main.store.revision();
     let mut text = format!(
         "Node {node} of cluster {cluster}: {}, revision {revision}, last entry {}.\n",
         counted(keys, "key"),
         found.main.last
     );
-    let mut say = |line: String| {
+    let mut add_line = |line: String| {
         // Writing to a string does not fail.
         let _ = writeln!(text, "- {line}");
     };
     if let Some(silent) = found.silent {
-        say(format!(
+        add_line(format!(
             "Its log was last written {} ago. Everything that the cluster acknowledged after that \
              is missing.",
-            rounded(silent)
+            format_age(silent)
         ));
     }
     if found.main.last.index > found.committed {
-        say(format!(
+        add_line(format!(
             "Entries up to {} are known to be committed. Later entries are also kept because they \
              may have been acknowledged; some may be writes whose outcome no client saw.",
             found.committed
         ));
     }
-    let others = found.members.all().into_iter().filter(|one| one.0 != node);
+    let others = found
+        .members
+        .all()
+        .into_iter()
+        .filter(|member| member.0 != node);
     let others: Vec<String> = others
-        .map(|one| match found.addresses.get(&one.0) {
-            Some(url) => format!("{} ({url})", one.0),
-            None => one.0.to_string(),
+        .map(|member| match found.addresses.get(&member.0) {
+            Some(url) => format!("{} ({url})", member.0),
+            None => member.0.to_string(),
         })
         .collect();
     if !others.is_empty() {
-        say(format!(
+        add_line(format!(
             "Excluded members: {}. If one of them has a more recent log (`raftwerk inspect`), \
              recover that node instead. Never serve the same clients from both the old and the \
              new cluster.",
@@ -186,14 +202,14 @@ fn report(found: &Survivor) -> String {
         ));
     }
     if found.removed {
-        say(
+        add_line(
             "The node had been removed from its cluster, so later writes may be missing."
                 .to_string(),
         );
     }
     for range in &found.ranges {
         let name = &range.name;
-        say(match found.replicas.get(&range.group) {
+        add_line(match found.replicas.get(&range.group) {
             Some(state) => format!(
                 "Range {name}: {}, revision {}, last entry {}.",
                 counted(state.store.keys(), "key"),
@@ -214,12 +230,12 @@ fn report(found: &Survivor) -> String {
         });
     }
     for lost in found.lost() {
-        say(format!("LOST: {lost}."));
+        add_line(format!("LOST: {lost}."));
     }
     text
 }
 
-fn rounded(time: Duration) -> String {
+fn format_age(time: Duration) -> String {
     let seconds = time.as_secs();
     match seconds {
         0..120 => format!("{seconds} seconds"),
@@ -232,14 +248,14 @@ fn rounded(time: Duration) -> String {
 /// Asks for confirmation on the terminal.
 pub fn confirm(question: &str) -> Result<(), Failure> {
     if !stdin().is_terminal() {
-        let why = "cannot prompt for confirmation without a terminal. Nothing was changed; add \
+        let message = "cannot prompt for confirmation without a terminal. Nothing was changed; add \
                    --yes to continue";
-        return Err(Failure::new("not_confirmed", why));
+        return Err(Failure::new("not_confirmed", message));
     }
     complain(&format!("{question} Type yes to continue:"));
-    let mut answer = String::new();
-    match stdin().read_line(&mut answer) {
-        Ok(_) if answer.trim() == "yes" => Ok(()),
+    let mut response = String::new();
+    match stdin().read_line(&mut response) {
+        Ok(_) if response.trim() == "yes" => Ok(()),
         _ => Err(Failure::new("not_confirmed", "nothing was changed")),
     }
 }

@@ -1,7 +1,7 @@
-//! `register`: keeps the DNS record of a service under a lease while its program runs.
+//! `register`: keeps a service's DNS record alive under a lease while its command runs.
 //!
-//! Unlike a lock, a lost record harms no other process. So the program keeps running, and the record
-//! is made again. DNS records never leave `main`, so range operations do not affect them.
+//! Unlike a lost lock, a lost record harms no other process, so the command keeps running and the
+//! record is recreated. DNS records never leave `main`, so range operations do not affect them.
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, encode};
@@ -35,11 +35,11 @@ Without COMMAND, the record's key is printed and kept until Ctrl-C or SIGTERM. I
 during an outage, COMMAND keeps running and the record is recreated. The exit status is COMMAND's, or
 1 if it did not start. See `raftwerk help lock` for terminals and signals.";
 
-/// Pause before a lost record is made again.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The delay before recreating a lost record.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// A name has 253 characters at most, and the label of the process comes in front.
-const NAME_BYTES: usize = 230;
+/// A DNS name has at most 253 characters, and this instance's label is prepended.
+const MAX_NAME_BYTES: usize = 230;
 
 /// Flags of `register`.
 #[derive(Debug, Args)]
@@ -61,7 +61,7 @@ pub struct RegisterFlags {
     #[arg(value_parser = units::within::<u64>(units::seconds, 2..=86_400))]
     ttl: u64,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
     /// Command to run, with its arguments.
     #[arg(last = true)]
     command: Vec<OsString>,
@@ -76,30 +76,30 @@ fn name(text: &str) -> Result<String, String> {
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
     };
-    if text.len() <= NAME_BYTES && text.split('.').all(is_label) {
+    if text.len() <= MAX_NAME_BYTES && text.split('.').all(is_label) {
         return Ok(text.to_string());
     }
     Err(format!(
         "expected a name such as web or web.example.com, with up to 63 letters, digits, - and _ \
-         per label and {NAME_BYTES} in total"
+         per label and {MAX_NAME_BYTES} in total"
     ))
 }
 
 fn service(text: &str) -> Result<String, String> {
-    let is = |word: &str, label: &str| label.eq_ignore_ascii_case(word);
-    if is("nodes", text) || text.split('.').any(|label| is("any", label)) {
+    let matches_label = |word: &str, label: &str| label.eq_ignore_ascii_case(word);
+    if matches_label("nodes", text) || text.split('.').any(|label| matches_label("any", label)) {
         return Err("`nodes` and `any` are reserved; choose another name".into());
     }
     name(text)
 }
 
 fn host(text: &str) -> Result<String, String> {
-    // A mistyped address would pass for a name.
+    // Otherwise a mistyped IP address would be accepted as a host name.
     if text
         .bytes()
         .all(|byte| byte.is_ascii_digit() || byte == b'.')
     {
-        text.parse::<IpAddr>().map_err(|why| why.to_string())?;
+        text.parse::<IpAddr>().map_err(|err| err.to_string())?;
     }
     text.parse::<IpAddr>()
         .map(|ip| ip.to_string())
@@ -109,19 +109,19 @@ fn host(text: &str) -> Result<String, String> {
 /// Registers a service, runs it and removes the record.
 pub fn run(flags: &RegisterFlags) -> ExitCode {
     let has_job = !flags.command.is_empty();
-    wrapper::run(&flags.reach, has_job, async |to, signals| {
+    wrapper::run(&flags.client_flags, has_job, async |to, signals| {
         register(to, flags, signals).await
     })
 }
 
 async fn register(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     flags: &RegisterFlags,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
-    let to = &to.repeating();
+    let endpoints = &endpoints.repeating();
     let record = tokio::select! {
-        record = Registration::new(to, flags) => record?,
+        record = Registration::new(endpoints, flags) => record?,
         failure = signals.interruption() => return Err(failure),
     };
     let published = tokio::select! {
@@ -146,7 +146,7 @@ async fn serve(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Resul
     let Some((program, arguments)) = flags.command.split_first() else {
         emit(
             &Output::line(json!({ "key": key }), key.to_string()),
-            flags.reach.json,
+            flags.client_flags.json,
         )?;
         signals.interruption().await;
         return Ok(0);
@@ -155,7 +155,7 @@ async fn serve(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Resul
     Ok(job.run(signals).await)
 }
 
-/// The record of this process.
+/// This process's DNS record.
 struct Registration<'a> {
     to: &'a Endpoints,
     key: String,
@@ -170,10 +170,11 @@ impl<'a> Registration<'a> {
         let host = match &flags.host {
             Some(host) => host.clone(),
             None => {
-                let own = seeds::own_address(&seeds::resolve(to.urls(), false).await.0);
-                let why = "cannot determine the local address because there is no route to the \
+                let local_address = seeds::own_address(&seeds::resolve(to.urls(), false).await.0);
+                let message = "cannot determine the local address because there is no route to the \
                            cluster: check --endpoint, or add --host";
-                own.ok_or_else(|| Failure::new("unreachable", why))?
+                local_address
+                    .ok_or_else(|| Failure::new("unreachable", message))?
                     .to_string()
             }
         };
@@ -183,8 +184,8 @@ impl<'a> Registration<'a> {
         }
         let value = Bytes::from(value.to_string());
         if value.len() > RECORD_BYTES {
-            let why = format!("a record must be at most {RECORD_BYTES} bytes: shorten --text");
-            return Err(Failure::new("too_large", why));
+            let message = format!("a record must be at most {RECORD_BYTES} bytes: shorten --text");
+            return Err(Failure::new("too_large", message));
         }
         let label = new_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
         let domain = if flags.name.contains('.') { "" } else { DOMAIN };
@@ -210,7 +211,8 @@ impl<'a> Registration<'a> {
 
     async fn keep(&self, mut keeper: Rc<Keeper>) -> Infallible {
         loop {
-            let (mut failure, mut reported) = (keeper.keep().await, String::new());
+            let mut failure = keeper.keep().await;
+            let mut reported = String::new();
             keeper = loop {
                 if failure.kind != reported {
                     complain(&format!(
@@ -219,7 +221,7 @@ impl<'a> Registration<'a> {
                     ));
                     reported = failure.kind;
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
                 match self.publish().await {
                     Ok(keeper) => break keeper,
                     Err(next) => failure = next,

@@ -1,8 +1,8 @@
-//! `restore`: brings a backup into a running cluster. One without keys becomes the store that was
-//! backed up (`whole`); any other gets the keys and values as ordinary writes (`merge`).
+//! `restore`: restores a backup to a running cluster. An empty cluster gets a full restore; any
+//! other gets the keys and values as ordinary writes (`merge`).
 //!
-//! Guarantees: nothing is written before the whole file was checked. Keys that needed a login become
-//! public only if the user accepts that (`protection`).
+//! Nothing is written until the whole file has been verified. Keys that required authentication
+//! become public only if the user accepts that (`protection`).
 
 mod layout;
 pub mod leases;
@@ -79,41 +79,46 @@ pub struct RestoreFlags {
     #[arg(long, conflicts_with_all = ["file", "below", "keys_only", "overwrite", "range", "continue_revisions"])]
     abort: bool,
     #[command(flatten)]
-    pub reach: ClientFlags,
+    pub client_flags: ClientFlags,
 }
 
 /// `restore FILE`.
-pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Failure> {
+pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Output, Failure> {
     let Some(path) = &flags.file else {
-        return whole::abort(to).await;
+        return whole::abort(endpoints).await;
     };
     let below = flags.below.as_deref().unwrap_or_default();
     if flags.overwrite && flags.below.is_some() && below.is_empty() {
-        let why = "--below is empty, so --overwrite would replace the original keys. Nothing was \
+        let message = "--below is empty, so --overwrite would replace the original keys. Nothing was \
                    changed; omit --below if this is intended";
-        return Err(Failure::new("usage", why));
+        return Err(Failure::new("usage", message));
     }
     let below: Arc<[u8]> = words::bytes(below, flags.base64)?.into();
-    // Before the cluster is contacted, so that a damaged file is reported at once.
+    // Verify the file before contacting the cluster, so that corruption is reported immediately.
     let file = BackupFile::open(path).map_err(|failure| Failure {
         detail: format!("{}. Nothing was changed", failure.detail),
         ..failure
     })?;
-    let exposure = Exposure::of(to, &file).await?;
+    let exposure = Exposure::of(endpoints, &file).await?;
     let wants_keys_only = flags.keys_only || !below.is_empty();
-    let (store, fits) = match flags.reach.range.as_deref() {
+    let (store, is_matching_store) = match flags.client_flags.range.as_deref() {
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
     };
-    if wants_keys_only || flags.reach.range.is_some() || !file.enables_authentication() {
+    if wants_keys_only || flags.client_flags.range.is_some() || !file.enables_authentication() {
         let is_accepted = flags.keys_only || flags.allow_public;
         exposure.check(&file, is_accepted, CONSENT)?;
     }
     let file = store;
-    let mut output = if fits && !wants_keys_only {
-        whole_or_merge(to, file, flags, exposure).await?
+    let mut output = if is_matching_store && !wants_keys_only {
+        whole_or_merge(endpoints, file, flags, exposure).await?
     } else {
-        merge::merge(&targets(to, file, flags).await?, &below, flags.overwrite).await?
+        merge::merge(
+            &targets(endpoints, file, flags).await?,
+            &below,
+            flags.overwrite,
+        )
+        .await?
     };
     let head = &file.preamble.head;
     output.json["revision"] = head.revision.into();
@@ -124,39 +129,41 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     Ok(output)
 }
 
-/// The store that `--range` takes from a backup, and whether it is known to be that of this range.
+/// Selects the store for `--range` from a backup. Also returns whether it is recorded as belonging
+/// to that range.
 fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<(&'a BackupFile, bool), Failure> {
     match file.of_range(name) {
         Some(store) => Ok((store, true)),
         None if name == MAIN || file.ranges.is_empty() => Ok((file, false)),
         None => {
-            let why = format!(
+            let message = format!(
                 "{} has no range {name}; `raftwerk inspect` lists its ranges. Nothing was changed",
                 file.name
             );
-            Err(Failure::new("backup", why))
+            Err(Failure::new("backup", message))
         }
     }
 }
 
-/// The stores of a backup, each with the way for its keys. A range that the cluster has as well is named,
-/// so that it also gets back its keys outside the bounds. All other keys go where they belong now.
+/// Pairs each store of a backup with the endpoints for its keys. If the cluster has the same range,
+/// it is selected explicitly, so that its out-of-bounds keys are restored too. All other keys are
+/// routed by key.
 async fn targets<'a>(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     file: &'a BackupFile,
     flags: &RestoreFlags,
 ) -> Result<Vec<(Endpoints, &'a BackupFile)>, Failure> {
-    let mut targets = vec![(to.clone(), file)];
-    if flags.reach.range.is_some() || file.ranges.is_empty() {
+    let mut targets = vec![(endpoints.clone(), file)];
+    if flags.client_flags.range.is_some() || file.ranges.is_empty() {
         return Ok(targets);
     }
-    let present = range::look(to).await?.map.ranges;
+    let present = range::look(endpoints).await?.map.ranges;
     let keeps_keys = flags.below.as_ref().is_none_or(|below| below.is_empty());
     for (saved, store) in file.preamble.head.ranges.iter().zip(&file.ranges) {
         if keeps_keys && present.iter().any(|range| saved.is(range)) {
-            targets.push((range::naming(to, &saved.name)?, store));
+            targets.push((range::naming(endpoints, &saved.name)?, store));
         } else {
-            targets.push((to.clone(), store));
+            targets.push((endpoints.clone(), store));
         }
     }
     Ok(targets)
@@ -165,7 +172,7 @@ async fn targets<'a>(
 /// Restores the whole backup, or only its keys and values if the cluster cannot take more and they do not
 /// need the backup's users.
 async fn whole_or_merge(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     file: &BackupFile,
     flags: &RestoreFlags,
     exposure: Exposure,
@@ -173,25 +180,27 @@ async fn whole_or_merge(
     let highest = file.preamble.head.highest_revision();
     let start = match flags.revision {
         Some(chosen) if chosen <= highest => {
-            let why = format!(
+            let message = format!(
                 "--revision must exceed the backup's revision, {highest}. Nothing was changed"
             );
-            return Err(Failure::new("usage", why));
+            return Err(Failure::new("usage", message));
         }
         Some(chosen) => NextRevision::Chosen(chosen),
         None if flags.continue_revisions => NextRevision::Seamless,
         None => NextRevision::Clock,
     };
     let must_be_full = start != NextRevision::Clock;
-    let warning = match begin(to, file, flags).await? {
+    let warning = match begin(endpoints, file, flags).await? {
         Ok((restore, file)) => return restore.complete(&file, start).await,
         Err(Obstacle::NotEmpty) if must_be_full => {
-            let why = "--revision or --continue-revisions requires an empty cluster. Nothing was \
+            let message = "--revision or --continue-revisions requires an empty cluster. Nothing was \
                        changed";
-            return Err(Failure::new("not_empty", why));
+            return Err(Failure::new("not_empty", message));
         }
         // A cluster that already has keys does not get the backup's users.
-        Err(Obstacle::NotEmpty) if flags.reach.range.is_none() && file.enables_authentication() => {
+        Err(Obstacle::NotEmpty)
+            if flags.client_flags.range.is_none() && file.enables_authentication() =>
+        {
             let remedy = "--keys-only. Only an empty cluster gets the backup's users";
             exposure.check(file, flags.allow_public, remedy)?;
             None
@@ -200,12 +209,12 @@ async fn whole_or_merge(
         Err(Obstacle::TooOld(_)) if older_versions::has_only_keys(file) && !must_be_full => {
             Some(older_versions::RESTORED_AS_WRITES)
         }
-        Err(Obstacle::TooOld(why)) => {
-            let why = format!("{why}, or restore only keys and values with --keys-only");
-            return Err(Failure::new("too_old", why));
+        Err(Obstacle::TooOld(message)) => {
+            let message = format!("{message}, or restore only keys and values with --keys-only");
+            return Err(Failure::new("too_old", message));
         }
     };
-    let targets = targets(to, file, flags).await?;
+    let targets = targets(endpoints, file, flags).await?;
     let mut output = merge::merge(&targets, &Arc::default(), flags.overwrite).await?;
     output.note = output.note.or(warning.map(str::to_string));
     Ok(output)
@@ -213,25 +222,25 @@ async fn whole_or_merge(
 
 /// Begins a full restore. Also returns the backup in the form that the cluster needs.
 async fn begin(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     file: &BackupFile,
     flags: &RestoreFlags,
 ) -> Result<Result<(Restore, BackupFile), Obstacle>, Failure> {
     let attempt = async |file: BackupFile| {
-        let begun = Restore::begin(to, &file, None).await?;
-        Ok::<_, Failure>(begun.map(|restore| (restore, file)))
+        let started = Restore::begin(endpoints, &file, None).await?;
+        Ok::<_, Failure>(started.map(|restore| (restore, file)))
     };
-    if let Some(name) = &flags.reach.range {
-        return attempt(relinked(to, file, name).await?).await;
+    if let Some(name) = &flags.client_flags.range {
+        return attempt(relinked(endpoints, file, name).await?).await;
     }
-    let mut map = range::look(to).await?.map;
+    let mut map = range::look(endpoints).await?.map;
     // A new cluster may still be creating the ranges of `--ranges`.
     for _ in 0..MAX_RANGES {
-        let begun = attempt(layout::adapt(to, file, &map).await?).await?;
-        if !matches!(begun, Err(Obstacle::NotEmpty)) || whole::has_keys(to).await? {
-            return Ok(begun);
+        let started = attempt(layout::adapt(endpoints, file, &map).await?).await?;
+        if !matches!(started, Err(Obstacle::NotEmpty)) || whole::has_keys(endpoints).await? {
+            return Ok(started);
         }
-        let earlier = std::mem::replace(&mut map, range::settled(to).await?);
+        let earlier = std::mem::replace(&mut map, range::settled(endpoints).await?);
         if progress_of(&earlier) == progress_of(&map) {
             break;
         }
@@ -245,16 +254,20 @@ fn progress_of(map: &RangeMap) -> (usize, u64, bool) {
 }
 
 /// Restoring a single range replaces its leases. This keeps those that it still shares with other groups.
-async fn relinked(to: &Endpoints, file: &BackupFile, name: &str) -> Result<BackupFile, Failure> {
+async fn relinked(
+    endpoints: &Endpoints,
+    file: &BackupFile,
+    name: &str,
+) -> Result<BackupFile, Failure> {
     let mut file = file.clone();
-    let view = range::look(&to.in_range(None)).await?;
+    let view = range::look(&endpoints.in_range(None)).await?;
     if let Some(range) = view.map.named(name) {
         if !view.awaits_keys(range) {
             file.preamble
                 .leases
-                .extend(leases::shared_in(to, name).await);
+                .extend(leases::shared_in(endpoints, name).await);
         }
-        let leases_of = async |group| leases::shared_in(to, view.map.name_of(group)).await;
+        let leases_of = async |group| leases::shared_in(endpoints, view.map.name_of(group)).await;
         let copies = LeaseCopies::collect(&view, range.group, leases_of).await;
         file.preamble.leases = copies.relink(&view.map, range.group, file.preamble.leases);
     }

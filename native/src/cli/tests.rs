@@ -37,9 +37,12 @@ fn endpoints_are_repeated_or_separated_by_commas() {
     else {
         panic!("get")
     };
-    let reach = &flags.reach;
-    assert_eq!(reach.endpoints, ["http://a:1", "http://b:2", "http://c:3"]);
-    assert_eq!((flags.read, reach.json), (ReadMode::Stale, true));
+    let client_flags = &flags.client_flags;
+    assert_eq!(
+        client_flags.endpoints,
+        ["http://a:1", "http://b:2", "http://c:3"]
+    );
+    assert_eq!((flags.read, client_flags.json), (ReadMode::Stale, true));
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub struct TxnFlags {
     /// Transaction as JSON, or `-` to read it from standard input.
     transaction: String,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
 }
 
 /// `txn JSON`.

@@ -53,7 +53,7 @@ pub struct WatchFlags {
     #[arg(long)]
     base64: bool,
     #[command(flatten)]
-    pub(super) reach: ClientFlags,
+    pub(super) client_flags: ClientFlags,
 }
 
 /// `watch KEY`.
@@ -74,7 +74,7 @@ pub async fn watch(endpoints: &Endpoints, flags: &WatchFlags) -> Result<u8, Fail
         if update.changes.is_empty() {
             continue;
         }
-        if !emit(&lines(&update)?, flags.reach.json)? {
+        if !emit(&lines(&update)?, flags.client_flags.json)? {
             break;
         }
         printed += 1;

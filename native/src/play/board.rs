@@ -1,9 +1,9 @@
-//! The latest state of all nodes, and the pages that follow it.
+//! Keeps the latest state of all nodes, and broadcasts their events to the web UI's clients.
 //!
-//! Guarantees: a new page first receives the state of all processes and the last items of each node
-//! with their age, and then everything that follows, in order and without a gap. Both are taken
-//! under one lock. What waits for a slow page is bounded; see `pages`. The last minutes of each node
-//! are kept here, too, since the node itself may have ended (`GET /v1/past`).
+//! A new client first receives the state of all processes and each node's latest reports with their
+//! age, then every later event in order. Both are taken under one lock, so there is no gap. A slow
+//! client's backlog is bounded. Recent history is kept here too, because a node may have exited
+//! (`GET /v1/past`).
 
 use super::fleet::Fleet;
 use axum::body::Body;
@@ -27,23 +27,23 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-/// Items that wait for a page before it counts as too slow.
-const WAITING: usize = 4_096;
+/// The backlog at which a client counts as too slow.
+const MAX_BACKLOG: usize = 4_096;
 
-/// An item as JSON, after its class and the time at which it was made.
+/// An event's class and timestamp, and its JSON.
 pub type Item = ((Class, u64), Utf8Bytes);
 
-/// Collects the streams of all nodes and passes them to the pages.
+/// Collects the event streams of all nodes and broadcasts them.
 pub struct Board {
     fleet: Arc<Fleet>,
-    heard: Mutex<BTreeMap<u64, NodeRecord>>,
-    /// What happened to the processes.
+    records: Mutex<BTreeMap<u64, NodeRecord>>,
+    /// The history of process state changes.
     past: Mutex<Past>,
-    pages: broadcast::Sender<Item>,
+    subscribers: broadcast::Sender<Item>,
     leader: watch::Sender<Leadership>,
 }
 
-/// What one node has sent last.
+/// A node's latest reports.
 #[derive(Default)]
 struct NodeRecord {
     connected: bool,
@@ -56,15 +56,15 @@ struct NodeRecord {
 }
 
 impl Board {
-    /// An empty board.
+    /// Creates a hub with no reports.
     #[must_use]
     pub fn new(fleet: Arc<Fleet>) -> Arc<Board> {
-        let (pages, _) = broadcast::channel(WAITING);
+        let (subscribers, _) = broadcast::channel(MAX_BACKLOG);
         Arc::new(Board {
             fleet,
-            heard: Mutex::default(),
+            records: Mutex::default(),
             past: Mutex::default(),
-            pages,
+            subscribers,
             leader: watch::Sender::default(),
         })
     }
@@ -75,16 +75,16 @@ impl Board {
         &self.fleet
     }
 
-    /// The items that a new page needs first, and the ones that follow.
+    /// Returns the current state for a new client, and a receiver for later events.
     #[must_use]
     pub fn subscribe(&self) -> (Vec<Item>, broadcast::Receiver<Item>) {
-        let heard = self.lock();
-        let next = self.pages.subscribe();
+        let records = self.lock();
+        let next = self.subscribers.subscribe();
         let mut first = vec![text(&self.processes())];
-        for (&node, heard) in heard.iter() {
-            let connected = heard.connected;
+        for (&node, records) in records.iter() {
+            let connected = records.connected;
             first.push(text(&FromSupervisor::Stream { node, connected }));
-            for (since, report) in [&heard.hello, &heard.view, &heard.cuts]
+            for (since, report) in [&records.hello, &records.view, &records.cuts]
                 .into_iter()
                 .flatten()
             {
@@ -96,13 +96,15 @@ impl Board {
         (first, next)
     }
 
-    /// Sends the state of the processes to every page, and keeps it with the states of the nodes.
+    /// Broadcasts the state of the processes, and adds it to the history with each node's last
+    /// view.
     pub fn publish_processes(&self) {
-        let mut heard = self.lock();
-        for one in heard.values_mut() {
-            if let Some((since, view)) = &one.view {
+        let mut records = self.lock();
+        for record in records.values_mut() {
+            if let Some((since, view)) = &record.view {
                 let age = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
-                one.past
+                record
+                    .past
                     .before_fault(clock::now().0.saturating_sub(age), view);
             }
         }
@@ -112,79 +114,77 @@ impl Board {
         self.lock_past().note(changed_at, processes);
     }
 
-    /// Notes that the stream of a node has started or ended.
+    /// Records that a node's stream has connected or disconnected.
     pub fn stream(&self, node: u64, connected: bool) {
-        let mut heard = self.lock();
-        let one = heard.entry(node).or_default();
-        if one.connected != connected {
-            one.connected = connected;
+        let mut records = self.lock();
+        let record = records.entry(node).or_default();
+        if record.connected != connected {
+            record.connected = connected;
             let change = FromSupervisor::Stream { node, connected };
             self.publish(&change);
-            one.past.note(clock::now().0, change);
+            record.past.note(clock::now().0, change);
         }
     }
 
-    /// A node said something; it is kept and passed on word for word.
+    /// Records a node's report and broadcasts it unchanged.
     pub fn relay(&self, report: Report) {
-        let mut heard = self.lock();
-        let one = heard.entry(report.node).or_default();
-        if one.boot != report.boot {
-            *one = NodeRecord {
-                connected: one.connected,
+        let mut records = self.lock();
+        let record = records.entry(report.node).or_default();
+        if record.boot != report.boot {
+            *record = NodeRecord {
+                connected: record.connected,
                 boot: report.boot,
-                past: std::mem::take(&mut one.past),
+                past: std::mem::take(&mut record.past),
                 ..NodeRecord::default()
             };
         }
-        one.number = one.number.max(report.number);
+        record.number = record.number.max(report.number);
         // The nodes share this machine's clock, so a report keeps its exact time however late it arrives.
-        one.past.report(report.clock, &report);
-        let place = match &report.kind {
-            ReportKind::Hello { .. } => Some(&mut one.hello),
-            ReportKind::View(_) => Some(&mut one.view),
-            ReportKind::Cuts { .. } => Some(&mut one.cuts),
+        record.past.report(report.clock, &report);
+        let slot = match &report.kind {
+            ReportKind::Hello { .. } => Some(&mut record.hello),
+            ReportKind::View(_) => Some(&mut record.view),
+            ReportKind::Cuts { .. } => Some(&mut record.cuts),
             _ => None,
         };
-        if let Some(place) = place {
-            *place = Some((Instant::now(), report.clone()));
+        if let Some(slot) = slot {
+            *slot = Some((Instant::now(), report.clone()));
         }
         if matches!(report.kind, ReportKind::View(_)) {
-            let newest = self.newest(&heard);
+            let newest = self.newest(&records);
             self.leader
                 .send_if_modified(|known| std::mem::replace(known, newest) != newest);
         }
         self.publish(&FromSupervisor::Node(Box::new(report)));
     }
 
-    /// The life of a node and the last number received from it, to continue from there; `None` if
-    /// there is none.
+    /// The boot ID and last sequence number received from a node, from which its stream resumes.
     #[must_use]
     pub fn position(&self, node: u64) -> Option<(u64, u64)> {
-        let heard = self.lock();
-        let one = heard.get(&node)?;
-        one.hello.as_ref().map(|_| (one.boot, one.number))
+        let records = self.lock();
+        let record = records.get(&node)?;
+        record.hello.as_ref().map(|_| (record.boot, record.number))
     }
 
-    /// The leader, as far as is known: the running node with the highest term that says it leads,
-    /// otherwise the one in which the running node with the highest term believes.
+    /// The best known leader, according to the running node with the highest term.
     #[must_use]
     pub fn leadership(&self) -> Leadership {
         self.newest(&self.lock())
     }
 
-    /// The same, as a channel that reports changes.
+    /// Subscribes to changes of [`Self::leadership`].
     #[must_use]
     pub fn leaderships(&self) -> Leaderships {
         self.leader.subscribe()
     }
 
-    fn newest(&self, heard: &BTreeMap<u64, NodeRecord>) -> Leadership {
+    fn newest(&self, records: &BTreeMap<u64, NodeRecord>) -> Leadership {
         let running = |node: u64| {
             let condition = self.fleet.condition(node);
             condition.is_some_and(|(condition, _)| condition == NodeCondition::Up)
         };
-        let views = heard.iter().filter(|(node, _)| running(**node));
-        let views = views.filter_map(|(_, one)| match &one.view.as_ref()?.1.kind {
+        let views = records.iter().filter(|(node, _)| running(**node));
+        let views = views.filter_map(|(_, record)| match &record.view.as_ref()?.1.kind {
             ReportKind::View(view) => Some(view),
             _ => None,
         });
@@ -202,18 +202,19 @@ impl Board {
         }
     }
 
-    /// The last minutes of all nodes, in order, and the id of the cluster.
-    fn last_minutes(
+    /// The cluster ID and the recent history of all nodes.
+    fn recent_history(
         &self,
         now: u64,
         window: Option<Window>,
     ) -> (String, Vec<(u64, Arc<FromSupervisor>)>) {
-        let heard = self.lock();
-        let (mut cluster, mut items) = (String::new(), self.lock_past().select(now, None));
-        for one in heard.values() {
-            items.extend(one.past.select(now, window));
-            // The last state of a node is the end of it.
-            for (since, report) in [&one.hello, &one.view].into_iter().flatten() {
+        let records = self.lock();
+        let mut cluster = String::new();
+        let mut items = self.lock_past().select(now, None);
+        for record in records.values() {
+            items.extend(record.past.select(now, window));
+            // End each node's history with its latest state.
+            for (since, report) in [&record.hello, &record.view].into_iter().flatten() {
                 if let ReportKind::Hello { cluster: id, .. } = &report.kind {
                     cluster.clone_from(id);
                 }
@@ -233,15 +234,15 @@ impl Board {
     }
 
     fn publish(&self, item: &FromSupervisor) {
-        if self.pages.receiver_count() > 0 {
-            // An error means that the last page has just left.
-            let _ = self.pages.send(text(item));
+        if self.subscribers.receiver_count() > 0 {
+            // An error means that the last client has just disconnected.
+            let _ = self.subscribers.send(text(item));
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, NodeRecord>> {
         // Records are replaced as a whole, so the map is usable after a panic elsewhere.
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+        self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock_past(&self) -> MutexGuard<'_, Past> {
@@ -256,7 +257,7 @@ pub async fn past(
 ) -> Result<Response<Body>, ApiError> {
     let window = parse_window(query.as_deref().unwrap_or_default())?;
     let end = End::now();
-    let (cluster, items) = board.last_minutes(end.clock, window);
+    let (cluster, items) = board.recent_history(end.clock, window);
     let text = spawn_blocking(move || encode(cluster, end, window, in_order(items))).await;
     let text =
         text.map_err(|_| ApiError::new(ErrorKind::Stopping, "the supervisor is stopping"))?;
@@ -267,7 +268,7 @@ fn text(item: &FromSupervisor) -> Item {
     let text = serde_json::to_string(item);
     let text = text.expect("the items of the stream have text keys only");
     let label = match item {
-        // The nodes run on this machine, and have its clock.
+        // The nodes run on this machine and share its clock.
         FromSupervisor::Node(report) => (Class::of(report), report.clock),
         _ => (Class::Landmark, clock::now().0),
     };

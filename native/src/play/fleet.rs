@@ -1,8 +1,8 @@
-//! The processes of a cluster: which run, which are frozen, which are gone.
+//! Supervises the node processes of a local cluster.
 //!
-//! Guarantees: only processes that were started here are ever signalled. A node that ends by itself
-//! is reported with its last lines, and stays down until someone restarts it. After [`Fleet::stop`]
-//! no process is left.
+//! Only processes started here are ever signaled. A node that exits unexpectedly is reported with
+//! its last log lines, and stays down until it is restarted. No process is left after
+//! [`Fleet::stop`].
 
 use super::process::{Exit, Process};
 use super::say;
@@ -20,17 +20,18 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Pause between two checks whether a node answers.
-const HEALTH_PAUSE: Duration = Duration::from_millis(25);
-/// A process is gone within this time after a signal that kills it.
+/// The interval between health checks.
+const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(25);
+/// How long to wait for a process to exit after SIGKILL.
 const KILL_WAIT: Duration = Duration::from_secs(5);
-/// Time for a clean end before a process is killed; a request under way may take half of it.
-const END_WAIT: Duration = Duration::from_secs(10);
+/// How long to wait for a graceful shutdown before killing. A request in flight may take half of
+/// it.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What every node of the cluster is started with.
+/// The settings that all nodes are started with.
 #[derive(Clone, Debug)]
 pub struct Launch {
-    /// The program: this one.
+    /// The path of this binary.
     pub program: PathBuf,
     /// Id of the cluster in hexadecimal.
     pub cluster: String,
@@ -38,13 +39,13 @@ pub struct Launch {
     pub data: BTreeMap<u64, PathBuf>,
 }
 
-/// The processes.
+/// The node processes and their states.
 pub struct Fleet {
     launch: Launch,
     client: Client,
     slots: Mutex<BTreeMap<u64, Slot>>,
     changes: watch::Sender<u64>,
-    /// Set when nothing may be started any more.
+    /// Set during shutdown, to prevent restarts.
     stopping: AtomicBool,
     /// When the last kill signal was sent, until it is taken. 0 if there is none.
     killed_at: AtomicU64,
@@ -54,18 +55,18 @@ struct Slot {
     port: u16,
     condition: NodeCondition,
     process: Option<Process>,
-    /// Its end was requested, so it is not reported.
-    asked: bool,
+    /// Whether the exit was requested, in which case it is not reported.
+    exit_requested: bool,
 }
 
-/// Why something could not be done to a node.
+/// The error of an operation on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FleetError {
     /// There is no such node.
     NoSuchNode(u64),
-    /// It is not possible in the state of the node.
+    /// The node's current state does not allow the operation.
     Refused(String),
-    /// The operating system refused.
+    /// A system call failed.
     Failed(String),
 }
 
@@ -73,7 +74,8 @@ impl Fleet {
     /// A fleet without any running process.
     #[must_use]
     pub fn new(launch: Launch, client: Client) -> Arc<Fleet> {
-        let (slots, changes) = (Mutex::default(), watch::Sender::new(0));
+        let slots = Mutex::default();
+        let changes = watch::Sender::new(0);
         let stopping = AtomicBool::new(false);
         Arc::new(Fleet {
             launch,
@@ -85,10 +87,10 @@ impl Fleet {
         })
     }
 
-    /// Starts every node at the given ports, in order of ids.
+    /// Starts all nodes on these ports, in ID order.
     ///
     /// # Errors
-    /// Why one cannot be started; those before it run.
+    /// A node cannot be started. Earlier ones keep running.
     pub fn start(self: &Arc<Self>, ports: &[u16]) -> Result<(), FleetError> {
         let nodes = self.launch.data.keys().copied();
         let down = |(node, &port)| (node, Slot::down(port));
@@ -137,7 +139,7 @@ impl Fleet {
         self.changes.subscribe()
     }
 
-    /// Starts a node that does not run; returns its process id.
+    /// Starts a stopped node and returns its PID.
     pub fn restart(self: &Arc<Self>, node: u64) -> Result<u32, FleetError> {
         let mut slots = self.lock();
         let urls: Vec<String> = slots
@@ -158,14 +160,14 @@ impl Fleet {
         let command = self.command(node, slot, &urls.join(","));
         let log = self.launch.data[&node].join("log.txt");
         let fleet = Arc::clone(self);
-        // The process may end before this returns; its end then waits for the lock that is held
+        // The process may exit before this returns. Its exit handler then waits for the lock held
         // here.
-        let process = Process::start(command, log, move |how| fleet.ended(node, &how))
+        let process = Process::start(command, log, move |exit| fleet.on_exit(node, &exit))
             .map_err(FleetError::Failed)?;
         let pid = process.pid;
         slot.process = Some(process);
         slot.condition = NodeCondition::Up;
-        slot.asked = false;
+        slot.exit_requested = false;
         drop(slots);
         self.changed();
         Ok(pid)
@@ -188,13 +190,14 @@ impl Fleet {
             .args(["--initial-cluster", urls])
             .arg("--data")
             .arg(&self.launch.data[&node])
-            // Ctrl-C in the terminal is for the supervisor, which stops the nodes in order.
+            // Use a separate process group, so that Ctrl-C reaches only the supervisor, which stops
+            // the nodes.
             .process_group(0);
         raftwerk_api::login::supervisor::introduce(&mut command);
         command
     }
 
-    /// Kills a node (SIGKILL). Returns its process id, once it is gone.
+    /// Kills a node with SIGKILL, waits for it to exit and returns its PID.
     pub async fn crash(&self, node: u64) -> Result<u32, FleetError> {
         let process = {
             let mut slots = self.lock();
@@ -202,22 +205,22 @@ impl Fleet {
             let Some(process) = slot.process.clone() else {
                 return Err(FleetError::Refused(format!("node {node} is already down")));
             };
-            slot.asked = true;
+            slot.exit_requested = true;
             process
         };
         self.killed_at
             .store(raftwerk_channels::clock::now().0, SeqCst);
-        // A process that has just ended is as dead as requested.
+        // It is fine if the process has just exited.
         let _ = process.signal(Signal::KILL);
         let gone = self.until(KILL_WAIT, |slots| slots[&node].process.is_none());
         if gone.await {
             return Ok(process.pid);
         }
-        let why = format!("process {} of node {node} did not exit", process.pid);
-        Err(FleetError::Failed(why))
+        let message = format!("process {} of node {node} did not exit", process.pid);
+        Err(FleetError::Failed(message))
     }
 
-    /// Stops a node (SIGSTOP): it runs, but does nothing.
+    /// Freezes a node with SIGSTOP.
     ///
     /// # Errors
     /// See [`FleetError`].
@@ -235,12 +238,12 @@ impl Fleet {
         let slot = slots.get_mut(&node).ok_or(FleetError::NoSuchNode(node))?;
         let frozen = to == NodeCondition::Frozen;
         let Some(process) = slot.process.clone().filter(|_| slot.condition == from) else {
-            let why = match slot.condition {
+            let message = match slot.condition {
                 NodeCondition::Crashed => "is down",
                 NodeCondition::Frozen => "is already frozen",
                 _ => "is not frozen",
             };
-            return Err(FleetError::Refused(format!("node {node} {why}")));
+            return Err(FleetError::Refused(format!("node {node} {message}")));
         };
         if !process.signal(if frozen { Signal::STOP } else { Signal::CONT }) {
             return Err(FleetError::Refused(format!("node {node} has just exited")));
@@ -251,13 +254,13 @@ impl Fleet {
         Ok(process.pid)
     }
 
-    /// Waits until a node answers; `false` if it ended or did not answer in time.
+    /// Waits until a node responds. Returns false if it exits or the time limit expires.
     pub async fn answers(&self, node: u64, limit: Duration) -> bool {
-        let end = Instant::now() + limit;
-        while Instant::now() < end {
+        let deadline = Instant::now() + limit;
+        while Instant::now() < deadline {
             match self.condition(node) {
                 Some((NodeCondition::Up, url)) if self.is_healthy(&url).await => return true,
-                Some((NodeCondition::Up, _)) => sleep(HEALTH_PAUSE).await,
+                Some((NodeCondition::Up, _)) => sleep(HEALTH_CHECK_INTERVAL).await,
                 _ => return false,
             }
         }
@@ -272,15 +275,16 @@ impl Fleet {
             body: 1 << 16,
         };
         let url = format!("{url}/healthz");
-        let asked = self
+        let result = self
             .client
             .request(Method::GET, &url, HeaderMap::new(), "", limits);
-        asked.await.is_ok_and(|answer| answer.status.is_success())
+        result
+            .await
+            .is_ok_and(|response| response.status.is_success())
     }
 
-    /// Ends every process: cleanly if possible in time, by force otherwise or as soon as `hurry`
-    /// completes.
-    pub async fn stop(&self, hurry: impl Future<Output = &'static str>) {
+    /// Stops all processes gracefully. Kills them after a timeout, or as soon as `force` completes.
+    pub async fn stop(&self, force: impl Future<Output = &'static str>) {
         {
             // This takes the lock, so that nothing is started between here and the signals.
             let _slots = self.lock();
@@ -288,10 +292,11 @@ impl Fleet {
         }
         self.signal_all(Signal::CONT);
         self.signal_all(Signal::TERM);
-        let all_gone = |slots: &BTreeMap<u64, Slot>| slots.values().all(|s| s.process.is_none());
+        let all_gone =
+            |slots: &BTreeMap<u64, Slot>| slots.values().all(|entry| entry.process.is_none());
         tokio::select! {
-            gone = self.until(END_WAIT, all_gone) => if gone { return },
-            _ = hurry => {}
+            gone = self.until(SHUTDOWN_TIMEOUT, all_gone) => if gone { return },
+            _ = force => {}
         }
         self.signal_all(Signal::KILL);
         if !self.until(KILL_WAIT, all_gone).await {
@@ -299,7 +304,7 @@ impl Fleet {
         }
     }
 
-    /// Kills every process. All may be started again.
+    /// Kills all processes. They can be restarted afterward.
     pub async fn kill_all(&self) {
         self.signal_all(Signal::KILL);
         self.until(KILL_WAIT, |slots| {
@@ -310,7 +315,7 @@ impl Fleet {
 
     fn signal_all(&self, signal: Signal) {
         for slot in self.lock().values_mut() {
-            slot.asked = true;
+            slot.exit_requested = true;
             if let Some(process) = &slot.process {
                 // A process that has just ended needs no signal.
                 let _ = process.signal(signal);
@@ -318,15 +323,17 @@ impl Fleet {
         }
     }
 
-    fn ended(&self, node: u64, how: &Exit) {
-        let mut news = false;
+    fn on_exit(&self, node: u64, exit: &Exit) {
+        let mut is_unexpected = false;
         if let Some(slot) = self.lock().get_mut(&node) {
             slot.process = None;
             slot.condition = NodeCondition::Crashed;
-            news = !slot.asked;
+            is_unexpected = !slot.exit_requested;
         }
-        if news {
-            let (pid, status, lines) = (how.pid, &how.status, how.lines.join("\n    "));
+        if is_unexpected {
+            let pid = exit.pid;
+            let status = &exit.status;
+            let lines = exit.lines.join("\n    ");
             let log = self.launch.data[&node].join("log.txt");
             say(&format!(
                 "Node {node} (process {pid}) exited unexpectedly with {status}. It stays down \
@@ -338,10 +345,14 @@ impl Fleet {
     }
 
     /// Waits until a condition holds; `false` if that took too long.
-    async fn until(&self, limit: Duration, is_so: impl Fn(&BTreeMap<u64, Slot>) -> bool) -> bool {
+    async fn until(
+        &self,
+        limit: Duration,
+        predicate: impl Fn(&BTreeMap<u64, Slot>) -> bool,
+    ) -> bool {
         let mut changes = self.changes.subscribe();
         let wait = async {
-            while !is_so(&self.lock()) {
+            while !predicate(&self.lock()) {
                 if changes.changed().await.is_err() {
                     return;
                 }
@@ -366,7 +377,7 @@ impl Slot {
             port,
             condition: NodeCondition::Crashed,
             process: None,
-            asked: false,
+            exit_requested: false,
         }
     }
 

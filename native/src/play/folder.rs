@@ -1,8 +1,8 @@
-//! The data directory of `raftwerk play`: `cluster.json`, a lock, and one directory per node.
+//! The data directory of `raftwerk play`: `cluster.json`, a lock file and one directory per node.
 //!
-//! Guarantees: the id of the cluster and the number of nodes never change once they are written,
-//! because the data of the nodes contains them too. The file is replaced as a whole or not at all.
-//! Two supervisors never use the same directory.
+//! The cluster ID and node count never change once written, because the nodes' data depends on
+//! them. The file is replaced atomically, and the lock keeps two supervisors from sharing a
+//! directory.
 
 use raftwerk_disk::identity::location::{self, Owner};
 use raftwerk_disk::identity::{private, replace};
@@ -23,22 +23,22 @@ const FORMAT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
     format: u32,
-    /// Id of the cluster in hexadecimal, drawn when it was made.
+    /// The random cluster ID, in hexadecimal.
     pub cluster: String,
-    /// Nodes 1 to this.
+    /// The number of nodes. Their IDs start at 1.
     pub nodes: u64,
     /// The last port of each node, in order of ids. Other ports are chosen if these are taken.
     pub ports: Vec<u16>,
 }
 
 impl Cluster {
-    /// Reads the bytes of `cluster.json`.
+    /// Parses `cluster.json`.
     ///
     /// # Errors
-    /// What is wrong with them, to be printed after the name of the file.
+    /// The content is invalid. The message is worded to follow the file name.
     pub fn read(bytes: &[u8]) -> Result<Cluster, String> {
         let cluster: Cluster =
-            serde_json::from_slice(bytes).map_err(|why| format!("cannot be parsed: {why}"))?;
+            serde_json::from_slice(bytes).map_err(|err| format!("cannot be parsed: {err}"))?;
         if cluster.format != FORMAT {
             let format = cluster.format;
             return Err(format!(
@@ -57,28 +57,31 @@ impl Cluster {
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    // Held until the end. The system releases it however this process ends.
+    // The OS releases the lock however this process exits.
     _lock: File,
 }
 
 impl Folder {
     /// Makes the directory if needed, and locks it.
     pub fn open(path: &Path) -> Result<Folder, String> {
-        let about = |what: &str, why: std::io::Error| {
+        let describe_error = |what: &str, message: std::io::Error| {
             format!(
-                "{what} {}: {why}. Choose another with --data",
+                "{what} {}: {message}. Choose another with --data",
                 path.display()
             )
         };
         location::check(path, Owner::Play, &[]).map_err(|err| err.to_string())?;
-        let made = private::directory(path);
-        if let Some(note) = made.map_err(|why| about("cannot create the directory", why))? {
+        let created = private::directory(path);
+        if let Some(note) =
+            created.map_err(|message| describe_error("cannot create the directory", message))?
+        {
             eprintln!("WARNING: {note}");
         }
         let path = path
             .canonicalize()
-            .map_err(|why| about("cannot find the directory", why))?;
-        let lock = File::create(path.join("lock")).map_err(|why| about("cannot write to", why))?;
+            .map_err(|message| describe_error("cannot find the directory", message))?;
+        let lock = File::create(path.join("lock"))
+            .map_err(|message| describe_error("cannot write to", message))?;
         match lock.try_lock() {
             Ok(()) => Ok(Folder { path, _lock: lock }),
             Err(TryLockError::WouldBlock) => Err(format!(
@@ -86,7 +89,7 @@ impl Folder {
                  --data",
                 path.display()
             )),
-            Err(TryLockError::Error(why)) => Err(about("cannot lock", why)),
+            Err(TryLockError::Error(message)) => Err(describe_error("cannot lock", message)),
         }
     }
 
@@ -102,10 +105,11 @@ impl Folder {
         self.path.join(format!("node-{node}"))
     }
 
-    /// The cluster in this directory, or a new one with `nodes` nodes; `true` if it is new.
+    /// Loads the directory's cluster, or creates one with `nodes` nodes. Also returns whether it is
+    /// new.
     ///
     /// # Errors
-    /// `nodes` is not possible or not the number in the data, or the file cannot be used.
+    /// `nodes` is out of range or differs from the stored count, or the file is invalid.
     pub fn cluster(&self, nodes: Option<u64>) -> Result<(Cluster, bool), String> {
         if let Some(nodes) = nodes
             && !(1..=MAX_NODES).contains(&nodes)
@@ -114,7 +118,7 @@ impl Folder {
         }
         let Some(cluster) = self.read()? else {
             let nodes = nodes.unwrap_or(DEFAULT_NODES);
-            let id = draw().map_err(|why| format!("cannot generate a cluster ID: {why}"))?;
+            let id = random_id().map_err(|err| format!("cannot generate a cluster ID: {err}"))?;
             let (format, cluster, ports) = (FORMAT, format!("{id:032x}"), Vec::new());
             return Ok((
                 Cluster {
@@ -139,35 +143,36 @@ impl Folder {
 
     fn read(&self) -> Result<Option<Cluster>, String> {
         let file = self.path.join(FILE);
-        let about = |why: String| {
+        let describe_error = |message: String| {
             format!(
-                "{} {why}. Restore the right file, or choose another directory with --data",
+                "{} {message}. Restore the right file, or choose another directory with --data",
                 file.display()
             )
         };
         let bytes = match fs::read(&file) {
             Ok(bytes) => bytes,
-            Err(why) if why.kind() == std::io::ErrorKind::NotFound => {
-                // Without the file a new id would be drawn, and the nodes would refuse it.
+            Err(message) if message.kind() == std::io::ErrorKind::NotFound => {
+                // Without the file a new ID would be generated, which the existing nodes would
+                // reject.
                 if self.node(1).join("log.txt").exists() {
-                    let why = "is missing, but node data exists";
-                    return Err(about(why.to_string()));
+                    let message = "is missing, but node data exists";
+                    return Err(describe_error(message.to_string()));
                 }
                 return Ok(None);
             }
-            Err(why) => return Err(about(format!("cannot be read: {why}"))),
+            Err(message) => return Err(describe_error(format!("cannot be read: {message}"))),
         };
-        Cluster::read(&bytes).map(Some).map_err(about)
+        Cluster::read(&bytes).map(Some).map_err(describe_error)
     }
 
-    /// Replaces the file. It is on disk when this returns.
+    /// Replaces `cluster.json` atomically and durably.
     pub fn write(&self, cluster: &Cluster) -> Result<(), String> {
         let written = replace(&self.path, FILE, cluster);
-        written.map_err(|why| format!("cannot write {}: {why}", self.path.join(FILE).display()))
+        written.map_err(|err| format!("cannot write {}: {err}", self.path.join(FILE).display()))
     }
 }
 
-fn draw() -> Result<u128, getrandom::Error> {
+fn random_id() -> Result<u128, getrandom::Error> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes)?;
     Ok(u128::from_be_bytes(bytes))
@@ -178,28 +183,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_made_once_and_kept() {
-        let place = tempfile::tempdir().unwrap();
-        let folder = Folder::open(&place.path().join("a/b")).unwrap();
-        let (mut first, new) = folder.cluster(Some(3)).unwrap();
+    fn cluster_is_created_once_and_reloaded() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let dir = Folder::open(&temp_dir.path().join("a/b")).unwrap();
+        let (mut first, new) = dir.cluster(Some(3)).unwrap();
         assert!(new);
         assert_eq!((first.nodes, first.cluster.len()), (3, 32));
         first.ports = vec![7901, 7902, 7903];
-        folder.write(&first).unwrap();
-        assert_eq!(folder.cluster(None).unwrap(), (first.clone(), false));
-        assert_eq!(folder.cluster(Some(3)).unwrap(), (first, false));
-        let error = folder.cluster(Some(5)).unwrap_err();
+        dir.write(&first).unwrap();
+        assert_eq!(dir.cluster(None).unwrap(), (first.clone(), false));
+        assert_eq!(dir.cluster(Some(3)).unwrap(), (first, false));
+        let error = dir.cluster(Some(5)).unwrap_err();
         assert!(error.contains("of 3 nodes, not 5"), "{error}");
         assert!(error.contains("--data"), "{error}");
     }
 
     #[test]
-    fn bad_numbers_and_bad_files_are_refused() {
-        let place = tempfile::tempdir().unwrap();
-        let folder = Folder::open(place.path()).unwrap();
-        assert_eq!(folder.cluster(None).unwrap().0.nodes, DEFAULT_NODES);
-        assert!(folder.cluster(Some(0)).is_err());
-        assert!(folder.cluster(Some(10)).is_err());
+    fn invalid_node_counts_and_files_are_rejected() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let dir = Folder::open(temp_dir.path()).unwrap();
+        assert_eq!(dir.cluster(None).unwrap().0.nodes, DEFAULT_NODES);
+        assert!(dir.cluster(Some(0)).is_err());
+        assert!(dir.cluster(Some(10)).is_err());
         for bad in [
             "",
             "{}",
@@ -207,22 +212,22 @@ mod tests {
             r#"{"format":1,"cluster":"x","nodes":3,"ports":[]}"#,
             r#"{"format":1,"cluster":"1","nodes":99,"ports":[]}"#,
         ] {
-            fs::write(place.path().join("cluster.json"), bad).unwrap();
-            assert!(folder.cluster(None).is_err(), "{bad}");
+            fs::write(temp_dir.path().join("cluster.json"), bad).unwrap();
+            assert!(dir.cluster(None).is_err(), "{bad}");
         }
-        fs::remove_file(place.path().join("cluster.json")).unwrap();
-        fs::create_dir(folder.node(1)).unwrap();
-        fs::write(folder.node(1).join("log.txt"), "").unwrap();
-        assert!(folder.cluster(None).unwrap_err().contains("missing"));
+        fs::remove_file(temp_dir.path().join("cluster.json")).unwrap();
+        fs::create_dir(dir.node(1)).unwrap();
+        fs::write(dir.node(1).join("log.txt"), "").unwrap();
+        assert!(dir.cluster(None).unwrap_err().contains("missing"));
     }
 
     #[test]
-    fn a_directory_belongs_to_one_supervisor() {
-        let place = tempfile::tempdir().unwrap();
-        let first = Folder::open(place.path()).unwrap();
-        let error = Folder::open(place.path()).unwrap_err();
+    fn directory_is_locked_by_one_supervisor() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let first = Folder::open(temp_dir.path()).unwrap();
+        let error = Folder::open(temp_dir.path()).unwrap_err();
         assert!(error.contains("another `raftwerk play`"), "{error}");
         drop(first);
-        assert!(Folder::open(place.path()).is_ok());
+        assert!(Folder::open(temp_dir.path()).is_ok());
     }
 }

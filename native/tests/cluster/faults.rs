@@ -1,4 +1,4 @@
-//! Restarts, partitions, wrong neighbours, damaged disks.
+//! Restarts, partitions, misconfigured peers and corrupt disks.
 
 use crate::common::{Cluster, Writers, number, problem, wait_for};
 use raftwerk_core::ClusterId;
@@ -6,7 +6,7 @@ use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::record::{HEADER_BYTES, Header};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_off_leader_says_so_and_the_rest_goes_on() {
+async fn partitioned_leader_rejects_writes_while_majority_continues() {
     let cluster = Cluster::started(3).await;
     let old = cluster.leader().await;
     let rest: Vec<u64> = [1, 2, 3].into_iter().filter(|id| *id != old).collect();
@@ -14,22 +14,22 @@ async fn a_cut_off_leader_says_so_and_the_rest_goes_on() {
         let json = format!("{{\"fault\":\"partition\",\"groups\":[[{old}],{rest:?}]}}");
         cluster.chaos(id, &json).await;
     }
-    // Written before it notices: it cannot be known whether the write happens.
-    let lonely = cluster.put(old, "lonely", b"1").await;
-    let reported = problem(&lonely);
-    match lonely.status.as_u16() {
+    // Until the old leader notices the partition, the outcome of a write to it is unknown.
+    let isolated = cluster.put(old, "lonely", b"1").await;
+    let reported = problem(&isolated);
+    match isolated.status.as_u16() {
         504 => assert!(reported.detail.contains("outcome unknown"), "{reported:?}"),
         503 => assert_eq!(reported.kind, "no_leader"),
         other => panic!("{other}: {reported:?}"),
     }
     let new = cluster.leader_of(&rest).await;
     assert_eq!(cluster.put(rest[0], "x", b"2").await.status, 200);
-    let refused = cluster.put(old, "x", b"3").await;
+    let rejected = cluster.put(old, "x", b"3").await;
     assert_eq!(
-        (refused.status.as_u16(), problem(&refused).kind.as_str()),
+        (rejected.status.as_u16(), problem(&rejected).kind.as_str()),
         (503, "no_leader")
     );
-    assert!(refused.headers.contains_key("retry-after"));
+    assert!(rejected.headers.contains_key("retry-after"));
     let stale = cluster.get(old, "x?read=stale").await;
     assert_eq!(stale.status, 404, "it still serves what it has");
     for id in [1, 2, 3] {
@@ -41,25 +41,25 @@ async fn a_cut_off_leader_says_so_and_the_rest_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reads_of_a_cut_off_follower_are_answered_when_it_hears_the_same_leader_again() {
+async fn partitioned_follower_serves_pending_reads_after_heal() {
     let mut cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
-    let lonely = leader % 3 + 1;
-    // A restarted node has the short timeouts.
-    cluster.stop(lonely).await;
-    cluster.start(lonely);
+    let isolated = leader % 3 + 1;
+    // Restart the follower to give it short election timeouts.
+    cluster.stop(isolated).await;
+    cluster.start(isolated);
     cluster.leader().await;
     assert_eq!(cluster.put(leader, "x", b"1").await.status, 200);
-    let rest: Vec<u64> = [1, 2, 3].into_iter().filter(|id| *id != lonely).collect();
-    let json = format!("{{\"fault\":\"partition\",\"groups\":[[{lonely}],{rest:?}]}}");
+    let rest: Vec<u64> = [1, 2, 3].into_iter().filter(|id| *id != isolated).collect();
+    let json = format!("{{\"fault\":\"partition\",\"groups\":[[{isolated}],{rest:?}]}}");
     for id in [1, 2, 3] {
         cluster.chaos(id, &json).await;
     }
     let (quorum, follower, ()) = tokio::join!(
-        cluster.get(lonely, "x?read=quorum"),
-        cluster.get(lonely, "x?read=follower"),
+        cluster.get(isolated, "x?read=quorum"),
+        cluster.get(isolated, "x?read=follower"),
         async {
-            // Longer than both wait for others before they are asked for again.
+            // Wait long enough for both reads to be retried.
             tokio::time::sleep(std::time::Duration::from_millis(900)).await;
             for id in [1, 2, 3] {
                 cluster.chaos(id, "{\"fault\":\"heal\"}").await;
@@ -79,25 +79,25 @@ async fn a_forwarded_request_is_not_forwarded_again() {
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
     let headers = [("raftwerk-forwarded", "9")];
-    let answer = cluster
+    let response = cluster
         .client(follower)
         .with_headers(&headers)
         .put("/v1/kv/x", b"1")
         .await;
     assert_eq!(
-        (answer.status.as_u16(), number(&answer, "raftwerk-node")),
+        (response.status.as_u16(), number(&response, "raftwerk-node")),
         (421, follower)
     );
     assert_eq!(
-        problem(&answer).leader.as_deref(),
+        problem(&response).leader.as_deref(),
         Some(cluster.url(leader))
     );
-    let answer = cluster
+    let response = cluster
         .client(leader)
         .with_headers(&headers)
         .put("/v1/kv/x", b"1")
         .await;
-    assert_eq!(answer.status, 200);
+    assert_eq!(response.status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,28 +107,32 @@ async fn one_of_three_has_no_leader() {
         cluster.stop(id).await;
     }
     cluster.start(2);
-    let answer = cluster.put(2, "x", b"1").await;
+    let response = cluster.put(2, "x", b"1").await;
     assert_eq!(
-        (answer.status.as_u16(), problem(&answer).kind.as_str()),
+        (response.status.as_u16(), problem(&response).kind.as_str()),
         (503, "no_leader")
     );
     let status = cluster.status(2).await;
-    let other = status.members.iter().find(|m| m.id == 3).expect("a member");
+    let other = status
+        .members
+        .iter()
+        .find(|peer| peer.id == 3)
+        .expect("a member");
     assert!(!other.connected);
     assert_eq!(cluster.client(2).get("/healthz").await.status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn strangers_are_refused_and_named() {
+async fn misconfigured_peers_are_rejected_and_reported() {
     let mut cluster = Cluster::new(3);
     cluster.start(1);
-    let mut stranger = cluster.options(2);
-    stranger.cluster = ClusterId(0xbad);
-    cluster.start_with(stranger);
-    let mut confused = cluster.options(3);
-    confused.initial_cluster.pop();
-    confused.initial_cluster[1] = (3, cluster.url(3).to_string());
-    cluster.start_with(confused);
+    let mut wrong_cluster = cluster.options(2);
+    wrong_cluster.cluster = ClusterId(0xbad);
+    cluster.start_with(wrong_cluster);
+    let mut wrong_members = cluster.options(3);
+    wrong_members.initial_cluster.pop();
+    wrong_members.initial_cluster[1] = (3, cluster.url(3).to_string());
+    cluster.start_with(wrong_members);
     let names_both = |status: &Status| {
         is_refused(status, 2, "wrong cluster") && is_refused(status, 3, "initial-cluster")
     };
@@ -137,7 +141,7 @@ async fn strangers_are_refused_and_named() {
         .await;
 }
 
-/// Whether a node gives this reason why it has no connection to another, which it must not have.
+/// Whether a node reports `reason` for peer `id`. Asserts that the peer is not connected.
 fn is_refused(status: &Status, id: u64, reason: &str) -> bool {
     let member = status.members.iter().find(|member| member.id == id);
     let member = member.expect("a member");
@@ -145,11 +149,11 @@ fn is_refused(status: &Status, id: u64, reason: &str) -> bool {
     member
         .trouble
         .as_ref()
-        .is_some_and(|why| why.contains(reason))
+        .is_some_and(|err| err.contains(reason))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wiped_node_is_not_taken_for_the_old_one() {
+async fn wiped_node_is_not_mistaken_for_its_old_self() {
     let mut cluster = Cluster::started(3).await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     cluster.stop(3).await;
@@ -161,7 +165,7 @@ async fn a_wiped_node_is_not_taken_for_the_old_one() {
             member
                 .trouble
                 .as_ref()
-                .is_some_and(|why| why.contains("empty disk"))
+                .is_some_and(|reason| reason.contains("empty disk"))
         };
         status.members.iter().filter(knows).count() == 2
     };
@@ -171,7 +175,7 @@ async fn a_wiped_node_is_not_taken_for_the_old_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_data_directory_is_guarded() {
+async fn data_directory_is_validated_at_startup() {
     let mut cluster = Cluster::started(1).await;
     let taken = cluster.try_start(1).expect_err("it runs").to_string();
     assert!(taken.contains("cannot listen"), "{taken}");
@@ -187,22 +191,22 @@ async fn a_data_directory_is_guarded() {
 
     let mut inner = cluster.options(1);
     inner.data = cluster.path.join("node-1/inner");
-    let why = cluster
+    let message = cluster
         .try_start_with(inner)
         .expect_err("inside")
         .to_string();
-    assert!(why.contains("data directory of node 1"), "{why}");
+    assert!(message.contains("data directory of node 1"), "{message}");
     assert!(!cluster.path.join("node-1/inner").exists());
 
     let mut wrong = cluster.options(1);
     wrong.cluster = ClusterId(3);
-    let why = cluster
+    let message = cluster
         .try_start_with(wrong)
         .expect_err("another cluster")
         .to_string();
-    assert!(why.contains("cluster"), "{why}");
+    assert!(message.contains("cluster"), "{message}");
 
-    // What follows the last record is torn; the record itself is not.
+    // Garbage after the last record counts as a torn tail, and leaves the record intact.
     let log = cluster.path.join("node-1/log/log-0000000000000001.rwl");
     let mut bytes = std::fs::read(&log).expect("the log");
     let end = bytes
@@ -223,40 +227,42 @@ async fn a_data_directory_is_guarded() {
     bytes[HEADER_BYTES] ^= 1;
     std::fs::write(&log, &bytes).expect("writable");
     for _ in 0..2 {
-        let why = cluster.try_start(1).expect_err("rot").to_string();
+        let message = cluster.try_start(1).expect_err("rot").to_string();
         assert!(
-            why.contains("no other voter") && why.contains("damaged-"),
-            "{why}"
+            message.contains("no other voter") && message.contains("damaged-"),
+            "{message}"
         );
     }
     let kept = log.with_file_name("damaged-1-log-0000000000000001.rwl");
     assert_eq!(std::fs::read(&kept).expect("a copy"), bytes);
 
     std::fs::remove_dir_all(cluster.path.join("node-1/log")).expect("it was there");
-    let why = cluster.try_start(1).expect_err("no log").to_string();
-    assert!(why.contains("log"), "{why}");
+    let message = cluster.try_start(1).expect_err("no log").to_string();
+    assert!(message.contains("log"), "{message}");
 }
 
 /// Flips a bit in the body of a record in the middle of a node's log.
-fn rot(cluster: &Cluster, id: u64) {
+fn corrupt_wal_record(cluster: &Cluster, id: u64) {
     let path = cluster
         .path
         .join(format!("node-{id}/log/log-0000000000000001.rwl"));
     let mut bytes = std::fs::read(&path).expect("the log");
-    let (mut at, mut bodies) = (0, Vec::new());
-    while let Some(header) = Header::read(&bytes[at..]) {
-        bodies.push(at + HEADER_BYTES);
-        at += header.record_bytes();
+    let mut offset = 0;
+    let mut bodies = Vec::new();
+    while let Some(header) = Header::read(&bytes[offset..]) {
+        bodies.push(offset + HEADER_BYTES);
+        offset += header.record_bytes();
     }
     assert!(bodies.len() > 10, "{}", bodies.len());
     bytes[bodies[bodies.len() / 2]] ^= 0x20;
     std::fs::write(&path, &bytes).expect("writable");
 }
 
-/// A promised record rots while its node is down. The node starts, suspect: with one other it is
-/// no majority that elects. With both it gets back what it lost, serves it, and votes.
+/// An acknowledged record is corrupted while its node is down. The node restarts as suspect and
+/// does not vote, so one more node is not a quorum. With both peers up, it recovers the entries and
+/// votes again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() {
+async fn node_with_corrupt_log_does_not_vote_until_recovered() {
     let mut cluster = Cluster::started(3).await;
     for n in 0..20 {
         assert_eq!(
@@ -265,11 +271,12 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
         );
     }
     let victim = cluster.leader().await % 3 + 1;
-    let (second, third) = (victim % 3 + 1, (victim + 1) % 3 + 1);
+    let second = victim % 3 + 1;
+    let third = (victim + 1) % 3 + 1;
     for id in [1, 2, 3] {
         cluster.stop(id).await;
     }
-    rot(&cluster, victim);
+    corrupt_wal_record(&cluster, victim);
     cluster.start_with(cluster.stable_options(victim));
     let status = cluster.status(victim).await;
     assert!(status.disk.starts_with("suspect"), "{}", status.disk);
@@ -298,12 +305,12 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
         let read = cluster.get(victim, &format!("k{n}?read=follower")).await;
         assert_eq!(read.body, "v");
     }
-    // Now its vote counts: without it there is no leader.
+    // The recovered node's vote is now needed to elect a leader.
     cluster.stop(second).await;
     cluster.leader().await;
     let written = cluster.put(victim, "after", b"1").await;
     assert_eq!(written.status, 200, "{written:?}");
-    // And it is not suspect at its next start.
+    // It is no longer suspect after a restart.
     cluster.stop(victim).await;
     cluster.start(victim);
     assert_eq!(cluster.status(victim).await.suspect, None);
@@ -312,13 +319,13 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_passes_a_fault_on_to_those_whom_it_concerns() {
+async fn fault_is_forwarded_to_the_affected_nodes() {
     let mut cluster = Cluster::started(3).await;
     let everywhere = async |cluster: &Cluster, json: &str| {
         let path = "/v1/chaos?everywhere=true";
         cluster.client(1).post(path, json.as_bytes()).await
     };
-    // Whoever leads sends no more, wherever that was asked for; so the others elect another.
+    // Cut the leader's outgoing links through node 1, so that the others elect a new leader.
     let leader = cluster.leader().await;
     let others: Vec<u64> = [1, 2, 3].into_iter().filter(|id| *id != leader).collect();
     for to in &others {
@@ -327,7 +334,7 @@ async fn one_node_passes_a_fault_on_to_those_whom_it_concerns() {
     }
     cluster.leader_of(&others).await;
 
-    // A split of all from all leaves no leader, and healing one.
+    // Isolating every node leaves no leader, and healing restores one.
     let split = "{\"fault\":\"partition\",\"groups\":[[1],[2],[3]]}";
     assert_eq!(everywhere(&cluster, split).await.status, 204);
     for id in [1, 2, 3] {
@@ -341,21 +348,21 @@ async fn one_node_passes_a_fault_on_to_those_whom_it_concerns() {
     );
     cluster.leader().await;
 
-    // Who did not do it is named.
+    // The error names the node that did not apply the fault.
     cluster.stop(3).await;
-    let answer = everywhere(&cluster, "{\"fault\":\"heal\"}").await;
+    let response = everywhere(&cluster, "{\"fault\":\"heal\"}").await;
     assert_eq!(
-        (answer.status.as_u16(), problem(&answer).kind.as_str()),
+        (response.status.as_u16(), problem(&response).kind.as_str()),
         (502, "not_everywhere")
     );
-    assert!(problem(&answer).detail.contains("node 3"), "{answer:?}");
+    assert!(problem(&response).detail.contains("node 3"), "{response:?}");
     for (json, kind) in [
         ("{\"fault\":\"cut\",\"from\":2,\"to\":9}", "unknown_node"),
         ("{\"fault\":\"crash\",\"node\":2}", "not_here"),
     ] {
-        let answer = everywhere(&cluster, json).await;
+        let response = everywhere(&cluster, json).await;
         assert_eq!(
-            (answer.status.as_u16(), problem(&answer).kind.as_str()),
+            (response.status.as_u16(), problem(&response).kind.as_str()),
             (400, kind)
         );
     }

@@ -1,4 +1,4 @@
-//! The figures of a console: added up over all nodes, and guarded.
+//! The console's metrics: aggregated over all nodes, and subject to permissions.
 
 use crate::common::{Cluster, wait_until};
 use raftwerk_wire::figures::{Figures, LEASE_KEYS, LISTED};
@@ -7,7 +7,7 @@ use raftwerk_wire::figures::{Figures, LEASE_KEYS, LISTED};
 const ROOT: (&str, &str) = ("authorization", "Basic cm9vdDpzZWNyZXQ=");
 const ADA: (&str, &str) = ("authorization", "Basic YWRhOnNlY3JldA==");
 
-async fn until(
+async fn wait_for_figures(
     cluster: &Cluster,
     (node, headers): (u64, &[(&str, &str)]),
     holds: impl Fn(&Figures) -> bool,
@@ -19,8 +19,8 @@ async fn until(
 }
 
 async fn post(cluster: &Cluster, node: u64, path: &str, body: &str) {
-    let answer = cluster.client(node).post(path, body.as_bytes()).await;
-    assert!(answer.status.is_success(), "{:?}", answer.body);
+    let response = cluster.client(node).post(path, body.as_bytes()).await;
+    assert!(response.status.is_success(), "{:?}", response.body);
 }
 
 fn requests(figures: &Figures) -> u64 {
@@ -28,7 +28,7 @@ fn requests(figures: &Figures) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_request_counts_once_at_the_node_that_served_it() {
+async fn requests_are_counted_once() {
     let mut cluster = Cluster::started(3).await;
     let first = cluster.leader().await;
     let other = first % 3 + 1;
@@ -46,11 +46,11 @@ async fn each_request_counts_once_at_the_node_that_served_it() {
         r#"{"key":"Yg==","value":"Yg=="}"#,
     )
     .await;
-    let all = until(&cluster, (other, &[]), |all| requests(all) >= 21).await;
+    let all = wait_for_figures(&cluster, (other, &[]), |all| requests(all) >= 21).await;
     let last = all.seconds.last().expect("a second").at;
     // By the next second, a duplicate would have been counted.
     let is_later = |all: &Figures| all.seconds.last().is_some_and(|second| second.at > last);
-    let all = until(&cluster, (other, &[]), is_later).await;
+    let all = wait_for_figures(&cluster, (other, &[]), is_later).await;
     assert_eq!(requests(&all), 21);
     assert_eq!((all.ranges[0].keys, all.ranges[0].leader > 0), (11, true));
     let timed = |second: &raftwerk_wire::figures::Second| second.latency.0 > 0 && second.sync.1 > 0;
@@ -65,13 +65,13 @@ async fn each_request_counts_once_at_the_node_that_served_it() {
     cluster.stop(first).await;
     let lacks_first = |all: &Figures| all.nodes[first as usize - 1].version.is_empty();
     assert_eq!(
-        requests(&until(&cluster, (other, &[]), lacks_first).await),
+        requests(&wait_for_figures(&cluster, (other, &[]), lacks_first).await),
         10
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lists_have_limits_and_are_only_for_root() {
+async fn lists_are_bounded_and_root_only() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let other = leader % 3 + 1;
@@ -91,8 +91,8 @@ async fn lists_have_limits_and_are_only_for_root() {
     ] {
         post(&cluster, leader, "/v1/access", change).await;
     }
-    let is_whole = |all: &Figures| all.users_enabled && all.lease_count > 0;
-    let all = until(&cluster, (other, &[ROOT]), is_whole).await;
+    let is_complete = |all: &Figures| all.users_enabled && all.lease_count > 0;
+    let all = wait_for_figures(&cluster, (other, &[ROOT]), is_complete).await;
     assert_eq!(
         (all.lease_count, all.leases.len()),
         (LISTED as u64 + 2, LISTED)
@@ -105,17 +105,17 @@ async fn lists_have_limits_and_are_only_for_root() {
     assert_eq!(all.users[1], ("root".to_string(), "root".to_string()));
 
     for (headers, status) in [(&[][..], 401), (&[ADA], 403)] {
-        let answer = cluster
+        let response = cluster
             .client(leader)
             .with_headers(headers)
             .get("/v1/figures");
-        assert_eq!(answer.await.status, status);
-        // Without TLS, anybody can ask as a node does.
-        let answer = cluster
+        assert_eq!(response.await.status, status);
+        // Without TLS, the peer route is open to anyone, so it must not reveal keys.
+        let response = cluster
             .client(leader)
             .with_headers(headers)
             .get("/v1/cluster/figures");
-        let body = answer.await.body;
+        let body = response.await.body;
         let text = String::from_utf8_lossy(&body);
         assert!(
             text.contains("samples") && !text.contains("alive/"),

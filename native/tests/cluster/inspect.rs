@@ -1,5 +1,4 @@
-//! `raftwerk inspect`: what it says of directories of real nodes, whole and damaged, and that it
-//! changes nothing.
+//! `raftwerk inspect` on intact and corrupt data directories. It must never modify them.
 
 use super::damage::{
     contents, damage_command, damage_snapshots, fill, large, options, until_trimmed,
@@ -12,8 +11,12 @@ use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::record::{HEADER_BYTES, Header};
 use std::ops::RangeInclusive;
 
-/// Looks at a node's directory, of which every byte stays as it is.
-fn look(cluster: &Cluster, id: u64, entries: Option<RangeInclusive<u64>>) -> Inspected {
+/// Inspects a node's directory and asserts that no byte changed.
+fn inspect_unchanged(
+    cluster: &Cluster,
+    id: u64,
+    entries: Option<RangeInclusive<u64>>,
+) -> Inspected {
     let before = contents(&cluster.data(id));
     let found = inspect(&cluster.data(id), entries).expect("readable");
     assert_eq!(contents(&cluster.data(id)), before, "nothing was changed");
@@ -21,11 +24,15 @@ fn look(cluster: &Cluster, id: u64, entries: Option<RangeInclusive<u64>>) -> Ins
 }
 
 fn places(found: &Inspected) -> Vec<&str> {
-    found.damage.iter().map(|one| one.place.as_str()).collect()
+    found
+        .damage
+        .iter()
+        .map(|entry| entry.place.as_str())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_is_shown_as_it_is() {
+async fn intact_directory_is_described() {
     let mut cluster = Cluster::started(3).await;
     for n in 10..40 {
         assert_eq!(
@@ -44,7 +51,7 @@ async fn a_directory_is_shown_as_it_is() {
     for id in [leader % 3 + 1, (leader + 1) % 3 + 1, leader] {
         cluster.stop(id).await;
     }
-    let found = look(&cluster, leader, Some(1..=1));
+    let found = inspect_unchanged(&cluster, leader, Some(1..=1));
     let identity = found.identity.as_ref().expect("there");
     assert_eq!(
         (identity.node, &identity.founders[..]),
@@ -65,15 +72,19 @@ async fn a_directory_is_shown_as_it_is() {
     assert_eq!((&members.voters[..], members.index), (&[1, 2, 3][..], 1));
     assert_eq!(found.entries.len(), 1);
     assert_eq!(found.entries[0].kind, "members");
-    let all = look(&cluster, leader, Some(0..=u64::MAX));
+    let all = inspect_unchanged(&cluster, leader, Some(0..=u64::MAX));
     assert_eq!(all.entries.len() as u64, all.log.last);
-    let texts: Vec<&str> = all.entries.iter().map(|one| one.text.as_str()).collect();
+    let texts: Vec<&str> = all
+        .entries
+        .iter()
+        .map(|entry| entry.text.as_str())
+        .collect();
     assert!(texts.contains(&"put key10=value"), "{texts:?}");
 }
 
-/// Each kind of damage is named, with its place.
+/// Each kind of corruption is reported with its location.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_is_shown_with_its_place() {
+async fn corruption_is_reported_with_its_location() {
     let mut cluster = Cluster::new(1);
     let mut options = cluster.options(1);
     options.snapshot_entries = Some(20);
@@ -81,7 +92,7 @@ async fn damage_is_shown_with_its_place() {
     cluster.leader().await;
     fill(&cluster, 1, "value").await;
     cluster.stop(1).await;
-    let found = look(&cluster, 1, None);
+    let found = inspect_unchanged(&cluster, 1, None);
     assert!(places(&found).is_empty(), "{found:?}");
     let snapshot = found.snapshots.first().expect("one");
     assert!(snapshot.keys > 10 && snapshot.revision > 10 && snapshot.last > 20);
@@ -89,47 +100,48 @@ async fn damage_is_shown_with_its_place() {
     damage_snapshots(&cluster, 1);
     std::fs::write(cluster.data(1).join("members.json"), "{").expect("writable");
     damage_command(&cluster, 1, "k30");
-    let found = look(&cluster, 1, None);
+    let found = inspect_unchanged(&cluster, 1, None);
     let all = places(&found);
     assert!(all.contains(&"members.json"), "{all:?}");
     let has = |start: &str| all.iter().any(|place| place.starts_with(start));
     assert!(has("snapshots/") && has("log, entry "), "{all:?}");
 
-    // A record of which the middle rots; the ones behind it vouch for term and vote.
+    // Corrupt the second record. Later records still supply the term and vote.
     let name = "log-0000000000000001.rwl";
     let path = cluster.data(1).join("log").join(name);
     let mut bytes = std::fs::read(&path).expect("the log");
     let second = Header::read(&bytes).expect("a record").record_bytes();
     bytes[second + HEADER_BYTES] ^= 1;
     std::fs::write(&path, &bytes).expect("writable");
-    let rotten = look(&cluster, 1, None);
+    let corrupted = inspect_unchanged(&cluster, 1, None);
     let place = format!("log/{name}, byte {second}");
-    let what = rotten.damage.iter().find(|one| one.place == place);
-    let what = &what.unwrap_or_else(|| panic!("{rotten:?}")).what;
+    let what = corrupted.damage.iter().find(|entry| entry.place == place);
+    let what = &what.unwrap_or_else(|| panic!("{corrupted:?}")).what;
     assert!(what.contains("as suspect"), "{what}");
-    assert_eq!((rotten.term, rotten.vote), (found.term, found.vote));
-    assert_eq!(rotten.log.last, 0, "nothing in front of it");
+    assert_eq!((corrupted.term, corrupted.vote), (found.term, found.vote));
+    assert_eq!(corrupted.log.last, 0, "nothing in front of it");
 }
 
-/// A node does not start, and the reason can be seen in its directory.
-fn is_seen_before_a_start(
+/// Asserts that `inspect` reports `expected[0]` at `place`, and that startup fails with
+/// `expected[1]`.
+fn assert_reported_and_fatal(
     cluster: &mut Cluster,
     options: NodeOptions,
     place: &str,
-    words: [&str; 2],
+    expected: [&str; 2],
 ) {
-    let found = look(cluster, 1, None);
-    let fits = |one: &&Damage| one.place == place && one.what.contains(words[0]);
-    assert_eq!(found.damage.iter().filter(fits).count(), 1, "{found:?}");
-    let why = cluster
+    let found = inspect_unchanged(cluster, 1, None);
+    let is_match = |entry: &&Damage| entry.place == place && entry.what.contains(expected[0]);
+    assert_eq!(found.damage.iter().filter(is_match).count(), 1, "{found:?}");
+    let message = cluster
         .try_start_with(options)
         .expect_err("it does not start");
-    assert!(why.to_string().contains(words[1]), "{why}");
+    assert!(message.to_string().contains(expected[1]), "{message}");
 }
 
-/// A snapshot that is not there any more leaves no damaged file behind, but a log that needs it.
+/// A deleted snapshot leaves no corrupt file, only a log that depends on it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_without_its_snapshot_is_seen() {
+async fn missing_snapshot_is_reported() {
     let mut cluster = Cluster::new(1);
     let options = options(&cluster, 1, &[1]);
     cluster.start_with(options.clone());
@@ -137,23 +149,25 @@ async fn a_log_without_its_snapshot_is_seen() {
     fill(&cluster, 1, &large()).await;
     until_trimmed(&cluster, 1).await;
     cluster.stop(1).await;
-    let found = look(&cluster, 1, None);
+    let found = inspect_unchanged(&cluster, 1, None);
     assert!(found.log.first > 1 && found.damage.is_empty(), "{found:?}");
     let snapshots = cluster.data(1).join("snapshots");
     std::fs::remove_dir_all(&snapshots).expect("writable");
-    let words = ["no usable snapshot", "no other voter"];
-    is_seen_before_a_start(&mut cluster, options, "log", words);
+    let expected = ["no usable snapshot", "no other voter"];
+    assert_reported_and_fatal(&mut cluster, options, "log", expected);
 }
 
-/// Parts that are whole, but missing or not of one another.
+/// Files that are intact, but missing or inconsistent with each other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_does_not_belong_together_is_seen() {
+async fn inconsistent_files_are_reported() {
     let mut cluster = Cluster::started(1).await;
     cluster.stop(1).await;
-    let (options, folder) = (cluster.options(1), cluster.data(1));
-    let (identity, note) = (folder.join("identity.json"), folder.join("log").join(NOTE));
+    let options = cluster.options(1);
+    let dir = cluster.data(1);
+    let identity = dir.join("identity.json");
+    let note = dir.join("log").join(NOTE);
 
-    // A note that was never written beside this log, which is in a later term.
+    // A suspect marker from an earlier term than this log's.
     let foreign = Note {
         suspicion: Suspicion {
             from: Index(1),
@@ -164,39 +178,42 @@ async fn what_does_not_belong_together_is_seen() {
         cut: false,
     };
     std::fs::write(&note, foreign.bytes()).expect("writable");
-    let words = ["does not belong to this log", "does not belong to this log"];
-    is_seen_before_a_start(&mut cluster, options.clone(), "log/suspect", words);
+    let expected = ["does not belong to this log", "does not belong to this log"];
+    assert_reported_and_fatal(&mut cluster, options.clone(), "log/suspect", expected);
     std::fs::remove_file(&note).expect("writable");
-    assert!(look(&cluster, 1, None).damage.is_empty());
+    assert!(inspect_unchanged(&cluster, 1, None).damage.is_empty());
 
     let text = std::fs::read_to_string(&identity).expect("readable");
     std::fs::remove_file(&identity).expect("writable");
-    let words = ["although there is a log", "identity.json is missing"];
-    is_seen_before_a_start(&mut cluster, options.clone(), "identity.json", words);
+    let expected = ["although there is a log", "identity.json is missing"];
+    assert_reported_and_fatal(&mut cluster, options.clone(), "identity.json", expected);
 
     let other = text.replace("\"node\": 1", "\"node\": 2");
     assert_ne!(other, text);
     std::fs::write(&identity, other).expect("writable");
-    let words = ["does not match the log", "belongs to node 2"];
-    is_seen_before_a_start(&mut cluster, options.clone(), "identity.json", words);
+    let expected = ["does not match the log", "belongs to node 2"];
+    assert_reported_and_fatal(&mut cluster, options.clone(), "identity.json", expected);
     std::fs::write(&identity, text).expect("writable");
-    assert!(look(&cluster, 1, None).damage.is_empty());
+    assert!(inspect_unchanged(&cluster, 1, None).damage.is_empty());
 
-    std::fs::remove_dir_all(folder.join("log")).expect("writable");
-    let words = ["the log is empty", "the log is empty"];
-    is_seen_before_a_start(&mut cluster, options, "identity.json", words);
+    std::fs::remove_dir_all(dir.join("log")).expect("writable");
+    let expected = ["the log is empty", "the log is empty"];
+    assert_reported_and_fatal(&mut cluster, options, "identity.json", expected);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_no_data_directory_is_said() {
+async fn non_data_directory_is_rejected() {
     let cluster = Cluster::new(1);
-    let why = inspect(&cluster.path, None)
+    let message = inspect(&cluster.path, None)
         .expect_err("nothing is there")
         .to_string();
-    assert!(why.contains("is not a directory"), "{why}");
+    assert!(message.contains("is not a directory"), "{message}");
     std::fs::create_dir_all(&cluster.path).expect("writable");
-    let why = inspect(&cluster.path, None)
+    let message = inspect(&cluster.path, None)
         .expect_err("it is empty")
         .to_string();
-    assert!(why.contains("not the data directory of a node"), "{why}");
+    assert!(
+        message.contains("not the data directory of a node"),
+        "{message}"
+    );
 }

@@ -51,7 +51,7 @@ impl Cluster {
         for id in 1..=last {
             cluster.start_with(cluster.stable_options(id));
         }
-        // The first election need not wait for that long a timeout.
+        // Trigger the first election instead of waiting for the long timeout.
         let has_met_all = async || {
             let status = cluster.status(last).await;
             status.members.iter().all(|member| member.connected)
@@ -87,7 +87,7 @@ impl Launcher {
         options.heartbeat_ms = Some(30);
         options.election_ms_min = Some(150);
         options.election_ms_max = Some(300);
-        // Many nodes at once on one disk: what is kept in reserve is tested on its own.
+        // Many nodes share one disk here. The reserve has its own tests.
         options.disk_reserve = Some(0);
         options
     }

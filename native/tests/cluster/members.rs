@@ -1,4 +1,5 @@
-//! Nodes that were removed: they stay away, say so, and are forgotten (thesis 4.2.2).
+//! Member removal and addition. A removed node stays out, reports that, and is forgotten (thesis
+//! 4.2.2).
 
 use super::founding::{serves_nobody, until_out};
 use crate::common::{Cluster, problem, wait_until};
@@ -8,7 +9,7 @@ use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::client::{Problem, Status};
 use std::collections::BTreeMap;
 
-/// Four places; three nodes are the first members, and the fourth is to join them.
+/// Reserves four nodes and starts the three initial members.
 async fn three_of_four() -> Cluster {
     let mut cluster = Cluster::new(4);
     for id in 1..=3 {
@@ -18,14 +19,14 @@ async fn three_of_four() -> Cluster {
     cluster
 }
 
-/// What one of the first three is started with.
+/// The options of an initial member.
 fn first(cluster: &Cluster, id: u64) -> NodeOptions {
     let mut options = cluster.stable_options(id);
     options.initial_cluster.pop();
     options
 }
 
-/// What node 4 is started with, each time.
+/// The options of node 4, which joins.
 fn joining(cluster: &Cluster) -> NodeOptions {
     let mut options = cluster.options(4);
     options.initial_cluster.clear();
@@ -38,49 +39,56 @@ fn joining(cluster: &Cluster) -> NodeOptions {
     options
 }
 
-/// Asks for a change of members until it is done.
+/// Retries a membership change until it succeeds.
 pub async fn change(cluster: &Cluster, id: u64, body: &str) -> Response {
     let send = || cluster.client(id).post("/v1/cluster/members", body);
     wait_until(send, |response| response.status == 200).await
 }
 
-async fn until(cluster: &Cluster, id: u64, accept: impl Fn(&Status) -> bool) -> Status {
+async fn wait_for_membership(
+    cluster: &Cluster,
+    id: u64,
+    accept: impl Fn(&Status) -> bool,
+) -> Status {
     cluster.wait_for_status(id, "membership", accept).await
 }
 
-fn names(status: &Status, id: u64) -> bool {
+fn lists_member(status: &Status, id: u64) -> bool {
     status.members.iter().any(|member| member.id == id)
 }
 
-/// Where a node keeps that others are reached.
+/// The peer addresses that a node has stored.
 fn addresses(cluster: &Cluster, id: u64) -> BTreeMap<u64, String> {
     let path = cluster.path.join(format!("node-{id}/addresses.json"));
     let text = std::fs::read(path).unwrap_or_else(|_| b"{}".to_vec());
     serde_json::from_slice(&text).expect("addresses")
 }
 
-/// Waits until nobody of the first three keeps an address of node 4.
+/// Waits until no initial member stores an address for node 4.
 async fn until_forgotten(cluster: &Cluster) {
     let known = async || [1, 2, 3].map(|id| addresses(cluster, id));
-    wait_until(known, |all| all.iter().all(|one| !one.contains_key(&4))).await;
+    wait_until(known, |all| {
+        all.iter().all(|stored| !stored.contains_key(&4))
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_node_stays_away_for_good() {
+async fn removed_node_cannot_rejoin() {
     let mut cluster = three_of_four().await;
     cluster.start_with(joining(&cluster));
-    until(&cluster, 4, |status| names(status, 4)).await;
+    wait_for_membership(&cluster, 4, |status| lists_member(status, 4)).await;
     // Unless node 1 leads, it may learn of node 4 later than node 4 itself.
-    until(&cluster, 1, |_| addresses(&cluster, 1).contains_key(&4)).await;
+    wait_for_membership(&cluster, 1, |_| addresses(&cluster, 1).contains_key(&4)).await;
     let remove = || cluster.client(1).delete("/v1/cluster/members/4");
     wait_until(remove, |response| response.status == 200).await;
-    let status = until(&cluster, 4, |status| status.removed).await;
-    assert!(!names(&status, 4), "{status:?}");
+    let status = wait_for_membership(&cluster, 4, |status| status.removed).await;
+    assert!(!lists_member(&status, 4), "{status:?}");
     until_forgotten(&cluster).await;
     until_out(&cluster, 4, "was removed").await;
     serves_nobody(&cluster, 4, "removed", "start a new node").await;
 
-    // Started as ever, it does not ask to be taken in.
+    // Restarted with its usual flags, it does not try to rejoin.
     cluster.stop(4).await;
     cluster.start_with(joining(&cluster));
     assert!(cluster.status(4).await.removed, "from the start");
@@ -89,25 +97,26 @@ async fn a_removed_node_stays_away_for_good() {
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     change(&cluster, 2, r#"{"do":"demote","id":3}"#).await;
     let status = cluster.status(1).await;
-    assert!(!names(&status, 4) && cluster.status(4).await.removed);
+    assert!(!lists_member(&status, 4) && cluster.status(4).await.removed);
 
-    // Its id is used, whoever leads and however often that one was started since.
+    // Its ID stays used, across leader changes and restarts.
     for restarted in [1, 2, 3] {
         cluster.stop(restarted).await;
         cluster.start_with(first(&cluster, restarted));
         cluster.leader_of(&[1, 2, 3]).await;
         let add = format!(r#"{{"do":"add","id":4,"url":"{}"}}"#, cluster.url(4));
         let path = "/v1/cluster/members";
-        let refused = cluster.client(3).post(path, add.as_bytes()).await;
-        assert_eq!(refused.status, 409, "{refused:?}");
-        let reported: Problem = serde_json::from_slice(&refused.body).expect("a problem");
+        let rejected = cluster.client(3).post(path, add.as_bytes()).await;
+        assert_eq!(rejected.status, 409, "{rejected:?}");
+        let reported: Problem = serde_json::from_slice(&rejected.body).expect("a problem");
         assert_eq!(reported.kind, "id_used", "{reported:?}");
     }
 }
 
-/// A node that missed both its coming and its going knows it from the others.
+/// A node that missed both the addition and the removal of a member learns of its ID from its
+/// peers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_joins_learns_which_ids_were_used() {
+async fn joining_node_learns_used_ids() {
     let mut cluster = three_of_four().await;
     for change_of_nine in [
         r#"{"do":"add","id":9,"url":"http://127.0.0.1:1"}"#,
@@ -127,25 +136,25 @@ async fn a_node_that_joins_learns_which_ids_were_used() {
     }
     cluster.start_with(joining(&cluster));
     let knows = |status: &Status| status.used_ids == [[1, 4], [9, 9]];
-    until(&cluster, 4, knows).await;
+    wait_for_membership(&cluster, 4, knows).await;
 }
 
-/// It is told of its removal when it is back, long after the others have forgotten it.
+/// The node learns of its removal when it returns, even after its peers have forgotten its address.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_down_when_it_was_removed_is_notified_when_it_is_back() {
+async fn node_removed_while_down_is_notified() {
     let mut cluster = Cluster::started(4).await;
     cluster.stop(4).await;
     change(&cluster, 1, r#"{"do":"remove","id":4}"#).await;
     until_forgotten(&cluster).await;
     cluster.start(4);
-    until(&cluster, 4, |status| status.removed).await;
+    wait_for_membership(&cluster, 4, |status| status.removed).await;
     until_forgotten(&cluster).await;
     cluster.leader_of(&[1, 2, 3]).await;
 }
 
-/// More ids come and go than a node knows others at a time.
+/// Adds and removes more IDs than fit in a node's peer table.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_that_are_gone_take_nobodys_place() {
+async fn removed_nodes_free_their_peer_slots() {
     let cluster = Cluster::started(1).await;
     for id in 2..=80 {
         change(
@@ -170,10 +179,10 @@ async fn of_two_conflicting_additions_one_is_rejected() {
         ([(4, 1), (4, 2)], "id_in_use"),
         ([(5, 3), (6, 3)], "url_in_use"),
     ] {
-        let add = |at: usize| {
-            let body = addition(additions[at].0, additions[at].1);
+        let add = |index: usize| {
+            let body = addition(additions[index].0, additions[index].1);
             cluster
-                .client(at as u64 + 1)
+                .client(index as u64 + 1)
                 .post("/v1/cluster/members", &body)
         };
         let responses: [Response; 2] = tokio::join!(add(0), add(1)).into();
@@ -183,9 +192,13 @@ async fn of_two_conflicting_additions_one_is_rejected() {
         let (id, port) = additions[winner];
         let url = format!("http://127.0.0.1:{port}");
         for node in cluster.ids() {
-            let lists =
-                |status: &Status| status.members.iter().any(|it| it.id == id && it.url == url);
-            until(&cluster, node, lists).await;
+            let lists = |status: &Status| {
+                status
+                    .members
+                    .iter()
+                    .any(|listed| listed.id == id && listed.url == url)
+            };
+            wait_for_membership(&cluster, node, lists).await;
         }
     }
 }
@@ -227,8 +240,9 @@ async fn additions_that_wait_for_an_election_do_not_share_a_url() {
     let leader = cluster.leader().await;
     let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
     cluster.stop(leader).await;
-    let add = |at: usize| {
-        let (client, body) = (cluster.client(followers[at]), addition(4 + at as u64, 1));
+    let add = |index: usize| {
+        let client = cluster.client(followers[index]);
+        let body = addition(4 + index as u64, 1);
         async move {
             let is_final = |response: &Response| {
                 response.status == 200 || problem(response).kind == "url_in_use"

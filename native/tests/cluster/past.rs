@@ -1,4 +1,4 @@
-//! What happened before anybody watched: kept by the nodes, collected by the one that is asked.
+//! Event history: each node keeps its own, and the queried node collects all of them.
 
 use crate::common::Cluster;
 use raftwerk_core::trace::Kind;
@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 async fn past(cluster: &Cluster, node: u64, query: &str) -> Vec<(u64, Report)> {
     let path = format!("/v1/past{query}");
-    let answer = cluster.client(node).get(&path).await;
-    assert_eq!(answer.status, 200);
-    let past: ClusterPast = serde_json::from_slice(&answer.body).expect("a past");
+    let response = cluster.client(node).get(&path).await;
+    assert_eq!(response.status, 200);
+    let past: ClusterPast = serde_json::from_slice(&response.body).expect("a past");
     let ages: Vec<u64> = past.items.iter().map(|item| item.age).collect();
     assert!(ages.is_sorted_by(|a, b| a >= b), "oldest first: {ages:?}");
     let report = |item: FromSupervisor| match item {
@@ -18,11 +18,11 @@ async fn past(cluster: &Cluster, node: u64, query: &str) -> Vec<(u64, Report)> {
         other => panic!("{other:?}"),
     };
     let items = past.items.into_iter();
-    items.map(|one| (one.age, report(one.item))).collect()
+    items.map(|entry| (entry.age, report(entry.item))).collect()
 }
 
-/// Who became leader, with the term.
-fn led(past: &[(u64, Report)]) -> Vec<(u64, u64)> {
+/// The `(node, term)` of every election won.
+fn elections(past: &[(u64, Report)]) -> Vec<(u64, u64)> {
     let event = |(_, report): &(u64, Report)| match &report.kind {
         ReportKind::Event(event) if matches!(event.event.kind, Kind::BecameLeader { .. }) => {
             Some((report.node, event.event.term.0))
@@ -33,7 +33,7 @@ fn led(past: &[(u64, Report)]) -> Vec<(u64, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_leader_is_there_although_nobody_watched() {
+async fn history_has_every_leader_without_subscribers() {
     let mut cluster = Cluster::started(3).await;
     let first = cluster.leader().await;
     for key in 0..50 {
@@ -46,7 +46,10 @@ async fn every_leader_is_there_although_nobody_watched() {
     }
     let other = first % 3 + 1;
     let reported = past(&cluster, other, "").await;
-    assert_eq!(led(&reported).last().map(|led| led.0), Some(first));
+    assert_eq!(
+        elections(&reported).last().map(|elections| elections.0),
+        Some(first)
+    );
     let states = |node| {
         let states = reported
             .iter()
@@ -57,47 +60,58 @@ async fn every_leader_is_there_although_nobody_watched() {
         let last = states(node).next_back().expect("a state");
         assert!(matches!(&last.1.kind, ReportKind::View(view) if view.commit > 50));
     }
-    // What happens with every write is not kept.
+    // Per-write events are not kept.
     assert!(reported.len() < 200, "{}", reported.len());
 
-    // States are kept only now and then, and this leader's time can be shorter than their pause.
-    let said = |report: &Report| match &report.kind {
+    // Views are sampled periodically, so wait until one with this leader has been kept.
+    let names_first_leader = |report: &Report| match &report.kind {
         ReportKind::View(view) => view.leader == Some(first),
         _ => false,
     };
-    let end = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let own = past(&cluster, other, "?own").await;
-        // One of them is the present state, which every answer has.
-        if own.iter().filter(|(_, report)| said(report)).count() > 1 {
+        // Every response includes the current view, which does not count.
+        if own
+            .iter()
+            .filter(|(_, report)| names_first_leader(report))
+            .count()
+            > 1
+        {
             break;
         }
-        assert!(Instant::now() < end, "no state with the leader is kept");
+        assert!(
+            Instant::now() < deadline,
+            "no state with the leader is kept"
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 
-    // Another leads; the one that was restarted has forgotten, and the others have not.
+    // After a restart and a new election, the restarted node has lost its history, but the others
+    // have not.
     cluster.stop(first).await;
     let second = cluster.leader().await;
     cluster.start(first);
     let reported = past(&cluster, other, "").await;
     assert!(
-        led(&reported).iter().any(|led| led.0 == second),
+        elections(&reported)
+            .iter()
+            .any(|elections| elections.0 == second),
         "{:?}",
-        led(&reported)
+        elections(&reported)
     );
     let own = past(&cluster, first, "?own").await;
     assert!(own.iter().all(|(_, report)| report.node == first));
-    assert_eq!(led(&own), []);
+    assert_eq!(elections(&own), []);
     assert!(
         reported
             .iter()
-            .any(|(_, report)| report.node != first && said(report))
+            .any(|(_, report)| report.node != first && names_first_leader(report))
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_gone_is_left_out() {
+async fn stopped_node_is_omitted() {
     let mut cluster = Cluster::started(3).await;
     cluster.leader().await;
     cluster.stop(2).await;

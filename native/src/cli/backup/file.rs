@@ -1,7 +1,7 @@
-//! A backup that was read to its end and found whole, and can be read again.
+//! A verified backup that can be read repeatedly.
 //!
-//! What comes through a pipe is first copied to a temporary file that has no name, so memory does not
-//! grow with the backup. A snapshot of etcd is converted into such a file.
+//! Piped input is first spooled to an unlinked temporary file, so memory use does not grow with the
+//! backup. An etcd snapshot is converted into such a file.
 
 use crate::cli::output::Failure;
 use crate::cli::progress::Progress;
@@ -20,39 +20,39 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Most bytes that are taken from a pipe: more than the largest store with its past.
-const PIPE_BYTES: u64 = 16 << 30;
+/// The limit for piped input, which exceeds the largest store including its history.
+const MAX_PIPE_BYTES: u64 = 16 << 30;
 
-/// See the module.
+/// One store of a verified backup file.
 #[derive(Clone)]
 pub struct BackupFile {
-    /// What to call it in a message.
+    /// The file's name in messages.
     pub name: String,
-    /// What it has beside its keys.
+    /// The header, leases and users.
     pub preamble: Preamble,
     /// Its users and roles, if it has any.
     pub users: Option<Access>,
-    /// The kind of file that it was.
+    /// The source format.
     pub kind: Kind,
     /// How many of its keys have a lease.
     pub leased: u64,
     /// The length of its longest key.
     pub longest_key: usize,
-    /// The stores of the ranges that follow this one.
+    /// The stores of the ranges, which follow this one in the file.
     pub ranges: Vec<BackupFile>,
     file: Arc<File>,
-    /// Where this store lies in the file.
+    /// This store's byte range in the file.
     span: Range<u64>,
 }
 
-/// What a backup was read from.
+/// The format that a backup was read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// One of our files, in this format.
+    /// A Raftwerk backup with this format version.
     Raftwerk(u16),
-    /// A snapshot of etcd.
+    /// An etcd snapshot.
     Etcd {
-        /// Whether it has one, which a copy of etcd's own file lacks.
+        /// False for a copy of etcd's database file, which has no checksum.
         has_checksum: bool,
     },
 }
@@ -65,7 +65,7 @@ impl BackupFile {
             _ => path.display().to_string(),
         };
         let checked = seekable(path).and_then(|file| convert_and_check(name.clone(), file));
-        checked.map_err(|why| Failure::new("backup", format!("{name}: {why}")))
+        checked.map_err(|err| Failure::new("backup", format!("{name}: {err}")))
     }
 
     /// Writes the planned store of a range to a temporary file.
@@ -75,13 +75,13 @@ impl BackupFile {
         copies: &LeaseCopies,
     ) -> Result<BackupFile, Bad> {
         let heads = plan.stores().map(|store| &store.preamble.head);
-        let decisive = heads.max_by_key(|head| (RevisionClock::of(head), head.revision));
+        let newest = heads.max_by_key(|head| (RevisionClock::of(head), head.revision));
         let Head {
             version,
             created,
             lead,
             ..
-        } = decisive.cloned().unwrap_or_default();
+        } = newest.cloned().unwrap_or_default();
         let mut head = Head {
             range: range.to_string(),
             revision: plan.revision(),
@@ -101,8 +101,8 @@ impl BackupFile {
         };
         let file = temporary()?;
         let mut writer = Writer::begin(BufWriter::new(&file), &preamble)?;
-        plan.scan(&mut |item| writer.push(item).map_err(in_temporary_folder))?;
-        drop(writer.finish().map_err(in_temporary_folder)?);
+        plan.scan(&mut |item| writer.push(item).map_err(temp_dir_error))?;
+        drop(writer.finish().map_err(temp_dir_error)?);
         check(format!("the keys of range {range}"), file)
     }
 
@@ -120,10 +120,10 @@ impl BackupFile {
         }
         self.scan(&mut |item| {
             let writer = &mut writers[index_of(&item.key)];
-            writer.push(item).map_err(in_temporary_folder)
+            writer.push(item).map_err(temp_dir_error)
         })?;
         for writer in writers {
-            drop(writer.finish().map_err(in_temporary_folder)?);
+            drop(writer.finish().map_err(temp_dir_error)?);
         }
         let stores = files.into_iter().map(|file| {
             Ok(BackupFile {
@@ -161,12 +161,13 @@ impl BackupFile {
         std::iter::once(self).chain(&self.ranges)
     }
 
-    /// The store that is known to be that of this range.
+    /// The store that is recorded as belonging to the range `name`.
     pub fn of_range(&self, name: &str) -> Option<&BackupFile> {
-        self.stores().find(|one| one.preamble.head.range == name)
+        self.stores()
+            .find(|store_file| store_file.preamble.head.range == name)
     }
 
-    /// What may be missing from it, although it is whole.
+    /// Warnings about data that may be missing although the file is intact.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let is_copy = self.kind
             == Kind::Etcd {
@@ -185,7 +186,8 @@ impl BackupFile {
         [lacks, lost, copy].into_iter().flatten()
     }
 
-    /// Reads this store from its beginning. An earlier reader of the file must not be used any more.
+    /// Reads this store from its start. Readers share the file offset, so earlier ones become
+    /// invalid.
     pub fn read(&self) -> Result<Reader<BufReader<Take<Arc<File>>>>, Bad> {
         let mut file = Arc::clone(&self.file);
         file.seek(SeekFrom::Start(self.span.start))?;
@@ -230,18 +232,18 @@ fn seekable(path: &Path) -> Result<File, Bad> {
 }
 
 fn spool(mut pipe: impl Read) -> Result<File, Bad> {
-    // An endless stream of something else must not fill the disk.
+    // Check the magic bytes first, so that an endless stream of other data does not fill the disk.
     let start = start(&mut pipe)?;
     if !bolt::is_start(&start) {
         Bad::check_start(&start)?;
     }
     let mut file = temporary()?;
-    let copied = io::copy(&mut start.chain(pipe).take(PIPE_BYTES), &mut file);
-    copied.map_err(in_temporary_folder)?;
+    let copied = io::copy(&mut start.chain(pipe).take(MAX_PIPE_BYTES), &mut file);
+    copied.map_err(temp_dir_error)?;
     Ok(file)
 }
 
-/// Enough of a file to know its kind.
+/// Reads enough bytes to identify a file's format.
 fn start(from: impl Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     from.take(32).read_to_end(&mut start)?;
@@ -253,16 +255,16 @@ fn temporary() -> io::Result<File> {
     let path = std::env::temp_dir().join(format!("raftwerk-{id:x}"));
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true).mode(0o600);
-    let file = options.open(&path).map_err(in_temporary_folder)?;
+    let file = options.open(&path).map_err(temp_dir_error)?;
     std::fs::remove_file(&path)?;
     Ok(file)
 }
 
-fn in_temporary_folder(why: io::Error) -> io::Error {
-    let folder = std::env::temp_dir();
+fn temp_dir_error(message: io::Error) -> io::Error {
+    let dir = std::env::temp_dir();
     io::Error::other(format!(
-        "{why} while creating a temporary copy in {}; set TMPDIR to use another directory",
-        folder.display()
+        "{message} while creating a temporary copy in {}; set TMPDIR to use another directory",
+        dir.display()
     ))
 }
 
@@ -271,14 +273,15 @@ fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, Bad> {
     if !bolt::is_start(&start(&file)?) {
         return check(name, file);
     }
-    let (backup, mut progress) = (temporary()?, None);
+    let backup = temporary()?;
+    let mut progress = None;
     let converted = to_backup(file, BufWriter::new(&backup), &mut |done, total| {
         let new = || Progress::new("convert", "keys", total);
         progress.get_or_insert_with(new).at(done);
     });
     drop(progress);
-    let has_checksum = converted.map_err(|why| match why {
-        Bad::Io(why) => Bad::Io(in_temporary_folder(why)),
+    let has_checksum = converted.map_err(|err| match err {
+        Bad::Io(err) => Bad::Io(temp_dir_error(err)),
         other => other,
     })?;
     Ok(BackupFile {
@@ -287,7 +290,7 @@ fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, Bad> {
     })
 }
 
-/// Checks everything that a cluster would refuse half way.
+/// Verifies the whole file, so that a cluster does not reject it partway through a restore.
 fn check(name: String, mut file: File) -> Result<BackupFile, Bad> {
     file.rewind()?;
     let file = Arc::new(file);
@@ -310,7 +313,9 @@ fn check_store(
     reader: &mut Reader<impl Read + Seek>,
 ) -> Result<BackupFile, Bad> {
     let mut progress = Progress::new("check", "keys", reader.preamble.head.keys);
-    let (mut keys, mut leased, mut longest_key) = (0, 0, 0);
+    let mut keys = 0;
+    let mut leased = 0;
+    let mut longest_key = 0;
     while let Some(item) = reader.next_key()? {
         if !item.can_be_imported() || item.mod_revision > reader.preamble.head.revision {
             return Err(Bad::Damaged("a key has invalid revisions"));

@@ -45,7 +45,7 @@ pub struct ListFlags {
     #[arg(long, requires = "bytes")]
     base64: bool,
     #[command(flatten)]
-    pub(in crate::cli) reach: ClientFlags,
+    pub(in crate::cli) client_flags: ClientFlags,
 }
 
 /// `list PREFIX`.

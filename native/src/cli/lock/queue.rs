@@ -48,8 +48,8 @@ impl Queue {
     /// Finds the queue of this name.
     pub async fn open(to: &Endpoints, name: &OsStr) -> Result<Queue, Failure> {
         if !(1..=MAX_NAME_BYTES).contains(&name.len()) {
-            let why = format!("a name must have 1 to {MAX_NAME_BYTES} bytes");
-            return Err(Failure::new("bad_key", why));
+            let message = format!("a name must have 1 to {MAX_NAME_BYTES} bytes");
+            return Err(Failure::new("bad_key", message));
         }
         let mut queue = Queue {
             to: to.repeating().in_range(None),
@@ -91,11 +91,11 @@ impl Queue {
     /// Earlier releases let contenders join on the wrong side of a split. One may still hold the lock.
     async fn reject_hidden_contenders(&self, selected: &Endpoints) -> Result<(), Failure> {
         let visible = self.contenders().await?;
-        let there = Queue {
+        let selected_queue = Queue {
             to: selected.clone(),
             prefix: self.prefix.clone(),
         };
-        let found = match there.contenders().await {
+        let found = match selected_queue.contenders().await {
             Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => return Ok(()),
             found => found?,
         };
@@ -201,28 +201,28 @@ impl Queue {
         Ok(list)
     }
 
-    /// Waits until a key owns the lock, and returns its item. `waits` is called before each wait.
+    /// Waits until a key owns the lock, and returns its item. `on_wait` is called before each wait.
     pub async fn turn(
         &self,
         key: &[u8],
         keeper: &Keeper,
-        waits: impl Fn(),
+        on_wait: impl Fn(),
     ) -> Result<Item, Failure> {
         let mut items = match self.contenders().await {
             Ok(items) => items,
             Err(failure) => self.poll(failure, keeper, |_| true).await?,
         };
         loop {
-            let place = items
+            let own_position = items
                 .iter()
                 .position(|item| key_of(item).is_ok_and(|other| other == key));
-            let place = place.ok_or_else(|| {
+            let own_position = own_position.ok_or_else(|| {
                 Failure::new("lock_lost", "the contender key was deleted while waiting")
             })?;
-            let Some(before) = items[..place].last() else {
+            let Some(before) = items[..own_position].last() else {
                 return Ok(items.swap_remove(0));
             };
-            waits();
+            on_wait();
             items = self.departure(before, keeper).await?;
         }
     }
@@ -341,9 +341,9 @@ impl Queue {
                 stream.allow_silence(WATCH_SILENCE);
                 let mut reader = EventReader::default();
                 let is_change = |event: &WatchEvent| matches!(event, WatchEvent::Update(update) if !update.changes.is_empty());
-                while let Ok(Some(piece)) = stream.next().await {
+                while let Ok(Some(chunk_bytes)) = stream.next().await {
                     if reader
-                        .feed(&piece)
+                        .feed(&chunk_bytes)
                         .map_err(not_understood)?
                         .iter()
                         .any(is_change)
@@ -363,16 +363,16 @@ impl Queue {
 /// Applies a watch event to the contenders, unless they were read after it.
 fn apply(list: &mut ListPage, update: WatchUpdate) {
     let mut ranges = list.revisions.iter();
-    let own = ranges.find(|it| Some(&it.range) == update.range.as_ref());
-    if update.revision <= own.map_or(list.revision, |it| it.revision) {
+    let own = ranges.find(|entry| Some(&entry.range) == update.range.as_ref());
+    if update.revision <= own.map_or(list.revision, |entry| entry.revision) {
         return;
     }
     for change in update.changes {
         match change {
             WatchChange::Put { item, .. } => {
                 list.items
-                    .retain(|it| it.key != item.key || it.key_base64 != item.key_base64);
-                let is_earlier = |it: &Item| it.create_revision <= item.create_revision;
+                    .retain(|entry| entry.key != item.key || entry.key_base64 != item.key_base64);
+                let is_earlier = |entry: &Item| entry.create_revision <= item.create_revision;
                 let position = list.items.partition_point(is_earlier);
                 list.items.insert(position, item);
             }
@@ -380,7 +380,7 @@ fn apply(list: &mut ListPage, update: WatchUpdate) {
                 key, key_base64, ..
             } => list
                 .items
-                .retain(|it| it.key != key || it.key_base64 != key_base64),
+                .retain(|entry| entry.key != key || entry.key_base64 != key_base64),
         }
     }
 }

@@ -59,8 +59,9 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
     sender.set_nonblocking(true)?;
     WRAPPER.store(process::getpid().as_raw_pid(), Relaxed);
     SENDER.store(sender.as_raw_fd(), Relaxed);
-    let is_caught =
-        |number: &c_int| Signal::from_named_raw(*number).is_none_or(|it| !NOT_CAUGHT.contains(&it));
+    let is_caught = |number: &c_int| {
+        Signal::from_named_raw(*number).is_none_or(|candidate| !NOT_CAUGHT.contains(&candidate))
+    };
     // SAFETY: Zeros are valid for these structs, and the handler is async-signal-safe.
     unsafe {
         let mut action: libc::sigaction = zeroed();
@@ -228,7 +229,7 @@ impl Signals {
             let source = Source::decode(byte);
             let signal = signal(c_int::from(index) + 1);
             let witness = self.witness.as_mut();
-            let has_reached_group = witness.is_some_and(|it| it.has_received(signal));
+            let has_reached_group = witness.is_some_and(|candidate| candidate.has_received(signal));
             let unpaired = &mut self.unpaired[usize::from(index)];
             // `pkill -f` signals both processes, so the holder reports a copy.
             let is_copy = unpaired.take().is_some_and(|(earlier, time)| {
@@ -271,7 +272,7 @@ impl Signals {
 
     /// Runs the final cleanup. A later signal abandons it, but the wrapper's death does not.
     pub async fn clean_up(&mut self, cleanup: impl Future<Output = ()>) {
-        let impatient = async {
+        let second_signal = async {
             // The signal that ended the job may have been sent to the wrapper too, and still be on its way.
             let discard = async { while self.next().await.is_some() {} };
             let _ = timeout(DELIVERY_WINDOW, discard).await;
@@ -281,7 +282,7 @@ impl Signals {
         };
         tokio::select! {
             () = cleanup => {}
-            () = impatient => {}
+            () = second_signal => {}
         }
     }
 }

@@ -32,11 +32,11 @@ const KILL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs `hold`, in a separate process if it `has_job`. No thread may have been started yet.
 pub fn run(
-    reach: &ClientFlags,
+    client_flags: &ClientFlags,
     has_job: bool,
     hold: impl AsyncFnOnce(&Endpoints, &mut Signals) -> Result<u8, Failure>,
 ) -> ExitCode {
-    let status = reach.connect().and_then(|to| {
+    let status = client_flags.connect().and_then(|to| {
         // It comes first, so that it inherits none of the sockets that report the wrapper's death.
         let shares_group = has_job && terminal::has_controlling_terminal();
         let witness = shares_group.then(Witness::start).flatten();
@@ -66,7 +66,7 @@ pub fn run(
         }))?;
         status.expect("the future has completed")
     });
-    output::finish(status, reach.json, Kind::Change)
+    output::finish(status, client_flags.json, Kind::Change)
 }
 
 fn setup_failed(error: io::Error) -> Failure {

@@ -1,7 +1,7 @@
-//! The flags that a node does not need for a restart: its data directory knows their values.
+//! Recovers a restarting node's flags from its data directory.
 //!
-//! A node without `--initial-cluster` and `--join` starts only if its data directory has an
-//! identity. So a wrong `--data` never creates a second cluster.
+//! A node without `--initial-cluster` or `--join` starts only if its data directory has an
+//! identity, so a wrong `--data` never creates a second cluster.
 
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_small};
@@ -17,17 +17,17 @@ pub struct PreviousRun {
     pub node: u64,
     /// Its cluster.
     pub cluster: ClusterId,
-    /// The first members of the cluster, and the URLs of the other nodes.
+    /// The cluster's initial members, and the URLs of the other nodes.
     pub cluster_info: ClusterInfo,
-    /// The node ended before it learned that it is a member, so it has to ask to join again.
+    /// The node stopped before it learned that it is a member, so it must request to join again.
     pub still_joins: bool,
 }
 
 impl PreviousRun {
-    /// Reads the data directory; `None`: no node has used it yet.
+    /// Reads the data directory. Returns `None` if no node has used it yet.
     ///
     /// # Errors
-    /// What cannot be read.
+    /// A file cannot be read or parsed.
     pub fn read(data: &Path) -> Result<Option<PreviousRun>, String> {
         if switch::is_due(data) {
             // A recovery was interrupted after its commit point: its files have to be moved into
@@ -36,20 +36,21 @@ impl PreviousRun {
             let finished = switch::finish(data);
             finished.map_err(|error| format!("{}: {error}", data.display()))?;
         }
-        let at = |name: &str, why| format!("{} cannot be used: {why}", data.join(name).display());
+        let unusable =
+            |name: &str, why| format!("{} cannot be used: {why}", data.join(name).display());
         let name = "identity.json";
         let found: Option<Identity> =
-            read_small(&data.join(name)).map_err(|err| at(name, err.to_string()))?;
+            read_small(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
         let Some(found) = found else {
             return Ok(None);
         };
-        let cluster = super::cluster_id(&found.cluster).map_err(|why| at(name, why))?;
+        let cluster = super::cluster_id(&found.cluster).map_err(|why| unusable(name, why))?;
         let name = "addresses.json";
         let urls: Option<Addresses> =
-            read_small(&data.join(name)).map_err(|err| at(name, err.to_string()))?;
+            read_small(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
         let others = urls.unwrap_or_default().into_iter();
-        let founded = found.founders.contains(&found.node);
-        let still_joins = !founded && !data.join("members.json").exists();
+        let is_initial_member = found.founders.contains(&found.node);
+        let still_joins = !is_initial_member && !data.join("members.json").exists();
         let cluster_info = ClusterInfo {
             founders: found.founders,
             urls: others.filter(|(id, _)| *id != found.node).collect(),
@@ -77,7 +78,7 @@ pub fn url_of(listen: SocketAddr) -> Result<String, String> {
     }
 }
 
-/// The error if a flag is missing that only a data directory could replace.
+/// The error for a missing flag that only an existing data directory could supply.
 pub fn missing(data: &Path) -> String {
     let place = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
     if data.join("log").is_dir() {
@@ -98,9 +99,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recovery_that_was_cut_off_is_finished_first() {
-        let place = tempfile::tempdir().unwrap();
-        let data = place.path();
+    fn interrupted_recovery_is_finished_first() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let data = temp_dir.path();
         let identity = |cluster: &str| Identity {
             format: raftwerk_disk::identity::FORMAT,
             cluster: cluster.to_string(),

@@ -21,13 +21,13 @@ pub struct HandOverFlags {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    reach: ClientFlags,
+    client_flags: ClientFlags,
 }
 
 /// Builds a change from the current range map, prints its impact on clients, applies it and waits
 /// for the migration.
 pub fn run(flags: &HandOverFlags, build_change: impl FnOnce(&RangeMap) -> RangeChange) -> ExitCode {
-    crate::cli::ask(&flags.reach, Kind::Change, async |endpoints| {
+    crate::cli::ask(&flags.client_flags, Kind::Change, async |endpoints| {
         let before = look(endpoints).await?;
         let mut change = build_change(&before.map);
         let plan = plan::validate(endpoints, &before, &change).await?;
@@ -85,8 +85,8 @@ pub async fn settled(endpoints: &Endpoints) -> Result<RangeMap, Failure> {
 }
 
 /// `range abort`.
-pub fn abort(reach: &ClientFlags) -> ExitCode {
-    crate::cli::ask(reach, Kind::Change, async |endpoints| {
+pub fn abort(client_flags: &ClientFlags) -> ExitCode {
+    crate::cli::ask(client_flags, Kind::Change, async |endpoints| {
         let before = look(endpoints).await?;
         if before.map.hand_over.is_none() {
             complain("no key migration is in progress");

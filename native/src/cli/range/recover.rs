@@ -1,6 +1,7 @@
-//! `range recover`: gives a range that has lost its majority a new group, and restores its keys there.
+//! `range recover`: replaces the group of a range that has lost quorum, and restores its keys.
 //!
-//! The procedure is `raftwerk_disk::recover::range`. This file supplies its requests, files and messages.
+//! The procedure is in `raftwerk_disk::recover::range`. This file implements its requests, files
+//! and messages.
 
 use super::list::figures;
 use super::{look, naming};
@@ -45,8 +46,8 @@ it with --from and the saved file, which is then the only copy.
 Keys within the range's current bounds are restored, even from a cluster backup that predates a split
 or merge. Keys that are migrating into the range are taken from the source range.";
 
-/// A lost node that gives no answer within this time is silent for this command, too.
-const PROBE: Duration = Duration::from_secs(2);
+/// A node that does not respond within this time counts as down.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Flags of `raftwerk range recover`.
 #[derive(Debug, Args)]
@@ -74,16 +75,16 @@ pub struct RecoverFlags {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    pub reach: ClientFlags,
+    pub client_flags: ClientFlags,
 }
 
 /// `range recover NAME`.
 pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Failure> {
     let name = &flags.name;
     if name == MAIN {
-        let why =
+        let message =
             "main is recovered offline with `raftwerk recover DIR`; see `raftwerk help recover`";
-        return Err(refused(why.to_string()));
+        return Err(rejected(message.to_string()));
     }
     let data = match &flags.from {
         Some(path) => Data::Backup(BackupFile::open(path)?),
@@ -108,7 +109,7 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     };
     let result = range::recover(&mut recovery, &view, range, &data).await;
     let mut output = result.map_err(|error| match error {
-        Error::Rejected(why) => refused(why),
+        Error::Rejected(message) => rejected(message),
         Error::BoundsChanged => {
             recovery.interrupted("a concurrent key migration changed the range's bounds")
         }
@@ -134,16 +135,17 @@ struct Recovery<'a> {
 
 impl Recovery<'_> {
     fn url(&self, node: u64) -> &str {
-        let member = self.cluster.members.iter().find(|it| it.id == node);
+        let member = self.cluster.members.iter().find(|found| found.id == node);
         member.expect("it was listed").url.trim_end_matches('/')
     }
 
-    fn interrupted(&self, why: &str) -> Failure {
-        let (why, name) = (why.lines().next().unwrap_or_default(), &self.range.name);
+    fn interrupted(&self, message: &str) -> Failure {
+        let message = message.lines().next().unwrap_or_default();
+        let name = &self.range.name;
         let file = self.file.as_ref();
         let keys = file.map_or("--empty".to_string(), |file| format!("--from {file}"));
         Failure::unknown(format!(
-            "{why}\nThe recovery was interrupted. To complete it, run `raftwerk range recover {name} {keys}`"
+            "{message}\nThe recovery was interrupted. To complete it, run `raftwerk range recover {name} {keys}`"
         ))
     }
 }
@@ -157,15 +159,15 @@ impl Driver for Recovery<'_> {
 
     async fn members(&mut self) -> Result<Vec<u64>, Failure> {
         self.cluster = status(self.to).await?;
-        Ok(self.cluster.members.iter().map(|it| it.id).collect())
+        Ok(self.cluster.members.iter().map(|found| found.id).collect())
     }
 
     async fn is_running(&mut self, node: u64) -> bool {
         let url = format!("{}/v1/cluster", self.url(node));
-        let response = self.to.ask_one(&url, PROBE).await;
-        let status = response.ok().and_then(|it| read::<Status>(&it).ok());
-        status.is_some_and(|it| {
-            it.node == node && it.cluster == self.cluster.cluster && it.outside.is_none()
+        let response = self.to.ask_one(&url, PROBE_TIMEOUT).await;
+        let status = response.ok().and_then(|found| read::<Status>(&found).ok());
+        status.is_some_and(|found| {
+            found.node == node && found.cluster == self.cluster.cluster && found.outside.is_none()
         })
     }
 
@@ -203,17 +205,17 @@ impl Driver for Recovery<'_> {
 
     fn accept(&mut self, loss: Loss) -> Result<(), Failure> {
         let loss = match loss {
-            Loss::Unsaved(node, why) => {
-                format!("the replica on node {node} cannot be saved: {why}")
+            Loss::Unsaved(node, message) => {
+                format!("the replica on node {node} cannot be saved: {message}")
             }
             Loss::Damaged(node, lost) => format!("the log of node {node} is damaged: {lost}"),
-            Loss::Missing(keys) => lacking(&self.range.name, keys, self.data),
+            Loss::Missing(keys) => missing_keys_message(&self.range.name, keys, self.data),
         };
         if !self.flags.accept_loss {
-            let why = format!(
+            let message = format!(
                 "{loss}. Nothing was changed; add --accept-loss to continue with the remaining data"
             );
-            return Err(Failure::new("damaged", why));
+            return Err(Failure::new("damaged", message));
         }
         complain(&format!("LOST: {loss}."));
         Ok(())
@@ -224,7 +226,7 @@ impl Driver for Recovery<'_> {
         node: u64,
         source_of: Option<&HandOver>,
     ) -> Result<Saved<PathBuf>, Failure> {
-        let at_node = |to: &Endpoints| to.only(self.url(node), to.patience());
+        let at_node = |endpoints: &Endpoints| endpoints.only(self.url(node), endpoints.patience());
         let Some(migration) = source_of else {
             let file = file_for(&self.range.name, node, self.flags)?;
             return Ok(save_one(&at_node(&self.named), node, "", file).await);
@@ -241,8 +243,8 @@ impl Driver for Recovery<'_> {
                 counted(migration.keys, "key")
             )),
             Ok(_) => {}
-            Err(why) => complain(&format!(
-                "The replica of {name} on node {node} cannot be saved: {why}"
+            Err(err) => complain(&format!(
+                "The replica of {name} on node {node} cannot be saved: {err}"
             )),
         }
         Ok(saved)
@@ -266,12 +268,13 @@ impl Driver for Recovery<'_> {
         plan: &Plan<'_, BackupFile>,
         copies: &LeaseCopies,
     ) -> Result<BackupFile, Failure> {
-        BackupFile::of_plan(&self.range.name, plan, copies).map_err(|why| unreadable(&why))
+        BackupFile::of_plan(&self.range.name, plan, copies).map_err(|err| unreadable(&err))
     }
 
     async fn replace_group(&mut self) -> Result<RangeMap, Failure> {
         let interrupted = |failure: Failure| self.interrupted(&failure.detail);
-        let (named, path) = (self.named.repeating(), "/v1/restore?do=recover");
+        let named = self.named.repeating();
+        let path = "/v1/restore?do=recover";
         let (url, _) = match named.ask(Method::POST, path, Bytes::new()).await {
             Err(failure) if failure.answer.is_some_and(|kind| kind.status() < 500) => {
                 return Err(failure);
@@ -288,12 +291,12 @@ impl Driver for Recovery<'_> {
         migration: Option<u64>,
     ) -> Result<Output, Failure> {
         let interrupted = |failure: Failure| self.interrupted(&failure.detail);
-        let begun = Restore::begin(&self.named, &store, migration).await;
-        let Ok(restore) = begun.map_err(interrupted)? else {
+        let started = Restore::begin(&self.named, &store, migration).await;
+        let Ok(restore) = started.map_err(interrupted)? else {
             let name = &self.range.name;
-            let why =
+            let message =
                 format!("another client has already written keys to range {name}; they were kept");
-            return Err(Failure::new("not_empty", why));
+            return Err(Failure::new("not_empty", message));
         };
         let completed = restore.complete(&store, NextRevision::Clock).await;
         completed.map_err(interrupted)
@@ -302,7 +305,7 @@ impl Driver for Recovery<'_> {
 
 /// Shows what would reveal a wrong backup: its key count next to the survivor's, and its cluster.
 async fn compare_backup(
-    to: &Endpoints,
+    endpoints: &Endpoints,
     name: &str,
     file: &BackupFile,
     planner: &Planner<'_, BackupFile>,
@@ -313,18 +316,19 @@ async fn compare_backup(
         keys += 1;
         Ok(())
     });
-    scanned.map_err(|why| unreadable(&why))?;
+    scanned.map_err(|err| unreadable(&err))?;
     let keys = counted(keys, "key");
     let mut line = format!("{} has {keys} for this range.", file.name);
     if has_survivor
-        && let Some(range) = figures(to).await.ranges.iter().find(|range| range.name == name)
+        && let Some(range) = figures(endpoints).await.ranges.iter().find(|range| range.name == name)
         // A replica that has not reported yet also counts as 0.
         && range.keys > 0
     {
         line += &format!(" The surviving replica has {}.", counted(range.keys, "key"));
     }
     complain(&line);
-    let (theirs, ours) = (&file.preamble.head.cluster, status(to).await?.cluster);
+    let theirs = &file.preamble.head.cluster;
+    let ours = status(endpoints).await?.cluster;
     if !theirs.is_empty() && *theirs != ours {
         warn(&format!(
             "{} is from a different cluster, {theirs}; this cluster is {ours}",
@@ -334,12 +338,12 @@ async fn compare_backup(
     Ok(())
 }
 
-/// The range with this name. One that has no interval is never recovered.
+/// Looks up a range by name. A spare group without a key interval cannot be recovered.
 fn range_of<'a>(view: &'a RangesView, name: &str) -> Result<&'a KeyRange, Failure> {
     view.map.named(name).ok_or_else(|| {
         let spare = view.map.groups().find(|range| range.name == name);
         let advice = spare.and_then(|spare| view.advice(spare));
-        refused(advice.unwrap_or_else(|| format!("there is no range {name}")))
+        rejected(advice.unwrap_or_else(|| format!("there is no range {name}")))
     })
 }
 
@@ -348,9 +352,9 @@ fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Fail
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let file = format!("{name}-node{node}-{}.backup", time.as_millis());
     let file = flags.save_to.join(file);
-    // This is no fault of the survivor, so --accept-loss must not give up its keys.
+    // A local file error is not the survivor's fault, so `--accept-loss` must not override it.
     if let Err(Failure { detail, .. }) = begin(&file, false) {
-        return Err(refused(format!(
+        return Err(rejected(format!(
             "{detail}. Use --save-to to choose a directory for the surviving replicas"
         )));
     }
@@ -363,31 +367,37 @@ async fn save_one(at: &Endpoints, node: u64, query: &str, file: PathBuf) -> Save
     let saved = save(&accepting_all(at), &path, &file, false).await;
     let (head, ..) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
     if head.node != node {
-        // Its name would mislead.
+        // Remove the file, because its name has the wrong node ID.
         let _ = std::fs::remove_file(file);
         return Err(ReplicaUnavailable(format!(
             "the response came from node {}",
             head.node
         )));
     }
-    let (keys, place) = (counted(head.keys, "key"), file.display());
-    complain(&format!("Saved {keys} of node {node} to {place}."));
+    let keys = counted(head.keys, "key");
+    let file_name = file.display();
+    complain(&format!("Saved {keys} of node {node} to {file_name}."));
     Ok((head, file))
 }
 
-async fn status(to: &Endpoints) -> Result<Status, Failure> {
-    read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)
+async fn status(endpoints: &Endpoints) -> Result<Status, Failure> {
+    read(
+        &endpoints
+            .ask(Method::GET, "/v1/cluster", Bytes::new())
+            .await?
+            .1,
+    )
 }
 
-/// Why keys may be missing in these intervals, and how to get them.
-fn lacking(name: &str, missing: &[Keys], data: &Data<BackupFile>) -> String {
+/// Explains why keys may be missing in these intervals, and how to keep them.
+fn missing_keys_message(name: &str, missing: &[Keys], data: &Data<BackupFile>) -> String {
     let missing = Vec::from_iter(missing.iter().map(Keys::to_string)).join(" and ");
-    let why = match data {
+    let message = match data {
         Data::Backup(file) => format!("{} is not known to hold them", file.name),
         _ => "no reachable replica is known to hold them all".to_string(),
     };
     format!(
-        "range {name} may lack keys in {missing}: they were migrated to it, and {why}. To keep \
+        "range {name} may lack keys in {missing}: they were migrated to it, and {message}. To keep \
          them, start a failed node, or pass a full cluster backup with --from"
     )
 }
@@ -414,7 +424,7 @@ fn add_stores<'a>(
         planner.add_backup(head, file, &file.ranges);
     }
     if planner.plan().stores().next().is_none() {
-        return Err(refused(format!(
+        return Err(rejected(format!(
             "{} is not a complete backup of range {}; `raftwerk inspect` shows its contents",
             file.name, range.name
         )));
@@ -422,13 +432,13 @@ fn add_stores<'a>(
     Ok(())
 }
 
-fn unreadable(why: &Bad) -> Failure {
+fn unreadable(message: &Bad) -> Failure {
     Failure::new(
         "backup",
-        format!("cannot combine the keys: {why}. Nothing was changed"),
+        format!("cannot combine the keys: {message}. Nothing was changed"),
     )
 }
 
-fn refused(why: String) -> Failure {
-    Failure::new("not_possible", format!("{why}. Nothing was changed"))
+fn rejected(message: String) -> Failure {
+    Failure::new("not_possible", format!("{message}. Nothing was changed"))
 }

@@ -25,7 +25,7 @@ pub enum Exposure {
 
 impl Exposure {
     /// Compares the backup with the cluster.
-    pub async fn of(to: &Endpoints, file: &BackupFile) -> Result<Exposure, Failure> {
+    pub async fn of(endpoints: &Endpoints, file: &BackupFile) -> Result<Exposure, Failure> {
         let exposure = if file.enables_authentication() || file.preamble.head.protected {
             Exposure::Public
         } else if file.records_protection() {
@@ -33,7 +33,7 @@ impl Exposure {
         } else {
             Exposure::Unknown
         };
-        match access::is_enabled(&to.in_range(None)).await {
+        match access::is_enabled(&endpoints.in_range(None)).await {
             Ok(true) => Ok(Exposure::Unchanged),
             // The first release has no authentication.
             Err(failure) if failure.answer != Some(ErrorKind::NoSuchPath) => Err(failure),

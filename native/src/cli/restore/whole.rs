@@ -1,8 +1,9 @@
-//! Restores everything in a backup to a cluster without keys, by the steps of `POST /v1/restore`.
+//! A full restore to an empty cluster, through the steps of `POST /v1/restore`.
 //!
-//! Each step may be repeated, and the cluster shows nothing before the last one. A restore that is run
-//! again starts from the beginning, and discards what the earlier one has sent. Only if that has put the
-//! keys of some ranges in force, it repeats all steps under the earlier id, which those ranges skip.
+//! Each step is idempotent, and no data is visible before the last one. A rerun starts from the
+//! beginning and discards what was sent before. The exception is when some ranges have already
+//! activated their keys: the rerun then repeats all steps under the earlier ID, and those ranges
+//! skip them.
 
 use crate::cli::backup::BackupFile;
 use crate::cli::endpoints::{Endpoints, not_understood, read};
@@ -21,11 +22,11 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Bytes of keys or leases in one piece, unless a single one has more. A node applies a piece in one go.
-const PIECE_BYTES: u64 = 512 << 10;
+/// The target size of one chunk of keys or leases. A node applies each chunk atomically.
+const CHUNK_BYTES: u64 = 512 << 10;
 
 /// What to do after an interruption.
-const AGAIN: &str =
+const RERUN_ADVICE: &str =
     "To complete it, run the command again; to cancel it, run `raftwerk restore --abort`";
 
 const LONG_REVISIONS: &str = "warning: revisions continue above 10^14, because an older version may \
@@ -38,7 +39,7 @@ const AHEAD_OF_CLOCK: &str = "warning: the revisions are ahead of this host's cl
 /// Where the revisions of a restored store continue.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum NextRevision {
-    /// Above any that the lost cluster can have reached.
+    /// Above any revision that the lost cluster can have reached.
     Clock,
     /// Directly after the backup.
     Seamless,
@@ -46,7 +47,7 @@ pub enum NextRevision {
     Chosen(u64),
 }
 
-/// A restore that has begun.
+/// A full restore in progress.
 pub struct Restore {
     to: Endpoints,
     id: u64,
@@ -54,7 +55,7 @@ pub struct Restore {
     lead: u64,
 }
 
-/// Why a cluster cannot take a whole backup. Nothing was changed.
+/// Why a cluster cannot accept a full restore. Nothing was changed.
 pub enum Obstacle {
     /// It has keys, or ranges that the backup lacks.
     NotEmpty,
@@ -63,28 +64,29 @@ pub enum Obstacle {
 }
 
 impl Restore {
-    /// Begins a restore, if the cluster can take a whole backup. That adds the ranges which it lacks.
-    /// `hand_over` is one in progress whose keys the file includes.
+    /// Starts a full restore if the cluster can accept one, and creates the ranges that it lacks.
+    /// `hand_over` is the ID of a migration in progress whose keys the file includes.
     pub async fn begin(
         to: &Endpoints,
         file: &BackupFile,
         hand_over: Option<u64>,
     ) -> Result<Result<Restore, Obstacle>, Failure> {
         let random = new_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
-        let (to, head) = (to.repeating(), &file.preamble.head);
+        let to = to.repeating();
+        let head = &file.preamble.head;
         let id = head.restore_id(random);
         let mut restore = Restore { to, id, lead: 0 };
-        let ranges = piece(head.ranges.clone(), Vec::new(), 0);
+        let ranges = metadata_chunk(head.ranges.clone(), Vec::new(), 0);
         let begin = hand_over.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
         let Err(failure) = restore.step(&begin, ranges).await else {
             return Ok(Ok(restore));
         };
-        let why = match failure.answer {
+        let message = match failure.answer {
             Some(ErrorKind::NotEmpty) => return Ok(Err(Obstacle::NotEmpty)),
             Some(ErrorKind::NotPossible) => {
                 let earlier = unfinished(&restore.to).await?;
-                let own = earlier.filter(|id| *id == head.restore_id(*id));
-                restore.id = own.ok_or(failure)?;
+                let same_backup = earlier.filter(|id| *id == head.restore_id(*id));
+                restore.id = same_backup.ok_or(failure)?;
                 return Ok(Ok(restore));
             }
             Some(ErrorKind::NoSuchPath) if has_keys(&restore.to).await? => {
@@ -100,15 +102,15 @@ impl Restore {
                 return Err(interrupted(
                     failure,
                     "Some ranges may have been created",
-                    AGAIN,
+                    RERUN_ADVICE,
                 ));
             }
             _ => return Err(failure),
         };
-        Ok(Err(Obstacle::TooOld(why.to_string())))
+        Ok(Err(Obstacle::TooOld(message.to_string())))
     }
 
-    /// Sends the backup, and puts it in force.
+    /// Uploads the backup and activates it.
     pub async fn complete(
         mut self,
         file: &BackupFile,
@@ -122,7 +124,7 @@ impl Restore {
             interrupted(
                 failure,
                 "The cluster appears empty and rejects writes",
-                AGAIN,
+                RERUN_ADVICE,
             )
         })?;
         let head = &Head {
@@ -137,22 +139,23 @@ impl Restore {
             NextRevision::Seamless => revision.saturating_add(1),
             NextRevision::Chosen(chosen) => chosen,
         };
-        let (wanted, mut ranges) = (next(head.revision), head.ranges.clone());
+        let wanted = next(head.revision);
+        let mut ranges = head.ranges.clone();
         for range in &mut ranges {
             range.revision = next(range.revision);
         }
-        let last = piece(ranges, file.preamble.users.clone(), clock.lead_of(head));
+        let last = metadata_chunk(ranges, file.preamble.users.clone(), clock.lead_of(head));
         let finish = format!("finish&keys={}&revision={wanted}", head.keys);
         let finished = self.step(&finish, last).await;
         let revision = finished.map_err(|failure| {
             let state = "It may have completed anyway; check whether the cluster has keys. You \
                          may need credentials from the backup";
-            interrupted(failure, state, AGAIN)
+            interrupted(failure, state, RERUN_ADVICE)
         })?;
         let users = file.users.as_ref().map_or(0, |access| access.users.len());
         let leases = count_leases(file);
         let keys = head.all_keys();
-        let goes_on = match head.ranges.len() {
+        let subject = match head.ranges.len() {
             0 if head.range.is_empty() => "the cluster".to_string(),
             0 => "the store".to_string(),
             ranges => format!("ranges: {ranges}; main"),
@@ -162,7 +165,7 @@ impl Restore {
                 "users": users, "ranges": head.ranges.len(), "new_revision": revision }),
             format!(
                 "wrote {keys} of {keys} keys (revision {}) with {} and {}; \
-                 {goes_on} goes on at revision {revision}",
+                 {subject} goes on at revision {revision}",
                 head.revision,
                 counted(leases, "lease"),
                 counted(users, "user")
@@ -185,10 +188,8 @@ impl Restore {
     /// The highest revision in the backup, in the scheduled backups next to it, or in the other groups of a
     /// single range's cluster. A key migration may have carried it into any group.
     async fn highest_known(&self, file: &BackupFile) -> Result<u64, Failure> {
-        let (head, path) = (
-            &file.preamble.head,
-            Path::new(&file.name).canonicalize().ok(),
-        );
+        let head = &file.preamble.head;
+        let path = Path::new(&file.name).canonicalize().ok();
         let dir = path.as_deref().and_then(Path::parent);
         let saved = dir
             .map_or(0, BackupSchedule::highest_revision_in)
@@ -203,7 +204,7 @@ impl Restore {
         Ok(ranges.fold(saved.max(status.revision), u64::max))
     }
 
-    /// Sends all stores. Every range refuses writes before the first key travels.
+    /// Uploads all stores. Every range is made to reject writes before the first key is sent.
     async fn add_all(&mut self, file: &BackupFile) -> Result<(), Failure> {
         let mut ranges = Vec::new();
         for store in &file.ranges {
@@ -218,14 +219,15 @@ impl Restore {
         self.add(file).await
     }
 
-    /// Sends the leases and the keys. Each piece is a small backup.
+    /// Uploads the leases and keys. Each chunk is encoded as a small backup.
     async fn add(&mut self, file: &BackupFile) -> Result<(), Failure> {
-        let changed = |why: Bad| Failure::new("backup", format!("{}: {why}", file.name));
+        let read_error = |message: Bad| Failure::new("backup", format!("{}: {message}", file.name));
         let mut progress = Progress::new("restore", "keys", file.preamble.head.keys);
-        let (mut reader, mut sent) = (file.read().map_err(changed)?, 0);
+        let mut reader = file.read().map_err(read_error)?;
+        let mut sent = 0;
         let items = std::iter::from_fn(|| reader.next_key().transpose());
-        for chunk in import_chunks(&file.preamble.leases, items, PIECE_BYTES) {
-            let (leases, items) = chunk.map_err(changed)?;
+        for chunk in import_chunks(&file.preamble.leases, items, CHUNK_BYTES) {
+            let (leases, items) = chunk.map_err(read_error)?;
             let preamble = Preamble {
                 leases,
                 ..Preamble::default()
@@ -237,12 +239,20 @@ impl Restore {
         Ok(())
     }
 
-    /// Takes a step, and returns the revision of the cluster.
+    /// Executes one step and returns the cluster's revision.
     async fn step(&mut self, step: &str, body: Vec<u8>) -> Result<u64, Failure> {
         let path = format!("/v1/restore?id={}&do={step}", self.id);
-        let (url, answer) = self.to.ask(Method::POST, &path, body.into()).await?;
+        let (url, response) = self.to.ask(Method::POST, &path, body.into()).await?;
         self.to = self.to.first(url);
-        let number = |name: &str| answer.headers.get(name)?.to_str().ok()?.parse::<u64>().ok();
+        let number = |name: &str| {
+            response
+                .headers
+                .get(name)?
+                .to_str()
+                .ok()?
+                .parse::<u64>()
+                .ok()
+        };
         self.lead = self.lead.max(number(HEADER_REVISION_LEAD).unwrap_or(0));
         number(HEADER_REVISION).ok_or_else(|| not_understood("it has no revision"))
     }
@@ -255,8 +265,8 @@ fn count_leases(file: &BackupFile) -> usize {
     BTreeSet::from_iter(shared).len() + leases().filter(|lease| lease.copies.is_none()).count()
 }
 
-/// A piece without keys.
-fn piece(ranges: Vec<SavedRange>, users: Vec<u8>, lead: u64) -> Vec<u8> {
+/// Encodes a chunk that has only metadata.
+fn metadata_chunk(ranges: Vec<SavedRange>, users: Vec<u8>, lead: u64) -> Vec<u8> {
     let head = Head {
         lead,
         ranges,
@@ -271,13 +281,13 @@ fn piece(ranges: Vec<SavedRange>, users: Vec<u8>, lead: u64) -> Vec<u8> {
 }
 
 /// `restore --abort`.
-pub async fn abort(to: &Endpoints) -> Result<Output, Failure> {
-    let to = to.repeating();
+pub async fn abort(endpoints: &Endpoints) -> Result<Output, Failure> {
+    let endpoints = endpoints.repeating();
     let path = "/v1/restore?do=abort";
-    if let Err(mut failure) = to.ask(Method::POST, path, Bytes::new()).await {
+    if let Err(mut failure) = endpoints.ask(Method::POST, path, Bytes::new()).await {
         // Ranges are aborted one by one, so some may have been.
         if failure.answer.is_some_and(|kind| kind.status() >= 500) {
-            failure.unknown |= !range::look(&to)
+            failure.unknown |= !range::look(&endpoints)
                 .await
                 .is_ok_and(|view| view.map.ranges.is_empty());
         }
@@ -288,28 +298,30 @@ pub async fn abort(to: &Endpoints) -> Result<Output, Failure> {
 }
 
 /// The id of the restore that was interrupted, if there is one.
-pub async fn unfinished(to: &Endpoints) -> Result<Option<u64>, Failure> {
-    let (_, answer) = to
+pub async fn unfinished(endpoints: &Endpoints) -> Result<Option<u64>, Failure> {
+    let (_, response) = endpoints
         .ask(Method::POST, "/v1/restore?do=find", Bytes::new())
         .await?;
-    let id = answer.headers.get(HEADER_RESTORE);
+    let id = response.headers.get(HEADER_RESTORE);
     Ok(id.and_then(|text| text.to_str().ok()?.parse().ok()))
 }
 
 /// Whether a list returns any key.
-pub async fn has_keys(to: &Endpoints) -> Result<bool, Failure> {
-    let (_, answer) = to.ask(Method::GET, "/v1/kv?limit=1", Bytes::new()).await?;
-    Ok(!read::<ListPage>(&answer)?.items.is_empty())
+pub async fn has_keys(endpoints: &Endpoints) -> Result<bool, Failure> {
+    let (_, response) = endpoints
+        .ask(Method::GET, "/v1/kv?limit=1", Bytes::new())
+        .await?;
+    Ok(!read::<ListPage>(&response)?.items.is_empty())
 }
 
 fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
-    let why = format!(
+    let message = format!(
         "{}\nThe restore was interrupted. {state}. {remedy}",
         failure.detail
     );
     Failure {
         unknown: true,
-        ..Failure::new("partly_restored", why)
+        ..Failure::new("partly_restored", message)
     }
 }
 

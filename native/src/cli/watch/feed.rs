@@ -1,5 +1,5 @@
-//! A watch that outlives its node: when the stream ends or falls silent, it is opened again after
-//! the last whole revision, at whichever endpoint answers.
+//! A watch that survives node failures. When its stream ends or goes silent, it reconnects to any
+//! endpoint and resumes after the last complete revision.
 
 use crate::cli::endpoints::{Endpoints, PAUSE, not_understood};
 use crate::cli::output::Failure;
@@ -10,24 +10,25 @@ use raftwerk_wire::client::HEADER_REVISION;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
 use tokio::time::sleep;
 
-/// The revisions of a watch, each once and in order.
+/// Yields a watch's revisions in order, each exactly once.
 pub struct Feed<'a> {
     to: &'a Endpoints,
     /// All parameters except `from`.
     query: String,
-    /// The next revision; 0 until a node has reported where a watch without a start begins.
+    /// The next revision, or 0 until a node reports the current one.
     from: u64,
     /// The revision of the store when the watch was first opened.
     opened_at: Option<u64>,
-    /// In a watch over ranges: the id of the last event, and whether that ended the past.
+    /// For a multi-range watch: the last event ID, and whether that event ended the replay of
+    /// history.
     covered: Option<(String, bool)>,
     stream: Option<(ResponseStream, EventReader)>,
-    /// The unread events of one piece of the stream.
+    /// The remaining events of the last chunk.
     events: std::vec::IntoIter<WatchEvent>,
 }
 
 impl<'a> Feed<'a> {
-    /// A watch with these parameters, from a revision on; 0: from now on.
+    /// Creates a watch from revision `from`. 0 means the next revision.
     pub fn new(to: &'a Endpoints, query: String, from: u64) -> Feed<'a> {
         Feed {
             to,
@@ -40,7 +41,7 @@ impl<'a> Feed<'a> {
         }
     }
 
-    /// Whether everything was returned that had happened when the watch began.
+    /// Whether all events up to the time when the watch was opened have been returned.
     pub fn has_caught_up(&self) -> bool {
         match &self.covered {
             Some((_, is_last)) => *is_last,
@@ -55,7 +56,8 @@ impl<'a> Feed<'a> {
     pub async fn next(&mut self) -> Result<WatchUpdate, Failure> {
         loop {
             for event in self.events.by_ref() {
-                // If the reason for an end lasts, the next request is refused with it.
+                // Ignore end events. If their cause persists, reconnecting fails with the same
+                // error.
                 if let WatchEvent::Update(update) = event {
                     self.from = update.revision.saturating_add(1);
                     self.covered = update
@@ -69,8 +71,8 @@ impl<'a> Feed<'a> {
                 self.open().await?;
                 continue;
             };
-            if let Ok(Some(piece)) = stream.next().await {
-                let events = reader.feed(&piece);
+            if let Ok(Some(chunk)) = stream.next().await {
+                let events = reader.feed(&chunk);
                 self.events = events
                     .map_err(|err| Failure::new("bad_answer", err.to_string()))?
                     .into_iter();
@@ -84,7 +86,7 @@ impl<'a> Feed<'a> {
     async fn open(&mut self) -> Result<(), Failure> {
         let path = format!("/v1/watch?{}&from={}", self.query, self.from);
         let mut to = self.to.clone();
-        // Unlike `from`, an id keeps its meaning when a range takes the keys over.
+        // Unlike `from`, an event ID stays valid when the keys migrate to another range.
         let id = self.covered.clone().map(|(id, _)| id);
         let id = id.or(self.opened_at.map(|_| (self.from - 1).to_string()));
         if let Some(id) = id {
@@ -95,7 +97,7 @@ impl<'a> Feed<'a> {
         if stream
             .headers
             .get("content-type")
-            .is_none_or(|form| form != EVENT_STREAM)
+            .is_none_or(|content_type| content_type != EVENT_STREAM)
         {
             return Err(not_understood("expected an event stream"));
         }

@@ -14,7 +14,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use tokio::time::timeout;
 
-/// The node that misses messages. It never stops believing in its leaders.
+/// The node that misses messages. Its long election timeout keeps it following its leaders.
 pub const BEHIND: u64 = 3;
 /// Has the key `secret` in each group.
 const LEASE: i64 = 7;
@@ -71,7 +71,7 @@ impl Group {
         for group in &GROUPS {
             let client = group.client(cluster, BEHIND, ROOT);
             let path = format!("/v1/kv?prefix={}&read=follower", group.own);
-            wait_until(|| client.get(&path), |it| it.status == 200).await;
+            wait_until(|| client.get(&path), |entry| entry.status == 200).await;
         }
         let cut = json!({"fault": "cut", "from": self.leader, "to": BEHIND});
         done(cluster, self.leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
@@ -122,13 +122,11 @@ pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     )
     .await;
     for group in &GROUPS {
-        let (client, to) = (
-            group.client(&cluster, 1, ""),
-            json!({"to": group.leader}).to_string(),
-        );
+        let client = group.client(&cluster, 1, "");
+        let to = json!({"to": group.leader}).to_string();
         wait_until(
             || client.post("/v1/cluster/transfer", &to),
-            |it| it.status == 200,
+            |entry| entry.status == 200,
         )
         .await;
         group.grant(&cluster, LEASE).await;
@@ -183,7 +181,7 @@ impl Outcome {
             "invalid auth token",
             "user name is empty",
         ];
-        match rejections.iter().any(|words| text.contains(words)) {
+        match rejections.iter().any(|needle| text.contains(needle)) {
             true => Outcome::Rejected,
             false if text.contains("timed out") || text.contains("no leader") => {
                 Outcome::Unavailable
@@ -229,7 +227,8 @@ fn requests(
     let mut all = Vec::new();
     for group in &GROUPS {
         let client = group.client(cluster, BEHIND, user);
-        for (route, request, modes, _) in ROUTES.iter().filter(|it| selected.contains(&it.3)) {
+        for (route, request, modes, _) in ROUTES.iter().filter(|entry| selected.contains(&entry.3))
+        {
             let request = request
                 .replace("KEY", group.own)
                 .replace("LEASE", &lease.to_string());
@@ -275,7 +274,11 @@ async fn assert_rejected(
         finished.set(finished.get() + 1);
         // A node that cannot confirm the state in time may say so instead.
         if outcome == Outcome::Unavailable {
-            outcome = wait_until(|| request.send(client), |it| *it != Outcome::Unavailable).await;
+            outcome = wait_until(
+                || request.send(client),
+                |entry| *entry != Outcome::Unavailable,
+            )
+            .await;
         }
         let group = client.headers.get("raftwerk-range");
         (outcome != Outcome::Rejected).then(|| format!("{request:?} in {group:?}: {outcome:?}"))
@@ -286,7 +289,7 @@ async fn assert_rejected(
 }
 
 async fn assert_all_are_listed(cluster: &Cluster) {
-    let listed = BTreeSet::from_iter(ROUTES.iter().map(|it| it.0.to_string()));
+    let listed = BTreeSet::from_iter(ROUTES.iter().map(|entry| entry.0.to_string()));
     let mut served = BTreeSet::new();
     for path in raftwerk_api::all_paths() {
         let target = path
@@ -296,7 +299,7 @@ async fn assert_all_are_listed(cluster: &Cluster) {
         let allowed = response
             .headers
             .get("allow")
-            .map_or("ANY", |it| it.to_str().unwrap());
+            .map_or("ANY", |entry| entry.to_str().unwrap());
         let allowed = allowed.split(',').filter(|method| *method != "HEAD");
         served.extend(allowed.map(|method| format!("{method} {path}")));
     }
@@ -305,7 +308,7 @@ async fn assert_all_are_listed(cluster: &Cluster) {
         [""; 0],
         "update ROUTES"
     );
-    let listed = BTreeSet::from_iter(methods("k", 1).iter().map(|it| path_of(it.0)));
+    let listed = BTreeSet::from_iter(methods("k", 1).iter().map(|entry| path_of(entry.0)));
     let missing = raftwerk_api::etcd::method_paths().filter(|path| !listed.contains(path));
     assert_eq!(Vec::from_iter(missing), [""; 0], "update `methods`");
 }
@@ -313,7 +316,8 @@ async fn assert_all_are_listed(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_route_or_method_is_authorized_by_outdated_state() {
     use Needs::{LeaseKeys, LocalPermission, Permission, PermissionIfKnown, User};
-    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    let cluster = &sharded().await;
+    let main = &GROUPS[0];
     assert_all_are_listed(cluster).await;
 
     main.cut(cluster).await;
@@ -409,8 +413,8 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
     // The watches share one read of `main`, and the renewal makes another.
     main.heal(cluster, 2, &Cell::new(0)).await;
 
-    while let Some(piece) = http.next().await.unwrap() {
-        assert!(!String::from_utf8_lossy(&piece).contains("hidden"));
+    while let Some(chunk) = http.next().await.unwrap() {
+        assert!(!String::from_utf8_lossy(&chunk).contains("hidden"));
     }
     let cancelled: pb::WatchResponse = response(&mut etcd).await;
     assert!(
@@ -425,7 +429,8 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lagging_node_does_not_pass_an_old_password_on() {
-    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    let cluster = &sharded().await;
+    let main = &GROUPS[0];
     change(cluster, json!({"do": "enable"})).await;
     let fault = r#"POST /v1/chaos?everywhere=true {"fault":"restore","from":2,"to":1}"#;
     main.cut(cluster).await;
@@ -469,7 +474,7 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     let anonymous = range.client(cluster, BEHIND, "");
     wait_until(
         || anonymous.get("/v1/kv/r/new?read=stale"),
-        |it| it.status != 404,
+        |entry| entry.status != 404,
     )
     .await;
     let response = anonymous.get("/v1/kv/r/new?read=follower").await;
@@ -489,13 +494,13 @@ async fn enabling_waits_for_a_range_that_it_cannot_reach() {
     .await;
     let anonymous = GROUPS[1].client(cluster, BEHIND, "");
     let transfer = || anonymous.post("/v1/cluster/transfer", r#"{"to":3}"#);
-    wait_until(transfer, |it| it.status == 200).await;
+    wait_until(transfer, |entry| entry.status == 200).await;
     for (from, to) in [(1, BEHIND), (BEHIND, 1)] {
         let cut = json!({"fault": "cut", "from": from, "to": to});
         cluster.chaos(from, &cut.to_string()).await;
     }
     let read = || anonymous.get("/v1/kv/r/secret");
-    wait_until(read, |it| it.status == 200).await;
+    wait_until(read, |entry| entry.status == 200).await;
     change(cluster, json!({"do": "enable"})).await;
     let response = read().await;
     assert!(

@@ -23,7 +23,7 @@ async fn share(cluster: &Cluster, leases: Range<i64>) {
     let range = in_range(cluster, 1, "");
     wait_until(
         || range.post("/v1/cluster/transfer", r#"{"to":2}"#),
-        |it| it.status == 200,
+        |reply| reply.status == 200,
     )
     .await;
     change(cluster, json!({"do": "enable"})).await;
@@ -40,7 +40,8 @@ fn is_decided(response: &Response) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
-    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    let cluster = &sharded().await;
+    let main = &GROUPS[0];
     share(cluster, 8..10).await;
     let bob = main.client(cluster, 1, &log_in(cluster, "bob").await);
 
@@ -67,7 +68,8 @@ async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
     let (revoked, ()) = tokio::join!(revoke, attach);
     assert_eq!(revoked.status, 403, "{revoked:?}");
     for key in ["m/late", "m/own-8", "m/own/8"] {
-        let (root, path) = ([("authorization", ROOT)], format!("/v1/kv/{key}"));
+        let root = [("authorization", ROOT)];
+        let path = format!("/v1/kv/{key}");
         let root = cluster.client(1).with_headers(&root);
         assert_eq!(wait_until(|| root.get(&path), is_decided).await.status, 200);
     }
@@ -76,7 +78,8 @@ async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_two_conflicting_changes_in_different_groups_one_fails() {
-    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    let cluster = &sharded().await;
+    let main = &GROUPS[0];
     share(cluster, 10..22).await;
     // Each of the two users has one key that the other must not write.
     for (user, role, key) in [("bob", "low", "m/bob"), ("eve", "high", "m/oz")] {
@@ -105,7 +108,9 @@ async fn of_two_conflicting_changes_in_different_groups_one_fails() {
             wait_until(|| eve.put(&path, b""), is_decided)
         )
         .into();
-        let mut classes = responses.each_ref().map(|it| it.status.as_u16() / 100);
+        let mut classes = responses
+            .each_ref()
+            .map(|reply| reply.status.as_u16() / 100);
         classes.sort_unstable();
         assert_eq!(classes, [2, 4], "lease {lease}: {responses:?}");
     }

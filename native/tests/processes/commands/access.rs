@@ -10,7 +10,7 @@ fn as_root(cluster: &Cluster, line: &str) -> String {
     said(cluster, &Vec::from_iter(line.split(' ')))
 }
 
-fn guarded() -> Cluster {
+fn cluster_with_auth() -> Cluster {
     let cluster = Cluster::start(1, &[]);
     for change in ["add-user root a:b", "grant root root", "enable"] {
         as_root(&cluster, &format!("access {change}"));
@@ -19,8 +19,8 @@ fn guarded() -> Cluster {
 }
 
 #[test]
-fn a_user_may_do_what_its_role_permits() {
-    let cluster = guarded();
+fn user_has_only_its_role_permissions() {
+    let cluster = cluster_with_auth();
     for change in [
         "add-user ada pw",
         "add-role shop",
@@ -50,14 +50,14 @@ fn a_user_may_do_what_its_role_permits() {
 
 #[test]
 fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
-    let cluster = guarded();
+    let cluster = cluster_with_auth();
     for change in ["add-user ada old", "grant ada root"] {
         as_root(&cluster, &format!("access {change}"));
     }
-    let words = ["lock", "job", "--ttl", "8", "--user", "ada:old"];
-    let holder = Running::start(command(&cluster, &[1], &words));
+    let args = ["lock", "job", "--ttl", "8", "--user", "ada:old"];
+    let holder = Running::start(command(&cluster, &[1], &args));
     let key = holder.line();
-    let waiter = Running::start(command(&cluster, &[1], &words));
+    let waiter = Running::start(command(&cluster, &[1], &args));
     wait_blocking("the waiter has joined", || {
         (as_root(&cluster, "list job/").matches("job/").count() == 2).then_some(())
     });
@@ -77,13 +77,13 @@ fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
 
 #[test]
 fn an_election_observer_survives_a_password_change() {
-    let cluster = guarded();
+    let cluster = cluster_with_auth();
     for change in ["add-user ada old", "grant ada root"] {
         as_root(&cluster, &format!("access {change}"));
     }
     as_root(&cluster, "put web/b first");
-    let words = ["elect", "web", "--listen", "--user", "ada:old"];
-    let observer = Running::start(command(&cluster, &[1], &words));
+    let args = ["elect", "web", "--listen", "--user", "ada:old"];
+    let observer = Running::start(command(&cluster, &[1], &args));
     assert_eq!(observer.line(), "first");
     as_root(&cluster, "access set-password ada new");
     as_root(&cluster, "put web/a second");
@@ -126,19 +126,19 @@ async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
     ] {
         for (lease, status) in [(&other, 403), (&own, success)] {
             let path = format!("{path}{lease}");
-            let answer = cluster
+            let response = cluster
                 .client(1)
                 .with_headers(&ada)
                 .send(method.clone(), &path, "")
                 .await;
-            assert_eq!(answer.status, status, "{method} {path}");
+            assert_eq!(response.status, status, "{method} {path}");
         }
     }
 }
 
 #[tokio::test]
 async fn a_node_joins_once_root_has_added_it() {
-    let mut cluster = guarded();
+    let mut cluster = cluster_with_auth();
     let id = cluster.join(1);
     as_root(&cluster, &format!("member add {id} {}", cluster.url(id)));
     as_root(&cluster, "access add-role meanwhile");
@@ -154,11 +154,10 @@ async fn a_node_joins_once_root_has_added_it() {
 
 #[test]
 fn root_backs_up_and_restores_the_longest_value() {
-    let (cluster, folder) = (guarded(), tempfile::tempdir().unwrap());
-    let (file, value) = (
-        folder.path().join("file"),
-        "v".repeat(raftwerk_kv::MAX_LONG_VALUE_BYTES),
-    );
+    let cluster = cluster_with_auth();
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("file");
+    let value = "v".repeat(raftwerk_kv::MAX_LONG_VALUE_BYTES);
     let put = serde_json::json!({"then": [{"do": "put", "key": "long", "value": value}]});
     std::fs::write(&file, put.to_string()).unwrap();
     let mut txn = command(&cluster, &[1], &["txn", "-", "--user", "root:a:b"]);

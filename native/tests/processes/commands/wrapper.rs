@@ -82,9 +82,9 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
     let cluster = started(1);
     let script = "trap '' HUP TERM; sleep 600 & timeout 600 sleep 600 & \
                   (setsid sh -c 'echo started; exec sleep 600' &); wait";
-    for words in WRAPPERS {
+    for args in WRAPPERS {
         for (has_terminal, kills_group) in [(false, false), (false, true), (true, false)] {
-            let wrapper = wrapped(&cluster, &format!("{words} --ttl 600"), script);
+            let wrapper = wrapped(&cluster, &format!("{args} --ttl 600"), script);
             let (job, _keyboard) = start(wrapper, has_terminal);
             assert_eq!(job.line(), "started");
             if kills_group {
@@ -142,10 +142,10 @@ fn a_pipeline_outlives_the_wrapper() {
 #[test]
 fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
     let cluster = started(1);
-    for words in WRAPPERS {
-        let words = format!("{words} --ttl 600");
+    for args in WRAPPERS {
+        let args = format!("{args} --ttl 600");
         let script = "echo $PPID; echo $$; exec sleep 600";
-        let job = in_session(wrapped(&cluster, &words, script), None);
+        let job = in_session(wrapped(&cluster, &args, script), None);
         let holder = pid(&job.line());
         let child = job.line();
         // The holder learns of the job's exit and of the wrapper's signals at the same time.
@@ -231,9 +231,9 @@ fn a_job_that_stops_itself_returns_to_the_shell() {
 #[test]
 fn a_job_with_redirected_input_can_prompt_on_the_terminal() {
     let cluster = started(1);
-    for words in WRAPPERS {
+    for args in WRAPPERS {
         let script = "read answer </dev/tty; echo $answer";
-        let (job, mut keyboard) = on_terminal(wrapped(&cluster, words, script));
+        let (job, mut keyboard) = on_terminal(wrapped(&cluster, args, script));
         // No shell could resume this session, so Ctrl-Z must have no effect.
         keyboard.write_all(b"\x1asecret\n").unwrap();
         assert_eq!(job.line(), "secret");
