@@ -1,7 +1,7 @@
-//! Every node's log, aligned by index, with its commitIndex and the state that it has led to.
+//! Every node's log, aligned by index, with its commitIndex and the resulting state machine.
 //!
 //! Only the columns near the visible ones are rendered. The logs follow the newest entry until the
-//! user scrolls. A hidden table says the same to screen readers.
+//! user scrolls. A hidden table gives screen readers the same information.
 
 pub mod entry;
 mod ghosts;
@@ -30,14 +30,16 @@ use web_sys::Element;
 use yew::prelude::*;
 
 /// From this row height on, a cell has its term on a second line.
-const TWO_LINES: f64 = 36.0;
+const TWO_LINE_MIN_HEIGHT: f64 = 36.0;
 /// Below these column widths, a cell abbreviates its term, and then shows nothing but the term.
-const SHORT_TERM: f64 = 50.0;
-const TERM_ONLY: f64 = 34.0;
+const FULL_TERM_MIN_WIDTH: f64 = 50.0;
+const LABEL_MIN_WIDTH: f64 = 34.0;
 
+/// The Logs panel: one row per node, one column per log index.
 #[function_component]
 pub fn Logs(props: &PanelProps) -> Html {
-    let (frame, scroller) = (use_node_ref(), use_node_ref());
+    let frame = use_node_ref();
+    let scroller = use_node_ref();
     let size = use_size(&frame);
     // The scroll offset that the user chose. `None` follows the newest entry.
     let scrolled = use_state_eq(|| None::<f64>);
@@ -47,13 +49,14 @@ pub fn Logs(props: &PanelProps) -> Html {
     let grid = Grid::new(&props.view, &props.look, size);
     let end = grid.end_offset();
     // A scroll event arrives after its cause, by which time a new entry may have moved the end.
-    let followed = use_mut_ref(|| 0);
+    let auto_scroll_offset = use_mut_ref(|| 0);
     use_effect_with((end, scrolled.is_none()), {
-        let (scroller, followed) = (scroller.clone(), followed.clone());
+        let scroller = scroller.clone();
+        let auto_scroll_offset = auto_scroll_offset.clone();
         move |(end, follows)| {
             if let Some(element) = scroller.cast::<Element>().filter(|_| *follows) {
                 element.set_scroll_left(end.round() as i32);
-                *followed.borrow_mut() = element.scroll_left();
+                *auto_scroll_offset.borrow_mut() = element.scroll_left();
             }
         }
     });
@@ -61,7 +64,7 @@ pub fn Logs(props: &PanelProps) -> Html {
         let scrolled = scrolled.clone();
         move |event: Event| {
             let left = event.target_unchecked_into::<Element>().scroll_left();
-            let is_by_user = scrolled.is_some() || left != *followed.borrow();
+            let is_by_user = scrolled.is_some() || left != *auto_scroll_offset.borrow();
             scrolled.set(
                 Some(f64::from(left)).filter(|left| is_by_user && end - left > grid.pitch / 2.0),
             );
@@ -79,7 +82,8 @@ pub fn Logs(props: &PanelProps) -> Html {
         leader: selected.or(leaders.first()).copied(),
         ghosts: if props.calm { Vec::new() } else { ghosts },
     };
-    let (look, cards) = (&props.look, || props.view.nodes.iter());
+    let look = &props.look;
+    let cards = || props.view.nodes.iter();
     let mut entries = cards()
         .filter_map(|card| card.view.as_ref())
         .flat_map(|node| &node.log.entries);
@@ -93,9 +97,10 @@ pub fn Logs(props: &PanelProps) -> Html {
         props.large.then_some("large"),
         is_about_terms.then_some("by-term"),
         (props.calm || props.caps.reported).then_some("still"),
-        (grid.row < TWO_LINES).then_some("one-line"),
-        (grid.pitch < SHORT_TERM).then_some("short-term"),
-        (look.terms && (grid.pitch < TERM_ONLY || is_about_terms && grid.row < TWO_LINES))
+        (grid.row < TWO_LINE_MIN_HEIGHT).then_some("one-line"),
+        (grid.pitch < FULL_TERM_MIN_WIDTH).then_some("short-term"),
+        (look.terms
+            && (grid.pitch < LABEL_MIN_WIDTH || is_about_terms && grid.row < TWO_LINE_MIN_HEIGHT))
             .then_some("term-only"),
     );
     let style = format!(
@@ -126,7 +131,7 @@ pub fn Logs(props: &PanelProps) -> Html {
                         <div class="log-grid">{ rows.ruler() }{ Html::from_iter(cards().map(|card| rows.entries(card))) }</div>
                     </div>
                 </div>
-                // A real cluster has too many keys, and so has a lesson that only fills logs.
+                // Live clusters, and lessons that only fill logs, have too many keys to list.
                 if !props.caps.reported && look.clients {
                     <div class="log-states">
                         <span class="log-ruler">{ t!("logs.state") }</span>{ Html::from_iter(cards().map(|card| rows.state(card))) }
@@ -152,7 +157,8 @@ fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
             .closest("[data-entry]")
             .ok()??;
         let number = |name: &str| cell.get_attribute(name)?.parse().ok();
-        let (node, index) = (number("data-log")?, number("data-entry")?);
+        let node = number("data-log")?;
+        let index = number("data-entry")?;
         Some(Selection::Entry { node, index })
     };
     Callback::from(move |event| {
@@ -181,7 +187,8 @@ fn legend(props: &PanelProps) -> Html {
 
 /// An overwritten write, struck out. Without it, repaired logs would show no sign of the loss.
 fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
-    let (index, term) = (lost.entry.index, lost.entry.term);
+    let index = lost.entry.index;
+    let term = lost.entry.term;
     let deleted = events.iter().filter_map(|view| match view.event.kind {
         Kind::CutLog {
             at, mine, removed, ..

@@ -22,7 +22,7 @@ use raftwerk_wire::view::{ClusterView, EntryView, EventView, OperationView};
 use std::collections::{BTreeMap, BTreeSet};
 
 const MAX_LINES: usize = 40;
-/// Longer results are cut. The Clients tab shows all of them.
+/// Longer results are truncated. The Clients tab shows them in full.
 const MAX_RESULT_CHARS: usize = 80;
 
 /// One sentence of the feed.
@@ -95,12 +95,12 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
         oldest.is_none_or(|event| *position >= event.step) || sources.events.len() < MAX_LINES
     });
     items.sort_by_key(|(position, _)| *position);
-    // Every follower learns of every commit, so that is told only while it is the latest news.
+    // Every follower learns of every commit, so keep those events only at the end of the feed.
     let is_routine = |item: &Item| matches!(item, Item::Event(at) if is_follower_commit(&sources.events[*at].event.kind));
     let latest = items.iter().rposition(|(_, item)| !is_routine(item));
-    let news = items.split_off(latest.map_or(0, |at| at + 1));
+    let trailing_commits = items.split_off(latest.map_or(0, |at| at + 1));
     items.retain(|(_, item)| !is_routine(item));
-    items.extend(news);
+    items.extend(trailing_commits);
     let is_same = |(_, a): &(u64, Item), (_, b): &(u64, Item)| match (a, b) {
         (Item::Event(a), Item::Event(b)) => {
             shares_sentence(&sources.events[*a].event, &sources.events[*b].event)
@@ -146,6 +146,7 @@ fn is_follower_commit(kind: &Kind) -> bool {
     )
 }
 
+/// Whether two events report the same fact about different nodes, and so can be merged.
 fn shares_sentence(a: &Event, b: &Event) -> bool {
     use Kind::{AcceptedAppend, Committed, GrantedVote};
     let is_alike = match (&a.kind, &b.kind) {
@@ -227,6 +228,7 @@ impl<'a> Narrator<'a> {
         (self.sources.is_notable)(event) && !self.siblings(at).any(is_covered)
     }
 
+    /// Builds the feed line for a non-empty group of items that share a sentence.
     fn line(&self, group: &[(u64, Item)]) -> Line {
         let (position, last) = group[group.len() - 1];
         let line = |time: u64, text: String| Line {
@@ -264,6 +266,7 @@ impl<'a> Narrator<'a> {
         }
     }
 
+    /// A client's display name. It omits the number if only the first client has been used.
     fn client(&self, id: u64) -> String {
         let mut others = self
             .sources
@@ -278,10 +281,12 @@ impl<'a> Narrator<'a> {
         }
     }
 
+    /// The sentence for a client request or an injected fault.
     fn action(&self, action: &Landmark) -> String {
         match &action.what {
             Some(SimAction::Ask { client, node, op }) => {
-                let (client, label) = (self.client(*client), op.label());
+                let client = self.client(*client);
+                let label = op.label();
                 match op {
                     Op::Get { .. } => t!("narration.read_request", client, label, node),
                     _ => t!("narration.write_request", client, label, node),
@@ -302,8 +307,11 @@ impl<'a> Narrator<'a> {
         }
     }
 
+    /// The sentence for a finished operation. Only reads have a `mode`.
     fn result(&self, client: u64, op: &OperationView) -> String {
-        let (client, label, node) = (self.client(client), &op.label, op.node);
+        let client = self.client(client);
+        let label = &op.label;
+        let node = op.node;
         let result = cut(
             op.read
                 .as_ref()
@@ -324,7 +332,10 @@ impl<'a> Narrator<'a> {
         let Event {
             node, term, kind, ..
         } = &self.sources.events[at].event;
-        let (node, term, count, nodes) = (node.0, term.0, nodes.len(), node_list(nodes));
+        let node = node.0;
+        let term = term.0;
+        let count = nodes.len();
+        let nodes = node_list(nodes);
         Some(match kind {
             Kind::StartedElection { .. } => {
                 let waited = self.siblings(at).find_map(|kind| match kind {
@@ -379,7 +390,8 @@ impl<'a> Narrator<'a> {
                 term
             ),
             Kind::AppendedCommand { id, .. } => {
-                let (entry, index) = (self.label(id.index.0, id.term.0), id.index);
+                let entry = self.label(id.index.0, id.term.0);
+                let index = id.index;
                 if self.is_retry(at, *id) {
                     t!("narration.retried", node, entry, index)
                 } else {
@@ -417,12 +429,15 @@ impl<'a> Narrator<'a> {
                 CommitReason::Quorum { matched } => {
                     let entries = self.entries(at, from.0 + 1, to.0);
                     let holders = matched.iter().filter(|(_, index)| index >= to);
-                    let (own, others): (Vec<u64>, _) =
+                    let (leader_ack, others): (Vec<u64>, _) =
                         holders.map(|(id, _)| id.0).partition(|id| *id == node);
                     let names = others.iter().map(|id| format!("S{id}"));
-                    let itself = own.iter().map(|_| t!("narration.itself").to_string());
+                    let itself = leader_ack
+                        .iter()
+                        .map(|_| t!("narration.itself").to_string());
                     let names = Vec::from_iter(names.chain(itself));
-                    let (count, all) = (names.len(), matched.len());
+                    let count = names.len();
+                    let all = matched.len();
                     t!(
                         "narration.committed",
                         node,

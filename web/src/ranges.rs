@@ -1,15 +1,15 @@
-//! The partitioned store on one screen: ranges, nodes, and the decisions that place the one on the other.
+//! The Ranges view of the partitioned store: ranges, nodes and placement decisions.
 //!
-//! It is drawn from a [`RangesView`], which comes from a simulated cluster or from the server. Time,
-//! links, lessons and keys are those of the rest of the page (`app/ranges.rs`).
+//! It renders a [`RangesView`] from a simulated cluster or from the server. Playback, links, lessons
+//! and shortcuts are shared with the rest of the UI (`app/ranges.rs`).
 //!
-//! | file | is |
+//! | module | purpose |
 //! |---|---|
-//! | `ring`, `trips` | the picture, and the writes that travel in it |
-//! | `table`, `lists` | the same in words, and the controls |
-//! | `hand_over` | splitting and merging: the controls, and the progress |
+//! | `ring`, `write_animation` | the diagram and its animated writes |
+//! | `table`, `lists` | the same information as text, and the controls |
+//! | `key_migration` | controls and progress for splits and merges |
 //! | `state`, `simulation`, `views` | the simulated cluster at one tick, as `History` records it, and as the UI shows it |
-//! | `link`, `migration` | `#ranges=` links, saved files, and the conversion of version 1 |
+//! | `link`, `link_v1` | `#ranges=` links, saved files, and the conversion of version 1 |
 //! | `remote` | the ranges of a live cluster |
 //! | `script`, `labels` | the lessons, and sentences in the reader's language |
 
@@ -46,8 +46,8 @@ use state::Write;
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// What each sign in the picture means.
-const SIGNS: &[(&str, &str)] = &[
+/// The catalog keys of each diagram symbol's name and meaning.
+const LEGEND: &[(&str, &str)] = &[
     ("ranges.ring", "ranges.ring-means"),
     ("ranges.arc", "ranges.arc-means"),
     ("ranges.crown", "ranges.crown-means"),
@@ -59,35 +59,35 @@ const SIGNS: &[(&str, &str)] = &[
     ("ranges.colors", "ranges.colors-means"),
 ];
 
-/// The signs, for the help.
+/// The legend for the help dialog.
 pub fn signs() -> Html {
-    let sign = |(name, what): &(&'static str, &'static str)| html! { <><dt>{ text::get(name) }</dt><dd>{ text::get(what) }</dd></> };
-    html! { <>{ for SIGNS.iter().map(sign) }</> }
+    let entry = |(name, meaning): &(&'static str, &'static str)| html! { <><dt>{ text::get(name) }</dt><dd>{ text::get(meaning) }</dd></> };
+    html! { <>{ for LEGEND.iter().map(entry) }</> }
 }
 
-/// What the screen shows of a cluster.
+/// The cluster state that the view renders.
 #[derive(Clone, Default, PartialEq)]
 pub struct Scene {
     view: Rc<RangesView>,
-    /// The nodes. Only the simulator knows whether one runs.
+    /// Each node's ID and condition. The condition is only known in a simulation.
     nodes: Vec<(u64, NodeCondition)>,
     cut_off: Vec<u64>,
     writes: Vec<Write>,
-    /// How long it is until the writes are somewhere else (milliseconds); 0 while time stands still.
+    /// Milliseconds between animation steps, or 0 while paused.
     pace: u32,
-    /// How the cluster is, or why it cannot be shown.
+    /// The cluster's status, or the reason that it cannot be shown.
     status: String,
     is_live: bool,
     /// Size and rate of each range, where a server measures them.
     figures: Vec<RangeFigures>,
 }
 
-/// A figure draws ring and table in the places of stage and logs; the workbench has more.
+/// Which part of the view to render. Lessons show the ring and table in place of the stage and logs.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Portion {
-    /// The picture.
+    /// The key space diagram.
     Ring,
-    /// Which node holds what.
+    /// The replica placement table.
     Table,
     /// Both, with controls and decisions.
     All,
@@ -96,23 +96,23 @@ pub enum Portion {
 /// Props of [`Ranges`].
 #[derive(Properties, PartialEq)]
 pub struct Board {
-    /// What to show.
+    /// The cluster state.
     pub scene: Scene,
-    /// How much of it.
+    /// The part of the view to render.
     pub portion: Portion,
     /// Whether the cluster may be changed.
     pub is_open: bool,
     /// Reduced motion.
     pub calm: bool,
-    /// What is selected.
+    /// The user's current selection.
     pub selection: Selection,
-    /// The language.
+    /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
-    /// What to do.
+    /// Receives the user's actions.
     pub act: Callback<Action>,
 }
 
-/// What a replica does.
+/// A replica's role in its Raft group.
 #[derive(Clone, Copy, PartialEq)]
 enum Part {
     Leads,
@@ -164,7 +164,7 @@ fn name_of(owner: Owner<'_>) -> &str {
 }
 
 impl Scene {
-    /// The last decision.
+    /// The most recent placement decision.
     #[must_use]
     pub fn newest(&self) -> Option<String> {
         self.view.map.localized_decisions().next()
@@ -185,7 +185,7 @@ impl Scene {
         }
     }
 
-    /// The node that leads a group. A report outlives its leader by a moment.
+    /// The node that leads a group. Ignores a stale report from a node that has crashed.
     fn leader(&self, owner: Owner) -> Option<u64> {
         let node = match owner {
             Some(range) => range.node_of(self.view.report(range.group)?.replica),
@@ -203,21 +203,25 @@ impl Scene {
         Some(self.view.report(owner?.group)?.term)
     }
 
-    /// What a node does in a group, if it is in it.
+    /// The role of a node's replica in a group, if it has one.
     fn part(&self, owner: Owner, node: u64) -> Option<Part> {
-        let (votes, leaves) = match owner {
+        let (is_voter, is_leaving) = match owner {
             Some(range) => {
                 let replica = range.on(node)?;
                 let report = self.view.report(range.group);
-                let votes = report.is_some_and(|report| report.voters.contains(&replica.id));
-                (votes || !replica.arriving, replica.leaving)
+                let is_voter = report.is_some_and(|report| report.voters.contains(&replica.id));
+                (is_voter || !replica.arriving, replica.leaving)
             }
             None => (
-                self.view.nodes.iter().find(|it| it.id == node)?.voter,
+                self.view
+                    .nodes
+                    .iter()
+                    .find(|member| member.id == node)?
+                    .voter,
                 false,
             ),
         };
-        Some(match (votes, leaves) {
+        Some(match (is_voter, is_leaving) {
             _ if self.leader(owner) == Some(node) => Part::Leads,
             (_, true) => Part::Leaves,
             (true, _) => Part::Follows,
@@ -225,13 +229,13 @@ impl Scene {
         })
     }
 
-    /// Whether a node runs and is heard. One that is about to join counts.
+    /// Whether a node is running and reachable, even if it has not joined yet.
     fn answers(&self, node: u64) -> bool {
-        let runs = |(id, condition): &(u64, NodeCondition)| match condition {
+        let is_running = |(id, condition): &(u64, NodeCondition)| match condition {
             NodeCondition::Unknown => *id == node && self.view.health(node).is_alive(),
             condition => *id == node && *condition == NodeCondition::Up,
         };
-        self.nodes.iter().any(runs) && !self.cut_off.contains(&node)
+        self.nodes.iter().any(is_running) && !self.cut_off.contains(&node)
     }
 }
 
@@ -245,10 +249,10 @@ impl Board {
     }
 }
 
-/// The screen.
+/// The Ranges view.
 #[function_component]
 pub fn Ranges(board: &Board) -> Html {
-    // The button that had the focus may be gone with the stage.
+    // The focused button may have been removed along with the stage.
     use_effect_with(board.portion, |portion| {
         if *portion == Portion::All {
             crate::app::focus("#ranges");

@@ -16,8 +16,8 @@ const MAX_ELECTION_EVENTS: u64 = 1_000;
 pub struct Group {
     pub(super) lesson: Option<Lesson>,
     /// The message whose fields are shown.
-    chosen: Option<u64>,
-    /// What a tool found in the first branch of this run.
+    selected_message: Option<u64>,
+    /// The violation that an external checker reported in the first branch of this run.
     pub(super) claim: Option<Claim>,
 }
 
@@ -54,7 +54,7 @@ impl Model for Group {
     fn stage_view(driver: &mut Driver) -> ClusterView {
         let mut stage = driver
             .history
-            .stage(driver.playhead as u64, driver.model.chosen);
+            .stage(driver.playhead as u64, driver.model.selected_message);
         // Nodes may be drawn with their values.
         for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
             if let Some(store) = driver.history.world().store(view.id) {
@@ -64,29 +64,31 @@ impl Model for Group {
         if let Some(lesson) = &mut driver.model.lesson {
             lesson.check_goals(&driver.history);
         }
-        driver.judged(stage)
+        driver.with_claim(stage)
     }
 
     fn full_view(driver: &Driver) -> ClusterView {
         driver.picture()
     }
 
-    fn intervene(driver: &mut Driver, what: SimAction) -> Result<Option<Undo>, String> {
-        driver.act(what)
+    fn intervene(driver: &mut Driver, action: SimAction) -> Result<Option<Undo>, String> {
+        driver.act(action)
     }
 }
 
 impl Driver {
-    /// A run at its start, playing.
+    /// Creates a new run and starts playing it.
     #[must_use]
     pub fn new(setup: Setup) -> Driver {
         Driver::with(History::new(setup), Group::default())
     }
 
-    /// Begins another run, keeping speed and the like.
+    /// Starts a new run, keeping the playback settings.
     pub fn restart(&mut self, setup: Setup) {
         let fresh = Driver::new(setup);
-        let (notch, quiet_skip, calm) = (self.notch, self.quiet_skip, self.calm);
+        let notch = self.notch;
+        let quiet_skip = self.quiet_skip;
+        let calm = self.calm;
         *self = Driver {
             notch,
             quiet_skip,
@@ -114,18 +116,18 @@ impl Driver {
         setup
     }
 
-    /// The whole picture as of the last event. Takes a while, so not for every frame.
+    /// The complete view as of the last event. Too expensive to call on every frame.
     #[must_use]
     pub fn picture(&self) -> ClusterView {
-        self.judged(self.history.view(self.playhead as u64))
+        self.with_claim(self.history.view(self.playhead as u64))
     }
 
-    /// The picture with what a tool found, if no check here has found more and it shows that event or
-    /// what follows.
-    fn judged(&self, view: ClusterView) -> ClusterView {
+    /// Adds the externally reported violation to `view` once playback has reached its event. A
+    /// violation found by the built-in checks takes precedence.
+    fn with_claim(&self, view: ClusterView) -> ClusterView {
         let position = self.history.position();
-        let known = |claim: &&Claim| claim.event <= position;
-        match self.claim().filter(known) {
+        let is_reached = |claim: &&Claim| claim.event <= position;
+        match self.claim().filter(is_reached) {
             Some(claim) if view.violation.is_none() => ClusterView {
                 violation: Some(ViolationView {
                     check: claim.check.clone(),
@@ -138,7 +140,7 @@ impl Driver {
         }
     }
 
-    /// What a tool found in the first branch of this run.
+    /// The externally reported violation, which applies only to the first branch.
     #[must_use]
     pub fn claim(&self) -> Option<&Claim> {
         self.model
@@ -147,15 +149,15 @@ impl Driver {
             .filter(|_| self.history.branch() == 0)
     }
 
-    /// Adds the fields of this message to the picture.
+    /// Selects the message whose fields the stage view includes.
     pub fn choose(&mut self, message: Option<u64>) {
-        if message != self.model.chosen {
-            self.model.chosen = message;
+        if message != self.model.selected_message {
+            self.model.selected_message = message;
             self.refresh();
         }
     }
 
-    /// Reduced motion: play by landmarks.
+    /// With reduced motion, playback jumps from one landmark to the next.
     pub fn set_calm(&mut self, calm: bool) {
         self.calm = calm;
     }
@@ -169,33 +171,34 @@ impl Driver {
         self.settle();
     }
 
-    /// Intervenes now. In the past this begins a branch, as it does where a lesson goes on; then it
-    /// returns the way back. What the lesson asks for is a part of it.
+    /// Applies an action at the playhead. Acting in the past, or departing from a lesson's script,
+    /// starts a new branch and returns an undo point. The action that a lesson is waiting for just
+    /// resumes the lesson.
     ///
     /// # Errors
-    /// Why it is not possible.
-    pub fn act(&mut self, what: SimAction) -> Result<Option<Undo>, String> {
+    /// Returns a message for the user if the lesson or the simulator rejects the action.
+    pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, String> {
         let before = self.here();
-        let mut aside = false;
+        let mut is_detour = false;
         if let Some(lesson) = &mut self.model.lesson {
-            if !lesson.allows(&what) {
+            if !lesson.allows(&action) {
                 return Err(t!("challenge.forbidden").to_string());
             }
-            if lesson.accepts(&self.history, &what) {
+            if lesson.accepts(&self.history, &action) {
                 self.play(true);
                 return Ok(None);
             }
-            aside = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
+            is_detour = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
         }
         let now = (self.playhead as u64).max(self.history.now());
-        let outcome = if aside {
-            self.history.act_aside(what, now)
+        let outcome = if is_detour {
+            self.history.act_aside(action, now)
         } else {
-            self.history.act(what, now)
+            self.history.act(action, now)
         };
         if outcome.is_ok()
             && let Some(lesson) = &mut self.model.lesson
-            && (aside || lesson.is_challenge())
+            && (is_detour || lesson.is_challenge())
         {
             let ended = lesson.check_goals(&self.history);
             self.play(!ended);

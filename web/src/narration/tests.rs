@@ -26,8 +26,10 @@ impl Run {
     }
 
     fn write(&mut self, value: &str) {
-        let (key, value) = ("x".to_string(), value.to_string());
-        let (node, op) = (self.leader(), Op::Put { key, value });
+        let key = "x".to_string();
+        let value = value.to_string();
+        let node = self.leader();
+        let op = Op::Put { key, value };
         self.act(SimAction::Ask {
             client: 1,
             node,
@@ -67,7 +69,7 @@ impl Run {
 }
 
 #[test]
-fn a_write_is_told_from_request_to_response() {
+fn narrates_write_from_request_to_response() {
     let run = Run::new();
     for text in [
         "The client sends x=1 to",
@@ -93,7 +95,7 @@ fn an_overwritten_entry_keeps_its_name() {
 }
 
 #[test]
-fn followers_that_learn_of_a_commit_are_only_the_latest_news() {
+fn older_follower_commits_are_omitted() {
     let mut run = Run::new();
     run.play_until("committed through index 4 (x=1)");
     run.write("2");

@@ -1,7 +1,8 @@
-//! Writes on their way: from the middle to their letter on the ring, from there to the leader of that
-//! range, and as copies to its followers. Where a write is follows from its age alone, so it also
-//! travels backwards. It waits at the ring while its range has no leader, and at the leader until it is
-//! acknowledged. A key that is handed over takes the same way, but sets out from the leader of its source.
+//! Animates writes: from the center to the key's letter on the ring, on to the range's leader, and
+//! then to its followers. The position depends only on the write's age, so rewinding works too.
+//!
+//! A write waits at the ring while its range has no leader, and at the leader until it is
+//! acknowledged. A migrating key takes the same path, but starts at the source range's leader.
 
 use super::ring::{Arc, RING, point, shortened};
 use super::state::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
@@ -23,7 +24,7 @@ impl Board {
         }
     }
 
-    /// Whether a write has just found this group.
+    /// Whether an animated write has reached this group's arc.
     pub(super) fn is_written(&self, owner: Owner) -> bool {
         let mut writes = self.scene.writes.iter();
         writes.any(|write| write.age >= AT_RING && name_of(self.owner_of(write)) == name_of(owner))
@@ -38,31 +39,35 @@ impl Board {
         }
         html! {
             <g style={format!("--pace:{}ms", if self.calm { 0 } else { self.scene.pace })}>
-                { for writes.into_iter().filter_map(|write| self.trip(write, arcs)) }
+                { for writes.into_iter().filter_map(|write| self.render_write(write, arcs)) }
             </g>
         }
     }
 
-    fn trip(&self, write: &Write, arcs: &[Arc]) -> Option<Html> {
+    /// Renders one write and, once it is acknowledged, its copies moving to the followers.
+    fn render_write(&self, write: &Write, arcs: &[Arc]) -> Option<Html> {
         let owner = self.owner_of(write);
         let turn = arcs.iter().rev().find_map(|arc| arc.turn_of(&write.key))?;
-        let (ring, leader) = (point(RING - 28.0, turn), self.scene.leader(owner));
-        let end = leader.and_then(|node| self.rim(node)).unwrap_or(ring);
+        let ring = point(RING - 28.0, turn);
+        let leader = self.scene.leader(owner);
+        let end = leader
+            .and_then(|node| self.inner_edge(node))
+            .unwrap_or(ring);
         let source = write
             .handed
             .map(|(source, _)| self.scene.view.map.group(source));
-        let start = source.and_then(|source| self.rim(self.scene.leader(source)?));
+        let start = source.and_then(|source| self.inner_edge(self.scene.leader(source)?));
         let at = match write.age {
-            age @ ..LEAVES_RING => self.between(start.unwrap_or_default(), ring, age, AT_RING),
-            age => self.between(ring, end, age - LEAVES_RING, AT_LEADER - LEAVES_RING),
+            age @ ..LEAVES_RING => self.interpolate(start.unwrap_or_default(), ring, age, AT_RING),
+            age => self.interpolate(ring, end, age - LEAVES_RING, AT_LEADER - LEAVES_RING),
         };
         let copy = |(node, _): &(u64, _)| {
             self.scene
                 .part(owner, *node)
                 .filter(|_| self.scene.answers(*node))?;
-            let to = self.rim(*node).filter(|_| leader != Some(*node))?;
-            let at = self.between(end, to, write.age.checked_sub(write.done?)?, COPIED - 1);
-            Some(html! { <circle key={*node} class="copy" r="6" style={moved(at)} /> })
+            let to = self.inner_edge(*node).filter(|_| leader != Some(*node))?;
+            let at = self.interpolate(end, to, write.age.checked_sub(write.done?)?, COPIED - 1);
+            Some(html! { <circle key={*node} class="copy" r="6" style={translate_style(at)} /> })
         };
         // A live cluster reports that a range was written, not which key.
         let label = shortened(if self.scene.is_live { "" } else { &write.key }, 12);
@@ -80,7 +85,7 @@ impl Board {
                 data-to={name_of(owner).to_string()}>
                 <g>{ for self.scene.nodes.iter().filter_map(copy) }</g>
                 <g class={classes!("written-key", write.done.is_some_and(|done| write.age > done).then_some("arrived"))}
-                    style={moved(at)}>
+                    style={translate_style(at)}>
                     { glyph.still() }
                 </g>
             </g>
@@ -88,23 +93,27 @@ impl Board {
     }
 
     /// The point inside the ring at which a write touches a node without covering it.
-    fn rim(&self, node: u64) -> Option<Point> {
+    fn inner_edge(&self, node: u64) -> Option<Point> {
         let (x, y) = self.place(node)?;
-        let part = 1.0 - (self.node_radius() + CLEARANCE) / f64::hypot(x, y);
-        Some((x * part, y * part))
+        let fraction = 1.0 - (self.node_radius() + CLEARANCE) / f64::hypot(x, y);
+        Some((x * fraction, y * fraction))
     }
 
-    /// With reduced motion, a write is at one end of its way or at the other.
-    fn between(&self, from: Point, to: Point, ticks: u64, of: u64) -> Point {
-        let part = (ticks as f64 / of as f64).min(1.0);
-        let part = if self.calm { part.round() } else { part };
+    /// The position after `ticks` of `duration` ticks. Reduced motion snaps to the nearer end.
+    fn interpolate(&self, from: Point, to: Point, ticks: u64, duration: u64) -> Point {
+        let fraction = (ticks as f64 / duration as f64).min(1.0);
+        let fraction = if self.calm {
+            fraction.round()
+        } else {
+            fraction
+        };
         (
-            from.0 + (to.0 - from.0) * part,
-            from.1 + (to.1 - from.1) * part,
+            from.0 + (to.0 - from.0) * fraction,
+            from.1 + (to.1 - from.1) * fraction,
         )
     }
 }
 
-fn moved((x, y): Point) -> String {
+fn translate_style((x, y): Point) -> String {
     format!("transform:translate({x:.1}px,{y:.1}px)")
 }

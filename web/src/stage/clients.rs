@@ -43,8 +43,9 @@ pub struct ClientModel {
 impl ClientModel {
     #[must_use]
     pub fn of(client: &ClientView, rect: Rect, look: &Look) -> ClientModel {
-        let (id, op) = (client.id, client.current.as_ref().or(client.done.last()));
-        let belief = match client.leader {
+        let id = client.id;
+        let op = client.current.as_ref().or(client.done.last());
+        let leader_hint = match client.leader {
             Some(leader) => t!("stage.believes_leads", id, leader),
             None => t!("stage.knows_no_leader", id),
         };
@@ -53,9 +54,9 @@ impl ClientModel {
                 text,
                 answer: Some(result),
                 ..
-            }) => format!("{text}: {result}. {belief}."),
-            Some(op) => format!("{}. {belief}.", op.text),
-            None => belief,
+            }) => format!("{text}: {result}. {leader_hint}."),
+            Some(op) => format!("{}. {leader_hint}.", op.text),
+            None => leader_hint,
         };
         ClientModel {
             id,
@@ -73,7 +74,8 @@ impl ClientModel {
 }
 
 fn status(op: &OperationView) -> String {
-    let (label, node) = (&op.label, op.node);
+    let label = &op.label;
+    let node = op.node;
     match (op.outcome.as_deref(), op.mode.is_some()) {
         (None, false) => t!("client.writing", label, node),
         (None, true) => t!("client.reading", label, node),
@@ -106,11 +108,12 @@ pub struct ClientsProps {
 #[function_component]
 pub fn Clients(props: &ClientsProps) -> Html {
     let client = |client: &ClientModel| {
-        let (id, rect) = (client.id, client.rect);
+        let id = client.id;
+        let rect = client.rect;
         let is_problem = matches!(client.outcome.as_str(), "unknown" | "failed");
         let is_selected = props.selection == Selection::Client(id);
         let [left, top, width, height] =
-            [rect.x, rect.y, rect.width, rect.height].map(|it| it * props.scale);
+            [rect.x, rect.y, rect.width, rect.height].map(|length| length * props.scale);
         let name = match (props.clients.len(), id) {
             // Captions refer to clients by number.
             (1, 1) if !props.is_lesson => t!("client.name").to_string(),

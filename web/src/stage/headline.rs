@@ -43,7 +43,7 @@ pub struct Headline {
 }
 
 impl Headline {
-    /// `view` must include the logs. Entries of a `reported` cluster change too fast to be named.
+    /// `view` must include the logs. `reported` marks a live cluster, whose entries change too fast to name.
     #[must_use]
     pub fn of(view: &ClusterView, reported: bool, repair: &Repair, tried: Tried) -> Headline {
         let situation = Situation { view, reported };
@@ -113,8 +113,8 @@ impl<'a> Situation<'a> {
             .count()
     }
 
-    fn is_open(self, one: u64, other: u64) -> bool {
-        !is_cut(self.view, one, other) && !is_cut(self.view, other, one)
+    fn is_open(self, from: u64, to: u64) -> bool {
+        !is_cut(self.view, from, to) && !is_cut(self.view, to, from)
     }
 
     /// The running nodes that can exchange messages with a leader, including itself.
@@ -162,6 +162,7 @@ impl<'a> Situation<'a> {
         }
     }
 
+    /// The title and detail when no node leads: no quorum, an election, or a wait for a timeout.
     fn without_leader(self) -> (String, String) {
         if self
             .view
@@ -187,7 +188,8 @@ impl<'a> Situation<'a> {
         let candidates = self.candidates();
         if let Some(first) = candidates.first() {
             let ids = Vec::from_iter(candidates.iter().map(|node| node.id));
-            let (nodes, count) = (node_list(&ids), ids.len());
+            let nodes = node_list(&ids);
+            let count = ids.len();
             let title = match first.role {
                 Role::PreCandidate => t!("headline.pre_vote", nodes, count),
                 _ => t!("headline.election", nodes, count, term = first.term),
@@ -225,9 +227,11 @@ impl<'a> Situation<'a> {
 
     /// Describes a step-down and the overwrite that follows it.
     fn repairing(self, leader: &'a NodeView, repair: &Repair) -> Option<(String, String)> {
-        let (node, term) = (leader.id, leader.term);
+        let node = leader.id;
+        let term = leader.term;
         if let Some(doomed) = self.doomed_write(leader) {
-            let (entry, index) = (entry::label(&doomed), doomed.index);
+            let entry = entry::label(&doomed);
+            let index = doomed.index;
             let title = match repair.deposed {
                 Some(node) => t!("headline.deposed_entry", node, entry),
                 None => t!("headline.will_overwrite", node, term, entry),
@@ -236,7 +240,8 @@ impl<'a> Situation<'a> {
         }
         let lost = self.view.lost.as_ref().filter(|lost| !lost.committed);
         if let Some(lost) = lost.filter(|_| !repair.truncated.is_empty()) {
-            let (nodes, count) = (node_list(&repair.truncated), repair.truncated.len());
+            let nodes = node_list(&repair.truncated);
+            let count = repair.truncated.len();
             let entry = entry::label(&lost.entry);
             let title = t!("headline.overwritten", nodes, count, entry, node);
             return Some((
@@ -276,8 +281,10 @@ impl<'a> Situation<'a> {
         }
     }
 
+    /// The title and detail when the only leader has a quorum, including any write in progress.
     fn healthy(self, leader: &'a NodeView) -> (String, String) {
-        let (node, term) = (leader.id, leader.term);
+        let node = leader.id;
+        let term = leader.term;
         let Some(pending) = self.last_write(leader, false) else {
             let title = match self.last_write(leader, true) {
                 _ if self.is_committing_no_op(leader) => {
@@ -306,7 +313,8 @@ impl<'a> Situation<'a> {
             .filter_map(|card| card.view.as_ref())
             .filter(holds)
             .count();
-        let (all, needed) = (leader.voters.len(), leader.voters.len() / 2 + 1);
+        let all = leader.voters.len();
+        let needed = leader.voters.len() / 2 + 1;
         let detail = if pending.term < term {
             t!("headline.earlier_term", entry = entry::label(pending), term)
         } else if count < needed {
@@ -325,9 +333,11 @@ impl<'a> Situation<'a> {
         )
     }
 
+    /// The title and detail when the only leader cannot reach a majority.
     fn without_quorum(self, leader: &'a NodeView) -> (String, String) {
         let node = leader.id;
-        let (count, all) = (self.reachable(leader, &leader.voters), leader.voters.len());
+        let count = self.reachable(leader, &leader.voters);
+        let all = leader.voters.len();
         let needed = all / 2 + 1;
         let reach = match count {
             0 | 1 => t!("headline.alone", node, all, needed),
@@ -346,8 +356,10 @@ impl<'a> Situation<'a> {
         (title, reach)
     }
 
+    /// The title and detail when several nodes consider themselves leader.
     fn two_leaders(self, newest: &'a NodeView, older: &NodeView) -> (String, String) {
-        let (node, term) = (newest.id, newest.term);
+        let node = newest.id;
+        let term = newest.term;
         if older.term == term {
             return (
                 t!("headline.same_term", node, other = older.id, term),
@@ -363,11 +375,11 @@ impl<'a> Situation<'a> {
         } else {
             t!("headline.two_stuck", count)
         };
-        let own = self
+        let committed_write = self
             .last_write(newest, true)
             .filter(|write| write.term == term);
-        let progress =
-            own.map(|write| t!("headline.has_committed", node, entry = entry::label(write)));
+        let progress = committed_write
+            .map(|write| t!("headline.has_committed", node, entry = entry::label(write)));
         let stale = t!("headline.stale", node = older.id, term = older.term);
         (title, sentences([progress.unwrap_or_default(), stale]))
     }
@@ -416,7 +428,8 @@ mod tests {
         play_until(&mut history, "leads term 1");
         let node = history.world().newest_leader().unwrap();
         let write = |history: &mut History, client, value: &str| {
-            let (key, value) = ("x".to_string(), value.to_string());
+            let key = "x".to_string();
+            let value = value.to_string();
             let op = Op::Put { key, value };
             history
                 .act(Action::Ask { client, node, op }, history.now())

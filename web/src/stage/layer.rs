@@ -20,7 +20,7 @@ const MAX_SPARES: usize = 256;
 /// Smaller changes of a timer are not written.
 const MIN_TIMER_STEP: f64 = 0.003;
 /// A real node's timer is drawn only beyond this fraction, which regular heartbeats prevent.
-const OVERDUE: f64 = 0.5;
+const OVERDUE_FRACTION: f64 = 0.5;
 /// With smaller nodes than this, messages are smaller and have short labels.
 const COMPACT_RADIUS: f64 = 30.0;
 
@@ -71,7 +71,7 @@ impl Layer {
         messages.retain(|message| {
             !matches!(message.way, Way::Answer(..)) || message.content.accepted.is_some()
         });
-        // Of the messages that a node sends into a cut at once, the slowest stands for all.
+        // Of the messages that a node sends into a cut at once, draw only the slowest.
         messages.sort_by_key(|message| Reverse(message.due));
         let mut dropped = Vec::new();
         messages.retain(|message| {
@@ -195,10 +195,11 @@ impl Layer {
             (timer.set, timer.due) = (deadline.set as f64, deadline.due as f64);
             // A real timer is reset many times between two reports, so the UI must not run it.
             let reported = timer.elapsed(clock as f64);
-            timer.fixed =
-                self.motion
-                    .live
-                    .then_some(if reported >= OVERDUE { reported } else { 0.0 });
+            timer.fixed = self.motion.live.then_some(if reported >= OVERDUE_FRACTION {
+                reported
+            } else {
+                0.0
+            });
             self.timers.push(timer);
         }
     }

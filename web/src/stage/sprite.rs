@@ -105,7 +105,7 @@ impl Sprite {
         self.due = Some(0.0);
     }
 
-    /// Takes over the message's current state.
+    /// Copies the message's current route and timing.
     pub fn update(&mut self, message: &Message, route: Route, now: f64) {
         self.held = message
             .held

@@ -1,20 +1,19 @@
-//! Clients on the stage: requests fly as pills, answers fly back, and each client knows
-//! a leader.
+//! Clients on the stage: animated requests and responses, and each client's cached leader.
 
 use super::visit::{answered, faster, leader, opened, put, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until};
 use serde_json::{Value, json};
 
-/// Where a message of clients is seen now: its kind, number, and the middle of it.
-async fn seen(browser: &Browser) -> Result<Vec<(String, u64, f64, f64)>> {
+/// The kind, ID and center coordinates of each client message on the stage.
+async fn client_messages(browser: &Browser) -> Result<Vec<(String, u64, f64, f64)>> {
     let script = "return [...document.querySelectorAll('.client-flight[data-flight]')].map(f => { \
         const r = f.querySelector('rect').getBoundingClientRect(); \
         return [f.dataset.kind, +f.dataset.flight, r.left + r.width / 2, r.top + r.height / 2] })";
     Ok(serde_json::from_value(browser.script(script).await?)?)
 }
 
-async fn middle(browser: &Browser, css: &str) -> Result<(f64, f64)> {
+async fn center_of(browser: &Browser, css: &str) -> Result<(f64, f64)> {
     let script = format!(
         "const r = document.querySelector(\"{css}\").getBoundingClientRect(); \
          return [r.left + r.width / 2, r.top + r.height / 2]"
@@ -22,10 +21,10 @@ async fn middle(browser: &Browser, css: &str) -> Result<(f64, f64)> {
     Ok(serde_json::from_value(browser.script(&script).await?)?)
 }
 
-/// Steps forward until a message of this kind has come a part of its way.
-async fn until_seen(browser: &Browser, kind: &str) -> Result<(u64, f64, f64)> {
+/// Steps forward until a message of this kind is in flight. Returns its ID and position.
+async fn step_until_in_flight(browser: &Browser, kind: &str) -> Result<(u64, f64, f64)> {
     until(kind, async || {
-        let all = seen(browser).await?;
+        let all = client_messages(browser).await?;
         let found = all.into_iter().find(|(other, ..)| other == kind);
         if found.is_none() {
             browser.press(".").await?;
@@ -36,38 +35,37 @@ async fn until_seen(browser: &Browser, kind: &str) -> Result<(u64, f64, f64)> {
 }
 
 #[tokio::test]
-async fn requests_and_answers_fly_between_the_dock_and_the_node() -> Result<()> {
+async fn request_and_response_are_animated() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     put(&browser, 1, leader, "x", "1").await?;
-    let (id, x, y) = until_seen(&browser, "OpenSession").await?;
-    let dock = middle(&browser, ".client[data-client='1']").await?;
-    let node = middle(
+    let (id, x, y) = step_until_in_flight(&browser, "OpenSession").await?;
+    let dock = center_of(&browser, ".client[data-client='1']").await?;
+    let node = center_of(
         &browser,
         &format!("[data-role][data-node='{leader}'] .body"),
     )
     .await?;
-    // It has just left: at the client's place in the dock.
+    // The request starts next to the client.
     ensure!(
         (x - dock.0).abs() < 40.0,
-        "it leaves at {x}, the dock is {dock:?}"
+        "the request starts at {x}, but the client is at {dock:?}"
     );
     ensure!(y < dock.1 && dock.1 - y < 60.0, "{y} above {dock:?}");
-    // Ten simulated milliseconds later it is on its way to the node, moved by the simulator alone;
-    // and back in time it is where it was.
+    // Stepping ten simulated milliseconds moves it toward the node, and stepping back restores it.
     let before = browser.script("return window.raftwerk.hash()").await?;
     browser.press("Shift+.").await?;
-    let later = until("the request under way", async || {
-        let all = seen(&browser).await?;
+    let later = until("the request is in flight", async || {
+        let all = client_messages(&browser).await?;
         Ok(all.into_iter().find(|(_, other, ..)| *other == id))
     })
     .await?;
-    let toward = |(x, y): (f64, f64)| (x - node.0).hypot(y - node.1);
+    let distance_to_node = |(x, y): (f64, f64)| (x - node.0).hypot(y - node.1);
     ensure!(
-        toward((later.2, later.3)) < toward((x, y)) - 20.0,
-        "{later:?} is nearer to {node:?} than {x}, {y}"
+        distance_to_node((later.2, later.3)) < distance_to_node((x, y)) - 20.0,
+        "{later:?} should be nearer to {node:?} than {x}, {y}"
     );
     browser
         .screenshot(&artifact("playground-request.png"))
@@ -76,37 +74,37 @@ async fn requests_and_answers_fly_between_the_dock_and_the_node() -> Result<()> 
     browser
         .wait_for(&format!(
             "return window.raftwerk.hash() === '{}'",
-            before.as_str().context("a hash is text")?
+            before.as_str().context("the hash is not a string")?
         ))
         .await?;
-    let (_, again_x, again_y) = until_seen(&browser, "OpenSession").await?;
+    let (_, again_x, again_y) = step_until_in_flight(&browser, "OpenSession").await?;
     ensure!(
         (again_x - x).hypot(again_y - y) < 6.0,
         "{again_x}, {again_y}"
     );
-    // The answer comes back hollow, to the same place.
-    until_seen(&browser, "Answer").await?;
+    // The response is drawn as a hollow pill.
+    step_until_in_flight(&browser, "Answer").await?;
     let hollow = "return document.querySelector('[data-kind=\"Answer\"] .hollow') !== null";
     ensure!(browser.script(hollow).await? == json!(true));
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_client_says_which_leader_it_knows() -> Result<()> {
+async fn client_shows_cached_leader() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
-    let lines = "return [...document.querySelectorAll('.client')] \
+    let cached_leaders = "return [...document.querySelectorAll('.client')] \
         .flatMap(client => client.title.match(/Client (\\d) .* S(\\d) /)?.slice(1).join('-') ?? [])";
     ensure!(
-        browser.script(lines).await? == json!([]),
-        "nobody knows anything"
+        browser.script(cached_leaders).await? == json!([]),
+        "no client should know a leader yet"
     );
-    // Asked at a follower, the client is told who leads, and follows.
+    // A follower redirects the client to the leader.
     put(&browser, 1, leader % 5 + 1, "x", "1").await?;
     answered(&browser, "put x=1", "ok").await?;
-    ensure!(browser.script(lines).await? == json!([format!("1-{leader}")]));
-    // The leader crashes: the client believes in it until its own patience ends.
+    ensure!(browser.script(cached_leaders).await? == json!([format!("1-{leader}")]));
+    // After a crash, the client keeps its cached leader until a request times out.
     browser
         .click(&format!("[data-role][data-node='{leader}']"))
         .await?;
@@ -116,23 +114,23 @@ async fn a_client_says_which_leader_it_knows() -> Result<()> {
             "[data-role][data-node='{leader}'][data-condition='crashed']"
         ))
         .await?;
-    ensure!(browser.script(lines).await? == json!([format!("1-{leader}")]));
+    ensure!(browser.script(cached_leaders).await? == json!([format!("1-{leader}")]));
     put(&browser, 1, leader, "y", "2").await?;
     answered(&browser, "put y=2", "ok").await?;
-    let now: Vec<String> = serde_json::from_value(browser.script(lines).await?)?;
+    let now: Vec<String> = serde_json::from_value(browser.script(cached_leaders).await?)?;
     ensure!(now.len() == 1 && now[0] != format!("1-{leader}"), "{now:?}");
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_request_can_be_looked_at_and_dropped() -> Result<()> {
+async fn request_can_be_inspected_and_dropped() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     put(&browser, 2, leader, "k", "v").await?;
-    let (id, ..) = until_seen(&browser, "OpenSession").await?;
-    // Messages of clients come first among those that J goes through.
+    let (id, ..) = step_until_in_flight(&browser, "OpenSession").await?;
+    // The J shortcut selects client messages first.
     browser.script("document.activeElement.blur()").await?;
     browser.press("j").await?;
     tab(&browser, "node").await?;
@@ -141,7 +139,7 @@ async fn a_request_can_be_looked_at_and_dropped() -> Result<()> {
     browser.press("d").await?;
     let gone = format!("return document.querySelector('[data-flight=\"{id}\"]') === null");
     browser.wait_for(&gone).await?;
-    // The client's patience ends, it asks again, and the write is done once.
+    // The client times out and retries, and the write completes exactly once.
     browser.press("Escape").await?;
     browser.press("Space").await?;
     answered(&browser, "put k=v", "ok").await?;

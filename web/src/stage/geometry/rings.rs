@@ -19,6 +19,7 @@ impl Geometry {
                 .map(|(area, nodes)| ring(*area, nodes, labels, radius, aspect));
             rings.collect::<Vec<Vec<Slot>>>()
         };
+        // For one label size, finds the largest radius that fits each aspect, and picks the best.
         let best = |labels: LabelSize| {
             let options = ASPECTS.iter().enumerate().filter_map(|(flatness, aspect)| {
                 let mut radii = (labels.minimums().0..=MAX_RADIUS).rev().map(f64::from);
@@ -81,11 +82,14 @@ fn ring(area: Rect, nodes: &[u64], labels: LabelSize, radius: f64, aspect: f64) 
         (min.midpoint(max), (max - min).max(1e-6))
     };
     let ((mid_x, span_x), (mid_y, span_y)) = (extent(|at| at.0), extent(|at| at.1));
-    let room_x = area.width - 2.0 * (radius.max(labels.width() / 2.0) + PADDING);
-    let room_y = area.height - 2.0 * (radius + labels.height() + PADDING);
+    let usable_width = area.width - 2.0 * (radius.max(labels.width() / 2.0) + PADDING);
+    let usable_height = area.height - 2.0 * (radius + labels.height() + PADDING);
     // Few nodes on a large stage stay near each other.
     let limit = radius * (1.0 + 0.75 * nodes.len() as f64);
-    let (max_x, max_y) = (room_x.max(0.0) / span_x, room_y.max(0.0) / span_y);
+    let (max_x, max_y) = (
+        usable_width.max(0.0) / span_x,
+        usable_height.max(0.0) / span_y,
+    );
     let ry = max_y.min(limit).min(max_x * 1.5);
     // A stage without room for labels is low, so messages need its width.
     let min_aspect = if labels == LabelSize::Hidden {

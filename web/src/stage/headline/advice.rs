@@ -14,8 +14,11 @@ impl<'a> Situation<'a> {
         operations.max_by_key(|op| op.started)
     }
 
+    /// Returns the advice text and the button to highlight. Repairing a fault comes first, then
+    /// whatever the user has not tried yet.
     pub(super) fn next_step(self, tried: Tried) -> (String, Option<Suggestion>) {
-        let (leaders, latest) = (offers::leaders(self.view), self.latest_operation());
+        let leaders = offers::leaders(self.view);
+        let latest = self.latest_operation();
         let is_down = !self.down().is_empty();
         let has_majority = self.running().any(|node| self.has_quorum(node));
         let (advice, suggestion) = if !self.view.cuts.is_empty() {
