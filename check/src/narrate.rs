@@ -3,7 +3,7 @@
 use crate::cluster::{Sent, Step, Trigger};
 use crate::codec;
 use crate::protocol::{Body, Entry, LIST_KEY, Node, Request, Response, Role, State, common_prefix};
-use raftwerk_wire::past::Caption;
+use raftwerk_wire::recording::Caption;
 use std::fmt::Display;
 
 /// Limits for quoting a program's output.

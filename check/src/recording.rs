@@ -6,8 +6,8 @@
 use crate::cluster::{DETAILED_STEPS, Step, Trace};
 use crate::protocol::{Body, Entry, LIST_KEY, Message, Node, State};
 use crate::{FailedRun, Rule, narrate};
-use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
-use raftwerk_wire::past::{Caption, ClusterPast, FailedCheck, PastItem, VERSION};
+use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
+use raftwerk_wire::recording::{Caption, ClusterRecording, FailedCheck, RecordingItem, VERSION};
 use raftwerk_wire::view::{
     CommandView, DiskView, EntryView, LogView, MessageView, NodeCondition, NodeView, SHOWN_ENTRIES,
 };
@@ -24,7 +24,7 @@ const MARGIN: u64 = 1_000;
 const END: u64 = (DETAILED_STEPS as u64 + 1) * INTERVAL;
 
 /// Builds a recording of the last steps. Items are timed by their age, so time counts down to 0.
-pub fn record(run: &FailedRun) -> ClusterPast {
+pub fn record(run: &FailedRun) -> ClusterRecording {
     let trace = &run.trace;
     let shown = trace.steps().len().min(DETAILED_STEPS);
     let (earlier, steps) = trace.all.split_at(trace.all.len() - shown);
@@ -57,7 +57,7 @@ pub fn record(run: &FailedRun) -> ClusterPast {
         });
     }
     let rule = run.failure.rule();
-    ClusterPast {
+    ClusterRecording {
         past: VERSION,
         cluster: "0".into(),
         taken: UNIX_EPOCH
@@ -76,7 +76,12 @@ pub fn record(run: &FailedRun) -> ClusterPast {
 }
 
 /// All nodes after the step with this number.
-fn cluster_views(trace: &Trace, states: &[Rc<State>], number: usize, age: u64) -> Vec<PastItem> {
+fn cluster_views(
+    trace: &Trace,
+    states: &[Rc<State>],
+    number: usize,
+    age: u64,
+) -> Vec<RecordingItem> {
     let age = age + MARGIN;
     let process = |node: Node| ProcessView {
         node: id(node),
@@ -88,11 +93,11 @@ fn cluster_views(trace: &Trace, states: &[Rc<State>], number: usize, age: u64) -
         url: String::new(),
     };
     let nodes = Node::all(trace.setup.size).map(process).collect();
-    let item = FromSupervisor::Processes {
+    let item = SupervisorEvent::Processes {
         nodes,
         chaos: false,
     };
-    let mut items = vec![PastItem { age, item }];
+    let mut items = vec![RecordingItem { age, item }];
     for node in Node::all(trace.setup.size) {
         let view = view(node, &states[node.0], trace.setup.size);
         items.push(report(node, age, ReportKind::View(Box::new(view))));
@@ -101,7 +106,7 @@ fn cluster_views(trace: &Trace, states: &[Rc<State>], number: usize, age: u64) -
 }
 
 /// The send and receive events that make the player draw a message arriving at `age`.
-fn flight(step: &Step, message: &Message, age: u64) -> [PastItem; 2] {
+fn flight(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2] {
     let (kind, entries) = match message.body {
         Body::RequestVote { .. } => ("Vote", 0),
         Body::RequestVoteRes { .. } => ("VoteReply", 0),
@@ -195,7 +200,7 @@ fn entry_view((index, entry): (u64, &Entry)) -> EntryView {
     }
 }
 
-fn report(node: Node, age: u64, kind: ReportKind) -> PastItem {
+fn report(node: Node, age: u64, kind: ReportKind) -> RecordingItem {
     let report = Report {
         node: id(node),
         boot: 0,
@@ -203,8 +208,8 @@ fn report(node: Node, age: u64, kind: ReportKind) -> PastItem {
         clock: END - age,
         kind,
     };
-    let item = FromSupervisor::Node(Box::new(report));
-    PastItem { age, item }
+    let item = SupervisorEvent::Node(Box::new(report));
+    RecordingItem { age, item }
 }
 
 fn id(node: Node) -> u64 {

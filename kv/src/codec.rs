@@ -20,9 +20,9 @@ pub enum DecodeError {
         found: u8,
     },
     /// The checksum does not match.
-    Damaged,
+    BadChecksum,
     /// An enum tag or flag has an unknown value.
-    Choice {
+    InvalidTag {
         /// The name of the field.
         of: &'static str,
         /// The byte found.
@@ -31,7 +31,7 @@ pub enum DecodeError {
     /// There are bytes after the end.
     Trailing,
     /// A key or value breaks a limit.
-    Refused(CommandError),
+    InvalidCommand(CommandError),
     /// The fields contradict each other, so no store can have written them.
     Inconsistent(&'static str),
 }
@@ -41,10 +41,10 @@ impl fmt::Display for DecodeError {
         match self {
             Self::Truncated => write!(f, "unexpected end of data"),
             Self::Version { found } => write!(f, "unknown format version {found}"),
-            Self::Damaged => write!(f, "the checksum does not match"),
-            Self::Choice { of, found } => write!(f, "invalid {of}: {found}"),
+            Self::BadChecksum => write!(f, "the checksum does not match"),
+            Self::InvalidTag { of, found } => write!(f, "invalid {of}: {found}"),
             Self::Trailing => write!(f, "unexpected trailing bytes"),
-            Self::Refused(error) => write!(f, "{error}"),
+            Self::InvalidCommand(error) => write!(f, "{error}"),
             Self::Inconsistent(what) => write!(f, "inconsistent: {what}"),
         }
     }
@@ -54,7 +54,7 @@ impl std::error::Error for DecodeError {}
 
 impl From<CommandError> for DecodeError {
     fn from(error: CommandError) -> Self {
-        Self::Refused(error)
+        Self::InvalidCommand(error)
     }
 }
 
@@ -109,9 +109,9 @@ pub(crate) struct Reader<'a> {
     read: usize,
     source: Option<Source<'a>>,
     /// Whether a value above [`crate::MAX_VALUE_BYTES`] was read, which older formats do not allow.
-    pub long_value: bool,
+    pub has_large_value: bool,
     /// Whether a key above [`crate::MAX_SHORT_KEY_BYTES`], or anything above
-    /// [`crate::Limits::USUAL`], was read.
+    /// [`crate::Limits::DEFAULT`], was read.
     pub beyond_format_5: bool,
 }
 
@@ -121,7 +121,7 @@ impl<'a> Reader<'a> {
             bytes: Cow::Borrowed(bytes),
             read: 0,
             source: None,
-            long_value: false,
+            has_large_value: false,
             beyond_format_5: false,
         }
     }
@@ -192,7 +192,7 @@ impl<'a> Reader<'a> {
         match self.byte()? {
             0 => Ok(false),
             1 => Ok(true),
-            found => Err(DecodeError::Choice { of, found }),
+            found => Err(DecodeError::InvalidTag { of, found }),
         }
     }
 

@@ -5,14 +5,14 @@
 
 use std::fmt;
 
-use crate::hand_over::HandOverStep;
 use crate::import::ImportStep;
+use crate::lease_checkpoint::LeaseCheckpoint;
 use crate::lease_log::{LeaseStep, SharedLease};
-use crate::lease_note::LeaseNote;
 use crate::limits::{
-    Limits, MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
+    Limits, MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, MAX_LEASE_SECONDS,
     MAX_OPERATIONS, MAX_TRANSACTION_BYTES,
 };
+use crate::migration::MigrationStep;
 pub use crate::payload::Payload;
 use crate::range::{Keys, Range};
 use crate::transaction::{Operation, Transaction};
@@ -86,7 +86,7 @@ pub enum Command {
         /// The leases. Those that do not exist are ignored.
         leases: Vec<i64>,
     },
-    /// Compare-and-set the [settings](crate::Store::settings). Returns [`crate::Answer::Compared`]
+    /// Compare-and-set the [settings](crate::Store::settings). Returns [`crate::CommandResult::Compared`]
     /// without a key.
     SetSettings {
         /// The expected settings revision.
@@ -103,11 +103,11 @@ pub enum Command {
     },
     /// Run one step of a key migration.
     #[cfg_attr(feature = "serde", serde(rename = "HandOver"))]
-    HandOver {
+    Migration {
         /// The migration ID. IDs increase.
         id: u64,
         /// The step.
-        step: HandOverStep,
+        step: MigrationStep,
     },
     /// Renew or end leases that a key migration has copied to other stores.
     SharedLeases {
@@ -122,7 +122,7 @@ pub enum Command {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionTag {
-    /// The ID from [`crate::Answer::SessionOpened`].
+    /// The ID from [`crate::CommandResult::SessionOpened`].
     pub session: u64,
     /// Starts at 1 and must increase. Gaps are allowed.
     pub sequence: u64,
@@ -136,7 +136,7 @@ pub enum Detail {
     /// total cache size. Request formats 1 and 2 imply this.
     #[default]
     Unbounded,
-    /// Key, value and revisions. They may be evicted: see [`crate::MAX_REMEMBERED_BYTES`].
+    /// Key, value and revisions. They may be evicted: see [`crate::MAX_SESSION_CACHE_BYTES`].
     Value,
     /// Key and revisions. The value is left empty.
     Revisions,
@@ -162,7 +162,7 @@ pub enum CommandError {
         /// The actual length.
         bytes: usize,
     },
-    /// A value, new or expected, is longer than [`MAX_LONG_VALUE_BYTES`].
+    /// A value, new or expected, is longer than [`MAX_LARGE_VALUE_BYTES`].
     ValueTooLong {
         /// The actual length.
         bytes: usize,
@@ -191,7 +191,7 @@ impl fmt::Display for CommandError {
             Self::ValueTooLong { bytes } => {
                 write!(
                     f,
-                    "the value has {bytes} bytes, the limit is {MAX_LONG_VALUE_BYTES}"
+                    "the value has {bytes} bytes, the limit is {MAX_LARGE_VALUE_BYTES}"
                 )
             }
             Self::TooManyOperations => write!(
@@ -231,18 +231,18 @@ impl Command {
         }
     }
 
-    /// A command that changes nothing, and fails with [`crate::StoreError::NoSuchHandOver`]. In a session,
+    /// A command that changes nothing, and fails with [`crate::StoreError::NoSuchMigration`]. In a session,
     /// it uses up a sequence number, so that a delayed write with that number is not executed.
     pub fn void() -> Self {
         // Migration IDs start at 1.
-        let step = HandOverStep::Receive { parts: Vec::new() };
-        Self::HandOver { id: 0, step }
+        let step = MigrationStep::Receive { parts: Vec::new() };
+        Self::Migration { id: 0, step }
     }
 
     /// Checks the command against the default limits, before the host proposes it. Import chunks
     /// have further rules, which only [`Request::decode`] checks.
     pub fn validate(&self) -> Result<(), CommandError> {
-        self.validate_within(Limits::USUAL)
+        self.validate_within(Limits::DEFAULT)
     }
 
     /// Like [`Command::validate`], with custom limits.
@@ -262,7 +262,7 @@ impl Command {
                 value.as_deref().map_or(Ok(()), fits)
             }
             Self::Transaction(transaction) => transaction.validate_within(limits),
-            Self::SetSettings { value, .. } => check_value(value, Limits::USUAL),
+            Self::SetSettings { value, .. } => check_value(value, Limits::DEFAULT),
             Self::GrantLease { seconds, .. } if !(1..=MAX_LEASE_SECONDS).contains(seconds) => {
                 Err(CommandError::BadLeaseTime)
             }
@@ -273,14 +273,14 @@ impl Command {
             | Self::RevokeLeases { .. }
             | Self::Import { .. }
             | Self::SharedLeases { .. }
-            | Self::HandOver { .. } => Ok(()),
+            | Self::Migration { .. } => Ok(()),
         }
     }
 
-    /// Whether its values and operations are within [`Limits::USUAL`].
-    pub(crate) fn has_usual_size(&self) -> bool {
+    /// Whether its values and operations are within [`Limits::DEFAULT`].
+    pub(crate) fn is_within_default_limits(&self) -> bool {
         let checked = match self {
-            Self::Transaction(transaction) => transaction.check_size(Limits::USUAL),
+            Self::Transaction(transaction) => transaction.check_size(Limits::DEFAULT),
             _ => self.validate(),
         };
         !matches!(
@@ -326,19 +326,25 @@ impl Request {
     /// the session is omitted.
     pub fn describe(&self) -> String {
         match &self.command {
-            Command::Put { key, value } => format!("put {}={}", shown(key), shown(value)),
-            Command::Delete { key } => format!("delete {}", shown(key)),
+            Command::Put { key, value } => {
+                format!("put {}={}", display_bytes(key), display_bytes(value))
+            }
+            Command::Delete { key } => format!("delete {}", display_bytes(key)),
             Command::CompareAndSet { key, expect, value } => {
                 let expected = match expect {
                     Expect::Absent | Expect::Revision(0) => "absent".to_owned(),
-                    Expect::Value(bytes) => format!("={}", shown(bytes)),
+                    Expect::Value(bytes) => format!("={}", display_bytes(bytes)),
                     Expect::Revision(revision) => format!("revision {revision}"),
                 };
                 match value {
                     Some(value) => {
-                        format!("put {}={} if {expected}", shown(key), shown(value))
+                        format!(
+                            "put {}={} if {expected}",
+                            display_bytes(key),
+                            display_bytes(value)
+                        )
                     }
-                    None => format!("delete {} if {expected}", shown(key)),
+                    None => format!("delete {} if {expected}", display_bytes(key)),
                 }
             }
             Command::OpenSession => "open session".to_owned(),
@@ -350,14 +356,14 @@ impl Request {
                 format!("grant lease {lease} of {seconds} s")
             }
             Command::RevokeLeases { leases } => match &leases[..] {
-                _ if LeaseNote::numbers(self).is_some() => "note on leases".to_owned(),
+                _ if LeaseCheckpoint::payload(self).is_some() => "note on leases".to_owned(),
                 [only] => format!("revoke lease {only}"),
                 more => format!("revoke {} leases", more.len()),
             },
             // Settings contain secrets, so the value is not shown.
             Command::SetSettings { .. } => "change settings".to_owned(),
             Command::Import { .. } => "restore a backup".to_owned(),
-            Command::HandOver { .. } => "hand keys over".to_owned(),
+            Command::Migration { .. } => "hand keys over".to_owned(),
             Command::SharedLeases { .. } => "update shared leases".to_owned(),
         }
     }
@@ -423,8 +429,8 @@ fn describe_operation(operation: &Operation) -> String {
     match operation {
         Operation::Range(range) => format!("get {}", range.keys),
         Operation::Put(put) => match &put.value {
-            Some(value) => format!("put {}={}", shown(&put.key), shown(value)),
-            None => format!("put {} as it is", shown(&put.key)),
+            Some(value) => format!("put {}={}", display_bytes(&put.key), display_bytes(value)),
+            None => format!("put {} as it is", display_bytes(&put.key)),
         },
         Operation::Delete { keys, .. } => format!("delete {keys}"),
         Operation::Transaction(_) => "a transaction inside".to_owned(),
@@ -447,7 +453,7 @@ pub(crate) fn check_value(value: &[u8], limits: Limits) -> Result<(), CommandErr
 }
 
 /// Formats bytes as truncated text. Unprintable characters become U+FFFD.
-pub(crate) fn shown(bytes: &[u8]) -> String {
+pub(crate) fn display_bytes(bytes: &[u8]) -> String {
     // A character takes at most four bytes. One extra character reveals whether the text is
     // truncated.
     let head = &bytes[..bytes.len().min(4 * (MAX_DISPLAY_CHARS + 1))];
@@ -502,22 +508,22 @@ mod tests {
 
     #[test]
     fn describe_truncates_and_escapes() {
-        assert_eq!(shown(&[b'a'; 24]), "a".repeat(24));
-        assert_eq!(shown(&[b'a'; 25]), format!("{}…", "a".repeat(23)));
+        assert_eq!(display_bytes(&[b'a'; 24]), "a".repeat(24));
+        assert_eq!(display_bytes(&[b'a'; 25]), format!("{}…", "a".repeat(23)));
         assert_eq!(
-            shown("€".repeat(30).as_bytes()),
+            display_bytes("€".repeat(30).as_bytes()),
             format!("{}…", "€".repeat(23))
         );
-        assert_eq!(shown("😀".repeat(24).as_bytes()), "😀".repeat(24));
-        assert_eq!(shown(b"a\nb\xff"), "a\u{fffd}b\u{fffd}");
-        assert_eq!(shown(&[0xff; 5000]).chars().count(), 24);
-        assert_eq!(shown(b""), "");
+        assert_eq!(display_bytes("😀".repeat(24).as_bytes()), "😀".repeat(24));
+        assert_eq!(display_bytes(b"a\nb\xff"), "a\u{fffd}b\u{fffd}");
+        assert_eq!(display_bytes(&[0xff; 5000]).chars().count(), 24);
+        assert_eq!(display_bytes(b""), "");
     }
 
     #[test]
     fn validate_names_the_broken_limit() {
         let key = vec![b'k'; MAX_KEY_BYTES];
-        let value = vec![0; MAX_LONG_VALUE_BYTES];
+        let value = vec![0; MAX_LARGE_VALUE_BYTES];
         assert_eq!(Command::put(&key, &value).validate(), Ok(()));
         assert_eq!(Command::put("k", "").validate(), Ok(()));
         assert_eq!(Command::delete("").validate(), Err(CommandError::EmptyKey));
@@ -529,9 +535,9 @@ mod tests {
                 bytes: MAX_KEY_BYTES + 1
             })
         );
-        let long: Payload = vec![0; MAX_LONG_VALUE_BYTES + 1].into();
+        let long: Payload = vec![0; MAX_LARGE_VALUE_BYTES + 1].into();
         let too_long = Err(CommandError::ValueTooLong {
-            bytes: MAX_LONG_VALUE_BYTES + 1,
+            bytes: MAX_LARGE_VALUE_BYTES + 1,
         });
         assert_eq!(Command::put("k", &long).validate(), too_long);
         let key: Payload = b"k".as_slice().into();

@@ -9,7 +9,7 @@
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::payload::Payload;
 use crate::range::Keys;
-use crate::store::{Past, Store};
+use crate::store::{HistoryState, Store};
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Deletions {
     }
 
     /// The intervals that overlap these keys.
-    pub fn among(&self, keys: &Keys) -> impl Iterator<Item = (&Arc<[u8]>, &Deletion)> {
+    pub fn overlapping(&self, keys: &Keys) -> impl Iterator<Item = (&Arc<[u8]>, &Deletion)> {
         let after = (Excluded(&keys.first()[..]), Unbounded);
         let after = self.intervals.range::<[u8], _>(after);
         std::iter::once(self.at(keys.first()))
@@ -175,8 +175,8 @@ impl Store {
     /// Updates the summary before the history is discarded up to a revision. Stores below request format 7
     /// have none, because their snapshots cannot hold it.
     pub(crate) fn summarize_deletions(&mut self, until: u64) {
-        let (Past::Versions(versions), Some(imports), Some(_)) =
-            (&self.past, &mut self.imports, &self.lease_log)
+        let (HistoryState::Mvcc(versions), Some(imports), Some(_)) =
+            (&self.history, &mut self.imports, &self.lease_log)
         else {
             return;
         };
@@ -197,7 +197,7 @@ impl Store {
             let deleted = revision
                 .changes
                 .iter()
-                .filter(|change| change.difference < 0);
+                .filter(|change| change.key_count_delta < 0);
             deleted.map(|change| (&change.key, revision.number))
         });
         for (key, revision) in deleted.by_ref().take(MAX_RECORDED_AT_ONCE) {

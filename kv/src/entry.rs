@@ -2,7 +2,7 @@
 //!
 //! A request consists of a version, an optional session tag, the command, the result detail (since
 //! version 3) and a checksum. The encoding is canonical, and decoding rejects anything above
-//! [`Limits::HIGHEST`]. The first request of version 4 enables MVCC history, and the first of
+//! [`Limits::MAX`]. The first request of version 4 enables MVCC history, and the first of
 //! version 6 lifts its fixed limits.
 //!
 //! **To change the format**, a limit or the effect of an entry, add a version, and use it only for
@@ -14,11 +14,11 @@
 //! verifies it before execution. It therefore also detects bit flips in memory, which the checksums
 //! of WAL records and frames do not.
 
-mod answer;
-mod hand_over;
 mod import;
 mod lease;
 mod lease_log;
+mod migration;
+mod result;
 mod transaction;
 
 use crate::codec::{DecodeError, Reader, Sink};
@@ -27,13 +27,13 @@ use crate::command::{
 };
 use crate::digest::Digest;
 use crate::lease_log::LeaseStep;
-use crate::limits::{Limits, MAX_LONG_VALUE_BYTES, MAX_SHORT_KEY_BYTES, MAX_VALUE_BYTES};
-pub(crate) use answer::{Form, read_answer, read_key_value, write_answer, write_key_value};
-pub(crate) use hand_over::{read_hand_overs, write_hand_overs};
-pub(crate) use import::{read_staged, write_piece};
+use crate::limits::{Limits, MAX_LARGE_VALUE_BYTES, MAX_SHORT_KEY_BYTES, MAX_VALUE_BYTES};
+pub(crate) use import::{read_staged, write_chunk};
 use import::{read_step, write_step};
 pub(crate) use lease::{read_lease, write_lease};
 pub(crate) use lease_log::{read_lease_log, write_lease_log};
+pub(crate) use migration::{read_migrations, write_migrations};
+pub(crate) use result::{KeyFormat, read_key_value, read_result, write_key_value, write_result};
 pub(crate) use transaction::{read_keys, write_keys};
 use transaction::{read_transaction, write_transaction};
 
@@ -46,7 +46,7 @@ pub const MIGRATED_VERSION: u8 = 8;
 /// store rejects [`Command::RevokeLeases`] for a shared lease.
 pub const LEASE_LOG_VERSION: u8 = 7;
 /// The version with imports, key migrations, keys above [`MAX_SHORT_KEY_BYTES`], and commands above
-/// [`Limits::USUAL`].
+/// [`Limits::DEFAULT`].
 pub const IMPORT_VERSION: u8 = 6;
 /// The version with settings, and values above [`MAX_VALUE_BYTES`].
 pub const SETTINGS_VERSION: u8 = 5;
@@ -88,9 +88,10 @@ impl Request {
     pub fn encode_with(&self, detail: Detail) -> Vec<u8> {
         let version = match (&self.command, detail) {
             (Command::SharedLeases { .. }, _) => LEASE_LOG_VERSION,
-            (Command::Import { .. } | Command::HandOver { .. }, _) => IMPORT_VERSION,
+            (Command::Import { .. } | Command::Migration { .. }, _) => IMPORT_VERSION,
             (command, _)
-                if command.longest_key() > MAX_SHORT_KEY_BYTES || !command.has_usual_size() =>
+                if command.longest_key() > MAX_SHORT_KEY_BYTES
+                    || !command.is_within_default_limits() =>
             {
                 IMPORT_VERSION
             }
@@ -119,7 +120,7 @@ impl Request {
     /// Re-encodes an entry in `version` (4 or later), so that applying it enables that version's
     /// features. Returns `None` if the entry is undecodable or already has at least that version.
     #[must_use]
-    pub fn raised(entry: &[u8], version: u8) -> Option<Vec<u8>> {
+    pub fn upgrade_format(entry: &[u8], version: u8) -> Option<Vec<u8>> {
         if Request::version_of(entry) >= version {
             return None;
         }
@@ -147,7 +148,7 @@ impl Request {
                 Detail::Revisions => 2,
             });
         }
-        Request::sealed(out)
+        Request::with_checksum(out)
     }
 
     /// The version of an entry; 0 if it is empty.
@@ -165,7 +166,7 @@ impl Request {
 
     /// Appends the checksum to hand-built request bytes, as in tests.
     #[must_use]
-    pub fn sealed(mut content: Vec<u8>) -> Vec<u8> {
+    pub fn with_checksum(mut content: Vec<u8>) -> Vec<u8> {
         let sum = checksum(&content);
         content.raw(&sum);
         content
@@ -204,7 +205,7 @@ impl Request {
         }
         let (content, sum) = bytes.split_last_chunk().ok_or(DecodeError::Truncated)?;
         if *sum != checksum(content) {
-            return Err(DecodeError::Damaged);
+            return Err(DecodeError::BadChecksum);
         }
         Request::read(content)
     }
@@ -258,7 +259,7 @@ impl Request {
             DETAIL_VERSION.. => read_detail(&mut from, version)?,
             _ => Detail::Unbounded,
         };
-        if (from.long_value && version < SETTINGS_VERSION)
+        if (from.has_large_value && version < SETTINGS_VERSION)
             || (from.beyond_format_5 && version < IMPORT_VERSION)
         {
             return Err(DecodeError::Inconsistent("format version"));
@@ -339,10 +340,10 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             out.number(*id);
             write_step(out, step);
         }
-        Command::HandOver { id, step } => {
+        Command::Migration { id, step } => {
             out.byte(MIGRATION);
             out.number(*id);
-            hand_over::write_step(out, step);
+            migration::write_step(out, step);
         }
         Command::SharedLeases { step, leases } => {
             out.byte(SHARED_LEASES);
@@ -387,7 +388,7 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
                 1 => Expect::Value(read_value(from)?),
                 2 => Expect::Revision(from.number()?),
                 found => {
-                    return Err(DecodeError::Choice {
+                    return Err(DecodeError::InvalidTag {
                         of: "expectation",
                         found,
                     });
@@ -406,8 +407,8 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
         },
         TRANSACTION if version >= TRANSACTION_VERSION => {
             let limits = match version {
-                IMPORT_VERSION.. => Limits::HIGHEST,
-                _ => Limits::USUAL,
+                IMPORT_VERSION.. => Limits::MAX,
+                _ => Limits::DEFAULT,
             };
             let transaction = read_transaction(from, limits.operations)?;
             transaction.validate_within(limits)?;
@@ -438,13 +439,13 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             id: from.number()?,
             step: read_step(from)?,
         },
-        MIGRATION if version >= IMPORT_VERSION => Command::HandOver {
+        MIGRATION if version >= IMPORT_VERSION => Command::Migration {
             id: from.number()?,
-            step: hand_over::read_step(from)?,
+            step: migration::read_step(from)?,
         },
         SHARED_LEASES if version >= LEASE_LOG_VERSION => lease_log::read_command(from)?,
         found => {
-            return Err(DecodeError::Choice {
+            return Err(DecodeError::InvalidTag {
                 of: "command",
                 found,
             });
@@ -458,7 +459,7 @@ fn read_detail(from: &mut Reader, version: u8) -> Result<Detail, DecodeError> {
         0 if version > DETAIL_VERSION => Ok(Detail::Unbounded),
         1 => Ok(Detail::Value),
         2 => Ok(Detail::Revisions),
-        found => Err(DecodeError::Choice {
+        found => Err(DecodeError::InvalidTag {
             of: "detail",
             found,
         }),
@@ -487,10 +488,10 @@ pub(crate) fn borrow_value<'a, const N: usize>(
     from: &'a mut Reader,
 ) -> Result<(&'a [u8], [u64; N]), DecodeError> {
     let length = from.length()?;
-    from.beyond_format_5 |= length > MAX_LONG_VALUE_BYTES;
-    from.long_value |= length > MAX_VALUE_BYTES;
+    from.beyond_format_5 |= length > MAX_LARGE_VALUE_BYTES;
+    from.has_large_value |= length > MAX_VALUE_BYTES;
     let (value, numbers) = from.take(length.saturating_add(8 * N))?.split_at(length);
-    check_value(value, Limits::HIGHEST)?;
+    check_value(value, Limits::MAX)?;
     let number = |at: usize| u64::from_le_bytes(numbers.as_chunks().0[at]);
     Ok((value, std::array::from_fn(number)))
 }

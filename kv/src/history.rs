@@ -7,9 +7,9 @@
 
 use std::fmt;
 
-use crate::answer::KeyValue;
 use crate::command::Payload;
 use crate::limits::{MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES};
+use crate::result::KeyValue;
 use crate::table::{Row, Table};
 
 /// One change of one key.

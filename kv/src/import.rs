@@ -7,18 +7,18 @@
 //! Every step is idempotent. A new import discards an unfinished one, whose remaining steps are
 //! rejected.
 
-use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
 use crate::deletions::Deletions;
 use crate::digest::Digest;
-use crate::hand_over::HandOvers;
 use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
 use crate::migrated::Migrated;
+use crate::migration::MigrationState;
 use crate::range::Keys;
 use crate::record::Record;
-use crate::store::{Past, Store};
+use crate::result::{CommandResult, KeyValue, StoreError};
+use crate::store::{HistoryState, Store};
 use crate::table::Table;
 use crate::versions::Versions;
 
@@ -55,7 +55,7 @@ pub(crate) struct Imports {
     /// The revision to which the store last skipped; 0 if it never has.
     pub origin: u64,
     pub staged: Option<Staged>,
-    pub hand_overs: HandOvers,
+    pub migrations: MigrationState,
     /// `None`: any key may have been deleted in the compacted revisions.
     pub deletions: Option<Deletions>,
 }
@@ -68,7 +68,7 @@ pub(crate) struct Staged {
     /// The length of the keys and values.
     pub bytes: u64,
     /// The highest revision among the keys.
-    pub newest: u64,
+    pub max_revision: u64,
 }
 
 impl Staged {
@@ -77,7 +77,7 @@ impl Staged {
             keys: Table::new(),
             leases: Leases::new(),
             bytes: 0,
-            newest: 0,
+            max_revision: 0,
         }
     }
 
@@ -110,9 +110,9 @@ impl Staged {
 
     /// Adds a new key, whose lease is staged.
     pub fn insert(&mut self, item: Record) {
-        self.leases.hold(item.key(), 0, item.header().lease);
+        self.leases.reattach(item.key(), 0, item.header().lease);
         self.bytes += item.bytes();
-        self.newest = self.newest.max(item.mod_revision());
+        self.max_revision = self.max_revision.max(item.mod_revision());
         self.keys.insert(item);
     }
 }
@@ -136,7 +136,7 @@ impl Store {
     /// Call this outside the log only for a store that becomes the first snapshot of a new cluster.
     pub fn skip_to(&mut self, revision: u64) {
         self.advance_origin(revision);
-        self.past = Past::Versions(Versions::new(self.revision, Vec::new()));
+        self.history = HistoryState::Mvcc(Versions::new(self.revision, Vec::new()));
         self.imports.get_or_insert_default().deletions = None;
         if let Some(migrated) = &mut self.migrated {
             *migrated = Migrated::new(self.revision);
@@ -182,7 +182,11 @@ impl Store {
     }
 
     /// The import state machine. A repeated step succeeds without effect.
-    pub(crate) fn import(&mut self, id: u64, step: ImportStep) -> Result<Answer, StoreError> {
+    pub(crate) fn import(
+        &mut self,
+        id: u64,
+        step: ImportStep,
+    ) -> Result<CommandResult, StoreError> {
         // An old backup may contain keys that have since migrated away. They would be unreachable
         // here.
         if let ImportStep::Add { items, .. } = &step {
@@ -190,7 +194,7 @@ impl Store {
                 self.check_keys(&Keys::One(item.key.clone()))?;
             }
         }
-        let has_keys = self.keys.len() > 0 || self.handed().is_some();
+        let has_keys = self.keys.len() > 0 || self.migrating().is_some();
         let imports = self.imports.get_or_insert_default();
         let mut replaced = false;
         match (step, &mut imports.staged) {
@@ -221,11 +225,11 @@ impl Store {
                 self.keys = staged.keys;
                 self.leases = staged.leases;
                 self.bytes = staged.bytes;
-                self.skip_to(revision.max(staged.newest + 1));
+                self.skip_to(revision.max(staged.max_revision + 1));
                 replaced = true;
             }
         }
         let revision = self.revision;
-        Ok(Answer::Imported { revision, replaced })
+        Ok(CommandResult::Imported { revision, replaced })
     }
 }

@@ -40,8 +40,8 @@
 //! `an_expiry_that_has_missed_a_renewal_fails` and `a_truncated_renewal_still_prevents_an_expiry`
 //! (2), and `from_format_7_on_a_shared_lease_is_only_released_by_its_mark` (3).
 
-use crate::answer::Answer;
 use crate::limits::MAX_LEASE_RECORDS;
+use crate::result::CommandResult;
 use crate::store::{Batch, Store};
 use crate::table::{Row, Table};
 
@@ -55,7 +55,7 @@ pub struct SharedLease {
     pub mark: u64,
 }
 
-/// An operation on shared leases. Those for the lease log return [`Answer::Compared`], which
+/// An operation on shared leases. Those for the lease log return [`CommandResult::Compared`], which
 /// succeeds if every lease was updated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -69,7 +69,7 @@ pub enum LeaseStep {
     },
     /// Log the end of a lease.
     Revoke,
-    /// Delete this store's copy of an ended lease, with its keys. Returns [`Answer::LeasesRevoked`].
+    /// Delete this store's copy of an ended lease, with its keys. Returns [`CommandResult::LeasesRevoked`].
     Release,
 }
 
@@ -200,7 +200,7 @@ impl Store {
         batch: &mut Batch,
         step: LeaseStep,
         mut leases: Vec<SharedLease>,
-    ) -> Answer {
+    ) -> CommandResult {
         if step == LeaseStep::Release {
             leases.retain(|lease| self.shared_lease(lease.id) == Some(*lease));
             return self.revoke(batch, &Vec::from_iter(leases.iter().map(|lease| lease.id)));
@@ -210,7 +210,7 @@ impl Store {
         for lease in leases {
             succeeded &= log.update(lease, step);
         }
-        Answer::Compared {
+        CommandResult::Compared {
             succeeded,
             revision: self.revision,
             current: None,

@@ -3,7 +3,7 @@
 //! The store knows each lease's TTL but not its deadline, because it has no clock. The hosts track
 //! deadlines: the leader restarts the TTL on each renewal, and proposes
 //! [`crate::Command::RevokeLeases`] on expiry. Followers learn about renewals from
-//! [`crate::LeaseNote`]s.
+//! [`crate::LeaseCheckpoint`]s.
 //!
 //! A key migration copies the lease to the target store. [`Copies`] locates the copies, and the
 //! [`crate::LeaseLog`] decides when they end.
@@ -51,7 +51,7 @@ impl Lease {
     }
 
     /// Whether the ID and TTL are in range and the anchors are sorted.
-    pub fn is_possible(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         self.id != 0
             && (1..=MAX_LEASE_SECONDS).contains(&self.seconds)
             && self.anchors().is_sorted_by(|key, next| key < next)
@@ -201,7 +201,7 @@ impl Leases {
     }
 
     /// Moves a key from one lease to another; 0 is none.
-    pub fn hold(&mut self, key: &Payload, before: i64, after: i64) {
+    pub fn reattach(&mut self, key: &Payload, before: i64, after: i64) {
         if before == after {
             return;
         }

@@ -5,9 +5,9 @@
 //! For that reason this crate never reads a clock, draws a random number, uses a float, iterates over
 //! a hash map, or hashes or encodes a `usize`. Sessions follow section 6.3 of the Raft thesis.
 //!
-//! Reading order: [`Command`] and [`Request`] (the content of an entry), [`Transaction`], [`Answer`]
+//! Reading order: [`Command`] and [`Request`] (the content of an entry), [`Transaction`], [`CommandResult`]
 //! (the result), [`Range`] (reads), [`Store`] (the rules), [`Watch`] (changes), [`ImportStep`]
-//! (restoring), [`HandOverStep`] (moving keys to another store), then the helpers: versions, leases,
+//! (restoring), [`MigrationStep`] (moving keys to another store), then the helpers: versions, leases,
 //! sessions, snapshot, table, codec, digest.
 //!
 //! **History.** A revision is one entry that changed something. Every version can be read, and every
@@ -16,7 +16,7 @@
 //! of format 6, the store also compacts itself ([`MAX_KEPT_CHANGES`], [`MAX_KEPT_BYTES`]). From then
 //! on its host has to bound the history ([`Store::history_bytes`], [`Store::compaction_step`]).
 //!
-//! **Version skew.** [`Answer::Malformed`] means that this build cannot read an entry. A newer
+//! **Version skew.** [`CommandResult::Malformed`] means that this build cannot read an entry. A newer
 //! build would execute it, so a replica that gets this result must halt
 //! ([`Request::is_newer`]), and a new version of requests may be proposed only when every member
 //! understands it.
@@ -30,25 +30,25 @@
 //! assert_eq!(&*store.get(b"colour").unwrap().value, b"blue");
 //! ```
 
-mod answer;
 mod codec;
 mod command;
 mod deletions;
 mod digest;
 mod entry;
-#[cfg(not(feature = "sabotage"))]
-mod hand_over;
 mod history;
 mod import;
+mod lease_checkpoint;
 #[cfg(not(feature = "sabotage"))]
 mod lease_log;
-mod lease_note;
 mod leases;
 mod limits;
 mod migrated;
+#[cfg(not(feature = "sabotage"))]
+mod migration;
 mod payload;
 mod range;
 mod record;
+mod result;
 mod session;
 #[cfg(not(feature = "sabotage"))]
 mod snapshot;
@@ -67,8 +67,8 @@ pub mod sabotage;
 #[cfg(feature = "sabotage")]
 extern crate self as raftwerk_kv;
 
-pub use answer::{Answer, KeyValue, StoreError};
 pub use codec::DecodeError;
+pub use result::{CommandResult, KeyValue, StoreError};
 /// Whether this build contains mutants. Must be false in a server.
 pub const SABOTAGE: bool = cfg!(feature = "sabotage");
 
@@ -77,20 +77,20 @@ pub use entry::{
     IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, REQUEST_VERSION, SETTINGS_VERSION,
     TRANSACTION_VERSION,
 };
-pub use hand_over::{HandOverStep, Piece, PieceCursor};
 pub use history::{Change, Changes, Compacted};
 pub use import::ImportStep;
+pub use lease_checkpoint::LeaseCheckpoint;
 pub use lease_log::{LeaseLog, LeaseRecord, LeaseStep, SharedLease};
-pub use lease_note::LeaseNote;
 pub use leases::{Copies, Lease};
 pub use limits::{
     Limits, MAX_ALL_OPERATIONS, MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES, MAX_KEPT_BYTES,
-    MAX_KEPT_CHANGES, MAX_KEY_BYTES, MAX_LEASE_RECORDS, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
-    MAX_MIGRATED_INTERVALS, MAX_OPERATIONS, MAX_REMEMBERED_BYTES, MAX_SESSIONS,
+    MAX_KEPT_CHANGES, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, MAX_LEASE_RECORDS, MAX_LEASE_SECONDS,
+    MAX_MIGRATED_INTERVALS, MAX_OPERATIONS, MAX_SESSION_CACHE_BYTES, MAX_SESSIONS,
     MAX_SHORT_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_VALUE_BYTES,
 };
+pub use migration::{ChunkCursor, MigrationChunk, MigrationStep};
 pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;
 pub use store::{COMPACTION_STEP, DecodedEntry, Page, Store};
-pub use transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
+pub use transaction::{Compare, Operation, OperationResult, Put, Relation, Target, Transaction};
 pub use watch::{EVENT_BYTES, Event, Update, Watch, Watchers};

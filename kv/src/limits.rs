@@ -12,7 +12,7 @@ pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
 /// The value limit in request format 5, and the default: 1.5 MiB, as in etcd. It also applies to
 /// the settings.
-pub const MAX_LONG_VALUE_BYTES: usize = 3 << 19;
+pub const MAX_LARGE_VALUE_BYTES: usize = 3 << 19;
 
 /// The default limit on a transaction's comparisons, and on the operations in each branch. A nested
 /// transaction gets what its parent leaves over, up to this limit, which also bounds the depth.
@@ -24,7 +24,7 @@ pub const MAX_ALL_OPERATIONS: usize = 1024;
 /// The limit on a transaction's keys and values: 2 MiB.
 pub const MAX_TRANSACTION_BYTES: usize = 2 << 20;
 
-/// Command size limits, up to [`Limits::HIGHEST`]. They affect only what a host proposes, so
+/// Command size limits, up to [`Limits::MAX`]. They affect only what a host proposes, so
 /// members need not agree on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -37,13 +37,13 @@ pub struct Limits {
 
 impl Limits {
     /// The defaults of etcd. A command beyond them needs request format 6.
-    pub const USUAL: Limits = Limits {
-        value_bytes: MAX_LONG_VALUE_BYTES,
+    pub const DEFAULT: Limits = Limits {
+        value_bytes: MAX_LARGE_VALUE_BYTES,
         operations: MAX_OPERATIONS,
     };
 
     /// The limits of request format 6. etcd also advises against requests above 10 MiB.
-    pub const HIGHEST: Limits = Limits {
+    pub const MAX: Limits = Limits {
         value_bytes: 10 << 20,
         operations: 16_384,
     };
@@ -66,17 +66,17 @@ pub const MAX_LEASE_SECONDS: u64 = 9_000_000_000;
 pub const MAX_FIRST_REVISION: u64 = 1 << 62;
 
 /// The maximum number of open sessions. Opening another evicts the least recently used one, whose
-/// client then gets [`crate::Answer::UnknownSession`]. Each session caches one result, which may
+/// client then gets [`crate::CommandResult::UnknownSession`]. Each session caches one result, which may
 /// contain a value.
 pub const MAX_SESSIONS: usize = 4096;
 
 /// The limit on values cached by all sessions together: 8 MiB. Beyond it, results with values are
-/// evicted in LRU order, and a retry gets [`crate::Answer::StaleSequence`]. Entries of request
+/// evicted in LRU order, and a retry gets [`crate::CommandResult::StaleSequence`]. Entries of request
 /// formats 1 and 2 never cause an eviction.
-pub const MAX_REMEMBERED_BYTES: u64 = 8 << 20;
+pub const MAX_SESSION_CACHE_BYTES: u64 = 8 << 20;
 
 // The latest result must fit, or its request could not be retried.
-const _: () = assert!(MAX_LONG_VALUE_BYTES as u64 <= MAX_REMEMBERED_BYTES);
+const _: () = assert!(MAX_LARGE_VALUE_BYTES as u64 <= MAX_SESSION_CACHE_BYTES);
 
 /// The limit on changes in the MVCC history, until the first request of format 6. Beyond it the
 /// store compacts itself. Only the latest revision may exceed it.

@@ -17,7 +17,7 @@ use crate::deletions::Deletion;
 use crate::entry::{read_keys, write_keys};
 use crate::limits::MAX_MIGRATED_INTERVALS;
 use crate::range::Keys;
-use crate::store::{Past, Store};
+use crate::store::{HistoryState, Store};
 use std::sync::Arc;
 
 /// The migrated intervals, which are tracked from request format 8 on.
@@ -100,7 +100,8 @@ impl Store {
     /// Like [`Store::skip_to`], but discards only the history of these intervals.
     pub(crate) fn skip_migrated(&mut self, parts: &[Keys], revision: u64) {
         self.advance_origin(revision);
-        let (Past::Versions(versions), Some(migrated)) = (&mut self.past, &mut self.migrated)
+        let (HistoryState::Mvcc(versions), Some(migrated)) =
+            (&mut self.history, &mut self.migrated)
         else {
             unreachable!("a store of request format 8 keeps versions");
         };

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use crate::answer::KeyValue;
-use crate::command::{CommandError, Payload, check_key, shown};
+use crate::command::{CommandError, Payload, check_key, display_bytes};
 use crate::limits::MAX_KEY_BYTES;
+use crate::result::KeyValue;
 
 /// An interval of keys, in the order of their bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -196,9 +196,11 @@ impl Keys {
 impl fmt::Display for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Keys::One(key) => write!(f, "{}", shown(key)),
-            Keys::Between(first, end) => write!(f, "{}..{}", shown(first), shown(end)),
-            Keys::From(first) => write!(f, "{}..", shown(first)),
+            Keys::One(key) => write!(f, "{}", display_bytes(key)),
+            Keys::Between(first, end) => {
+                write!(f, "{}..{}", display_bytes(first), display_bytes(end))
+            }
+            Keys::From(first) => write!(f, "{}..", display_bytes(first)),
         }
     }
 }

@@ -6,8 +6,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::answer::KeyValue;
 use crate::payload::Payload;
+use crate::result::KeyValue;
 use crate::table::Row;
 
 /// Five varints of up to ten bytes.
@@ -38,7 +38,7 @@ impl Header {
 
     /// Whether a store can have produced these numbers: the first write is revision 2, and each
     /// version of a key has its own revision.
-    pub fn has_possible_numbers(&self) -> bool {
+    pub fn has_valid_revisions(&self) -> bool {
         let is_consistent = match self.mod_revision.checked_sub(self.create_revision) {
             None => false,
             Some(0) => self.version == 1,

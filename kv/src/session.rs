@@ -5,9 +5,9 @@
 //! used one is evicted. Recency is measured in log indexes, so all replicas agree. The total size
 //! of cached values is limited too.
 
-use crate::answer::Answer;
 use crate::command::SessionTag;
 use crate::limits::MAX_SESSIONS;
+use crate::result::CommandResult;
 use crate::table::{Row, Table};
 
 /// The state of an open session.
@@ -28,7 +28,7 @@ pub struct SessionInfo {
 pub(crate) struct Session {
     pub info: SessionInfo,
     /// The result of `last_sequence`, or `None` before the first request.
-    pub answer: Option<Answer>,
+    pub result: Option<CommandResult>,
 }
 
 impl Row for Session {
@@ -48,7 +48,7 @@ pub(crate) struct Sessions {
 
 impl Session {
     fn value_bytes(&self) -> u64 {
-        self.answer.as_ref().map_or(0, Answer::value_bytes)
+        self.result.as_ref().map_or(0, CommandResult::value_bytes)
     }
 }
 
@@ -70,7 +70,7 @@ impl Sessions {
 
     /// Opens a session with the first free ID from `id` on, and closes the least recently used one
     /// if there are too many.
-    pub fn open(&mut self, index: u64, mut id: u64) -> Answer {
+    pub fn open(&mut self, index: u64, mut id: u64) -> CommandResult {
         while self.table.get(&id).is_some() {
             id += 1;
         }
@@ -86,8 +86,8 @@ impl Sessions {
             last_sequence: 0,
             last_used: index,
         };
-        self.restore(Session { info, answer: None });
-        Answer::SessionOpened { session: id }
+        self.restore(Session { info, result: None });
+        CommandResult::SessionOpened { session: id }
     }
 
     /// Puts back a session from a snapshot.
@@ -97,19 +97,19 @@ impl Sessions {
         assert!(duplicate.is_none(), "an id belongs to one session");
     }
 
-    pub fn close(&mut self, session: u64) -> Answer {
+    pub fn close(&mut self, session: u64) -> CommandResult {
         match self.table.remove(&session) {
             Some(closed) => {
                 self.value_bytes -= closed.value_bytes();
-                Answer::SessionClosed
+                CommandResult::SessionClosed
             }
-            None => Answer::UnknownSession,
+            None => CommandResult::UnknownSession,
         }
     }
 
     /// Marks the session as used. Returns the result for a duplicate or invalid request, or `None`
     /// if the request must be executed.
-    pub fn recall(&mut self, index: u64, tag: SessionTag) -> Option<Answer> {
+    pub fn lookup(&mut self, index: u64, tag: SessionTag) -> Option<CommandResult> {
         let result = self.table.update(&tag.session, |session| {
             session.info.last_used = index;
             let last = session.info.last_sequence;
@@ -117,15 +117,15 @@ impl Sessions {
                 return None;
             }
             // Before the first request `last` is 0, which no request may use.
-            let cached = session.answer.clone().filter(|_| tag.sequence == last);
-            Some(cached.unwrap_or(Answer::StaleSequence { last }))
+            let cached = session.result.clone().filter(|_| tag.sequence == last);
+            Some(cached.unwrap_or(CommandResult::StaleSequence { last }))
         });
-        result.unwrap_or(Some(Answer::UnknownSession))
+        result.unwrap_or(Some(CommandResult::UnknownSession))
     }
 
     /// Caches the result of an executed request. If the request closed its own session, a retry
-    /// gets [`Answer::UnknownSession`].
-    pub fn remember(&mut self, tag: SessionTag, answer: &Answer) {
+    /// gets [`CommandResult::UnknownSession`].
+    pub fn cache_result(&mut self, tag: SessionTag, answer: &CommandResult) {
         let replaced = self.table.update(&tag.session, |session| {
             assert!(
                 tag.sequence > session.info.last_sequence,
@@ -133,7 +133,7 @@ impl Sessions {
             );
             session.info.last_sequence = tag.sequence;
             let before = session.value_bytes();
-            session.answer = Some(answer.retained());
+            session.result = Some(answer.retained());
             before
         });
         if let Some(before) = replaced {
@@ -143,7 +143,7 @@ impl Sessions {
 
     /// Evicts cached values in LRU order until they total at most `limit` bytes. An evicted result
     /// becomes `StaleSequence`, which every snapshot version can store.
-    pub fn forget_values(&mut self, limit: u64) {
+    pub fn evict_values(&mut self, limit: u64) {
         if self.value_bytes <= limit {
             return;
         }
@@ -162,7 +162,7 @@ impl Sessions {
             let freed = self.table.update(&id, |session| {
                 let freed = session.value_bytes();
                 let last = session.info.last_sequence;
-                session.answer = Some(Answer::StaleSequence { last });
+                session.result = Some(CommandResult::StaleSequence { last });
                 freed
             });
             self.value_bytes -= freed.unwrap_or_default();

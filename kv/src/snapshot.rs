@@ -26,14 +26,14 @@ use crate::codec::{DecodeError, Reader, Sink};
 use crate::deletions::Deletions;
 use crate::digest::Digest;
 use crate::entry::{
-    Form, read_answer, read_hand_overs, read_lease_log, read_staged, read_value, write_answer,
-    write_hand_overs, write_key_value, write_lease_log, write_piece,
+    KeyFormat, read_lease_log, read_migrations, read_result, read_staged, read_value, write_chunk,
+    write_key_value, write_lease_log, write_migrations, write_result,
 };
 use crate::import::Imports;
 use crate::limits::MAX_SESSIONS;
 use crate::migrated::Migrated;
 use crate::session::{Session, SessionInfo, Sessions};
-use crate::store::{Past, Store};
+use crate::store::{HistoryState, Store};
 
 /// A store without MVCC history.
 const CHANGES_VERSION: u8 = 1;
@@ -67,7 +67,7 @@ impl Store {
 
     /// Like [`Store::encode`], but emits chunks of `length` bytes, so that a large store is not
     /// held in memory twice. Only the last chunk may be shorter.
-    pub fn encode_in_pieces(&self, length: usize, emit: &mut dyn FnMut(&[u8])) {
+    pub fn encode_chunked(&self, length: usize, emit: &mut dyn FnMut(&[u8])) {
         let mut sink = ChunkSink {
             chunk: Vec::new(),
             length,
@@ -95,7 +95,7 @@ impl Store {
         };
         let mut digest = Digest::new(content.state_digest());
         for record in self.keys.iter() {
-            write_key_value(&mut digest, &record.item(), Form::Leases);
+            write_key_value(&mut digest, &record.item(), KeyFormat::WithLeases);
         }
         for lease in self.leases() {
             digest.signed(lease.id);
@@ -123,7 +123,7 @@ impl Store {
     /// # Errors
     ///
     /// As for [`Store::decode`].
-    pub fn decode_in_pieces(
+    pub fn decode_chunked(
         next: &mut dyn FnMut(&mut Vec<u8>),
         older: &Store,
     ) -> Result<Self, DecodeError> {
@@ -163,7 +163,7 @@ impl Store {
             CHANGES_VERSION => store.read_latest(&mut from, revision)?,
             _ => store.read_versions(&mut from, revision, older)?,
         }
-        if (from.long_value && version < SETTINGS_VERSION)
+        if (from.has_large_value && version < SETTINGS_VERSION)
             || (from.beyond_format_5 && version < IMPORTS_VERSION)
         {
             return Err(DecodeError::Inconsistent("format version"));
@@ -177,13 +177,13 @@ impl Store {
 
     /// Writes a snapshot in the oldest version that can hold this store.
     fn write(&self, out: &mut impl Sink) {
-        out.byte(match self.past {
-            Past::Changes(_) => CHANGES_VERSION,
-            Past::Versions(_) if self.migrated.is_some() => MIGRATED_VERSION,
-            Past::Versions(_) if self.lease_log.is_some() => LEASE_LOG_VERSION,
-            Past::Versions(_) if self.imports.is_some() => IMPORTS_VERSION,
-            Past::Versions(_) if self.settings.is_some() => SETTINGS_VERSION,
-            Past::Versions(_) => VERSIONS_VERSION,
+        out.byte(match self.history {
+            HistoryState::Recent(_) => CHANGES_VERSION,
+            HistoryState::Mvcc(_) if self.migrated.is_some() => MIGRATED_VERSION,
+            HistoryState::Mvcc(_) if self.lease_log.is_some() => LEASE_LOG_VERSION,
+            HistoryState::Mvcc(_) if self.imports.is_some() => IMPORTS_VERSION,
+            HistoryState::Mvcc(_) if self.settings.is_some() => SETTINGS_VERSION,
+            HistoryState::Mvcc(_) => VERSIONS_VERSION,
         });
         out.number(self.applied);
         out.number(self.time);
@@ -202,9 +202,9 @@ impl Store {
             out.number(*revision);
             out.string(value);
         }
-        match &self.past {
-            Past::Changes(history) => self.write_latest(history, out),
-            Past::Versions(versions) => self.write_versions(versions, out),
+        match &self.history {
+            HistoryState::Recent(history) => self.write_latest(history, out),
+            HistoryState::Mvcc(versions) => self.write_versions(versions, out),
         }
     }
 }
@@ -231,17 +231,17 @@ impl Sink for ChunkSink<'_> {
 fn write_imports(out: &mut impl Sink, imports: &Imports) {
     out.number(imports.id);
     out.number(imports.origin);
-    let has_hand_overs = imports.hand_overs.id > 0;
+    let has_hand_overs = imports.migrations.id > 0;
     out.byte(
         u8::from(imports.staged.is_some())
             | u8::from(has_hand_overs) << 1
             | u8::from(imports.deletions.is_some()) << 2,
     );
     if let Some(staged) = &imports.staged {
-        write_piece(out, &mut staged.leases.iter(), &mut staged.items());
+        write_chunk(out, &mut staged.leases.iter(), &mut staged.items());
     }
     if has_hand_overs {
-        write_hand_overs(out, &imports.hand_overs);
+        write_migrations(out, &imports.migrations);
     }
     if let Some(deletions) = &imports.deletions {
         deletions.write(out);
@@ -263,13 +263,13 @@ fn read_imports(from: &mut Reader, version: u8) -> Result<Imports, DecodeError> 
     };
     if found & !allowed != 0 {
         let of = "import flag";
-        return Err(DecodeError::Choice { of, found });
+        return Err(DecodeError::InvalidTag { of, found });
     }
     if found & HAS_STAGED != 0 {
         imports.staged = Some(read_staged(from)?);
     }
     if found & HAS_MIGRATIONS != 0 {
-        imports.hand_overs = read_hand_overs(from)?;
+        imports.migrations = read_migrations(from)?;
     }
     if found & HAS_DELETIONS != 0 {
         imports.deletions = Some(Deletions::read(from)?);
@@ -277,24 +277,28 @@ fn read_imports(from: &mut Reader, version: u8) -> Result<Imports, DecodeError> 
     Ok(imports)
 }
 
-fn write_sessions(out: &mut impl Sink, sessions: &Sessions, form: Form) {
+fn write_sessions(out: &mut impl Sink, sessions: &Sessions, form: KeyFormat) {
     out.number(sessions.len() as u64);
     for session in sessions.iter() {
         write_session(out, session, form);
     }
 }
 
-fn write_session(out: &mut impl Sink, session: &Session, form: Form) {
+fn write_session(out: &mut impl Sink, session: &Session, form: KeyFormat) {
     out.number(session.info.id);
     out.number(session.info.last_sequence);
     out.number(session.info.last_used);
     // A session has a cached result if and only if it has executed a request.
-    if let Some(answer) = &session.answer {
-        write_answer(out, answer, form);
+    if let Some(answer) = &session.result {
+        write_result(out, answer, form);
     }
 }
 
-fn read_sessions(from: &mut Reader, store: &Store, form: Form) -> Result<Sessions, DecodeError> {
+fn read_sessions(
+    from: &mut Reader,
+    store: &Store,
+    form: KeyFormat,
+) -> Result<Sessions, DecodeError> {
     let mut sessions = Sessions::new();
     let count = from.number()?;
     if count > MAX_SESSIONS as u64 {
@@ -313,14 +317,17 @@ fn read_sessions(from: &mut Reader, store: &Store, form: Form) -> Result<Session
         let answer = if last_sequence == 0 {
             None
         } else {
-            Some(read_answer(from, form)?)
+            Some(read_result(from, form)?)
         };
         let info = SessionInfo {
             id,
             last_sequence,
             last_used,
         };
-        sessions.restore(Session { info, answer });
+        sessions.restore(Session {
+            info,
+            result: answer,
+        });
     }
     Ok(sessions)
 }

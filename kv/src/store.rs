@@ -19,21 +19,21 @@ pub use work::DecodedEntry;
 
 use std::hash::{Hash, Hasher};
 
-use crate::answer::{Answer, StoreError};
 use crate::codec::Sink;
 use crate::command::{Command, Detail, Expect, Payload, Request};
 use crate::digest::Digest;
 use crate::entry::{
-    Form, IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, SETTINGS_VERSION,
-    TRANSACTION_VERSION, write_answer,
+    IMPORT_VERSION, KeyFormat, LEASE_LOG_VERSION, MIGRATED_VERSION, SETTINGS_VERSION,
+    TRANSACTION_VERSION, write_result,
 };
 use crate::history::{Change, History};
 use crate::import::Imports;
 use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases};
-use crate::limits::MAX_REMEMBERED_BYTES;
+use crate::limits::MAX_SESSION_CACHE_BYTES;
 use crate::migrated::Migrated;
 use crate::record::{Header, Record};
+use crate::result::{CommandResult, StoreError};
 use crate::session::{SessionInfo, Sessions};
 use crate::table::Table;
 use crate::versions::{KeyChange, Versions};
@@ -50,7 +50,7 @@ pub struct Store {
     pub(crate) bytes: u64,
     pub(crate) sessions: Sessions,
     pub(crate) leases: Leases,
-    pub(crate) past: Past,
+    pub(crate) history: HistoryState,
     pub(crate) settings: Option<(u64, Payload)>,
     /// `None` until the first request of format 6.
     pub(crate) imports: Option<Imports>,
@@ -62,12 +62,12 @@ pub struct Store {
 
 /// The history that the store keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Past {
+pub(crate) enum HistoryState {
     /// Only recent changes, until the first request of format 4. Older members expect exactly this
     /// in a snapshot.
-    Changes(History),
+    Recent(History),
     /// Every version since the compaction revision.
-    Versions(Versions),
+    Mvcc(Versions),
 }
 
 /// The keys that an entry changes, all at one revision.
@@ -103,7 +103,7 @@ impl Store {
             bytes: 0,
             sessions: Sessions::new(),
             leases: Leases::new(),
-            past: Past::Changes(History::new(0)),
+            history: HistoryState::Recent(History::new(0)),
             settings: None,
             imports: None,
             lease_log: None,
@@ -118,12 +118,17 @@ impl Store {
     ///
     /// If `index` does not increase. Gaps are allowed, because not every log entry is for the
     /// store.
-    pub fn apply(&mut self, index: u64, timestamp: u64, entry: &[u8]) -> Answer {
+    pub fn apply(&mut self, index: u64, timestamp: u64, entry: &[u8]) -> CommandResult {
         self.apply_decoded(index, timestamp, DecodedEntry::new(entry))
     }
 
     /// Like [`Store::apply`], for an entry that is already decoded.
-    pub fn apply_decoded(&mut self, index: u64, timestamp: u64, decoded: DecodedEntry) -> Answer {
+    pub fn apply_decoded(
+        &mut self,
+        index: u64,
+        timestamp: u64,
+        decoded: DecodedEntry,
+    ) -> CommandResult {
         let DecodedEntry { entry, request } = decoded;
         assert!(
             index > self.applied,
@@ -151,18 +156,18 @@ impl Store {
                 }
                 self.execute_once(index, request, detail)
             }
-            Err(_) => Answer::Malformed,
+            Err(_) => CommandResult::Malformed,
         };
         let mut digest = Digest::new(self.digest);
         digest.number(index);
         digest.number(timestamp);
         digest.number(entry.len() as u64);
         digest.raw(entry);
-        let form = match self.past {
-            Past::Changes(_) => Form::First,
-            Past::Versions(_) => Form::Digest,
+        let form = match self.history {
+            HistoryState::Recent(_) => KeyFormat::WithoutLeases,
+            HistoryState::Mvcc(_) => KeyFormat::Digest,
         };
-        write_answer(&mut digest, &answer, form);
+        write_result(&mut digest, &answer, form);
         self.digest = digest.finish();
         answer
     }
@@ -226,78 +231,78 @@ impl Store {
 
     /// Whether past revisions can be read: from the first request of format 4 on.
     pub fn keeps_versions(&self) -> bool {
-        matches!(self.past, Past::Versions(_))
+        matches!(self.history, HistoryState::Mvcc(_))
     }
 
     /// The request format that a node must know to load a snapshot of this store; 0: any.
     pub fn request_version(&self) -> u8 {
-        match self.past {
+        match self.history {
             _ if self.migrated.is_some() => MIGRATED_VERSION,
             _ if self.lease_log.is_some() => LEASE_LOG_VERSION,
             _ if self.imports.is_some() => IMPORT_VERSION,
             _ if self.settings.is_some() => SETTINGS_VERSION,
-            Past::Versions(_) => TRANSACTION_VERSION,
-            Past::Changes(_) => 0,
+            HistoryState::Mvcc(_) => TRANSACTION_VERSION,
+            HistoryState::Recent(_) => 0,
         }
     }
 
     /// Enables MVCC history, starting at the current revision. Not every replica has the versions
     /// before it.
     fn enable_mvcc(&mut self) {
-        if let Past::Changes(history) = &self.past {
+        if let HistoryState::Recent(history) = &self.history {
             // Revision 1 is the empty store, before which there is nothing to compact.
             let compacted = if self.revision == 1 { 0 } else { self.revision };
             let newest = history.last().map(|change| change.key().clone());
             let changes = self.changes_of(newest.into_iter().collect());
-            self.past = Past::Versions(Versions::new(compacted, changes));
+            self.history = HistoryState::Mvcc(Versions::new(compacted, changes));
         }
     }
 
     /// Executes a request unless its session has already done so.
-    fn execute_once(&mut self, index: u64, request: Request, detail: Detail) -> Answer {
+    fn execute_once(&mut self, index: u64, request: Request, detail: Detail) -> CommandResult {
         // Checked before the session, which would cache the rejection and return it to a retry.
         if self.is_importing() && conflicts_with_import(&request.command) {
-            return Answer::Refused(StoreError::Importing);
+            return CommandResult::Rejected(StoreError::Importing);
         }
         if let Some(cached) = request
             .session
-            .and_then(|tag| self.sessions.recall(index, tag))
+            .and_then(|tag| self.sessions.lookup(index, tag))
         {
             return cached;
         }
         // Checked after the session, because an earlier attempt may have executed before the keys
         // were sealed.
         let answer = match self.check_command(&request.command) {
-            Ok(()) => self.execute(index, request.command).with(detail),
+            Ok(()) => self.execute(index, request.command).with_detail(detail),
             // The session caches this rejection. The client repeats the write in another store, so
             // a delayed duplicate must not execute here if the keys migrate back.
-            Err(StoreError::Moved) => Answer::Refused(StoreError::Moved),
-            Err(err) => return Answer::Refused(err),
+            Err(StoreError::Moved) => CommandResult::Rejected(StoreError::Moved),
+            Err(err) => return CommandResult::Rejected(err),
         };
         let Some(tag) = request.session else {
             return answer;
         };
-        self.sessions.remember(tag, &answer);
+        self.sessions.cache_result(tag, &answer);
         if detail != Detail::Unbounded {
-            self.sessions.forget_values(MAX_REMEMBERED_BYTES);
+            self.sessions.evict_values(MAX_SESSION_CACHE_BYTES);
         }
         answer
     }
 
     /// Executes a command. All of its changes share one new revision.
-    fn execute(&mut self, index: u64, command: Command) -> Answer {
+    fn execute(&mut self, index: u64, command: Command) -> CommandResult {
         let mut batch = Batch::after(self.revision);
         let answer = match command {
             Command::Put { key, value } => {
                 let previous = self.put(&mut batch, &key, &value, 0).map(Record::into_item);
-                Answer::Put {
+                CommandResult::Put {
                     revision: self.revision,
                     previous,
                 }
             }
             Command::Delete { key } => {
                 let previous = self.delete(&mut batch, &key).map(Record::into_item);
-                Answer::Deleted {
+                CommandResult::Deleted {
                     revision: self.revision,
                     previous,
                 }
@@ -312,7 +317,7 @@ impl Store {
                     _ => {}
                 }
                 let current = self.get(&key);
-                Answer::Compared {
+                CommandResult::Compared {
                     succeeded,
                     revision: self.revision,
                     current,
@@ -322,17 +327,17 @@ impl Store {
             Command::CloseSession { session } => self.sessions.close(session),
             Command::Transaction(transaction) => {
                 let answer = self.transact(&mut batch, transaction);
-                answer.unwrap_or_else(Answer::Refused)
+                answer.unwrap_or_else(CommandResult::Rejected)
             }
             Command::Compact { revision } => {
-                let result = self.compact(revision).map(|()| Answer::Compacted {
+                let result = self.compact(revision).map(|()| CommandResult::Compacted {
                     revision: self.revision,
                 });
-                result.unwrap_or_else(Answer::Refused)
+                result.unwrap_or_else(CommandResult::Rejected)
             }
             Command::GrantLease { lease, seconds } => {
                 let granted = self.grant(index, lease, seconds);
-                granted.unwrap_or_else(Answer::Refused)
+                granted.unwrap_or_else(CommandResult::Rejected)
             }
             Command::RevokeLeases { leases } => self.revoke(&mut batch, &leases),
             Command::SharedLeases { step, leases } => {
@@ -343,20 +348,22 @@ impl Store {
                 if succeeded {
                     self.settings = Some((expect.saturating_add(1), value));
                 }
-                Answer::Compared {
+                CommandResult::Compared {
                     succeeded,
                     revision: self.revision,
                     current: None,
                 }
             }
-            Command::Import { id, step } => self.import(id, step).unwrap_or_else(Answer::Refused),
-            Command::HandOver { id, step } => {
-                self.hand_over(id, step).unwrap_or_else(Answer::Refused)
-            }
+            Command::Import { id, step } => self
+                .import(id, step)
+                .unwrap_or_else(CommandResult::Rejected),
+            Command::Migration { id, step } => self
+                .migrate(id, step)
+                .unwrap_or_else(CommandResult::Rejected),
         };
-        self.end(batch);
+        self.finish_batch(batch);
         // Snapshots before version 3 cannot store positions, so all replicas must drop them.
-        if let (None, Past::Versions(versions)) = (&self.settings, &mut self.past) {
+        if let (None, HistoryState::Mvcc(versions)) = (&self.settings, &mut self.history) {
             versions.positions_after = versions.compacted();
         }
         answer
@@ -382,7 +389,8 @@ impl Store {
         };
         let record = Record::new(header, key, value);
         self.bytes += record.bytes();
-        self.leases.hold(key, old.map_or(0, |old| old.lease), lease);
+        self.leases
+            .reattach(key, old.map_or(0, |old| old.lease), lease);
         batch.changes.push(KeyChange::put(&record));
         let previous = match present {
             Some(present) => Some(std::mem::replace(present, record)),
@@ -403,33 +411,34 @@ impl Store {
     fn record_deletion(&mut self, batch: &mut Batch, removed: &Record) {
         self.revision = batch.revision;
         batch.changes.push(KeyChange::delete(removed.key()));
-        self.leases.hold(removed.key(), removed.header().lease, 0);
+        self.leases
+            .reattach(removed.key(), removed.header().lease, 0);
         self.retire_version(Some(removed), true);
     }
 
     /// Moves an overwritten or deleted version to the history.
     fn retire_version(&mut self, old: Option<&Record>, removed: bool) {
         self.bytes -= old.map_or(0, Record::bytes);
-        if let (Past::Versions(versions), Some(old)) = (&mut self.past, old) {
+        if let (HistoryState::Mvcc(versions), Some(old)) = (&mut self.history, old) {
             versions.replace(old, self.revision, removed);
         }
     }
 
     /// Appends an entry's changes to the history.
-    pub(crate) fn end(&mut self, batch: Batch) {
+    pub(crate) fn finish_batch(&mut self, batch: Batch) {
         let Batch { revision, changes } = batch;
         if changes.is_empty() {
             return;
         }
         let compacts_itself = self.compacts_itself();
-        match &mut self.past {
-            Past::Versions(versions) => {
+        match &mut self.history {
+            HistoryState::Mvcc(versions) => {
                 versions.push(revision, changes);
                 if compacts_itself {
                     versions.compact_to_fixed_limits(revision);
                 }
             }
-            Past::Changes(history) => {
+            HistoryState::Recent(history) => {
                 for KeyChange { key, .. } in changes {
                     history.push(match self.keys.get(&key) {
                         Some(item) => Change::Put(item.item()),
@@ -450,9 +459,9 @@ impl Store {
         keys.map(change).collect()
     }
 
-    fn grant(&mut self, index: u64, id: i64, seconds: u64) -> Result<Answer, StoreError> {
+    fn grant(&mut self, index: u64, id: i64, seconds: u64) -> Result<CommandResult, StoreError> {
         let is_staged = |id| {
-            self.handed()
+            self.migrating()
                 .is_some_and(|staged| staged.leases.get(id).is_some())
         };
         let exists = |id| self.leases.get(id).is_some() || is_staged(id);
@@ -461,7 +470,7 @@ impl Store {
             // The log index is unique, but a client may have chosen the same ID. Adding the origin
             // avoids the IDs of leases lost in a restore, which clients still renew. Adding the
             // migration ID avoids the IDs of the source store.
-            let received = self.hand_overs().map_or(0, |state| state.received << 32);
+            let received = self.migrations().map_or(0, |state| state.received << 32);
             let first = index.saturating_add(self.origin()).saturating_add(received);
             lease = i64::try_from(first).unwrap_or(i64::MAX);
             while exists(lease) {
@@ -472,13 +481,13 @@ impl Store {
             return Err(StoreError::LeaseExists);
         }
         self.leases.insert(Lease::new(lease, seconds));
-        Ok(Answer::LeaseGranted {
+        Ok(CommandResult::LeaseGranted {
             lease,
             revision: self.revision,
         })
     }
 
-    pub(crate) fn revoke(&mut self, batch: &mut Batch, leases: &[i64]) -> Answer {
+    pub(crate) fn revoke(&mut self, batch: &mut Batch, leases: &[i64]) -> CommandResult {
         let mut count = 0;
         for lease in leases {
             count += u64::from(self.leases.remove(*lease));
@@ -487,7 +496,7 @@ impl Store {
                 self.delete(batch, &key);
             }
         }
-        Answer::LeasesRevoked {
+        CommandResult::LeasesRevoked {
             count,
             revision: self.revision,
         }

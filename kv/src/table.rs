@@ -6,12 +6,12 @@
 //! shape depends on the order of updates.
 
 mod builder;
-mod parts;
+mod slots;
 
 pub(crate) use builder::Builder;
-pub(crate) use parts::Key;
+pub(crate) use slots::Key;
 
-use parts::{Parts, WIDTH};
+use slots::{Slots, WIDTH};
 use std::borrow::Borrow;
 use std::fmt;
 use std::ops::Range;
@@ -32,8 +32,8 @@ pub(crate) struct Table<R: Row> {
 /// All leaves have the same depth, and only a table without rows has an empty node.
 #[derive(Clone)]
 enum Node<R: Row> {
-    Leaf(Parts<R>),
-    Inner(Parts<Child<R>>),
+    Leaf(Slots<R>),
+    Inner(Slots<Child<R>>),
 }
 
 #[derive(Clone)]
@@ -65,7 +65,7 @@ impl<R: Row> Child<R> {
 impl<R: Row> Table<R> {
     pub fn new() -> Self {
         Self {
-            root: Arc::new(Node::Leaf(Parts::new(Vec::new()))),
+            root: Arc::new(Node::Leaf(Slots::new(Vec::new()))),
             rows: 0,
         }
     }
@@ -81,7 +81,7 @@ impl<R: Row> Table<R> {
         let mut node = &self.root;
         loop {
             match &**node {
-                Node::Leaf(rows) => return rows.get(rows.place(key).ok()?),
+                Node::Leaf(rows) => return rows.get(rows.search(key).ok()?),
                 Node::Inner(children) => node = &children[child_of(children, key)].node,
             }
         }
@@ -95,7 +95,7 @@ impl<R: Row> Table<R> {
         loop {
             match &**node {
                 Node::Leaf(rows) => {
-                    return rows.place(key).map(|at| rank + at).map_err(|at| rank + at);
+                    return rows.search(key).map(|at| rank + at).map_err(|at| rank + at);
                 }
                 Node::Inner(children) => {
                     let at = child_of(children, key);
@@ -133,7 +133,7 @@ impl<R: Row> Table<R> {
         self.rows += usize::from(old.is_none());
         if let Some(upper) = upper {
             let lower = Child::new(Arc::clone(&self.root));
-            self.root = Arc::new(Node::Inner(Parts::new(vec![lower, upper])));
+            self.root = Arc::new(Node::Inner(Slots::new(vec![lower, upper])));
         }
         old
     }
@@ -174,7 +174,7 @@ impl<R: Row> Table<R> {
         loop {
             match Arc::make_mut(node) {
                 Node::Leaf(rows) => {
-                    let place = rows.place(key).ok()?;
+                    let place = rows.search(key).ok()?;
                     return rows.get_mut(place);
                 }
                 Node::Inner(children) => {
@@ -273,11 +273,11 @@ impl<R: Row> DoubleEndedIterator for Rows<'_, R> {
 impl<R: Row> ExactSizeIterator for Rows<'_, R> {}
 
 /// The last child that begins at this key or before it, or else the first one.
-fn child_of<R: Row, Q: Key + ?Sized>(children: &Parts<Child<R>>, key: &Q) -> usize
+fn child_of<R: Row, Q: Key + ?Sized>(children: &Slots<Child<R>>, key: &Q) -> usize
 where
     R::Key: Borrow<Q>,
 {
-    let place = children.place(key);
+    let place = children.search(key);
     place.unwrap_or_else(|next| next.saturating_sub(1))
 }
 
@@ -299,7 +299,7 @@ fn count<R: Row>(children: &[Child<R>]) -> usize {
 /// was split.
 fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R>>) {
     match Arc::make_mut(node) {
-        Node::Leaf(rows) => match rows.place(row.key()) {
+        Node::Leaf(rows) => match rows.search(row.key()) {
             Ok(found) => (Some(std::mem::replace(&mut rows[found], row)), None),
             Err(place) => {
                 let upper = rows.add(place, row).map(Node::Leaf);
@@ -346,7 +346,7 @@ fn remove<R: Row>(node: &mut Arc<Node<R>>, mut index: usize) -> R {
     }
 }
 
-fn merge_with_next<R: Row>(children: &mut Parts<Child<R>>, at: usize) -> bool {
+fn merge_with_next<R: Row>(children: &mut Slots<Child<R>>, at: usize) -> bool {
     let Some(next) = children.get(at + 1) else {
         return false;
     };

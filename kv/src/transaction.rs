@@ -4,10 +4,10 @@
 //! share one revision. [`Transaction::validate`] rejects two operations that could both execute and
 //! change the same key, unless both delete it.
 
-use crate::answer::KeyValue;
 use crate::command::{CommandError, Payload, check_key, check_value};
 use crate::limits::{Limits, MAX_OPERATIONS};
 use crate::range::{Keys, Range, RangeResult};
+use crate::result::KeyValue;
 
 /// Compares keys, and executes one of two lists of operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -100,7 +100,7 @@ pub struct Put {
 /// The result of one operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum OperationAnswer {
+pub enum OperationResult {
     /// Keys were read.
     Range {
         /// The revision of the store at this operation.
@@ -129,11 +129,11 @@ pub enum OperationAnswer {
         /// Whether its comparisons held.
         succeeded: bool,
         /// The results of the operations executed.
-        answers: Vec<OperationAnswer>,
+        answers: Vec<OperationResult>,
     },
 }
 
-impl OperationAnswer {
+impl OperationResult {
     pub(crate) fn release_omitted_values(&mut self) {
         match self {
             Self::Range { found, .. } => found
@@ -196,7 +196,7 @@ impl Transaction {
     ///
     /// The violated rule.
     pub fn validate(&self) -> Result<(), CommandError> {
-        self.validate_within(Limits::USUAL)
+        self.validate_within(Limits::DEFAULT)
     }
 
     /// Like [`Transaction::validate`], with custom limits.
@@ -224,19 +224,19 @@ impl Transaction {
     }
 
     /// Whether no branch writes.
-    pub fn only_reads(&self) -> bool {
+    pub fn is_read_only(&self) -> bool {
         let mut all = self.success.iter().chain(&self.failure);
         all.all(|operation| match operation {
             Operation::Range(_) => true,
             Operation::Put(_) | Operation::Delete { .. } => false,
-            Operation::Transaction(inner) => inner.only_reads(),
+            Operation::Transaction(inner) => inner.is_read_only(),
         })
     }
 }
 
 /// The operation limit for nested transactions, given the parent's limit and its comparison,
 /// success and failure counts.
-pub(crate) fn room_inside(max_ops: usize, parts: [usize; 3]) -> Result<usize, CommandError> {
+pub(crate) fn nested_limit(max_ops: usize, parts: [usize; 3]) -> Result<usize, CommandError> {
     let largest = parts.into_iter().fold(0, usize::max);
     let left = max_ops
         .checked_sub(largest)
@@ -259,7 +259,7 @@ impl SizeCounter {
             failure,
         } = transaction;
         let parts = [compares.len(), success.len(), failure.len()];
-        let max_ops = room_inside(max_ops, parts)?;
+        let max_ops = nested_limit(max_ops, parts)?;
         self.operations += parts.iter().sum::<usize>();
         if self.operations > self.limits.all_operations() {
             return Err(CommandError::TooManyOperations);

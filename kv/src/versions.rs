@@ -72,14 +72,14 @@ pub(crate) struct KeyChange {
     /// For a put, the key within the new [`Record`].
     pub key: Payload,
     /// The change in the number of keys: 1 for a create, 0 for an update, -1 for a delete.
-    pub difference: i8,
+    pub key_count_delta: i8,
 }
 
 impl KeyChange {
     pub fn put(record: &Record) -> Self {
         Self {
             key: record.key().clone(),
-            difference: i8::from(record.header().version == 1),
+            key_count_delta: i8::from(record.header().version == 1),
         }
     }
 
@@ -87,13 +87,13 @@ impl KeyChange {
         // A compaction at this revision keeps the change, but must free the value.
         Self {
             key: key.detached(),
-            difference: -1,
+            key_count_delta: -1,
         }
     }
 
     /// The version that a put wrote, or `None` for a delete.
     pub fn record(&self) -> Option<Record> {
-        (self.difference >= 0).then(|| Record::from_key(self.key.clone()))
+        (self.key_count_delta >= 0).then(|| Record::from_key(self.key.clone()))
     }
 
     /// The public form, given the revision that made this change.
@@ -371,13 +371,13 @@ impl Versions {
     pub fn get(&self, key: &[u8], now: Option<&Record>, revision: u64) -> Option<Record> {
         match self.bookmark(key, revision) {
             Some((key, until)) => self.walk(key, *until, revision),
-            None => self.without_signpost(now?, revision),
+            None => self.get_without_bookmark(now?, revision),
         }
     }
 
     /// The version of a live key at a revision. Returns `None` for the keys that [`Versions::at`]
     /// covers.
-    pub fn without_signpost(&self, now: &Record, revision: u64) -> Option<Record> {
+    pub fn get_without_bookmark(&self, now: &Record, revision: u64) -> Option<Record> {
         if now.mod_revision() <= revision {
             return Some(now.clone());
         }
@@ -409,10 +409,10 @@ impl Versions {
     }
 
     /// The versions at `revision` of the keys that have a later bookmark, in key order.
-    pub fn at(&self, keys: &Keys, revision: u64) -> At<'_> {
+    pub fn at(&self, keys: &Keys, revision: u64) -> VersionsAt<'_> {
         let begin = self.bookmarks.rank(|(key, _)| keys.begins_after(key));
         let end = self.bookmarks.rank(|(key, _)| !keys.ends_before(key));
-        At {
+        VersionsAt {
             versions: self,
             revision,
             remaining: begin..end,
@@ -421,20 +421,20 @@ impl Versions {
 }
 
 /// The iterator of [`Versions::at`]. Each step skips all bookmarks of one key.
-pub(crate) struct At<'a> {
+pub(crate) struct VersionsAt<'a> {
     versions: &'a Versions,
     revision: u64,
     remaining: Range<usize>,
 }
 
-impl At<'_> {
+impl VersionsAt<'_> {
     /// An upper bound on the keys that the iterator visits.
-    pub fn most_steps(&self) -> usize {
+    pub fn max_steps(&self) -> usize {
         self.remaining.len()
     }
 }
 
-impl Iterator for At<'_> {
+impl Iterator for VersionsAt<'_> {
     type Item = Record;
 
     fn next(&mut self) -> Option<Record> {
@@ -450,7 +450,7 @@ impl Iterator for At<'_> {
     }
 }
 
-impl DoubleEndedIterator for At<'_> {
+impl DoubleEndedIterator for VersionsAt<'_> {
     fn next_back(&mut self) -> Option<Record> {
         let bookmarks = &self.versions.bookmarks;
         while !self.remaining.is_empty() {

@@ -13,12 +13,12 @@ mod watchers;
 
 pub use watchers::Watchers;
 
-use crate::answer::KeyValue;
 use crate::command::Payload;
 use crate::history::{Change, Compacted};
 use crate::range::Keys;
 use crate::record::Record;
-use crate::store::{Past, Store};
+use crate::result::KeyValue;
+use crate::store::{HistoryState, Store};
 
 /// The fixed overhead of an event, in bytes.
 pub const EVENT_BYTES: usize = 64;
@@ -107,7 +107,7 @@ impl Watch {
             return Err(Compacted { revision });
         }
         match store.compacted_revision_of(&self.keys) {
-            revision if store.past_skip(&self.keys, self.after) < revision => {
+            revision if store.position_after_skip(&self.keys, self.after) < revision => {
                 Err(Compacted { revision })
             }
             _ => Ok(()),
@@ -124,7 +124,7 @@ impl Watch {
         if let Some(update) = self.read_rebuilt(bytes) {
             return Ok(Some(update));
         }
-        self.skip_to(store.past_skip(&self.keys, self.after));
+        self.skip_to(store.position_after_skip(&self.keys, self.after));
         let revision = store.compacted_revision_of(&self.keys);
         if self.after < revision {
             return Err(Compacted { revision });
@@ -169,7 +169,7 @@ impl Watch {
         if !self.rebuilt.is_empty() {
             return self.rebuilt.len();
         }
-        let Past::Versions(versions) = &store.past else {
+        let HistoryState::Mvcc(versions) = &store.history else {
             return 0;
         };
         let revision = versions.changes_of(self.after + 1);
@@ -178,7 +178,8 @@ impl Watch {
 
     /// How many changes of the next revision were read. A migration may have removed some of them since.
     fn offset(&self, store: &Store) -> usize {
-        let (Some((position, key)), Past::Versions(versions)) = (&self.unread, &store.past) else {
+        let (Some((position, key)), HistoryState::Mvcc(versions)) = (&self.unread, &store.history)
+        else {
             return 0;
         };
         let revision = versions.changes_of(self.after + 1);
@@ -198,9 +199,9 @@ impl Watch {
         if !self.keys.contains(key) {
             return None;
         }
-        let change = match &store.past {
-            Past::Changes(history) => history.after(revision - 1).ok()?.next()?.clone(),
-            Past::Versions(versions) => {
+        let change = match &store.history {
+            HistoryState::Recent(history) => history.after(revision - 1).ok()?.next()?.clone(),
+            HistoryState::Mvcc(versions) => {
                 versions.changes_of(revision)?.changes[position].to_change(revision)
             }
         };
@@ -208,8 +209,8 @@ impl Watch {
             Change::Put(_) => self.puts,
             Change::Deleted { .. } => self.deletes,
         };
-        let previous = match &store.past {
-            Past::Versions(versions) if self.previous => versions
+        let previous = match &store.history {
+            HistoryState::Mvcc(versions) if self.previous => versions
                 .walk(key, revision, revision - 1)
                 .map(Record::into_item),
             _ => None,
@@ -241,17 +242,19 @@ impl Store {
         if after < revision {
             return Err(Compacted { revision });
         }
-        Ok(match &self.past {
+        Ok(match &self.history {
             // Here each revision is one change, so there is no offset.
-            Past::Changes(history) => {
+            HistoryState::Recent(history) => {
                 let changes = history.after(after)?;
                 Box::new(changes.map(|change| (change.revision(), 0, change.key())))
             }
-            Past::Versions(versions) => Box::new(versions.after(after).flat_map(move |revision| {
-                let changes = revision.changes.iter().enumerate();
-                let unread = changes.skip(std::mem::take(&mut offset));
-                unread.map(|(position, change)| (revision.number, position, &change.key))
-            })),
+            HistoryState::Mvcc(versions) => {
+                Box::new(versions.after(after).flat_map(move |revision| {
+                    let changes = revision.changes.iter().enumerate();
+                    let unread = changes.skip(std::mem::take(&mut offset));
+                    unread.map(|(position, change)| (revision.number, position, &change.key))
+                }))
+            }
         })
     }
 }

@@ -253,7 +253,7 @@ fn put(world: &mut World, client: u64) {
         key: "x".to_owned(),
         value: client.to_string(),
     };
-    let request = Action::Ask {
+    let request = Action::Request {
         client,
         node: 1,
         op,
@@ -281,7 +281,7 @@ fn run_until(world: &mut World, until: u64) {
 /// Runs up to `until`, delivering the leader's messages immediately.
 fn synchronize_heartbeats(world: &mut World, until: u64) {
     while world.next_time().is_some_and(|next| next <= until) && world.step() {
-        for packet in world.peer_flights() {
+        for packet in world.peer_messages() {
             if packet.from == 1 {
                 let delivered = world.act(&Action::Deliver(packet.id));
                 delivered.expect("the message is in flight");

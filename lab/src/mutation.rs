@@ -200,7 +200,7 @@ impl Mutant {
             world.check_everything();
         });
         world?
-            .broken_checks()
+            .failed_checks()
             .into_iter()
             .find(|check| SAFETY_CHECKS.contains(check))
             .map(check_title)
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     fn patch_is_scoped_to_its_guard_and_thread() {
-        let is_stale = || raftwerk_node::backup::Rounds::read_path().is_none();
+        let is_stale = || raftwerk_node::backup::BackupRounds::read_path().is_none();
         let active = Mutant::named("backup-stale").unwrap().activate();
         assert!(is_stale());
         assert!(!std::thread::spawn(is_stale).join().unwrap());

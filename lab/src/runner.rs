@@ -175,7 +175,7 @@ impl<'a> Runner<'a> {
         faults(self)?;
         self.cx.count(
             "run.commits_before_healing",
-            self.cx.cluster.world(MAIN).committed(),
+            self.cx.cluster.group(MAIN).committed(),
         );
         if self.script.profile.is_cluster() {
             self.majority_phase()?;

@@ -3,7 +3,7 @@
 use crate::linear::{self, Limit, Recorder, Verdict};
 use crate::plugins::trace::Validator;
 use raftwerk_sim::World;
-use raftwerk_sim::scenario::{Directive, File, Line, Player};
+use raftwerk_sim::scenario::{CommandText, Directive, Player, ScenarioFile};
 use std::sync::Arc;
 
 /// The maximum number of events in a scenario, including its forks.
@@ -37,7 +37,7 @@ pub struct ScenarioFailure {
 ///
 /// # Errors
 /// If the setup is invalid, or a step or check fails.
-pub fn run(file: File) -> Result<String, ScenarioFailure> {
+pub fn run(file: ScenarioFile) -> Result<String, ScenarioFailure> {
     let file = Arc::new(file);
     let setup = file.setup().map_err(|errors| ScenarioFailure {
         message: errors.join("; "),
@@ -73,7 +73,7 @@ fn play(
         match directive? {
             Directive::Act(at, action) => world
                 .act_at(&action, at)
-                .map_err(|err| format!("step {step}: {}: {err}", Line(&action)))?,
+                .map_err(|err| format!("step {step}: {}: {err}", CommandText(&action)))?,
             Directive::Step => {
                 if !world.step() {
                     return Err(format!("step {step}: there are no more events"));

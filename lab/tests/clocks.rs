@@ -33,10 +33,10 @@ fn clock_faults_replay_as_actions() {
         assert_eq!(outcome.failure(), None);
         let run = outcome.playground_run().unwrap();
         let clock_changes = |run: &Run| {
-            let is_clock_change = |action: &Action| matches!(action, Action::RunClock { .. });
+            let is_clock_change = |action: &Action| matches!(action, Action::SetClockRate { .. });
             run.actions
                 .iter()
-                .filter(|timed| is_clock_change(&timed.what))
+                .filter(|timed| is_clock_change(&timed.action))
                 .count() as u64
         };
         assert!(clock_changes(&run) >= setup.nodes, "{run:?}");

@@ -60,7 +60,10 @@ fn a_link_opens_the_run_with_its_mutant() {
         .lines()
         .find_map(|line| line.trim().strip_prefix("see it: "));
     let run = Run::from_token(link.expect("there is a link")).unwrap();
-    let description = run.setup.switched_off().expect("the link names its mutant");
+    let description = run
+        .setup
+        .describe_mutant()
+        .expect("the link names its mutant");
     assert!(
         description.starts_with("A rule is switched off on S"),
         "{description}"
@@ -134,7 +137,7 @@ fn voting_and_then_campaigning_creates_two_leases() {
     let mut setup = late_pre_vote::setup();
     let rule = Rule::L9Campaigns;
     setup.core_mutant = Some(CoreMutant { rule, nodes: !0 });
-    let failed = late_pre_vote::play(&setup).broken_checks();
+    let failed = late_pre_vote::play(&setup).failed_checks();
     for check in ["Silence kept", "One lease at a time"] {
         assert!(failed.contains(&check), "{check} holds; broken: {failed:?}");
     }

@@ -15,8 +15,8 @@ fn with_node_3_cut_off() -> Cluster {
         setup.clients = Readers::CLIENTS;
         setup.switches.lease_reads = true;
         let mut cluster = Cluster::new(setup, 0);
-        cluster.after_rest(vec![Event::add("r", "a", "g")]);
-        cluster.after_rest(vec![Event::CutOff(vec![3])]);
+        cluster.act_when_idle(vec![Event::add("r", "a", "g")]);
+        cluster.act_when_idle(vec![Event::CutOff(vec![3])]);
         cluster
     };
     let found = (0..)
@@ -63,7 +63,7 @@ fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<(u64, u64), Stri
     let to = 4;
     cluster.act(Event::Change(RangeChange::Move { name, from, to }))?;
     cluster.wait("no move", &|cluster| cluster.map().ranges[0].has_retired(3))?;
-    assert!(cluster.world(1).raft(3).is_some());
+    assert!(cluster.group(1).raft(3).is_some());
     write_and_read(cluster, "cat", mode)
 }
 

@@ -4,7 +4,7 @@
 //! you commit it. Expectations inside the scenario files are never rewritten.
 
 use raftwerk_lab::scenario::run;
-use raftwerk_sim::scenario::{Command, Expression, Facts, File, Line, Trace};
+use raftwerk_sim::scenario::{Command, CommandText, EvalContext, Expression, ScenarioFile, Trace};
 use raftwerk_sim::{Action, Op};
 use raftwerk_wire::view::{ClusterView, LinkQuality, Timeouts};
 use std::fs;
@@ -26,13 +26,13 @@ fn files() -> Vec<PathBuf> {
     files
 }
 
-fn read(path: &Path) -> Result<File, String> {
+fn read(path: &Path) -> Result<ScenarioFile, String> {
     let name = path
         .file_name()
         .expect("a file has a name")
         .to_string_lossy()
         .into_owned();
-    File::read(
+    ScenarioFile::read(
         &name,
         &fs::read_to_string(path).expect("the file is readable"),
     )
@@ -121,7 +121,7 @@ fn every_action_has_a_command() {
         "delete x",
         "get x stale",
     ];
-    let ask = |text: &&str| Action::Ask {
+    let ask = |text: &&str| Action::Request {
         client: 1,
         node: 2,
         op: op(text),
@@ -170,7 +170,7 @@ fn every_action_has_a_command() {
         },
         change(vec![]),
         change(vec![3, 4]),
-        Action::RunClock {
+        Action::SetClockRate {
             node: 1,
             rate: 900_000,
         },
@@ -181,11 +181,11 @@ fn every_action_has_a_command() {
         Action::FillDisk { node: 1, left: 500 },
         Action::FreeDisk(1),
         Action::Wipe(1),
-        Action::Rot { node: 1, before: 2 },
+        Action::CorruptRecord { node: 1, before: 2 },
         Action::Misdirect { node: 1, before: 3 },
         Action::LoseWrite(1),
-        Action::RotVote(1),
-        Action::RotSnapshot(1),
+        Action::CorruptVote(1),
+        Action::CorruptSnapshot(1),
         Action::Clog { from: 1, to: 2 },
         Action::Unclog { from: 1, to: 2 },
         Action::Join(6),
@@ -202,7 +202,7 @@ fn every_action_has_a_command() {
     ];
     all.extend(requests.iter().map(ask));
     for action in all {
-        let line = Line(&action).to_string();
+        let line = CommandText(&action).to_string();
         assert_eq!(Action::parse(&line), Ok(action.clone()), "{line}");
         assert_eq!(Command::parse(&line), Ok(Command::Act(action)), "{line}");
     }
@@ -225,7 +225,7 @@ fn expression_size_is_limited() {
     let expression = Expression::parse("1 < 2 and not (none = 3 or 'a' != 'a')");
     let view = ClusterView::default();
     let trace = Trace::default();
-    let facts = Facts {
+    let facts = EvalContext {
         view: &view,
         trace: &trace,
     };
@@ -233,12 +233,12 @@ fn expression_size_is_limited() {
 }
 
 /// Parses a minimal scenario whose second step is `step`.
-fn with_step(step: &str) -> Result<File, Vec<String>> {
+fn with_step(step: &str) -> Result<ScenarioFile, Vec<String>> {
     let text = format!(
         r#"{{ "id": "tiny", "topic": "log", "sections": ["P5.2"], "nodes": 3,
              "words": {{ "en": {{ "title": "Tiny" }} }}, "steps": [{{}}, {step}] }}"#
     );
-    File::read("tiny.json", &text)
+    ScenarioFile::read("tiny.json", &text)
 }
 
 #[test]
@@ -251,8 +251,9 @@ fn translations_must_have_the_same_texts_and_values() {
                              "de": {{ {german} }} }} }}"#
         )
     };
-    let read =
-        |german: &str| File::read("tiny", &scenario_json(german)).map_err(|err| err.join("\n"));
+    let read = |german: &str| {
+        ScenarioFile::read("tiny", &scenario_json(german)).map_err(|err| err.join("\n"))
+    };
     assert!(read(r#""title": "Klein", "term": "Term {S1.term}""#).is_ok());
     let missing = read(r#""title": "Klein""#).unwrap_err();
     assert!(

@@ -70,12 +70,12 @@ fn random_faults_replay_as_actions() {
         let mut replayed_actions = replayed.actions.iter().peekable();
         for timed in &run.actions {
             let is_admin_request = matches!(
-                timed.what,
+                timed.action,
                 Action::Transfer { .. } | Action::Reconfigure { .. }
             );
-            let is_timeout = matches!(timed.what, Action::TimeOut(_));
-            let is_stall = matches!(timed.what, Action::StallDisk(_) | Action::ResumeDisk(_));
-            let is_disk_failure = matches!(timed.what, Action::FailDisk(_));
+            let is_timeout = matches!(timed.action, Action::TimeOut(_));
+            let is_stall = matches!(timed.action, Action::StallDisk(_) | Action::ResumeDisk(_));
+            let is_disk_failure = matches!(timed.action, Action::FailDisk(_));
             let may_be_skipped = is_admin_request || is_timeout || is_stall || is_disk_failure;
             let is_replayed = replayed_actions.next_if_eq(&timed).is_some();
             assert!(
@@ -88,11 +88,11 @@ fn random_faults_replay_as_actions() {
         // The web UI replays the healing actions too.
         let history = History::of_run(&replayed);
         assert_eq!(history.hash(), second.hash, "seed {seed}");
-        let is_request = |action: &Action| matches!(action, Action::Ask { .. });
+        let is_request = |action: &Action| matches!(action, Action::Request { .. });
         let client_requests = run
             .actions
             .iter()
-            .filter(|timed| is_request(&timed.what))
+            .filter(|timed| is_request(&timed.action))
             .count();
         faults = faults + run.actions.len() - client_requests;
         requests += client_requests;
@@ -103,7 +103,7 @@ fn random_faults_replay_as_actions() {
 #[test]
 fn lost_synced_writes_shrink_to_a_few_actions() {
     let mut setup = Setup::random(4);
-    setup.disk.lies = 8;
+    setup.disk.volatile_syncs = 8;
     let failed = generate(setup);
     assert!(failed.script.actions.len() > 20);
     let run = failed.shrink(600).unwrap().playground_run().unwrap();

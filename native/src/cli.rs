@@ -1,7 +1,7 @@
 //! The `raftwerk` command line: argument parsing and subcommand dispatch.
 //!
 //! The exit status is 0 if the command succeeded, 1 if it definitely failed, and 2 if the outcome
-//! is unknown (see `output::Kind`). With `--json`, standard output holds exactly one JSON value,
+//! is unknown (see `output::CommandKind`). With `--json`, standard output holds exactly one JSON value,
 //! even on failure. Streaming commands print one value per line.
 
 mod access;
@@ -10,6 +10,7 @@ mod bench;
 mod check;
 mod config;
 mod elect;
+mod encoding;
 mod endpoints;
 mod help;
 mod hints;
@@ -35,7 +36,6 @@ mod txn;
 mod unused;
 mod variables;
 mod watch;
-mod words;
 
 // Parsers of untrusted input are public so that `tests/decoders` can fuzz them.
 #[doc(hidden)]
@@ -45,7 +45,7 @@ use crate::play::{self, DEFAULT_PORT, PlayFlags};
 use clap::error::ErrorKind;
 use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use endpoints::Endpoints;
-use output::{Failure, Kind, Output};
+use output::{CommandKind, Failure, Output};
 use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_server::options::units;
 use raftwerk_wire::client::ReadMode;
@@ -87,11 +87,11 @@ fn version() -> &'static str {
 #[command(name = "raftwerk", version = version(), after_help = STATUS_HELP, max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
-    command: Verb,
+    command: CliCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum CliCommand {
     /// Start a local cluster with a web UI for observing it and injecting faults.
     #[command(after_help = examples(&["play", "play --nodes 3 --data /tmp/demo --no-open"]))]
     Play(PlayFlags),
@@ -124,7 +124,7 @@ enum Verb {
     Watch(watch::WatchFlags),
     /// Manage leases. Keys attached to a lease are deleted when it expires.
     #[command(subcommand, after_help = lease::HELP)]
-    Lease(lease::What),
+    Lease(lease::LeaseCommand),
     /// Acquire a distributed lock and hold it while a command runs.
     #[command(after_help = lock::HELP)]
     Lock(lock::LockFlags),
@@ -164,11 +164,11 @@ enum Verb {
     #[command(after_help = examples(&["member list", "member add 4 host4:7001", "member promote 4", "member replace 3 4"]))]
     Member {
         #[command(subcommand)]
-        what: member::What,
+        what: member::MemberCommand,
     },
     /// Manage ranges, which shard the keyspace across nodes.
     #[command(subcommand, after_help = examples(&["range add users u..v", "range split users --dry-run"]))]
-    Range(range::What),
+    Range(range::RangeCommand),
     /// Move all range replicas off a node to prepare it for removal.
     #[command(after_help = examples(&["drain 2", "drain 2 --undo"]))]
     Drain(range::DrainFlags),
@@ -259,13 +259,13 @@ struct ClientFlags {
 impl ClientFlags {
     /// The endpoints, with TLS, credentials and the selected range.
     fn connect(&self) -> Result<Endpoints, Failure> {
-        let mut endpoints = self.named()?.secured(&self.tls)?;
+        let mut endpoints = self.configured_endpoints()?.with_tls(&self.tls)?;
         endpoints.credentials = access::credentials(self.login.as_deref())?;
         Ok(endpoints.in_range(self.range.as_ref().and_then(|name| name.parse().ok())))
     }
 
     /// The endpoints from the flag or the environment, or the default.
-    fn named(&self) -> Result<Endpoints, Failure> {
+    fn configured_endpoints(&self) -> Result<Endpoints, Failure> {
         let urls = match std::env::var(ENDPOINT) {
             _ if !self.endpoints.is_empty() => self.endpoints.clone(),
             Ok(text) => text.split(',').map(str::to_string).collect(),
@@ -290,13 +290,13 @@ fn read_mode(name: &str) -> Result<ReadMode, String> {
 
 /// The definition of all subcommands and flags.
 #[must_use]
-pub fn program() -> Command {
-    help::organized(unused::explained(Cli::command(), ""))
+pub fn command_definition() -> Command {
+    help::with_headings(unused::with_range_help(Cli::command(), ""))
 }
 
 /// Parses a command line, rejecting flags that the subcommand would ignore.
-fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Verb, clap::Error> {
-    let mut program = program();
+fn parse(args: impl IntoIterator<Item = OsString>) -> Result<CliCommand, clap::Error> {
+    let mut program = command_definition();
     let mut args = Vec::from_iter(args);
     if let [_, only] = &mut args[..]
         && only == "version"
@@ -324,86 +324,111 @@ pub fn main() -> ExitCode {
     for warning in &settings.warnings {
         output::warn(warning);
     }
-    let subcommand = match parse(args.into_iter().chain(settings.words())) {
+    let subcommand = match parse(args.into_iter().chain(settings.extra_args())) {
         Ok(subcommand) => subcommand,
         Err(error) => return report_usage_error(&error),
     };
     match &subcommand {
         // The `play` supervisor has already printed these warnings.
-        Verb::Node(flags) if flags.exit_with_parent => {}
-        Verb::Completion { .. } => {}
-        _ => variables::warn(matches!(subcommand, Verb::Node(_) | Verb::Config(_))),
+        CliCommand::Node(flags) if flags.exit_with_parent => {}
+        CliCommand::Completion { .. } => {}
+        _ => variables::warn(matches!(
+            subcommand,
+            CliCommand::Node(_) | CliCommand::Config(_)
+        )),
     }
     match subcommand {
-        Verb::Play(flags) => serve("play", play::run(flags)),
-        Verb::Check(flags) => check::run(flags),
-        Verb::Node(flags) => serve("node", node::run(*flags)),
-        Verb::Config(flags) => output::print(settings.show(), flags.json, Kind::Question),
-        Verb::Put(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
-            kv::put(endpoints, &flags).await
-        }),
-        Verb::Get(flags) => ask(&flags.client_flags, Kind::Lookup, async |endpoints| {
-            kv::get(endpoints, &flags).await
-        }),
-        Verb::Del(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
-            kv::del(endpoints, &flags).await
-        }),
-        Verb::List(flags) => ask(&flags.client_flags, Kind::Question, async |endpoints| {
-            kv::list(endpoints, &flags).await
-        }),
-        Verb::Txn(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
-            txn::txn(endpoints, &flags).await
-        }),
-        Verb::Watch(flags) => follow(&flags.client_flags, Kind::Question, async |endpoints| {
-            watch::watch(endpoints, &flags).await
-        }),
-        Verb::Lease(what) => lease::run(what),
-        Verb::Lock(flags) => lock::run(&flags.name, b"", &flags.hold),
-        Verb::Elect(flags) => elect::run(&flags),
-        Verb::Register(flags) => register::run(&flags),
-        Verb::Member { what } => {
+        CliCommand::Play(flags) => serve("play", play::run(flags)),
+        CliCommand::Check(flags) => check::run(flags),
+        CliCommand::Node(flags) => serve("node", node::run(*flags)),
+        CliCommand::Config(flags) => output::print(settings.show(), flags.json, CommandKind::Query),
+        CliCommand::Put(flags) => {
+            run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
+                kv::put(endpoints, &flags).await
+            })
+        }
+        CliCommand::Get(flags) => run_client(
+            &flags.client_flags,
+            CommandKind::Lookup,
+            async |endpoints| kv::get(endpoints, &flags).await,
+        ),
+        CliCommand::Del(flags) => {
+            run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
+                kv::del(endpoints, &flags).await
+            })
+        }
+        CliCommand::List(flags) => {
+            run_client(&flags.client_flags, CommandKind::Query, async |endpoints| {
+                kv::list(endpoints, &flags).await
+            })
+        }
+        CliCommand::Txn(flags) => {
+            run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
+                txn::txn(endpoints, &flags).await
+            })
+        }
+        CliCommand::Watch(flags) => {
+            run_streaming(&flags.client_flags, CommandKind::Query, async |endpoints| {
+                watch::watch(endpoints, &flags).await
+            })
+        }
+        CliCommand::Lease(what) => lease::run(what),
+        CliCommand::Lock(flags) => lock::run(&flags.name, b"", &flags.hold),
+        CliCommand::Elect(flags) => elect::run(&flags),
+        CliCommand::Register(flags) => register::run(&flags),
+        CliCommand::Member { what } => {
             let (client_flags, change_request) = what.split();
             let kind = change_request
                 .as_ref()
-                .map_or(Kind::Question, |_| Kind::Change);
-            ask(&client_flags, kind, async |endpoints| {
+                .map_or(CommandKind::Query, |_| CommandKind::Write);
+            run_client(&client_flags, kind, async |endpoints| {
                 member::member(endpoints, change_request).await
             })
         }
-        Verb::Compact {
+        CliCommand::Compact {
             revision,
             client_flags,
-        } => ask(&client_flags, Kind::Change, async |endpoints| {
+        } => run_client(&client_flags, CommandKind::Write, async |endpoints| {
             maintenance::compact(endpoints, revision).await
         }),
-        Verb::Alarm(command) => maintenance::alarm(command),
-        Verb::Range(what) => range::run(what),
-        Verb::Drain(flags) => range::drain(&flags),
-        Verb::Access(flags) => {
+        CliCommand::Alarm(command) => maintenance::alarm(command),
+        CliCommand::Range(what) => range::run(what),
+        CliCommand::Drain(flags) => range::drain(&flags),
+        CliCommand::Access(flags) => {
             let change = flags.change.as_ref();
-            let kind = change.map_or(Kind::Question, |_| Kind::Change);
-            ask(&flags.client_flags, kind, async |endpoints| {
+            let kind = change.map_or(CommandKind::Query, |_| CommandKind::Write);
+            run_client(&flags.client_flags, kind, async |endpoints| {
                 access::access(endpoints, change).await
             })
         }
-        Verb::Transfer {
+        CliCommand::Transfer {
             to: node,
             client_flags,
-        } => ask(&client_flags, Kind::Change, async |endpoints| {
+        } => run_client(&client_flags, CommandKind::Write, async |endpoints| {
             member::transfer(endpoints, node).await
         }),
-        Verb::Inspect(flags) => print_checked(inspect::inspect(&flags), flags.json, flags.check),
-        Verb::Backup(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
-            backup::backup(endpoints, &flags).await
-        }),
-        Verb::Record(flags) => ask(&flags.client_flags, Kind::Question, async |endpoints| {
-            record::record(endpoints, &flags).await
-        }),
-        Verb::Restore(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
-            restore::restore(endpoints, &flags).await
-        }),
-        Verb::Recover(flags) => output::print(recover::recover(&flags), flags.json, Kind::Change),
-        Verb::Status {
+        CliCommand::Inspect(flags) => {
+            print_checked(inspect::inspect(&flags), flags.json, flags.check)
+        }
+        CliCommand::Backup(flags) => {
+            run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
+                backup::backup(endpoints, &flags).await
+            })
+        }
+        CliCommand::Record(flags) => {
+            run_client(&flags.client_flags, CommandKind::Query, async |endpoints| {
+                record::record(endpoints, &flags).await
+            })
+        }
+        CliCommand::Restore(flags) => {
+            run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
+                restore::restore(endpoints, &flags).await
+            })
+        }
+        CliCommand::Recover(flags) => {
+            output::print(recover::recover(&flags), flags.json, CommandKind::Write)
+        }
+        CliCommand::Status {
             check,
             client_flags,
         } => {
@@ -412,21 +437,25 @@ pub fn main() -> ExitCode {
             });
             print_checked(result, client_flags.json, check)
         }
-        Verb::Bench(flags) => ask(&flags.client_flags, Kind::Change, async |endpoints| {
-            bench::bench(endpoints, &flags).await
-        }),
-        Verb::Completion { shell } => reference::completion(program(), shell),
-        Verb::Man { dir } => reference::man(program(), &dir),
-        Verb::Health { client_flags } => ask(&client_flags, Kind::Question, async |endpoints| {
-            status::health(endpoints).await
-        }),
+        CliCommand::Bench(flags) => {
+            run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
+                bench::bench(endpoints, &flags).await
+            })
+        }
+        CliCommand::Completion { shell } => reference::completion(command_definition(), shell),
+        CliCommand::Man { dir } => reference::man(command_definition(), &dir),
+        CliCommand::Health { client_flags } => {
+            run_client(&client_flags, CommandKind::Query, async |endpoints| {
+                status::health(endpoints).await
+            })
+        }
     }
 }
 
 /// Prints the result. With `--check`, the exit status says whether everything is healthy.
 fn print_checked(result: Result<(Output, bool), Failure>, json: bool, check: bool) -> ExitCode {
     let unhealthy = matches!(result, Ok((_, false)));
-    let printed = output::print(result.map(|(output, _)| output), json, Kind::Question);
+    let printed = output::print(result.map(|(output, _)| output), json, CommandKind::Query);
     if check && unhealthy {
         ExitCode::FAILURE
     } else {
@@ -444,8 +473,8 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
     let mut args = std::env::args_os().skip(1);
     let kind = match args.find(|arg| !arg.as_encoded_bytes().starts_with(b"-")) {
         // Status 1 would mean a missing key or a failed check, so usage errors exit with 2.
-        Some(subcommand) if subcommand == "get" || subcommand == "check" => Kind::Lookup,
-        _ => Kind::Question,
+        Some(subcommand) if subcommand == "get" || subcommand == "check" => CommandKind::Lookup,
+        _ => CommandKind::Query,
     };
     let failure = Failure::new("usage", error.render().to_string().trim());
     if std::env::args_os().any(|arg| arg == "--json") {
@@ -485,25 +514,25 @@ fn serve<E: Into<FatalError>>(name: &str, work: impl Future<Output = Result<(), 
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(FatalError { status, message }) => {
-            output::complain(&format!("raftwerk {name}: {message}"));
+            output::print_stderr(&format!("raftwerk {name}: {message}"));
             ExitCode::from(status)
         }
     }
 }
 
 /// Runs a one-shot client command and prints its result.
-fn ask(
+fn run_client(
     client_flags: &ClientFlags,
-    kind: Kind,
+    kind: CommandKind,
     work: impl AsyncFnOnce(&Endpoints) -> Result<Output, Failure>,
 ) -> ExitCode {
     output::print(execute(client_flags, work), client_flags.json, kind)
 }
 
 /// Runs a command that prints while it runs, and returns its exit status.
-fn follow(
+fn run_streaming(
     client_flags: &ClientFlags,
-    kind: Kind,
+    kind: CommandKind,
     work: impl AsyncFnOnce(&Endpoints) -> Result<u8, Failure>,
 ) -> ExitCode {
     output::finish(execute(client_flags, work), client_flags.json, kind)

@@ -9,16 +9,16 @@
 //! `process` and `fleet` (child processes), `server` (routes), `forward`, `board`, `relay`,
 //! `pages`, `chaos`, `cuts`.
 
-mod board;
 mod browser;
 mod chaos;
 mod cuts;
+mod data_dir;
+mod event_hub;
 mod flags;
 mod fleet;
-mod folder;
 pub(crate) mod forward;
 mod forwarded_host;
-mod pages;
+mod observe;
 mod ports;
 mod process;
 mod relay;
@@ -26,11 +26,11 @@ mod server;
 pub(crate) mod viewer;
 
 // Parsers of untrusted input are public so that `tests/decoders` can fuzz them.
-use board::Board;
+use data_dir::PlayDir;
+pub use data_dir::{Cluster, DEFAULT_NODES, MAX_NODES};
+use event_hub::EventHub;
 pub use flags::{DEFAULT_PORT, PlayFlags};
 use fleet::{Fleet, FleetError, Launch};
-use folder::Folder;
-pub use folder::{Cluster, DEFAULT_NODES, MAX_NODES};
 #[doc(hidden)]
 use raftwerk_net::client::Client;
 use raftwerk_net::listener::{self, ListenerPolicy};
@@ -68,11 +68,11 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
         Some((listener, address)) => Some((into_async(listener)?, address)),
         None => None,
     };
-    let dir = Folder::open(&flags.data)?;
+    let dir = PlayDir::open(&flags.data)?;
     let (cluster, new) = dir.cluster(flags.nodes)?;
     let client = Client::default();
     let fleet = Fleet::new(launch(&dir, &cluster)?, client.clone());
-    let board = Board::new(Arc::clone(&fleet));
+    let board = EventHub::new(Arc::clone(&fleet));
 
     let started = tokio::select! {
         started = start(&dir, cluster, &fleet, port) => started,
@@ -143,7 +143,7 @@ fn into_async(listener: std::net::TcpListener) -> Result<TcpListener, String> {
         .map_err(|err| format!("cannot listen: {err}"))
 }
 
-fn launch(folder: &Folder, cluster: &Cluster) -> Result<Launch, String> {
+fn launch(folder: &PlayDir, cluster: &Cluster) -> Result<Launch, String> {
     let program = std::env::current_exe()
         .map_err(|err| format!("cannot locate the raftwerk binary: {err}"))?;
     let data = (1..=cluster.nodes)
@@ -158,7 +158,7 @@ fn launch(folder: &Folder, cluster: &Cluster) -> Result<Launch, String> {
 
 /// Starts all nodes and waits until they respond. Retries with other ports if one has been taken.
 async fn start(
-    folder: &Folder,
+    folder: &PlayDir,
     mut cluster: Cluster,
     fleet: &Arc<Fleet>,
     port: u16,
@@ -170,7 +170,7 @@ async fn start(
         fleet
             .start(&cluster.ports)
             .map_err(|fleet_error| match fleet_error {
-                FleetError::Failed(reason) | FleetError::Refused(reason) => reason,
+                FleetError::Failed(reason) | FleetError::WrongState(reason) => reason,
                 FleetError::NoSuchNode(node) => format!("there is no node {node}"),
             })?;
         let unresponsive = wait_for_all(fleet).await;
@@ -202,12 +202,14 @@ async fn wait_for_all(fleet: &Arc<Fleet>) -> Vec<u64> {
     let mut waiting = JoinSet::new();
     for node in fleet.ids() {
         let fleet = Arc::clone(fleet);
-        waiting.spawn(async move { (!fleet.answers(node, STARTUP_TIMEOUT).await).then_some(node) });
+        waiting.spawn(async move {
+            (!fleet.wait_until_responsive(node, STARTUP_TIMEOUT).await).then_some(node)
+        });
     }
     waiting.join_all().await.into_iter().flatten().collect()
 }
 
-fn describe(fleet: &Fleet, folder: &Folder, port: u16, new: bool) -> String {
+fn describe(fleet: &Fleet, folder: &PlayDir, port: u16, new: bool) -> String {
     let kind = if new { "new" } else { "continued" };
     let mut text = format!("Raftwerk runs on http://127.0.0.1:{port}\n");
     let _ = writeln!(text, "  data    {} ({kind})", folder.path().display());

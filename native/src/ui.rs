@@ -17,7 +17,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use raftwerk_net::etag::names_tag;
+use raftwerk_net::etag::matches_tag;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use rust_embed::EmbeddedFile;
@@ -109,7 +109,7 @@ fn respond(
         .any(|candidate| {
             candidate
                 .to_str()
-                .is_ok_and(|candidate| names_tag(candidate, &entity_tag))
+                .is_ok_and(|candidate| matches_tag(candidate, &entity_tag))
         });
     let mut response = if not_modified {
         StatusCode::NOT_MODIFIED.into_response()
@@ -198,13 +198,13 @@ fn accepted_encodings(
 ) -> impl Iterator<Item = (&'static str, &'static str)> {
     ENCODINGS
         .into_iter()
-        .filter(|(coding, _)| takes(request_headers, coding))
+        .filter(|(coding, _)| accepts_encoding(request_headers, coding))
 }
 
 /// Whether `Accept-Encoding` allows the encoding `wanted`.
 #[doc(hidden)]
 #[must_use]
-pub fn takes(headers: &HeaderMap, wanted: &str) -> bool {
+pub fn accepts_encoding(headers: &HeaderMap, wanted: &str) -> bool {
     let accepted = headers.get_all(header::ACCEPT_ENCODING).iter();
     accepted
         .filter_map(|value| value.to_str().ok())
@@ -274,7 +274,7 @@ mod tests {
             ("", false),
         ] {
             assert_eq!(
-                takes(&request_headers(header::ACCEPT_ENCODING, value), "gzip"),
+                accepts_encoding(&request_headers(header::ACCEPT_ENCODING, value), "gzip"),
                 taken,
                 "{value}"
             );

@@ -16,7 +16,7 @@ pub use permissions::{Caller, Permission, Permissions};
 pub use reads::{KnownSettings, ServedRead, enabling_revision, permissions_changed};
 pub use tickets::{LeaseTicket, TicketStep};
 
-use raftwerk_wire::access::{AccessError, NAME_BYTES};
+use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -111,9 +111,9 @@ pub enum Change {
     /// Delete a role, and revoke it from all users.
     DeleteRole(String),
     /// Grant a role a permission, replacing any for the same interval.
-    Permit(String, Permission),
+    GrantPermission(String, Permission),
     /// Revoke a permission: `(role, key, range end)`.
-    Forbid(String, Vec<u8>, Vec<u8>),
+    RevokePermission(String, Vec<u8>, Vec<u8>),
 }
 
 impl Access {
@@ -126,13 +126,13 @@ impl Access {
         let is_protected = |name: &str| self.enabled && name == ROOT;
         match change {
             Change::DeleteUser(name) | Change::DeleteRole(name) if is_protected(&name) => {
-                return Err(AccessError::RootIsNeeded);
+                return Err(AccessError::RootRequired);
             }
             Change::RevokeRole(user, role) if is_protected(&user) && role == ROOT => {
-                return Err(AccessError::RootIsNeeded);
+                return Err(AccessError::RootRequired);
             }
-            Change::AddUser(name, _) | Change::AddRole(name) if name.len() > NAME_BYTES => {
-                return Err(AccessError::LongName);
+            Change::AddUser(name, _) | Change::AddRole(name) if name.len() > MAX_NAME_BYTES => {
+                return Err(AccessError::NameTooLong);
             }
             Change::Enable(_) if self.enabled => return Ok(()),
             Change::Disable if !self.enabled => return Ok(()),
@@ -184,17 +184,17 @@ impl Access {
                     user.roles.remove(&name);
                 }
             }
-            Change::Permit(role, new) => {
+            Change::GrantPermission(role, new) => {
                 let permissions = self.role(&role)?;
                 match position(permissions, &new.key, &new.end) {
                     Ok(index) => permissions[index] = new,
                     Err(index) => permissions.insert(index, new),
                 }
             }
-            Change::Forbid(role, key, end) => {
+            Change::RevokePermission(role, key, end) => {
                 let permissions = self.role(&role)?;
                 let index = position(permissions, &key, &end);
-                permissions.remove(index.map_err(|_| AccessError::NotPermitted)?);
+                permissions.remove(index.map_err(|_| AccessError::PermissionNotGranted)?);
             }
         }
         self.revision = next_revision;

@@ -17,21 +17,21 @@
 //! `participation` and `peer_set` are parts of the [`Node`](crate::Node). The first two run before there is one, since
 //! they find its ID. Levels and used IDs are records of the driver, which a node asks for.
 
-mod founding;
-mod greeting;
+mod bootstrap;
+mod exclusion;
+mod handshake;
 pub mod joining;
 mod levels;
-mod outside;
+mod participation;
 mod peer_set;
 mod start;
-mod takes_part;
 mod used_ids;
 
-pub use founding::{Newcomer, Plan};
-pub use greeting::{Refusal, check_greeting};
+pub use bootstrap::{BootstrapPlan, UnassignedNode};
+pub use exclusion::{Exclusion, REMOVED};
+pub use handshake::{HandshakeError, check_handshake};
 pub use levels::{FIRST_LEVEL, Levels, MIN_PEER_LEVEL, level_of};
-pub use outside::{Outside, REMOVED};
+pub use participation::{Admission, MAX_KNOWN_PEERS, PeerDiskIds};
 pub(crate) use peer_set::PeerSet;
-pub use start::{Joining, Start, asks_to_join, first_log};
-pub use takes_part::{Admission, Disks, MAX_MET};
+pub use start::{JoinRequest, StartState, initial_log, join_request};
 pub use used_ids::UsedIds;

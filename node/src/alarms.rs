@@ -8,7 +8,7 @@ use raftwerk_kv::{Command, ImportStep, Operation, Request, Transaction};
 
 /// A node's storage and memory status.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Space {
+pub struct SpaceStatus {
     /// With this write, the store would be larger than its quota.
     pub is_above_quota: bool,
     /// The node has reached its memory limit.
@@ -17,7 +17,7 @@ pub struct Space {
 
 /// Why a write is not proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum WriteRejection {
     /// An operator has raised [`Alarm::Corrupt`].
     Corrupt,
     /// The write adds data, and there is no space.
@@ -33,15 +33,19 @@ pub enum Refusal {
 /// # Errors
 ///
 /// The write must not be proposed.
-pub fn check(settings: &Settings, space: Space, request: &[u8]) -> Result<(), Refusal> {
+pub fn check(
+    settings: &Settings,
+    space: SpaceStatus,
+    request: &[u8],
+) -> Result<(), WriteRejection> {
     let is_raised = |wanted| settings.alarms.iter().any(|(_, alarm)| *alarm == wanted);
     if is_raised(Alarm::Corrupt) {
-        return Err(Refusal::Corrupt);
+        return Err(WriteRejection::Corrupt);
     }
     let is_full = is_raised(Alarm::NoSpace) || space.is_above_quota || space.is_memory_full;
     if is_full && Request::decode(request).is_ok_and(|request| adds_data(&request.command)) {
         let must_raise = space.is_above_quota && !is_raised(Alarm::NoSpace);
-        return Err(Refusal::NoSpace { must_raise });
+        return Err(WriteRejection::NoSpace { must_raise });
     }
     Ok(())
 }
@@ -76,7 +80,7 @@ pub struct MemoryAlarm {
 
 /// A change to this node's alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum AlarmChange {
     /// It adds the alarm to the settings.
     Raise,
     /// It removes the alarm, and then calls [`MemoryAlarm::disarmed`].
@@ -85,13 +89,13 @@ pub enum Change {
 
 impl MemoryAlarm {
     /// The change to make now, if any. A failed change is returned again.
-    pub fn due(&mut self, is_memory_full: bool, is_raised: bool) -> Option<Change> {
+    pub fn next_action(&mut self, is_memory_full: bool, is_raised: bool) -> Option<AlarmChange> {
         if is_memory_full && !is_raised {
             // Set before the outcome is known, because a failed change may still take effect.
             self.raised_by_us = true;
-            return Some(Change::Raise);
+            return Some(AlarmChange::Raise);
         }
-        (!is_memory_full && self.raised_by_us).then_some(Change::Disarm)
+        (!is_memory_full && self.raised_by_us).then_some(AlarmChange::Disarm)
     }
 
     /// Call once the alarm is known to be removed.
@@ -135,13 +139,13 @@ mod tests {
         let check_both = |alarm: Option<Alarm>, is_above_quota, is_memory_full| {
             let mut settings = Settings::default();
             settings.alarms.extend(alarm.map(|alarm| (2, alarm)));
-            let space = Space {
+            let space = SpaceStatus {
                 is_above_quota,
                 is_memory_full,
             };
             [&put, &delete].map(|write| check(&settings, space, write).err())
         };
-        let no_space = |must_raise| [Some(Refusal::NoSpace { must_raise }), None];
+        let no_space = |must_raise| [Some(WriteRejection::NoSpace { must_raise }), None];
         assert_eq!(check_both(None, false, false), [None, None]);
         assert_eq!(check_both(None, true, false), no_space(true));
         assert_eq!(check_both(None, false, true), no_space(false));
@@ -154,19 +158,19 @@ mod tests {
             no_space(false)
         );
         let corrupt = check_both(Some(Alarm::Corrupt), false, false);
-        assert_eq!(corrupt, [Some(Refusal::Corrupt); 2]);
+        assert_eq!(corrupt, [Some(WriteRejection::Corrupt); 2]);
     }
 
     #[test]
     fn node_disarms_only_its_own_memory_alarm() {
         let mut alarm = MemoryAlarm::default();
-        assert_eq!(alarm.due(true, true), None);
-        assert_eq!(alarm.due(false, true), None);
-        assert_eq!(alarm.due(true, false), Some(Change::Raise));
+        assert_eq!(alarm.next_action(true, true), None);
+        assert_eq!(alarm.next_action(false, true), None);
+        assert_eq!(alarm.next_action(true, false), Some(AlarmChange::Raise));
         // The outcome of that change is unknown, and the first attempt to undo it fails.
-        assert_eq!(alarm.due(false, false), Some(Change::Disarm));
-        assert_eq!(alarm.due(false, true), Some(Change::Disarm));
+        assert_eq!(alarm.next_action(false, false), Some(AlarmChange::Disarm));
+        assert_eq!(alarm.next_action(false, true), Some(AlarmChange::Disarm));
         alarm.disarmed();
-        assert_eq!(alarm.due(false, true), None);
+        assert_eq!(alarm.next_action(false, true), None);
     }
 }

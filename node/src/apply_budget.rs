@@ -37,19 +37,19 @@ impl ApplyBudget {
     }
 
     /// Starts the next iteration.
-    pub fn begin(&mut self) {
+    pub fn reset(&mut self) {
         self.left = self.limit;
         self.exhausted = false;
     }
 
     /// Whether a command is waiting for the next iteration.
     #[must_use]
-    pub fn is_over(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         self.exhausted
     }
 
     /// Schedules the next command. [`Execution::Now`] deducts its cost.
-    pub fn place(&mut self, store: &Store, entry: &DecodedEntry) -> Execution {
+    pub fn schedule(&mut self, store: &Store, entry: &DecodedEntry) -> Execution {
         let keys = store.keys_touched(entry, self.limit).max(1);
         if keys > self.limit {
             return Execution::Background;
@@ -85,16 +85,16 @@ mod tests {
         let delete = DecodedEntry::new(&delete);
 
         let mut budget = ApplyBudget::new(7);
-        let executions = [(); 3].map(|()| budget.place(&store, &delete));
+        let executions = [(); 3].map(|()| budget.schedule(&store, &delete));
         assert_eq!(
             executions,
             [Execution::Now, Execution::Now, Execution::NextIteration]
         );
-        assert!(budget.is_over());
-        budget.begin();
-        assert_eq!(budget.place(&store, &delete), Execution::Now);
+        assert!(budget.is_exhausted());
+        budget.reset();
+        assert_eq!(budget.schedule(&store, &delete), Execution::Now);
         assert_eq!(
-            ApplyBudget::new(2).place(&store, &delete),
+            ApplyBudget::new(2).schedule(&store, &delete),
             Execution::Background
         );
     }

@@ -12,10 +12,10 @@
 use raftwerk_core::{ReadPath, Span, Time};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
-/// The state machine of one backup. The driver performs [`Next::FIRST`], then each step from
+/// The state machine of one backup. The driver performs [`RoundStep::FIRST`], then each step from
 /// [`after_round`](Self::after_round).
 #[derive(Clone, Debug)]
-pub struct Rounds {
+pub struct BackupRounds {
     map: RangeMap,
     max_write_pause: Span,
     deadline: Time,
@@ -27,7 +27,7 @@ pub struct Rounds {
 
 /// What the driver does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub enum RoundStep {
     /// Read `main` and each range of the map.
     Round {
         /// The delay before the round.
@@ -36,26 +36,26 @@ pub enum Next {
         hold: bool,
     },
     /// Resume writes, and confirm the range map with `main`. The copies are a valid backup if that
-    /// map [`fits`](Rounds::fits).
+    /// map [`fits`](BackupRounds::is_valid_for).
     Confirm,
     /// Give up: no two rounds agreed before the deadline.
-    NoMoment,
+    TimedOut,
 }
 
-impl Next {
+impl RoundStep {
     /// The first round holds no writes, because it may have to connect or wait for a leader.
-    pub const FIRST: Next = Next::Round {
+    pub const FIRST: RoundStep = RoundStep::Round {
         pause: Span(0),
         hold: false,
     };
 }
 
-impl Rounds {
+impl BackupRounds {
     /// Starts a backup with a possibly stale range map. Writes are held for at most `max_write_pause`
     /// at a time, and no round starts after `deadline`.
     #[must_use]
-    pub fn new(map: RangeMap, max_write_pause: Span, deadline: Time) -> Rounds {
-        Rounds {
+    pub fn new(map: RangeMap, max_write_pause: Span, deadline: Time) -> BackupRounds {
+        BackupRounds {
             map,
             max_write_pause,
             deadline,
@@ -74,14 +74,14 @@ impl Rounds {
     /// staged, so they are saved with their owner according to the map.
     #[must_use]
     pub fn keeps_staged(&self, group: u32) -> bool {
-        let state = self.map.hand_over.as_ref();
+        let state = self.map.migration.as_ref();
         state.is_some_and(|state| state.owner_and_other().0 == group)
     }
 
     /// Takes a round's revisions, `main` first, and returns the next step.
-    pub fn after_round(&mut self, now: Time, revisions: Vec<u64>) -> Next {
+    pub fn after_round(&mut self, now: Time, revisions: Vec<u64>) -> RoundStep {
         if revisions == self.last {
-            return Next::Confirm;
+            return RoundStep::Confirm;
         }
         self.last = revisions;
         let (pause, hold) = match self.hold {
@@ -98,17 +98,17 @@ impl Rounds {
             self.hold = Some((now + pause, false));
         }
         if now + pause >= self.deadline {
-            return Next::NoMoment;
+            return RoundStep::TimedOut;
         }
-        Next::Round { pause, hold }
+        RoundStep::Round { pause, hold }
     }
 
     /// Whether the groups that were read covered all keys, according to a map confirmed after the
     /// rounds.
     #[must_use]
-    pub fn fits(&self, confirmed: &RangeMap) -> bool {
+    pub fn is_valid_for(&self, confirmed: &RangeMap) -> bool {
         let [old, new] = [&self.map, confirmed].map(|map| map.ranges.iter().map(bounds));
-        confirmed.hand_overs == self.map.hand_overs && old.eq(new)
+        confirmed.migration_count == self.map.migration_count && old.eq(new)
     }
 }
 
@@ -122,8 +122,8 @@ mod tests {
 
     #[test]
     fn expired_write_pause_backs_off_until_deadline() {
-        let mut rounds = Rounds::new(RangeMap::default(), Span(10), Time(60));
-        let round = |pause, hold| Next::Round {
+        let mut rounds = BackupRounds::new(RangeMap::default(), Span(10), Time(60));
+        let round = |pause, hold| RoundStep::Round {
             pause: Span(pause),
             hold,
         };
@@ -134,7 +134,7 @@ mod tests {
         assert_eq!(after(13), round(20, true));
         assert_eq!(after(34), round(0, false));
         assert_eq!(after(35), round(0, false));
-        assert_eq!(after(35), Next::Confirm);
-        assert_eq!(after(44), Next::NoMoment);
+        assert_eq!(after(35), RoundStep::Confirm);
+        assert_eq!(after(44), RoundStep::TimedOut);
     }
 }

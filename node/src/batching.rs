@@ -77,7 +77,7 @@ impl<W> Batcher<W> {
             self.on_round_end(completed, now.since(started), now);
         }
         let target = if busy { FULL_BATCH } else { self.expected };
-        if self.urgent || self.writes.len() >= target || now >= self.due() {
+        if self.urgent || self.writes.len() >= target || now >= self.deadline() {
             if self.writes.len() < self.expected {
                 self.backoff_rounds = BACKOFF_ROUNDS;
             }
@@ -94,7 +94,7 @@ impl<W> Batcher<W> {
     }
 
     /// When the queue is flushed at the latest.
-    pub fn due(&self) -> Time {
+    pub fn deadline(&self) -> Time {
         self.flush_at.unwrap_or(Time::NEVER)
     }
 
@@ -105,7 +105,10 @@ impl<W> Batcher<W> {
             self.backoff_rounds -= 1;
         } else if completed >= MIN_BATCH_TO_AWAIT {
             self.expected = FULL_BATCH.min(self.writes.len() + completed);
-            self.flush_at = Some(self.due().min(now + MAX_DELAY.min(Span(2 * duration.0))));
+            self.flush_at = Some(
+                self.deadline()
+                    .min(now + MAX_DELAY.min(Span(2 * duration.0))),
+            );
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Request routing and retries.
 //!
-//! Each call of a [`Node`](crate::Node) has a `Retry`. The node performs its next `Step` and reports
+//! Each call of a [`Node`](crate::Node) has a `Retry`. The node performs its next `RetryStep` and reports
 //! failed attempts. A successful reply ends the request.
 //!
 //! **Requests for the leader** are tried at the leader that this node knows: at its own replica, or by
-//! forwarding. What follows depends on the [`Outcome`] of the attempt and the [`Effect`] of the request:
+//! forwarding. What follows depends on the [`AttemptOutcome`] of the attempt and the [`Effect`] of the request:
 //!
 //! | the attempt                | may be executed twice | any other write          |
 //! |----------------------------|-----------------------|--------------------------|
@@ -29,22 +29,22 @@ mod pending;
 #[cfg(test)]
 mod tests;
 
-pub use outcome::Outcome;
+pub use outcome::AttemptOutcome;
 pub use pending::Pending;
 
 use raftwerk_core::{Span, Time};
 
 /// The timeout of an attempt at the local replica.
-pub const REQUEST: Span = Span::millis(5_000);
+pub const REQUEST_TIMEOUT: Span = Span::millis(5_000);
 
 /// The timeout of a forwarded attempt. It is shorter, so that this node still responds in time.
-pub const FORWARD: Span = Span::millis(4_500);
+pub const FORWARD_TIMEOUT: Span = Span::millis(4_500);
 
 /// How long a request waits if no leader is known, since an election may be about to finish.
-pub const LEADERLESS: Span = Span::millis(1_000);
+pub const LEADERLESS_TIMEOUT: Span = Span::millis(1_000);
 
 /// A request with [`RetryWindow::Election`] waits this long, as in etcd.
-pub const ELECTION: Span = Span::millis(7_000);
+pub const ELECTION_WAIT: Span = Span::millis(7_000);
 
 /// Pause before a request is sent to the same leader again.
 pub const RETRY_DELAY: Span = Span::millis(200);
@@ -55,7 +55,7 @@ pub const FORWARDED_QUEUE_WAIT: Span = Span::millis(1_000);
 const CATCH_UP_DELAY: Span = Span::millis(20);
 
 /// How long to wait for an in-flight response from a deposed leader.
-pub const GRACE: Span = Span::millis(100);
+pub const DEPOSED_LEADER_GRACE: Span = Span::millis(100);
 
 /// The leader of a group as far as this node knows. A term has at most one leader (paper 5.2), so a
 /// leader in a later term deposes any earlier one.
@@ -89,9 +89,9 @@ pub enum Effect {
 /// How long a request is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetryWindow {
-    /// For [`FORWARD`], or for [`LEADERLESS`] if no leader was known until then.
+    /// For [`FORWARD_TIMEOUT`], or for [`LEADERLESS_TIMEOUT`] if no leader was known until then.
     Short,
-    /// For [`ELECTION`], while nothing was executed. etcd clients never retry a write, and expect
+    /// For [`ELECTION_WAIT`], while nothing was executed. etcd clients never retry a write, and expect
     /// the server to wait.
     Election,
     /// Like `Election` while a leader is known, and like `Short` otherwise.
@@ -104,9 +104,9 @@ pub enum Executor {
     /// The leader, wherever it is.
     Leader,
     /// The local replica, if it leads. For requests that a peer has forwarded.
-    LeaderHere,
+    LocalLeader,
     /// The local replica, in any role.
-    Here,
+    Local,
     /// Any remote replica, because this node has none. Retried like a leader.
     Any,
     /// The replica on this node, as in the Raft paper: one attempt without a timeout, admission or
@@ -127,15 +127,15 @@ pub struct Policy {
 
 /// What the node does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step<E> {
+pub(crate) enum RetryStep<E> {
     /// Try the replica on this node.
-    Here {
+    Local {
         /// Without a reply by then, the outcome is unknown.
         until: Time,
     },
-    /// Forward the request. The outcome is also unknown [`GRACE`] after a leader of a later term is
+    /// Forward the request. The outcome is also unknown [`DEPOSED_LEADER_GRACE`] after a leader of a later term is
     /// known: a frozen or disconnected leader would keep the client waiting for nothing.
-    At {
+    Forward {
         /// The leader.
         node: u64,
         /// Its term.
@@ -151,12 +151,12 @@ pub(crate) enum Step<E> {
         term: u64,
     },
     /// Give up.
-    End(End<E>),
+    GiveUp(RequestError<E>),
 }
 
 /// Why a request has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum End<E> {
+pub enum RequestError<E> {
     /// The error of one of the attempts.
     Failed(E),
     /// No leader is known. The request had no effect.
@@ -180,7 +180,7 @@ pub(crate) struct Retry<E> {
     term: u64,
     had_leader: bool,
     /// The error to report if no further attempt is made.
-    end: Option<End<E>>,
+    end: Option<RequestError<E>>,
     may_be_executed: bool,
 }
 
@@ -202,7 +202,7 @@ impl<E> Retry<E> {
     }
 
     /// The first step, or the step after a wait.
-    pub fn next(&mut self, now: Time, known: Leadership) -> Step<E> {
+    pub fn next(&mut self, now: Time, known: Leadership) -> RetryStep<E> {
         if self.end.is_some() && now >= self.last_start(known) {
             return self.give_up();
         }
@@ -217,51 +217,68 @@ impl<E> Retry<E> {
         }
         self.was_forwarded = false;
         let time = match self.policy.executor {
-            Executor::Direct => return Step::Here { until: Time::NEVER },
-            Executor::Here => FORWARD,
-            Executor::Leader | Executor::LeaderHere | Executor::Any => REQUEST,
+            Executor::Direct => return RetryStep::Local { until: Time::NEVER },
+            Executor::Local => FORWARD_TIMEOUT,
+            Executor::Leader | Executor::LocalLeader | Executor::Any => REQUEST_TIMEOUT,
         };
         let until = self.timeout_start + time;
-        Step::Here { until }
+        RetryStep::Local { until }
     }
 
     /// The step after an attempt that was only queued. Queue time does not count against the timeouts.
-    pub fn waited(&mut self, now: Time, known: Leadership, queued_for: Span) -> Step<E> {
+    pub fn after_queuing(
+        &mut self,
+        now: Time,
+        known: Leadership,
+        queued_for: Span,
+    ) -> RetryStep<E> {
         self.arrived = self.arrived + queued_for;
         self.timeout_start = self.timeout_start + queued_for;
         self.next(now, known)
     }
 
     /// The step after a failed attempt.
-    pub fn failed(&mut self, now: Time, known: Leadership, outcome: Outcome, error: E) -> Step<E> {
+    pub fn after_failure(
+        &mut self,
+        now: Time,
+        known: Leadership,
+        outcome: AttemptOutcome,
+        error: E,
+    ) -> RetryStep<E> {
         let Policy {
             executor,
             effect,
             retry_window,
         } = self.policy;
-        let error = End::Failed(error);
+        let error = RequestError::Failed(error);
         match outcome {
-            _ if executor == Executor::Direct => Step::End(error),
-            Outcome::Unready if retry_window != RetryWindow::Short && !self.may_be_executed => {
+            _ if executor == Executor::Direct => RetryStep::GiveUp(error),
+            AttemptOutcome::Unready
+                if retry_window != RetryWindow::Short && !self.may_be_executed =>
+            {
                 self.record_error(error);
                 self.wait(now, known, CATCH_UP_DELAY, u64::MAX)
             }
-            Outcome::Unready | Outcome::Rejected if effect == Effect::None => Step::End(error),
-            Outcome::Unready | Outcome::Rejected => {
+            AttemptOutcome::Unready | AttemptOutcome::Rejected if effect == Effect::None => {
+                RetryStep::GiveUp(error)
+            }
+            AttemptOutcome::Unready | AttemptOutcome::Rejected => {
                 self.record_error(error);
                 self.give_up()
             }
-            _ if executor == Executor::Here => self.retry_read(now, known, outcome, error),
-            Outcome::NotLeader(hint) if !self.was_forwarded && now < self.last_start(hint) => {
+            _ if executor == Executor::Local => self.retry_read(now, known, outcome, error),
+            AttemptOutcome::NotLeader(hint)
+                if !self.was_forwarded && now < self.last_start(hint) =>
+            {
                 self.forward_to_leader(now, hint)
             }
-            Outcome::NotLeader(_) => self.retry_later(now, known, End::NoLeader),
-            Outcome::NotExecuted => {
+            AttemptOutcome::NotLeader(_) => self.retry_later(now, known, RequestError::NoLeader),
+            AttemptOutcome::NotExecuted => {
                 self.had_leader = true;
                 self.retry_later(now, known, error)
             }
-            Outcome::Unknown if effect == Effect::Once => Step::End(error),
-            Outcome::Unknown => {
+            AttemptOutcome::Unknown if effect == Effect::Once => RetryStep::GiveUp(error),
+            AttemptOutcome::Unknown => {
                 self.record_error(error);
                 self.had_leader = true;
                 self.may_be_executed = true;
@@ -271,30 +288,32 @@ impl<E> Retry<E> {
     }
 
     /// Forwards to the known leader, or waits if there is no remote one.
-    fn forward_to_leader(&mut self, now: Time, known: Leadership) -> Step<E> {
+    fn forward_to_leader(&mut self, now: Time, known: Leadership) -> RetryStep<E> {
         let other = known.leader.filter(|leader| Some(*leader) != self.local_id);
         match other {
-            _ if self.policy.executor == Executor::LeaderHere => Step::End(End::NotLeader(other)),
-            None => self.retry_later(now, known, End::NoLeader),
+            _ if self.policy.executor == Executor::LocalLeader => {
+                RetryStep::GiveUp(RequestError::NotLeader(other))
+            }
+            None => self.retry_later(now, known, RequestError::NoLeader),
             Some(node) => {
                 self.observe(known);
                 self.was_forwarded = true;
                 let term = self.term;
-                let until = self.timeout_start + FORWARD;
-                Step::At { node, term, until }
+                let until = self.timeout_start + FORWARD_TIMEOUT;
+                RetryStep::Forward { node, term, until }
             }
         }
     }
 
     /// Schedules a retry after an attempt that had no effect.
-    fn retry_later(&mut self, now: Time, known: Leadership, err: End<E>) -> Step<E> {
+    fn retry_later(&mut self, now: Time, known: Leadership, err: RequestError<E>) -> RetryStep<E> {
         self.record_error(err);
         self.pause(now, known)
     }
 
-    fn pause(&mut self, now: Time, known: Leadership) -> Step<E> {
+    fn pause(&mut self, now: Time, known: Leadership) -> RetryStep<E> {
         match self.policy.executor {
-            Executor::LeaderHere => self.give_up(),
+            Executor::LocalLeader => self.give_up(),
             _ => self.wait(now, known, RETRY_DELAY, self.term),
         }
     }
@@ -304,43 +323,43 @@ impl<E> Retry<E> {
         &mut self,
         now: Time,
         known: Leadership,
-        outcome: Outcome,
-        err: End<E>,
-    ) -> Step<E> {
+        outcome: AttemptOutcome,
+        err: RequestError<E>,
+    ) -> RetryStep<E> {
         // After a timeout, an earlier rejection is the more informative error.
-        if outcome == Outcome::Unknown {
-            return Step::End(self.end.take().unwrap_or(err));
+        if outcome == AttemptOutcome::Unknown {
+            return RetryStep::GiveUp(self.end.take().unwrap_or(err));
         }
         self.record_error(err);
-        if outcome == Outcome::NotExecuted {
+        if outcome == AttemptOutcome::NotExecuted {
             self.had_leader = true;
             self.next(now, known)
         } else if known.leader.is_some() {
             // The node may know the leader of a range before its replica does.
             self.wait(now, known, CATCH_UP_DELAY, known.term)
         } else {
-            self.wait(now, known, ELECTION, 0)
+            self.wait(now, known, ELECTION_WAIT, 0)
         }
     }
 
-    fn wait(&mut self, now: Time, known: Leadership, pause: Span, term: u64) -> Step<E> {
+    fn wait(&mut self, now: Time, known: Leadership, pause: Span, term: u64) -> RetryStep<E> {
         let last_start = self.last_start(known);
         if now >= last_start {
             return self.give_up();
         }
         let until = last_start.min(now + pause);
-        Step::Wait { until, term }
+        RetryStep::Wait { until, term }
     }
 
     /// The time after which no retry starts.
     fn last_start(&self, known: Leadership) -> Time {
         let has_leader = known.leader.is_some();
         match self.policy.retry_window {
-            _ if self.may_be_executed => self.timeout_start + FORWARD,
-            RetryWindow::Election => self.arrived + ELECTION,
-            RetryWindow::WithLeader if has_leader => self.arrived + ELECTION,
-            _ if has_leader || self.had_leader => self.arrived + FORWARD,
-            _ => self.arrived + LEADERLESS,
+            _ if self.may_be_executed => self.timeout_start + FORWARD_TIMEOUT,
+            RetryWindow::Election => self.arrived + ELECTION_WAIT,
+            RetryWindow::WithLeader if has_leader => self.arrived + ELECTION_WAIT,
+            _ if has_leader || self.had_leader => self.arrived + FORWARD_TIMEOUT,
+            _ => self.arrived + LEADERLESS_TIMEOUT,
         }
     }
 
@@ -353,13 +372,13 @@ impl<E> Retry<E> {
 
     /// Records an error, unless an earlier attempt may have executed: a rejection must not hide
     /// that.
-    fn record_error(&mut self, err: End<E>) {
+    fn record_error(&mut self, err: RequestError<E>) {
         if !self.may_be_executed {
             self.end = Some(err);
         }
     }
 
-    fn give_up(&mut self) -> Step<E> {
-        Step::End(self.end.take().unwrap_or(End::NoLeader))
+    fn give_up(&mut self) -> RetryStep<E> {
+        RetryStep::GiveUp(self.end.take().unwrap_or(RequestError::NoLeader))
     }
 }

@@ -4,14 +4,14 @@ use crate::retention::{CompactionCause, Retention};
 
 use crate::watches::OpenWatches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
-use raftwerk_kv::{Answer, DecodedEntry, Store};
+use raftwerk_kv::{CommandResult, DecodedEntry, Store};
 use std::ops::DerefMut;
 use std::sync::Arc;
 
 /// Replica options. The default disables batching, staggering and forwarding, which is easiest to
 /// follow in a lesson.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
+pub struct ReplicaOptions {
     /// The ID of the hosting node. In a range, it differs from the replica ID.
     pub node: u64,
     /// The group number. 0 is `main`.
@@ -34,17 +34,17 @@ pub struct Options {
     pub retention: Option<Retention>,
 }
 
-impl Options {
+impl ReplicaOptions {
     /// The options that the server uses.
     #[must_use]
-    pub fn server() -> Options {
-        Options {
+    pub fn server() -> ReplicaOptions {
+        ReplicaOptions {
             batch_writes: true,
             stagger_snapshots: true,
             repeat_expired_reads: true,
             forwarding: true,
             retention: Some(Retention::default()),
-            ..Options::default()
+            ..ReplicaOptions::default()
         }
     }
 }
@@ -98,7 +98,7 @@ pub trait Host {
     /// # Errors
     ///
     /// Returns the oldest member if there is no such format.
-    fn in_common_form(
+    fn negotiate_format(
         &mut self,
         command: Payload,
         _members: &Members,
@@ -135,10 +135,10 @@ pub trait Host {
     }
 
     /// Executes a command, or swaps in the clone that has executed it.
-    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         store.apply_decoded(index, 0, entry)
     }
 
     /// Called after the store has executed a command.
-    fn applied(&mut self, _store: &Store, _command: &[u8], _answer: &Answer) {}
+    fn applied(&mut self, _store: &Store, _command: &[u8], _answer: &CommandResult) {}
 }

@@ -3,7 +3,7 @@
 //!
 //! A member starts the TTL when it applies the grant. The leader serves a renewal like a
 //! linearizable read, and restarts the TTL. Logging every renewal would cost an fsync, so it logs
-//! only a lease's first renewal in its term ([`LeaseNote::Renewed`]). In the next term, members
+//! only a lease's first renewal in its term ([`LeaseCheckpoint::Renewed`]). In the next term, members
 //! restart the TTL of those leases and keep the deadlines of all others. An abandoned lease
 //! therefore restarts at most once.
 //!
@@ -11,7 +11,7 @@
 //!
 //! A member that starts or loads a snapshot assumes that all leases were renewed. So that a rolling
 //! restart does not keep leases alive, the leader logs the remaining TTLs before a leadership
-//! transfer ([`LeaseNote::TimesLeft`]).
+//! transfer ([`LeaseCheckpoint::RemainingTtls`]).
 //!
 //! Older leaders renew without logging checkpoints. Each leader therefore logs one, even an empty
 //! one, as soon as any lease exists. After a term without a checkpoint, all TTLs restart.
@@ -21,7 +21,7 @@
 mod shared;
 
 use raftwerk_core::{LogId, Span, Time};
-use raftwerk_kv::{Answer, Lease, LeaseNote, Request, Store, StoreError};
+use raftwerk_kv::{CommandResult, Lease, LeaseCheckpoint, Request, Store, StoreError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Bounds the size of an expiry entry.
@@ -32,12 +32,12 @@ const MAX_LEASES_PER_CHECKPOINT: usize = 4_096;
 
 /// The expiry deadline of each lease.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Deadlines {
+pub(crate) struct LeaseDeadlines {
     /// The term of the last applied entry, and whether that term has a checkpoint.
     term: u64,
     has_checkpoint: bool,
     /// For each lease: its deadline on `clock`, and a log index at or after its grant.
-    ends: BTreeMap<i64, u64>,
+    deadlines: BTreeMap<i64, u64>,
     granted: BTreeMap<i64, u64>,
     /// The leases that the leader of `term` may have renewed.
     renewed: BTreeSet<i64>,
@@ -67,7 +67,7 @@ struct Leadership {
     /// 0 on a non-leader.
     term: u64,
     /// The expiry queue of (deadline, lease). Excludes leases whose expiry is already proposed.
-    order: BTreeSet<(u64, i64)>,
+    by_deadline: BTreeSet<(u64, i64)>,
     has_proposed_checkpoint: bool,
     /// Leases whose renewals wait for a checkpoint, and the subset that no proposed checkpoint
     /// lists yet.
@@ -79,30 +79,30 @@ struct Leadership {
     revoking: BTreeMap<i64, u64>,
     /// Expired leases that wait for such a revocation.
     deferred: Vec<i64>,
-    shared: shared::Progress,
+    shared: shared::SharedLeaseState,
 }
 
-impl Deadlines {
+impl LeaseDeadlines {
     /// Resets the deadlines after loading a snapshot whose last entry is `last`.
     pub fn load(&mut self, store: &Store, last: LogId) {
         self.term = last.term.0;
         self.has_checkpoint = false;
-        (self.ends, self.granted, self.renewed) = Default::default();
+        (self.deadlines, self.granted, self.renewed) = Default::default();
         for lease in store.leases().map(|lease| lease.id) {
             // A placeholder. This member can expire leases only in a later term, which restarts the
             // TTL.
-            self.ends.insert(lease, 0);
+            self.deadlines.insert(lease, 0);
             self.granted.insert(lease, last.index.0);
             self.renewed.insert(lease);
         }
         // A member can be elected while it is still loading.
-        self.sort_ends();
+        self.rebuild_expiry_queue();
     }
 
     /// Call in every loop iteration. `leader_term` is the current term if this member leads, and
     /// `contact` is when it last led or heard from a leader. A gap longer than `election_timeout` pauses
     /// the clock.
-    pub fn turn(
+    pub fn tick(
         &mut self,
         leader_term: Option<u64>,
         contact: Option<Time>,
@@ -124,22 +124,22 @@ impl Deadlines {
             term,
             ..Leadership::default()
         };
-        self.sort_ends();
+        self.rebuild_expiry_queue();
     }
 
-    fn sort_ends(&mut self) {
-        self.leader.order.clear();
-        self.leader.shared = shared::Progress::default();
+    fn rebuild_expiry_queue(&mut self) {
+        self.leader.by_deadline.clear();
+        self.leader.shared = shared::SharedLeaseState::default();
         if self.leader.term > 0 {
-            for (lease, end) in &self.ends {
-                self.leader.order.insert((*end, *lease));
+            for (lease, end) in &self.deadlines {
+                self.leader.by_deadline.insert((*end, *lease));
             }
         }
     }
 
     /// Whether this member leads `term` and has applied all earlier terms. Until then, its
     /// deadlines may be too early.
-    pub fn counts_for(&self, term: u64) -> bool {
+    pub fn is_authoritative(&self, term: u64) -> bool {
         term > 0 && self.leader.term == term && self.term == term
     }
 
@@ -156,28 +156,30 @@ impl Deadlines {
         self.term = term;
         self.has_checkpoint = false;
         if restart_all {
-            store.leases().for_each(|lease| self.start(&lease, now));
+            store
+                .leases()
+                .for_each(|lease| self.restart_ttl(&lease, now));
         } else {
             let leases = renewed.iter().filter_map(|id| store.lease(*id));
-            leases.for_each(|lease| self.start(&lease, now));
+            leases.for_each(|lease| self.restart_ttl(&lease, now));
         }
     }
 
     /// Updates the deadlines after the store has applied a command.
-    pub fn applied(&mut self, store: &Store, command: &[u8], result: &Answer, now: Time) {
+    pub fn on_applied(&mut self, store: &Store, command: &[u8], result: &CommandResult, now: Time) {
         match result {
-            Answer::LeaseGranted { lease, .. } => self.grant(*lease, store, now),
-            Answer::LeasesRevoked { .. } => self.revoke(command, store),
-            Answer::UnknownSession => self.apply_checkpoint(command, now),
-            Answer::Imported { replaced: true, .. } => self.replace(store, now),
+            CommandResult::LeaseGranted { lease, .. } => self.grant(*lease, store, now),
+            CommandResult::LeasesRevoked { .. } => self.revoke(command, store),
+            CommandResult::UnknownSession => self.apply_checkpoint(command, now),
+            CommandResult::Imported { replaced: true, .. } => self.replace(store, now),
             // A key migration may have added leases.
-            Answer::Imported { .. } => {
+            CommandResult::Imported { .. } => {
                 self.grant_all(store, now);
                 self.rewind_lease_log();
             }
             // A migration shared one of the leases while their expiry was in the log.
-            Answer::Refused(StoreError::Sealed) if self.leader.term > 0 => {
-                self.again(Request::revoked_leases(command));
+            CommandResult::Rejected(StoreError::Sealed) if self.leader.term > 0 => {
+                self.requeue(Request::revoked_leases(command));
             }
             _ => {}
         }
@@ -186,18 +188,18 @@ impl Deadlines {
     fn grant(&mut self, id: i64, store: &Store, now: Time) {
         // A retried grant returns its cached result, even if the lease is expiring or gone.
         if let Some(lease) = store.lease(id)
-            && !self.ends.contains_key(&id)
+            && !self.deadlines.contains_key(&id)
         {
             self.granted.insert(id, store.applied());
-            self.start(&lease, now);
+            self.restart_ttl(&lease, now);
         }
     }
 
     /// After an import, all leases are new, even those that reuse an ID.
     fn replace(&mut self, store: &Store, now: Time) {
-        (self.ends, self.granted, self.renewed) = Default::default();
+        (self.deadlines, self.granted, self.renewed) = Default::default();
         // This also rewinds the lease log, since a lease may have ended during the import.
-        self.sort_ends();
+        self.rebuild_expiry_queue();
         self.grant_all(store, now);
     }
 
@@ -211,8 +213,8 @@ impl Deadlines {
         let leases = Request::revoked_leases(command);
         let revoked = leases.into_iter().filter(|id| store.lease(*id).is_none());
         for lease in revoked {
-            if let Some(end) = self.ends.remove(&lease) {
-                self.leader.order.remove(&(end, lease));
+            if let Some(end) = self.deadlines.remove(&lease) {
+                self.leader.by_deadline.remove(&(end, lease));
             }
             self.granted.remove(&lease);
             self.leader.shared.overdue.remove(&lease);
@@ -221,21 +223,21 @@ impl Deadlines {
     }
 
     fn apply_checkpoint(&mut self, command: &[u8], now: Time) {
-        let Some(checkpoint) = LeaseNote::decode(command) else {
+        let Some(checkpoint) = LeaseCheckpoint::decode(command) else {
             return;
         };
         self.has_checkpoint = true;
         match checkpoint {
-            LeaseNote::Renewed(leases) => {
+            LeaseCheckpoint::Renewed(leases) => {
                 for lease in leases {
                     self.leader.waiting.remove(&lease);
-                    if self.ends.contains_key(&lease) {
+                    if self.deadlines.contains_key(&lease) {
                         self.renewed.insert(lease);
                     }
                 }
             }
-            LeaseNote::TimesLeft { applied, times } => {
-                self.leader.ttls_in_flight -= usize::from(self.counts_for(self.term));
+            LeaseCheckpoint::RemainingTtls { applied, times } => {
+                self.leader.ttls_in_flight -= usize::from(self.is_authoritative(self.term));
                 // The checkpoint may predate a renewal in the lease log.
                 self.rewind_lease_log();
                 for (lease, remaining) in times {
@@ -252,9 +254,12 @@ impl Deadlines {
         // The checkpoint was delayed in transit, so keep an earlier local deadline that missed no
         // renewal.
         if self.renewed.remove(&lease)
-            || self.ends.get(&lease).is_some_and(|current| end < *current)
+            || self
+                .deadlines
+                .get(&lease)
+                .is_some_and(|current| end < *current)
         {
-            self.end_at(lease, end);
+            self.set_deadline(lease, end);
         }
     }
 
@@ -265,11 +270,11 @@ impl Deadlines {
     pub fn renew(&mut self, lease: &Lease, now: Time) -> bool {
         let id = lease.id;
         self.reschedule(id);
-        let end = self.ends.get(&id);
-        if !end.is_some_and(|end| self.leader.order.contains(&(*end, id))) {
+        let end = self.deadlines.get(&id);
+        if !end.is_some_and(|end| self.leader.by_deadline.contains(&(*end, id))) {
             return false;
         }
-        self.start(lease, now);
+        self.restart_ttl(lease, now);
         if self.renewed.contains(&id) {
             return self.leader.ttls_in_flight == 0;
         }
@@ -280,53 +285,54 @@ impl Deadlines {
     }
 
     /// The checkpoint that the leader must propose now, if any.
-    pub fn due_note(&self) -> Option<LeaseNote> {
+    pub fn pending_checkpoint(&self) -> Option<LeaseCheckpoint> {
         let leader = &self.leader;
-        let is_first = leader.term > 0 && !leader.has_proposed_checkpoint && !self.ends.is_empty();
+        let is_first =
+            leader.term > 0 && !leader.has_proposed_checkpoint && !self.deadlines.is_empty();
         let leases = &leader.unlogged[..leader.unlogged.len().min(MAX_LEASES_PER_CHECKPOINT)];
-        (is_first || !leases.is_empty()).then(|| LeaseNote::Renewed(leases.to_vec()))
+        (is_first || !leases.is_empty()).then(|| LeaseCheckpoint::Renewed(leases.to_vec()))
     }
 
     /// The checkpoint for a leadership transfer. With too many leases, it lists those that expire
     /// last.
-    pub fn times_left(&self, applied: u64, now: Time) -> Option<LeaseNote> {
+    pub fn ttl_checkpoint(&self, applied: u64, now: Time) -> Option<LeaseCheckpoint> {
         let last = self
             .leader
-            .order
+            .by_deadline
             .iter()
             .rev()
             .take(MAX_LEASES_PER_CHECKPOINT);
         let now = self.clock.at(now);
         let times = last.map(|(end, lease)| (*lease, end.saturating_sub(now)));
         let times: Vec<(i64, u64)> = times.collect();
-        let is_due = self.counts_for(self.term);
-        (is_due && !times.is_empty()).then_some(LeaseNote::TimesLeft { applied, times })
+        let is_due = self.is_authoritative(self.term);
+        (is_due && !times.is_empty()).then_some(LeaseCheckpoint::RemainingTtls { applied, times })
     }
 
     /// Records that a checkpoint was appended to the log.
-    pub fn proposed(&mut self, checkpoint: &LeaseNote) {
+    pub fn on_proposed(&mut self, checkpoint: &LeaseCheckpoint) {
         self.leader.has_proposed_checkpoint = true;
         match checkpoint {
-            LeaseNote::Renewed(leases) => drop(self.leader.unlogged.drain(..leases.len())),
-            LeaseNote::TimesLeft { .. } => self.leader.ttls_in_flight += 1,
+            LeaseCheckpoint::Renewed(leases) => drop(self.leader.unlogged.drain(..leases.len())),
+            LeaseCheckpoint::RemainingTtls { .. } => self.leader.ttls_in_flight += 1,
         }
     }
 
     /// The remaining TTL, rounded down to seconds.
     pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
-        let end = self.ends.get(&lease);
+        let end = self.deadlines.get(&lease);
         end.map_or(0, |end| end.saturating_sub(self.clock.at(now)) / 1_000_000)
     }
 
     /// Takes a batch of expired leases from the queue. They can no longer be renewed.
-    pub fn over(&mut self, now: Time) -> Vec<i64> {
+    pub fn pop_expired(&mut self, now: Time) -> Vec<i64> {
         let mut over = Vec::new();
-        while self.counts_for(self.term)
+        while self.is_authoritative(self.term)
             && over.len() < MAX_EXPIRIES_PER_ENTRY
-            && let Some((end, lease)) = self.leader.order.first().copied()
+            && let Some((end, lease)) = self.leader.by_deadline.first().copied()
             && end <= self.clock.at(now)
         {
-            self.leader.order.remove(&(end, lease));
+            self.leader.by_deadline.remove(&(end, lease));
             over.push(lease);
         }
         over
@@ -343,10 +349,10 @@ impl Deadlines {
     /// and an expiry appended after both would revoke the new lease.
     pub fn take_expired(&mut self, applied: u64, now: Time) -> Vec<i64> {
         self.leader.revoking.retain(|_, index| *index > applied);
-        let over = self.over(now).into_iter();
+        let over = self.pop_expired(now).into_iter();
         let (deferred, expired) = over.partition(|id| self.leader.revoking.contains_key(id));
         self.leader.deferred.clone_from(&deferred);
-        self.again(deferred);
+        self.requeue(deferred);
         expired
     }
 
@@ -357,29 +363,29 @@ impl Deadlines {
     }
 
     /// Puts leases back into the expiry queue after their revocation failed.
-    pub fn again(&mut self, leases: Vec<i64>) {
+    pub fn requeue(&mut self, leases: Vec<i64>) {
         for lease in leases {
-            if let Some(end) = self.ends.get(&lease) {
-                self.leader.order.insert((*end, lease));
+            if let Some(end) = self.deadlines.get(&lease) {
+                self.leader.by_deadline.insert((*end, lease));
             }
         }
     }
 
     /// Restarts a lease's full TTL.
-    fn start(&mut self, lease: &Lease, now: Time) {
+    fn restart_ttl(&mut self, lease: &Lease, now: Time) {
         self.reschedule(lease.id);
         let micros = lease.seconds.saturating_mul(1_000_000);
         let end = self.clock.at(now).saturating_add(micros);
-        self.end_at(lease.id, end);
+        self.set_deadline(lease.id, end);
     }
 
-    fn end_at(&mut self, lease: i64, end: u64) {
-        let is_queued = match self.ends.insert(lease, end) {
-            Some(before) => self.leader.order.remove(&(before, lease)),
+    fn set_deadline(&mut self, lease: i64, end: u64) {
+        let is_queued = match self.deadlines.insert(lease, end) {
+            Some(before) => self.leader.by_deadline.remove(&(before, lease)),
             None => self.leader.term > 0,
         };
         if is_queued {
-            self.leader.order.insert((end, lease));
+            self.leader.by_deadline.insert((end, lease));
         }
     }
 }

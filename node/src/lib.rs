@@ -56,8 +56,8 @@ pub mod placement;
 mod replica;
 mod request;
 mod retention;
-mod schedule;
 pub mod settings;
+mod snapshot_schedule;
 #[cfg(not(feature = "sabotage"))]
 pub mod unapplied;
 mod waiting;
@@ -68,12 +68,12 @@ pub mod watches;
 #[cfg(feature = "sabotage")]
 include!(concat!(env!("OUT_DIR"), "/mutated.rs"));
 
-pub use host::{Accepted, Host, Options};
+pub use host::{Accepted, Host, ReplicaOptions};
 pub use node::Node;
 pub use replica::{Halt, Input, MemoryUsage, Replica};
 pub use request::{
-    AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, ReadError, ReadPermit, Reply, Request,
-    Subject, WriteOutcome,
+    AdminOutcome, AdminRequest, AdminResult, AppliedWrite, ReadError, ReadPermit, ReadSubject,
+    Reply, Request, WriteOutcome,
 };
 pub use retention::{CompactionCause, Retention};
 pub use waiting::RequestState;

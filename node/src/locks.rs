@@ -13,14 +13,14 @@ mod update;
 mod waiter;
 
 use raftwerk_kv::{
-    Answer, Command, Compare, Keys, Operation, Order, Range, Relation, Target, Transaction,
+    Command, CommandResult, Compare, Keys, Operation, Order, Range, Relation, Target, Transaction,
 };
 pub use update::KeyUpdate;
-pub use waiter::{Cleanup, Step, Waiter};
+pub use waiter::{Cleanup, Waiter, WaiterStep};
 
 /// A read of the oldest key in a lock's queue.
 #[must_use]
-pub fn first_of(name: &[u8]) -> Range {
+pub fn queue_head(name: &[u8]) -> Range {
     Range {
         order: Order::CreateRevision,
         limit: 1,
@@ -30,9 +30,9 @@ pub fn first_of(name: &[u8]) -> Range {
 
 /// The revision of a conditional write, if its conditions held.
 #[must_use]
-pub fn revision_of(answer: &Answer) -> Option<u64> {
+pub fn revision_of(answer: &CommandResult) -> Option<u64> {
     match answer {
-        Answer::Transaction {
+        CommandResult::Transaction {
             succeeded: true,
             revision,
             ..
@@ -41,12 +41,12 @@ pub fn revision_of(answer: &Answer) -> Option<u64> {
     }
 }
 
-fn one(key: &[u8]) -> Keys {
+fn single_key(key: &[u8]) -> Keys {
     Keys::One(key.into())
 }
 
 fn delete(key: &[u8]) -> Operation {
-    let keys = one(key);
+    let keys = single_key(key);
     let previous = false;
     Operation::Delete { keys, previous }
 }
@@ -63,7 +63,7 @@ fn written_at(key: &[u8], revision: u64) -> Compare {
 
 fn equals(key: &[u8], target: Target) -> Compare {
     Compare {
-        keys: one(key),
+        keys: single_key(key),
         relation: Relation::Equal,
         target,
     }

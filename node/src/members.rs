@@ -3,14 +3,14 @@
 //! A change is a single step for the operator. The core decides how to get there: directly or
 //! through joint consensus, with catch-up rounds. Changes are idempotent.
 
-pub mod outlook;
+pub mod safety;
 
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::MemberChange;
 
 /// Why a membership change is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Objection {
+pub enum MembershipError {
     /// The node named is not a member.
     NotMember(u64),
     /// The new node's ID was used before.
@@ -22,13 +22,13 @@ pub enum Objection {
     /// There would be no voter left.
     LastVoter(u64),
     /// This new voter does not respond.
-    SilentVoter(u64),
+    UnreachableVoter(u64),
     /// A majority of the voters does not respond.
     NoMajority {
         /// The voters after the change.
         voters: Vec<u64>,
         /// The voters that do not respond.
-        silent: Vec<u64>,
+        unreachable: Vec<u64>,
     },
     /// This new member runs a version that is too old for the contents of the log.
     TooOld(u64),
@@ -41,23 +41,27 @@ pub enum Objection {
 /// # Errors
 ///
 /// The change is invalid for the current members.
-pub fn target(
+pub fn apply_change(
     current: &Members,
     change: &MemberChange,
     is_used: impl Fn(u64) -> bool,
-) -> Result<Members, Objection> {
+) -> Result<Members, MembershipError> {
     let is_voter = |id: u64| current.voters.contains(&NodeId(id));
     let is_learner = |id: u64| current.learners.contains(&NodeId(id));
     let mut next = current.clone();
     match change {
         MemberChange::Add { id, .. } if current.contains(NodeId(*id)) => {}
-        MemberChange::Add { id, .. } if is_used(*id) => return Err(Objection::UsedId(*id)),
+        MemberChange::Add { id, .. } if is_used(*id) => return Err(MembershipError::UsedId(*id)),
         MemberChange::Add { id, .. } => next.learners.push(NodeId(*id)),
         MemberChange::Promote { id } if is_voter(*id) => {}
-        MemberChange::Promote { id } if !is_learner(*id) => return Err(Objection::NotMember(*id)),
+        MemberChange::Promote { id } if !is_learner(*id) => {
+            return Err(MembershipError::NotMember(*id));
+        }
         MemberChange::Promote { id } => promote(&mut next, *id),
         MemberChange::Demote { id } if is_learner(*id) => {}
-        MemberChange::Demote { id } if !is_voter(*id) => return Err(Objection::NotMember(*id)),
+        MemberChange::Demote { id } if !is_voter(*id) => {
+            return Err(MembershipError::NotMember(*id));
+        }
         MemberChange::Demote { id } => {
             remove(&mut next, *id);
             next.learners.push(NodeId(*id));
@@ -65,20 +69,22 @@ pub fn target(
         MemberChange::Remove { id } | MemberChange::Replace { id, .. }
             if !current.contains(NodeId(*id)) && !is_used(*id) =>
         {
-            return Err(Objection::NotMember(*id));
+            return Err(MembershipError::NotMember(*id));
         }
         MemberChange::Remove { id } => remove(&mut next, *id),
         // The same change, requested again.
         MemberChange::Replace { id, by } if !current.contains(NodeId(*id)) && is_voter(*by) => {}
         MemberChange::Replace { id, .. } if !current.contains(NodeId(*id)) => {
-            return Err(Objection::NotMember(*id));
+            return Err(MembershipError::NotMember(*id));
         }
-        MemberChange::Replace { id, .. } if !is_voter(*id) => return Err(Objection::NotVoter(*id)),
+        MemberChange::Replace { id, .. } if !is_voter(*id) => {
+            return Err(MembershipError::NotVoter(*id));
+        }
         MemberChange::Replace { by, .. } if !current.contains(NodeId(*by)) => {
-            return Err(Objection::NotMember(*by));
+            return Err(MembershipError::NotMember(*by));
         }
         MemberChange::Replace { by, .. } if !is_learner(*by) => {
-            return Err(Objection::NotLearner(*by));
+            return Err(MembershipError::NotLearner(*by));
         }
         MemberChange::Replace { id, by } => {
             remove(&mut next, *id);
@@ -87,7 +93,7 @@ pub fn target(
     }
     if next.voters.is_empty() {
         let only = current.voters.first().map_or(0, |node| node.0);
-        return Err(Objection::LastVoter(only));
+        return Err(MembershipError::LastVoter(only));
     }
     next.voters.sort_unstable();
     next.learners.sort_unstable();
@@ -139,9 +145,9 @@ mod tests {
                 members(&[1, 3, 4], &[]),
             ),
         ] {
-            let once = target(&current, &change, used(4));
+            let once = apply_change(&current, &change, used(4));
             assert_eq!(once.as_ref(), Ok(&next), "{change:?}");
-            let twice = target(&next, &change, used(5));
+            let twice = apply_change(&next, &change, used(5));
             assert_eq!(twice, once, "{change:?} again");
         }
     }
@@ -150,36 +156,45 @@ mod tests {
     fn invalid_changes_are_rejected() {
         let current = members(&[1, 2], &[4]);
         for (change, expected) in [
-            (MemberChange::Promote { id: 9 }, Objection::NotMember(9)),
-            (MemberChange::Demote { id: 9 }, Objection::NotMember(9)),
+            (
+                MemberChange::Promote { id: 9 },
+                MembershipError::NotMember(9),
+            ),
+            (
+                MemberChange::Demote { id: 9 },
+                MembershipError::NotMember(9),
+            ),
             (
                 MemberChange::Replace { id: 4, by: 2 },
-                Objection::NotVoter(4),
+                MembershipError::NotVoter(4),
             ),
             (
                 MemberChange::Replace { id: 2, by: 1 },
-                Objection::NotLearner(1),
+                MembershipError::NotLearner(1),
             ),
             (
                 MemberChange::Replace { id: 2, by: 9 },
-                Objection::NotMember(9),
+                MembershipError::NotMember(9),
             ),
             (
                 MemberChange::Replace { id: 9, by: 4 },
-                Objection::NotMember(9),
+                MembershipError::NotMember(9),
             ),
-            (MemberChange::Remove { id: 9 }, Objection::NotMember(9)),
+            (
+                MemberChange::Remove { id: 9 },
+                MembershipError::NotMember(9),
+            ),
             // Node 3 was a member once.
             (
                 MemberChange::Add {
                     id: 3,
                     url: String::new(),
                 },
-                Objection::UsedId(3),
+                MembershipError::UsedId(3),
             ),
         ] {
             assert_eq!(
-                target(&current, &change, used(4)),
+                apply_change(&current, &change, used(4)),
                 Err(expected),
                 "{change:?}"
             );
@@ -189,8 +204,8 @@ mod tests {
             MemberChange::Remove { id: 1 },
             MemberChange::Demote { id: 1 },
         ] {
-            let result = target(&single_voter, &change, used(4));
-            assert_eq!(result, Err(Objection::LastVoter(1)));
+            let result = apply_change(&single_voter, &change, used(4));
+            assert_eq!(result, Err(MembershipError::LastVoter(1)));
         }
     }
 }

@@ -22,24 +22,24 @@ mod tasks;
 mod tests;
 mod throttle;
 
-pub use calls::holder;
-pub use driving::{ReplicaOutput, Step};
+pub use calls::best_replica_node;
+pub use driving::{ReplicaOutput, ReplicaWork};
 pub use groups::{Recipient, Work};
 pub use input::Input;
 pub use io::{
-    Attempt, AttemptId, AttemptResult, Call, Caller, ChangeError, Copying, Environment, Failure,
-    LockStep, Options, Output, OwnReplica,
+    Attempt, AttemptError, AttemptId, AttemptResult, Call, Caller, ChangeError, Environment,
+    LocalReplicaPolicy, LockStep, MigrationProgress, NodeConfig, Output,
 };
 pub use rerouting::Rerouting;
 
 use crate::admission::{Admission, PeerSet};
-use crate::placement::{self, MemberState, Placement, Refusal};
+use crate::placement::{self, MemberState, Placement, PlacementError};
 use crate::settings::Settings;
 use calls::Calls;
 use confirmation::Confirmation;
 use groups::Group;
 use locks::Locks;
-use members::Examination;
+use members::PendingMemberChange;
 use raftwerk_core::{NodeId, Time};
 use raftwerk_wire::ranges::RangesView;
 use std::collections::VecDeque;
@@ -71,11 +71,11 @@ pub struct Node<C> {
     locks: Locks<C>,
     placement: Placement,
     tasks: Tasks<C>,
-    examinations: Vec<Examination<C>>,
+    member_changes: Vec<PendingMemberChange<C>>,
     confirmation: Confirmation,
     admission: Admission,
     /// The core of `main` has been stopped because this node lost its data.
-    is_shut_out: bool,
+    is_excluded: bool,
     peer_set: PeerSet,
     /// The settings revision whose range map placement has seen.
     settings_revision: u64,
@@ -84,7 +84,7 @@ pub struct Node<C> {
     is_dirty: bool,
     view_has_changed: bool,
     /// Callers of [`Input::RefreshView`].
-    viewers: Vec<C>,
+    view_waiters: Vec<C>,
     outputs: VecDeque<Output<C>>,
 }
 
@@ -108,7 +108,7 @@ enum ReplicaSteps {
 impl<C: Caller> Node<C> {
     /// A node that has just started, and runs no replica yet.
     #[must_use]
-    pub fn new(options: Options) -> Node<C> {
+    pub fn new(options: NodeConfig) -> Node<C> {
         Node {
             id: options.placement.id,
             groups: vec![Group::default()],
@@ -116,16 +116,16 @@ impl<C: Caller> Node<C> {
             paused: VecDeque::new(),
             locks: Locks::default(),
             tasks: Tasks::new(&options),
-            examinations: Vec::new(),
-            confirmation: Confirmation::new(options.confirmed_for),
+            member_changes: Vec::new(),
+            confirmation: Confirmation::new(options.confirmation_ttl),
             peer_set: PeerSet::new(options.admission.is_removed()),
             admission: options.admission,
-            is_shut_out: false,
+            is_excluded: false,
             settings_revision: 0,
             replica_steps: ReplicaSteps::Done,
             is_dirty: false,
             view_has_changed: false,
-            viewers: Vec::new(),
+            view_waiters: Vec::new(),
             outputs: VecDeque::new(),
             placement: Placement::new(options.placement),
         }
@@ -135,15 +135,15 @@ impl<C: Caller> Node<C> {
     fn replica_step_done(&mut self) {
         self.replica_steps = ReplicaSteps::Due;
         self.is_dirty = true;
-        self.pass_confirmation_on();
+        self.propagate_confirmation();
     }
 
     /// Performs all work that is due. Also call it after running a replica.
     pub fn advance(&mut self, now: Time, env: &impl Environment) {
         self.follow_map();
-        self.stay_in_touch(now);
-        if !self.viewers.is_empty() {
-            self.look(now, env);
+        self.update_peers(now);
+        if !self.view_waiters.is_empty() {
+            self.refresh_view(now, env);
         }
         // Each step may create work for earlier ones.
         while self.deadline() <= now {
@@ -152,8 +152,8 @@ impl<C: Caller> Node<C> {
             self.announce_leaders(now);
             self.advance_locks(now);
             self.advance_calls(now, env);
-            self.end_pauses(now);
-            self.examine_changes(now, env);
+            self.resume_paused(now);
+            self.advance_member_changes(now, env);
             self.confirm_map(now);
             self.advance_placement(now, env);
             // Time does not advance here, so a round that is immediately due again must not loop
@@ -163,10 +163,10 @@ impl<C: Caller> Node<C> {
             }
         }
         if std::mem::take(&mut self.view_has_changed) {
-            self.outputs.push_back(Output::View);
+            self.outputs.push_back(Output::ViewChanged);
         }
         self.outputs
-            .extend(self.viewers.drain(..).map(Output::Done));
+            .extend(self.view_waiters.drain(..).map(Output::Done));
     }
 
     /// The next output for the driver.
@@ -180,10 +180,10 @@ impl<C: Caller> Node<C> {
         if self.is_dirty {
             return Time(0);
         }
-        let examinations = self.examinations.iter().map(Examination::due);
+        let examinations = self.member_changes.iter().map(PendingMemberChange::due);
         let due = self.calls.deadline().min(self.placement.deadline());
         let paused = self.paused.front().map_or(Time::NEVER, |(due, _)| *due);
-        let due = due.min(paused).min(self.locks_due());
+        let due = due.min(paused).min(self.locks_deadline());
         examinations.fold(due.min(self.confirmation.due()), Time::min)
     }
 
@@ -194,7 +194,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Refreshes the [`view`](Self::view). Returns false if this node knows no members yet.
-    fn look(&mut self, now: Time, env: &impl Environment) -> bool {
+    fn refresh_view(&mut self, now: Time, env: &impl Environment) -> bool {
         self.follow_map();
         self.report_own_ranges(now);
         let main = self[MAIN].raft().view();
@@ -204,7 +204,7 @@ impl<C: Caller> Node<C> {
         let state = |member: NodeId| MemberState {
             id: member.0,
             voter: membership.members.voters.contains(&member),
-            answers: member.0 == self.id || env.is_reachable(member.0),
+            is_reachable: member.0 == self.id || env.is_reachable(member.0),
         };
         let members: Vec<MemberState> = membership.members.all().into_iter().map(state).collect();
         let leader = main.leader().map(|id| id.0);
@@ -219,7 +219,7 @@ impl<C: Caller> Node<C> {
     /// Whether this node has no range map or membership change in progress.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.placement.is_idle() && self.examinations.is_empty()
+        self.placement.is_idle() && self.member_changes.is_empty()
     }
 
     /// The settings that the local replica of `main` has applied.
@@ -270,33 +270,33 @@ impl<C: Caller> Node<C> {
         self.placement.advance(now);
         while let Some(output) = self.placement.poll() {
             let output = match output {
-                placement::Output::Task(job, task) => {
+                placement::PlacementOutput::Task(job, task) => {
                     self.begin_task(now, job, task, env);
                     continue;
                 }
-                placement::Output::Steer {
+                placement::PlacementOutput::Reconfigure {
                     group,
                     replica,
                     step,
                 } => {
-                    self.steer(group, replica, step);
+                    self.apply_placement_step(group, replica, step);
                     continue;
                 }
-                placement::Output::Campaign(group) => {
+                placement::PlacementOutput::Campaign(group) => {
                     self.campaign(group);
                     continue;
                 }
-                placement::Output::Reply(job, outcome) => {
+                placement::PlacementOutput::Reply(job, outcome) => {
                     self.notify_operator(job, outcome);
                     continue;
                 }
-                placement::Output::CannotLeave(job, reason) => {
-                    self.notify_operator(job, Err(Refusal::Impossible(reason.to_string())));
+                placement::PlacementOutput::CannotLeave(job, reason) => {
+                    self.notify_operator(job, Err(PlacementError::Impossible(reason.to_string())));
                     Output::Warning(format!("stopping without leaving the cluster: {reason}"))
                 }
-                placement::Output::Reports(reports) => Output::Reports(reports),
-                placement::Output::Info(message) => Output::Info(message),
-                placement::Output::RangeNotAdded(reason) => {
+                placement::PlacementOutput::Reports(reports) => Output::Reports(reports),
+                placement::PlacementOutput::Info(message) => Output::Info(message),
+                placement::PlacementOutput::RangeNotAdded(reason) => {
                     Output::Warning(format!("--ranges: {reason}. Nothing was changed"))
                 }
             };

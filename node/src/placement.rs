@@ -9,63 +9,63 @@
 //! destroys local replicas, `jobs` changes the range map, and `migration` coordinates key
 //! migrations. `steering` reconfigures ranges, and `leaving` drains a stopping node.
 
-mod hand_over;
 mod io;
 mod jobs;
 mod leaving;
+mod migration;
 mod replicas;
 mod steering;
 #[cfg(test)]
 mod tests;
 mod view;
 
-pub(crate) use io::{Ending, JobId, MemberState, Output, Refusal, Task};
-pub use io::{Options, Timing};
+pub(crate) use io::{JobId, MemberState, PlacementError, PlacementOutput, Task, TaskOutcome};
+pub use io::{PlacementConfig, Timing};
 pub use replicas::ReplicaStep;
 
-use jobs::{Job, Purpose};
+use jobs::{Job, JobKind};
 use leaving::Leaving;
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::{HealthTracker, RangesView};
 use raftwerk_wire::record::Replica;
-use replicas::Held;
-use view::Heard;
+use replicas::HostedReplica;
+use view::ReportState;
 
 /// See the module. Its node runs this loop:
 ///
-/// 1. Pass on what has happened: [`set_map`](Self::set_map), [`hear`](Self::hear),
-///    [`ended`](Self::ended), [`request`](Self::request), [`leave`](Self::leave).
+/// 1. Pass on what has happened: [`set_map`](Self::set_map), [`hear`](Self::on_leader_report),
+///    [`ended`](Self::on_task_end), [`request`](Self::request), [`leave`](Self::leave).
 /// 2. Call [`advance`](Self::advance), and carry out every output of [`poll`](Self::poll).
 /// 3. Wait for more input, or until the [`deadline`](Self::deadline).
 ///
 /// Beside that loop, it carries out each [`next_replica_step`](Self::next_replica_step) in turn.
 #[derive(Clone, Default)]
 pub(crate) struct Placement {
-    options: Options,
+    options: PlacementConfig,
     view: RangesView,
     /// The view's members were read after its map.
     knows_members: bool,
     health: Vec<(u64, HealthTracker)>,
     is_disk_full: bool,
     /// The latest leader report of each range, group 1 first.
-    heard: Vec<Heard>,
+    last_reports: Vec<ReportState>,
     /// The latest local replica of each range, group 1 first.
-    held: Vec<Held>,
+    local_replicas: Vec<HostedReplica>,
     jobs: Vec<Job>,
     last_job: u64,
     /// The earliest time at which a full disk may cause another leadership transfer of `main`.
-    next_hand_over: Time,
+    next_transfer: Time,
     /// Since when each group has been led by a replica other than its preferred leader.
-    returning: Vec<(u32, Time)>,
+    misplaced_since: Vec<(u32, Time)>,
     leaving: Option<Leaving>,
     next_round: Time,
-    outputs: Vec<Output>,
+    outputs: Vec<PlacementOutput>,
 }
 
 impl Placement {
     /// A node that has just started, and knows no map yet.
     #[must_use]
-    pub fn new(options: Options) -> Placement {
+    pub fn new(options: PlacementConfig) -> Placement {
         Placement {
             options,
             ..Placement::default()
@@ -74,7 +74,7 @@ impl Placement {
 
     /// Restores a replica or its tombstone from the WAL. Call this before the first map.
     pub fn restore(&mut self, group: u32, replica: Replica) {
-        let held = of_group(&mut self.held, group);
+        let held = group_entry(&mut self.local_replicas, group);
         held.id = replica.id;
         held.is_live = !replica.destroyed;
     }
@@ -82,8 +82,11 @@ impl Placement {
     /// When to call [`advance`](Self::advance) next. A cluster without ranges needs no timer.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        let campaigns = self.held.iter().filter_map(Held::campaign_due);
-        if self.has_rounds() {
+        let campaigns = self
+            .local_replicas
+            .iter()
+            .filter_map(HostedReplica::campaign_due);
+        if self.is_active() {
             campaigns.fold(self.next_round, Time::min)
         } else {
             Time::NEVER
@@ -93,26 +96,26 @@ impl Placement {
     /// Starts the campaigns and the round that are due.
     pub fn advance(&mut self, now: Time) {
         self.campaign(now);
-        if now < self.next_round || !self.has_rounds() {
+        if now < self.next_round || !self.is_active() {
             return;
         }
         self.next_round = now + self.options.timing.round;
         self.send_reports(now);
-        self.watch_leaving(now);
-        if !self.has_job(|purpose| matches!(purpose, Purpose::Round)) {
-            self.begin(now, Purpose::Round, Task::Look);
+        self.check_leave_timeouts(now);
+        if !self.has_job(|purpose| matches!(purpose, JobKind::Round)) {
+            self.start_job(now, JobKind::Round, Task::RefreshView);
         }
     }
 
     /// The next output for the node.
-    pub fn poll(&mut self) -> Option<Output> {
+    pub fn poll(&mut self) -> Option<PlacementOutput> {
         (!self.outputs.is_empty()).then(|| self.outputs.remove(0))
     }
 
-    fn has_rounds(&self) -> bool {
+    fn is_active(&self) -> bool {
         let options = &self.options;
         !self.view.map.is_unused()
-            || options.floor.is_some()
+            || options.min_nodes.is_some()
             || !options.zone.is_empty()
             || !options.ranges.is_empty()
             || self.leaving.is_some()
@@ -120,7 +123,7 @@ impl Placement {
 }
 
 /// A range's slot in a list that starts at group 1, which grows as needed.
-fn of_group<T: Default>(all: &mut Vec<T>, group: u32) -> &mut T {
+fn group_entry<T: Default>(all: &mut Vec<T>, group: u32) -> &mut T {
     while all.len() < group as usize {
         all.push(T::default());
     }

@@ -13,8 +13,8 @@ mod writes;
 
 use crate::access::PendingChanges;
 use crate::batching::Batcher;
-use crate::host::{Accepted, Host, Options};
-use crate::leases::Deadlines;
+use crate::host::{Accepted, Host, ReplicaOptions};
+use crate::leases::LeaseDeadlines;
 use crate::request::{ReadError, ReadPermit, Reply, Request};
 use crate::retention::Compactor;
 use crate::settings::Settings;
@@ -49,15 +49,15 @@ pub enum Input {
     /// The disk has become full. A snapshot may free some space.
     DiskFull,
     /// This group's log pins too many old WAL files, which a snapshot would free.
-    LogInTheWay,
+    LogBlocksCleanup,
     /// Peers know this node with a different disk, so it has lost its data.
-    Forgot,
+    DataLost,
     /// The snapshot that the replica began is on disk.
     SnapshotTaken(SnapshotMeta),
     /// That snapshot could not be written.
     SnapshotFailed,
     /// The current snapshot is unreadable, so a new one is needed.
-    SnapshotDamaged,
+    SnapshotCorrupt,
     /// A received snapshot is verified and on disk.
     Staged(Lane, SnapshotMeta),
     /// A snapshot was sent to a peer, or cannot be.
@@ -69,7 +69,7 @@ pub enum Input {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Halt {
     /// This entry fails its checksum.
-    Damaged(LogId),
+    Corrupt(LogId),
     /// This entry is intact, but this version cannot read it.
     Unreadable(LogId),
 }
@@ -79,7 +79,7 @@ pub enum Halt {
 /// Its [`Node`](crate::Node) drives it. Drivers construct it, and afterwards can only read it.
 #[derive(Clone, Debug)]
 pub struct Replica<C> {
-    options: Options,
+    options: ReplicaOptions,
     raft: Raft,
     store: Store,
     /// The last applied index, and the last index that may be applied.
@@ -98,7 +98,7 @@ pub struct Replica<C> {
     /// At the leader: the unapplied entries that a lease guard has to consider.
     pending_changes: PendingChanges,
     /// Lease deadlines.
-    pub(crate) leases: Deadlines,
+    pub(crate) leases: LeaseDeadlines,
     /// The time of an expiry check that waits for the store, and the commit index at that time.
     expiry_check: Option<(Time, Index)>,
     pending_transfer: Option<admin::PendingTransfer<C>>,
@@ -110,7 +110,7 @@ pub struct Replica<C> {
     /// The snapshot threshold when memory is plentiful.
     configured_snapshot_bytes: u64,
     sent: applying::LastSent,
-    snapshots: snapshots::SnapshotWork,
+    snapshots: snapshots::SnapshotState,
     /// In `main`: the applied settings, which determine which commands are admitted.
     settings: Option<Arc<Settings>>,
     /// The replica pauses at this time unless the range map is confirmed again.
@@ -123,11 +123,11 @@ pub struct Replica<C> {
 impl<C> Replica<C> {
     /// Wraps a freshly booted core and the store from its snapshot.
     #[must_use]
-    pub fn new(raft: Raft, store: Store, options: Options) -> Replica<C> {
+    pub fn new(raft: Raft, store: Store, options: ReplicaOptions) -> Replica<C> {
         let snapshot = raft.view().snapshot();
         let last = snapshot.map_or(LogId::new(0, 0), |meta| meta.last);
         let applied = last.index;
-        let mut leases = Deadlines::default();
+        let mut leases = LeaseDeadlines::default();
         leases.load(&store, last);
         Replica {
             options,
@@ -151,7 +151,7 @@ impl<C> Replica<C> {
             compactor: Compactor::default(),
             compacting: Index(0),
             sent: applying::LastSent::default(),
-            snapshots: snapshots::SnapshotWork::default(),
+            snapshots: snapshots::SnapshotState::default(),
             settings: None,
             confirmed_until: if options.needs_confirmed_map {
                 Time(0)
@@ -164,7 +164,7 @@ impl<C> Replica<C> {
     }
 
     /// Enables tracking of the settings in the store. Only the replica of `main` does this.
-    pub fn keep_settings(&mut self) {
+    pub fn track_settings(&mut self) {
         self.settings = Some(Arc::new(Settings::of(&self.store)));
     }
 
@@ -181,21 +181,21 @@ impl<C> Replica<C> {
             Input::PeerStopped(peer) => self.raft.peer_stopped(now, peer),
             Input::Persisted(seq) => self.raft.persisted(now, seq),
             Input::PersistFailed(seq) => self.raft.persist_failed(now, seq),
-            Input::DiskFull | Input::LogInTheWay => self.snapshot_if_it_frees_space(),
-            Input::Forgot => self.raft.forgot(now),
+            Input::DiskFull | Input::LogBlocksCleanup => self.snapshot_if_it_frees_space(),
+            Input::DataLost => self.raft.forgot(now),
             Input::SnapshotTaken(meta) => {
-                self.snapshots.taking = false;
+                self.snapshots.in_progress = false;
                 self.raft.snapshotted(now, meta);
             }
             Input::SnapshotFailed => self.snapshots.failed(now),
-            Input::SnapshotDamaged => self.snapshots.wanted = true,
+            Input::SnapshotCorrupt => self.snapshots.wanted = true,
             Input::Staged(lane, meta) => self.raft.staged(now, lane, meta),
             Input::Streamed(to, lane, outcome) => self.raft.streamed(now, to, lane, outcome),
         }
     }
 
     fn expire(&mut self, now: Time) {
-        let is_heartbeat_due = now >= self.shared_beat();
+        let is_heartbeat_due = now >= self.aligned_heartbeat();
         if is_heartbeat_due {
             self.raft.fire(now, Timer::Heartbeat);
         }
@@ -227,8 +227,8 @@ impl<C> Replica<C> {
                 self.begin(now, request, caller, host);
             }
         }
-        self.count_leases(now);
-        self.end_leases(now, host);
+        self.tick_leases(now);
+        self.expire_leases(now, host);
         self.compact(now, host);
         self.evict_log();
     }
@@ -240,7 +240,7 @@ impl<C> Replica<C> {
                 Some(path) => self.read(now, path, subject, caller, host),
                 None => self.read_stale(now, subject, caller),
             },
-            Request::Admin(kind) => self.administer(now, kind, caller, host),
+            Request::Admin(kind) => self.handle_admin(now, kind, caller, host),
             Request::Guarded(guard, request) => match self.rejection(&guard, &request) {
                 Some(reply) => self.reply(caller, reply),
                 None => self.begin(now, *request, caller, host),
@@ -261,8 +261,8 @@ impl<C> Replica<C> {
         let output = self.raft.poll()?;
         match &output {
             Output::Send(message) => {
-                if let Some(entry) = self.sent.damaged_repeat(message) {
-                    self.halted = Some(Halt::Damaged(entry));
+                if let Some(entry) = self.sent.corrupt_retransmission(message) {
+                    self.halted = Some(Halt::Corrupt(entry));
                     return None;
                 }
             }
@@ -271,17 +271,17 @@ impl<C> Replica<C> {
                 self.applicable = meta.last.index;
                 self.snapshots.installing = Some(meta.last);
             }
-            Output::Settled { ticket, outcome } => self.settle(*ticket, *outcome),
+            Output::Settled { ticket, outcome } => self.on_settled(*ticket, *outcome),
             Output::ReadAt {
                 ticket,
                 index,
                 until,
             } => self.confirm(*ticket, *index, *until),
             Output::ReadFailed { ticket, why } => {
-                self.finish(*ticket, Reply::Read(Err(ReadError::Refused(*why))));
+                self.finish(*ticket, Reply::Read(Err(ReadError::Rejected(*why))));
             }
-            Output::Leader { .. } => self.sent.forget(),
-            Output::TakeSnapshot { at_least } => self.snapshot_is_due(*at_least),
+            Output::Leader { .. } => self.sent.clear(),
+            Output::TakeSnapshot { at_least } => self.on_snapshot_requested(*at_least),
             Output::Write(_)
             | Output::Stream { .. }
             | Output::Discard { .. }
@@ -302,8 +302,8 @@ impl<C> Replica<C> {
         if self.halted.is_some() {
             return false;
         }
-        self.count_leases(now);
-        self.retry_late_renewals(now);
+        self.tick_leases(now);
+        self.retry_waiting_renewals(now);
         let last_ticket = self.last_ticket;
         let mut due = std::mem::take(&mut self.due);
         due.retain(|(ticket, index)| {
@@ -314,7 +314,7 @@ impl<C> Replica<C> {
             !reached
         });
         self.due = due;
-        self.note_renewals(now, host);
+        self.checkpoint_renewals(now, host);
         self.resume_transfer(now, host);
         self.last_ticket > last_ticket
     }
@@ -350,13 +350,13 @@ impl<C> Replica<C> {
     /// When the replica must run next.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        self.timer().min(self.batcher.due())
+        self.timer().min(self.batcher.deadline())
     }
 
     /// When to send [`Input::Deadline`]. Sending it earlier is harmless but wasteful.
     #[must_use]
     pub fn timer(&self) -> Time {
-        self.raft.deadline().min(self.shared_beat())
+        self.raft.deadline().min(self.aligned_heartbeat())
     }
 
     /// The core.
@@ -415,7 +415,7 @@ impl<C> Replica<C> {
     }
 
     /// Schedules a request to complete once `index` is applied.
-    fn due_at(&mut self, ticket: Ticket, index: Index) {
+    fn complete_at(&mut self, ticket: Ticket, index: Index) {
         let position = self.due.partition_point(|(other, _)| *other < ticket);
         self.due.insert(position, (ticket, index));
     }

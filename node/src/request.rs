@@ -1,9 +1,9 @@
 //! The requests that a replica accepts, and its replies. All are plain data.
 
 use crate::access::LeaseGuard;
-use crate::members::Objection;
+use crate::members::MembershipError;
 use raftwerk_core::{Index, Members, Outcome, Payload, ReadPath, Refusal, Span, Time};
-use raftwerk_kv::Answer;
+use raftwerk_kv::CommandResult;
 use raftwerk_wire::client::MemberChange;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub enum Request {
         /// The linearizable read protocol, or `None` for a stale read.
         path: Option<ReadPath>,
         /// What is read.
-        subject: Subject,
+        subject: ReadSubject,
     },
     /// Change the membership or the leader.
     Admin(AdminRequest),
@@ -38,11 +38,11 @@ impl Request {
 
 /// What a read accesses, if that affects how the replica handles it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Subject {
+pub enum ReadSubject {
     /// The contents of the store.
     Store,
     /// Also the remaining TTL of leases, which only the leader knows.
-    LeaseTimes,
+    LeaseTtls,
     /// Whether this lease exists. If it does, it is renewed.
     Renewal(i64),
 }
@@ -75,15 +75,15 @@ pub enum WriteOutcome {
     /// Committed and applied.
     Applied(AppliedWrite),
     /// Not executed: the core rejected the proposal.
-    Refused(Refusal),
+    Rejected(Refusal),
     /// Not executed: the command was corrupted in memory.
-    Damaged,
+    Corrupt,
     /// Not executed: the disk is full.
     NoSpace,
     /// Not executed: the member with this ID is too old to apply the command.
     TooOld(u64),
     /// Not executed: the range map changed while the write was queued.
-    OldMap,
+    StaleMap,
     /// It was not committed, and never will be.
     Lost,
     /// Leadership was lost while it was in the log: it may or may not be committed.
@@ -96,7 +96,7 @@ pub enum WriteOutcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedWrite {
     /// The state machine's result.
-    pub answer: Answer,
+    pub result: CommandResult,
     /// The term of its entry.
     pub term: u64,
     /// The index of its entry.
@@ -122,7 +122,7 @@ pub struct ReadPermit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadError {
     /// The replica cannot currently confirm that its store is up to date.
-    Refused(Refusal),
+    Rejected(Refusal),
     /// The store has not caught up yet with what it held before the last restart.
     Starting,
     /// The [`LeaseGuard`] of a leader read may not hold.
@@ -133,16 +133,16 @@ pub enum ReadError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdminOutcome {
     /// The core accepted the request and reported its outcome.
-    Ended(AdminEnd),
+    Completed(AdminResult),
     /// Not executed: the core rejected the request.
-    Refused(Refusal),
+    Rejected(Refusal),
     /// Not executed: the change is invalid for the current membership.
-    Impossible(Objection),
+    Invalid(MembershipError),
 }
 
 /// The outcome of an admin request that the core accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AdminEnd {
+pub struct AdminResult {
     /// Whether it succeeded.
     pub outcome: Outcome,
     /// The membership when it completed.

@@ -76,7 +76,7 @@ pub(crate) struct Compactor {
 
 impl Compactor {
     /// Samples the store's revision. Every member calls this in each loop iteration.
-    pub fn note(&mut self, retention: Retention, now: Time, revision: u64) {
+    pub fn observe(&mut self, retention: Retention, now: Time, revision: u64) {
         let Some(time) = retention.time else {
             return;
         };
@@ -130,7 +130,7 @@ impl Compactor {
     }
 
     /// The core rejected the last step, so it must not enlarge the next one.
-    pub fn refused(&mut self) {
+    pub fn on_rejected(&mut self) {
         self.steps_behind = self.steps_behind.saturating_sub(1);
     }
 }

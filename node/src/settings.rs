@@ -77,7 +77,7 @@ pub struct Member {
 impl Member {
     /// The default for a member without an entry. Empty URL lists mean the node's own URL.
     #[must_use]
-    pub fn plain(id: u64) -> Member {
+    pub fn unnamed(id: u64) -> Member {
         Member {
             name: format!("node-{id}"),
             ..Member::default()
@@ -93,10 +93,10 @@ impl Member {
     /// What the leader must do for this member. `is_connected` is `None` if it is not in the Raft
     /// membership.
     #[must_use]
-    pub fn follow_up(&self, is_connected: Option<bool>) -> Option<FollowUp> {
+    pub fn pending_action(&self, is_connected: Option<bool>) -> Option<MemberAction> {
         match is_connected {
-            None => Some(FollowUp::Forget),
-            Some(true) if self.promote && self.has_started() => Some(FollowUp::Promote),
+            None => Some(MemberAction::Forget),
+            Some(true) if self.promote && self.has_started() => Some(MemberAction::Promote),
             Some(_) => None,
         }
     }
@@ -104,7 +104,7 @@ impl Member {
 
 /// An action that reconciles a [`Member`] entry with the Raft membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FollowUp {
+pub enum MemberAction {
     /// Promote it: it was added as a voter and is now running.
     Promote,
     /// Delete its entry: it was removed.
@@ -173,7 +173,9 @@ impl Settings {
                 hides_keys(map, &next, store).then_some(Conflict::RangeOverKeys)
             }
             _ if map.ranges.is_empty() => None,
-            command => map.claims(&keys_of(command)).map(|_| Conflict::KeysOfRange),
+            command => map
+                .claiming_range(&keys_of(command))
+                .map(|_| Conflict::KeysInRange),
         }
     }
 
@@ -193,7 +195,7 @@ impl Settings {
 /// Why `main` does not apply an entry.
 pub(crate) enum Conflict {
     /// It may read or change the keys of a range.
-    KeysOfRange,
+    KeysInRange,
     /// It adds a range where keys exist.
     RangeOverKeys,
 }
@@ -226,10 +228,10 @@ mod tests {
             ..Member::default()
         };
         let actions = |member: Member| {
-            [Some(true), Some(false), None].map(|is_connected| member.follow_up(is_connected))
+            [Some(true), Some(false), None].map(|is_connected| member.pending_action(is_connected))
         };
-        let promote = Some(FollowUp::Promote);
-        let forget = Some(FollowUp::Forget);
+        let promote = Some(MemberAction::Promote);
+        let forget = Some(MemberAction::Forget);
         assert_eq!(actions(entry("four", true)), [promote, None, forget]);
         assert_eq!(actions(entry("", true)), [None, None, forget]);
         assert_eq!(actions(entry("four", false)), [None, None, forget]);

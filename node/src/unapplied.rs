@@ -6,9 +6,9 @@
 
 use crate::settings::Settings;
 use raftwerk_core::{Entry, EntryBody, LogId, View};
-use raftwerk_kv::{Answer, Store};
-use raftwerk_wire::entries::{damaged, newer};
-use raftwerk_wire::newer::Newer;
+use raftwerk_kv::{CommandResult, Store};
+use raftwerk_wire::entries::{first_corrupt, first_from_newer_version};
+use raftwerk_wire::newer::NewerVersionError;
 
 /// Why the entries cannot be applied.
 #[derive(Debug, thiserror::Error)]
@@ -18,7 +18,7 @@ pub enum ApplyError {
     Corrupt(LogId),
     /// A newer version wrote an entry.
     #[error("{0}")]
-    NewerVersion(Newer),
+    NewerVersion(NewerVersionError),
 }
 
 /// A node's unapplied command entries.
@@ -63,10 +63,10 @@ impl Unapplied {
     ///
     /// An entry is corrupt or from a newer version.
     pub fn apply(&mut self, store: &mut Store, is_main: bool) -> Result<(), ApplyError> {
-        if let Some(entry) = damaged(&self.entries) {
+        if let Some(entry) = first_corrupt(&self.entries) {
             return Err(ApplyError::Corrupt(entry));
         }
-        if let Some(newer) = newer(&self.entries) {
+        if let Some(newer) = first_from_newer_version(&self.entries) {
             return Err(ApplyError::NewerVersion(newer));
         }
         let mut settings = is_main.then(|| Settings::of(store));
@@ -75,7 +75,7 @@ impl Unapplied {
                 && settings
                     .as_ref()
                     .is_none_or(|settings| settings.admit(bytes, store))
-                && let Answer::Compared { .. } = store.apply(entry.id.index.0, 0, bytes)
+                && let CommandResult::Compared { .. } = store.apply(entry.id.index.0, 0, bytes)
             {
                 settings = is_main.then(|| Settings::of(store));
             }

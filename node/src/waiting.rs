@@ -3,7 +3,7 @@
 //! Tickets increase and mostly complete in order, so this is a queue with gaps, which needs no
 //! allocation per request. The core limits the number of requests.
 
-use crate::request::{Subject, WriteOutcome};
+use crate::request::{ReadSubject, WriteOutcome};
 use raftwerk_core::{Index, LogId, Ticket, Time};
 use std::collections::VecDeque;
 
@@ -17,11 +17,11 @@ pub enum RequestState {
     /// A write has been applied.
     Applied(WriteOutcome),
     /// A read waits for its read index.
-    Reading(Subject),
+    Reading(ReadSubject),
     /// A read waits for its read index to be applied.
     Confirmed {
         /// What is read.
-        subject: Subject,
+        subject: ReadSubject,
         /// The read index.
         index: Index,
         /// The end of the leader's lease, if the read relies on it.

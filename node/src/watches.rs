@@ -7,12 +7,12 @@
 //!
 //! A compaction does not cancel a reader that is only slightly behind: see `store_copies`.
 
-mod uncompacted;
+mod store_copies;
 
 use raftwerk_kv::{Compacted, Keys, Store, Watch, Watchers};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use uncompacted::StoreCopies;
+use store_copies::StoreCopies;
 
 /// All watches of a replica. `R` is whatever the driver needs to wake a reader.
 #[derive(Clone, Debug)]
@@ -87,23 +87,24 @@ impl<R: Clone> OpenWatches<R> {
     }
 
     /// Call before applying an entry.
-    pub fn prepare(&mut self, store: &Store, index: u64, entry: &[u8]) {
-        if self.readers.len() > self.waiting.quiet() {
-            self.uncompacted.keep(store, entry, self.last_id);
+    pub fn before_apply(&mut self, store: &Store, index: u64, entry: &[u8]) {
+        if self.readers.len() > self.waiting.idle_count() {
+            self.uncompacted
+                .keep_if_compacting(store, entry, self.last_id);
         }
-        self.uncompacted.count(index, entry);
+        self.uncompacted.count_entry(index, entry);
     }
 
     /// Call after applying an entry.
-    pub fn note(&mut self, store: &Store) {
+    pub fn after_apply(&mut self, store: &Store) {
         self.uncompacted.applied(store);
-        self.waiting.note(store);
+        self.waiting.observe(store);
     }
 
     /// Makes this store visible to the readers.
     pub fn publish(&mut self, store: &Store) -> Published<R> {
-        self.waiting.note(store);
-        let all_idle = self.readers.len() == self.waiting.quiet();
+        self.waiting.observe(store);
+        let all_idle = self.readers.len() == self.waiting.idle_count();
         let copy = if all_idle {
             (self.store.applied() > 0).then(Store::new)
         } else {

@@ -123,7 +123,7 @@ pub enum Action {
     },
     /// Let a client send an operation to a node.
     #[serde(rename = "Ask")]
-    Ask {
+    Request {
         /// The client.
         client: u64,
         /// The node that the client contacts first.
@@ -149,7 +149,7 @@ pub enum Action {
     StopTransientFaults,
     /// Set a node's clock `rate`. The nominal rate is 1,000,000.
     #[serde(rename = "RunClock")]
-    RunClock {
+    SetClockRate {
         /// The node whose clock changes.
         node: u64,
         /// Local microseconds per simulated second.
@@ -177,7 +177,7 @@ pub enum Action {
     Wipe(u64),
     /// Corrupt a log record. The node detects it at its next start (pitfall D3).
     #[serde(rename = "Rot")]
-    Rot {
+    CorruptRecord {
         /// The node.
         node: u64,
         /// The record's offset from the end of the log; 0 is the last record.
@@ -209,10 +209,10 @@ pub enum Action {
     /// Corrupt a node's currentTerm and votedFor. The node cannot restart safely, so its machine
     /// restarts as the next spare node (pitfall D9).
     #[serde(rename = "RotVote")]
-    RotVote(u64),
+    CorruptVote(u64),
     /// Corrupt a byte of a node's snapshot. The node detects it on startup or when sending it.
     #[serde(rename = "RotSnapshot")]
-    RotSnapshot(u64),
+    CorruptSnapshot(u64),
     /// Start a node with the next ID and an empty disk. It is not a member until a leader adds it.
     Join(u64),
     /// Set the delay, loss and duplication between nodes, in both directions.
@@ -233,7 +233,7 @@ pub enum Action {
     },
     /// Make a node confirm with the leader that its range map is current.
     #[serde(rename = "Confirm")]
-    Confirm(u64),
+    ConfirmMap(u64),
 }
 
 impl Op {
@@ -306,7 +306,7 @@ impl Action {
 
     /// Whether this action undoes `fault`, as a restart undoes a crash of the same node.
     #[must_use]
-    pub fn ends(&self, fault: &Action) -> bool {
+    pub fn undoes(&self, fault: &Action) -> bool {
         match (fault, self) {
             (Self::Crash(earlier), Self::Restart(later))
             | (Self::FailDisk(earlier), Self::Restart(later) | Self::RepairDisk(later))
@@ -353,7 +353,7 @@ mod tests {
                 voters: vec![1, 2],
                 learners: vec![3],
             },
-            Action::Ask {
+            Action::Request {
                 client: 1,
                 node: 2,
                 op,
@@ -372,7 +372,7 @@ mod tests {
             key: "x".into(),
             value: "1".into(),
         };
-        let request = Action::Ask {
+        let request = Action::Request {
             client: 1,
             node: 2,
             op,

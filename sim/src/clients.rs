@@ -16,7 +16,7 @@ use crate::setup::Setup;
 use crate::transact;
 use crate::workload::OperationSource;
 use raftwerk_core::{Payload, Refusal};
-use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag, StoreError};
+use raftwerk_kv::{Command, CommandResult, KeyValue, Request, SessionTag, StoreError};
 use raftwerk_wire::client::ReadMode;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -35,9 +35,9 @@ pub(crate) struct Env<'a> {
 
 /// How an operation ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum OperationOutcome {
     /// Executed, with this response.
-    Written(Answer),
+    Written(CommandResult),
     /// The result of a read.
     Read {
         /// The record, if the key exists.
@@ -63,7 +63,7 @@ pub struct FinishedOperation {
     /// End time in microseconds.
     pub ended: u64,
     /// The outcome.
-    pub ending: Ending,
+    pub outcome: OperationOutcome,
 }
 
 /// The current operation.
@@ -211,7 +211,7 @@ impl Client {
             self.sealed_at = 0;
             current.may_have_executed |= !current.is_opening_session && current.payload.is_some();
             if current.may_have_executed && env.setup.paper_log {
-                self.finish(env, Ending::Unknown("op.no_response"));
+                self.finish(env, OperationOutcome::Unknown("op.no_response"));
                 return None;
             }
             current.node = env.setup.node_after(current.node);
@@ -318,14 +318,14 @@ impl Client {
                 current.node = reply.node;
                 self.read_at = applied;
                 self.source.on_read(&current.op, item.as_ref());
-                self.finish(env, Ending::Read { item, age });
+                self.finish(env, OperationOutcome::Read { item, age });
                 None
             }
             ReplyBody::Refused(rejection) if is_latest_attempt => {
                 self.on_rejected(env, reply.node, rejection)
             }
             ReplyBody::Unknown if is_sessionless => {
-                self.finish(env, Ending::Unknown("op.leader_lost"));
+                self.finish(env, OperationOutcome::Unknown("op.leader_lost"));
                 None
             }
             ReplyBody::Lost if is_latest_attempt => {
@@ -338,7 +338,7 @@ impl Client {
             // A range's store returns the same error for a key that has migrated.
             ReplyBody::OldMap if is_latest_attempt => {
                 current.node = reply.node;
-                self.on_write_response(env, Answer::Refused(StoreError::Moved))
+                self.on_write_response(env, CommandResult::Rejected(StoreError::Moved))
             }
             ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::OldMap => None,
             ReplyBody::Unknown => {
@@ -383,24 +383,24 @@ impl Client {
     }
 
     /// Completes a write or, if the response only opened the session, sends the write itself.
-    fn on_write_response(&mut self, env: &mut Env, answer: Answer) -> NextRequest {
+    fn on_write_response(&mut self, env: &mut Env, answer: CommandResult) -> NextRequest {
         let current = self.current.as_mut()?;
         match answer {
-            Answer::SessionOpened { session } if current.is_opening_session => {
+            CommandResult::SessionOpened { session } if current.is_opening_session => {
                 current.is_opening_session = false;
                 current.first_attempt = self.attempt + 1;
                 self.session = Some(session);
                 self.sequence = 0;
                 return self.send_attempt(env);
             }
-            Answer::UnknownSession | Answer::StaleSequence { .. } => {
+            CommandResult::UnknownSession | CommandResult::StaleSequence { .. } => {
                 let ending = failed_or_unknown(current.may_have_executed, "op.session_expired");
                 self.finish(env, ending);
                 self.session = None;
             }
             answer => {
                 self.source.on_write(&current.op, &answer);
-                self.finish(env, Ending::Written(answer));
+                self.finish(env, OperationOutcome::Written(answer));
             }
         }
         None
@@ -419,7 +419,7 @@ impl Client {
                 self.send_attempt(env)
             }
             Refusal::TooLarge => {
-                self.finish(env, Ending::Failed("op.too_large"));
+                self.finish(env, OperationOutcome::Failed("op.too_large"));
                 None
             }
             Refusal::Overloaded => self.back_off(env, node),
@@ -444,7 +444,7 @@ impl Client {
     }
 
     /// Ends the current operation, and schedules the next one.
-    fn finish(&mut self, env: &mut Env, ending: Ending) {
+    fn finish(&mut self, env: &mut Env, ending: OperationOutcome) {
         let tag = self.tag();
         let Some(current) = self.current.take() else {
             return;
@@ -452,12 +452,12 @@ impl Client {
         // If messages can arrive twice, a rejection says nothing about the second copy.
         let is_failure_certain = env.setup.network.duplicate_per_million == 0;
         match ending {
-            Ending::Unknown(_) => self.unknown += 1,
-            Ending::Written(_) | Ending::Read { .. } => self.answered += 1,
-            Ending::Failed(_) if is_failure_certain && current.payload.is_some() => {
+            OperationOutcome::Unknown(_) => self.unknown += 1,
+            OperationOutcome::Written(_) | OperationOutcome::Read { .. } => self.answered += 1,
+            OperationOutcome::Failed(_) if is_failure_certain && current.payload.is_some() => {
                 tag.into_iter().for_each(|tag| env.checks.on_failed(tag));
             }
-            Ending::Failed(_) => {}
+            OperationOutcome::Failed(_) => {}
         }
         self.source.schedule_next(env.now, current.node);
         if self.done.len() == MAX_FINISHED_OPERATIONS {
@@ -471,7 +471,7 @@ impl Client {
             node,
             started,
             ended: env.now,
-            ending,
+            outcome: ending,
         });
     }
 
@@ -490,11 +490,11 @@ impl Client {
 }
 
 /// The outcome of an operation that the client abandons. `reason` is a catalog key.
-fn failed_or_unknown(may_have_executed: bool, reason: &'static str) -> Ending {
+fn failed_or_unknown(may_have_executed: bool, reason: &'static str) -> OperationOutcome {
     if may_have_executed {
-        Ending::Unknown(reason)
+        OperationOutcome::Unknown(reason)
     } else {
-        Ending::Failed(reason)
+        OperationOutcome::Failed(reason)
     }
 }
 

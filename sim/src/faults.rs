@@ -166,7 +166,8 @@ impl Faults {
             disk_full: DiskFullInjector::new(setup),
             wipe: WipeInjector::new(setup),
             corruption: CorruptionInjector::new(setup),
-            scheduled_failure: (plan.gone > 0).then_some((plan.gone_at, plan.gone)),
+            scheduled_failure: (plan.permanent_failure > 0)
+                .then_some((plan.permanent_failure_at, plan.permanent_failure)),
             gone: None,
         }
     }
@@ -279,9 +280,9 @@ impl Faults {
                 .within(plan.pause_min.max(1), plan.pause_max);
         // Draw every value, even if the class does not use it, so that later draws do not depend on
         // the class.
-        let duration = self.timing_rng.within(plan.lasts_min, plan.lasts_max);
+        let duration = self.timing_rng.within(plan.duration_min, plan.duration_max);
         let class = self.selection_rng.weighted(&plan.weights())?;
-        let targets_leader = self.selection_rng.chance(plan.aim_per_million);
+        let targets_leader = self.selection_rng.chance(plan.target_leader_per_million);
         let random_node = self.selection_rng.within(1, nodes);
         let other = (random_node + self.selection_rng.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
         let set = self.selection_rng.below(1 << nodes);
@@ -319,7 +320,7 @@ impl Faults {
             .within(plan.stall_pause_min.max(1), plan.stall_pause_max);
         self.next_stall = now + pause;
         let duration = self.stall_rng.within(plan.stall_min, plan.stall_max);
-        let targets_leader = self.stall_rng.chance(plan.aim_per_million);
+        let targets_leader = self.stall_rng.chance(plan.target_leader_per_million);
         let random_node = self.stall_rng.within(1, state.nodes);
         if self.active.len() >= MAX_ACTIVE_FAULTS || state.stalled >= plan.max_down {
             return None;

@@ -61,7 +61,7 @@ fn heal_all(world: &mut World) {
 /// consensus must have ended (pitfall M9), and the leader must be a voter (pitfall M6).
 fn becomes_idle(world: &mut World) -> bool {
     let is_idle = |world: &mut World| {
-        world.is_quiet() && world.applied_everywhere(world.committed()) && {
+        world.has_no_pending_requests() && world.applied_everywhere(world.committed()) && {
             let members = world.members();
             !members.is_joint() && world.leaders().all(|leader| members.is_voter(leader))
         }
@@ -145,7 +145,7 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
         let op = Op::Put { key, value };
         let client = 1;
         let node = nodes.next().expect("`nodes` is not empty");
-        if world.act(&Action::Ask { client, node, op }).is_ok() {
+        if world.act(&Action::Request { client, node, op }).is_ok() {
             responses_at_request = Some(answered);
         }
         false

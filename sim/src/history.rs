@@ -22,7 +22,7 @@ use crate::timeline::Recorder;
 use crate::world::World;
 use branch::Branch;
 pub use error::HistoryError;
-pub use messages::{MessageOutcome, Messages, Sent, TracedMessage};
+pub use messages::{MessageCache, MessageInFlight, MessageOutcome, TracedMessage};
 pub use simulation::Simulation;
 use std::sync::Arc;
 
@@ -158,7 +158,7 @@ impl<S: Simulation> History<S> {
     ///
     /// # Errors
     /// The action is not possible. The history is unchanged.
-    pub fn act_aside(&mut self, action: S::Action, at: u64) -> Result<(), HistoryError> {
+    pub fn act_on_new_branch(&mut self, action: S::Action, at: u64) -> Result<(), HistoryError> {
         self.perform(action, at, true)
     }
 
@@ -225,7 +225,7 @@ impl<S: Simulation> History<S> {
             .clone();
         let mut timeline = Recorder::new(&world);
         for position in 0..self.position() {
-            let recorded = self.act_at(position);
+            let recorded = self.action_at(position);
             replay_event(&mut world, recorded.clone());
             timeline.record(&world, recorded.as_ref().map(|(_, action)| action));
         }
@@ -234,7 +234,7 @@ impl<S: Simulation> History<S> {
 
     /// Plays an event that is already recorded.
     fn replay(&mut self) {
-        let recorded = self.act_at(self.position());
+        let recorded = self.action_at(self.position());
         replay_event(&mut self.world, recorded);
     }
 
@@ -308,7 +308,7 @@ impl<S: Simulation> History<S> {
 
     /// The action that follows a position on this branch, with its time.
     #[must_use]
-    pub fn act_at(&self, position: u64) -> Option<(u64, S::Action)> {
+    pub fn action_at(&self, position: u64) -> Option<(u64, S::Action)> {
         self.owner(position).actions.get(&position).cloned()
     }
 

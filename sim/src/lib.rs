@@ -5,7 +5,7 @@
 //!
 //! To run a world, create a [`Setup`], then call `World::new(&setup)` and `step()` as often as
 //! needed; `violation()` returns the check that failed, if any. To explore a run interactively, use
-//! [`History`], which adds stepping back, seeking and branches. [`hash_trail`] lets you compare a
+//! [`History`], which adds stepping back, seeking and branches. [`state_hashes`] lets you compare a
 //! seed's run across platforms, event by event.
 //!
 //! The web UI runs on this crate, and `raftwerk-lab` uses it to search for violations.
@@ -76,20 +76,20 @@ pub use checks::describe_check;
 #[cfg(feature = "sabotage")]
 pub use checks::statements;
 pub use checks::{ModelChange, SAFETY_CHECKS, Violation};
-pub use clients::{Ending, FinishedOperation};
+pub use clients::{FinishedOperation, OperationOutcome};
 pub use faults::FaultCounts;
 pub use group::{Group, GroupView};
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal};
 pub use history::{
-    BranchInfo, History, HistoryError, MAX_POSITION, MessageOutcome, Messages, Sent, Simulation,
-    TracedMessage,
+    BranchInfo, History, HistoryError, MAX_POSITION, MessageCache, MessageInFlight, MessageOutcome,
+    Simulation, TracedMessage,
 };
 pub use node_events::{HostState, NodeEvent};
 pub use recording::{
-    Line, MAX_FILE, MAX_REMARK, Moment, Progress, RecordedAction, Recording, RecordingError,
-    Remark, URL_FRAGMENT, seal,
-    text::{decode, unfenced},
-    too_large, unseal,
+    LessonProgress, MAX_FILE, MAX_REMARK, RecordedAction, RecordedBranch, Recording,
+    RecordingError, Remark, SavedPosition, URL_FRAGMENT, decode_token, encode_token,
+    text::{decode, strip_code_fence},
+    too_large_message,
 };
 pub use rng::{Purpose, Stream};
 pub use run::{Claim, PANIC, Run, TimedAction};
@@ -100,10 +100,10 @@ pub use setup::{
 #[cfg(feature = "sabotage")]
 pub use setup::{CoreMutant, HostMutant};
 pub use timeline::{
-    Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Note, Span, Subject, Timeline,
+    Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, MarkSubject, Note, Span, Timeline,
 };
-pub use trail::{hash_trail, hash_trail_digest};
-pub use view::PeerFlight;
+pub use trail::{state_hashes, state_hashes_digest};
+pub use view::PeerMessage;
 pub use world::{
     CallEvent, Counts, Handshake, HostAction, LockInput, Platform, Roster, SnapshotFiles, World,
 };

@@ -3,12 +3,12 @@
 //! Its power state and clock are those of its replica of `main`.
 
 use crate::node::{Caller, Process};
-use crate::ranges::{FLOOR, TICK};
+use crate::ranges::{MIN_NODES, TICK};
 use crate::{Purpose, Roster, Setup, Stream};
 use raftwerk_core::Span;
 use raftwerk_kv::Store;
-use raftwerk_node::forward::{Outcome, Pending};
-use raftwerk_node::node::{AttemptId, Options};
+use raftwerk_node::forward::{AttemptOutcome, Pending};
+use raftwerk_node::node::{AttemptId, NodeConfig};
 use raftwerk_node::placement::Timing;
 use raftwerk_node::{Reply, Request};
 use raftwerk_wire::ranges::{LeaderReport, RangesView};
@@ -37,22 +37,22 @@ const TIMING: Timing = Timing {
 };
 
 /// A node's process options. Placement is disabled outside a sharded cluster.
-pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
-    let mut options = Options::default();
+pub(crate) fn node_options(setup: &Setup, id: u64) -> NodeConfig {
+    let mut options = NodeConfig::default();
     let placement = &mut options.placement;
     placement.id = id;
     placement.max_replica_id = Some(setup.max_id());
     if let Some(zones) = setup.zones {
         let zone = id.checked_rem(zones).map(|zone| zone.to_string());
         placement.zone = zone.unwrap_or_default();
-        placement.floor = Some(FLOOR);
+        placement.min_nodes = Some(MIN_NODES);
         placement.timing = TIMING;
     }
     // Otherwise a key migration copies one key at a time, so that it is easy to watch.
     if setup.has_migrations {
         placement.migrates_new_ranges = true;
-        options.confirmed_for = Some(Span(MAP_CONFIRMATION_TTL));
-        options.piece_bytes = setup.snapshots.chunk_bytes;
+        options.confirmation_ttl = Some(Span(MAP_CONFIRMATION_TTL));
+        options.chunk_bytes = setup.snapshots.chunk_bytes;
     }
     options
 }
@@ -116,7 +116,7 @@ pub(crate) enum Packet {
     Reports(Vec<LeaderReport>),
     /// For the leader of this group.
     Request(RequestId, u32, Request),
-    Response(RequestId, Result<Box<Served>, Outcome>),
+    Response(RequestId, Result<Box<Served>, AttemptOutcome>),
     /// A message from [`World::send`](crate::World::send).
     Platform(Rc<dyn Any>),
 }

@@ -23,7 +23,7 @@ pub(crate) use content::{
 pub(crate) use envelope::Envelope;
 use envelope::{HELD, foreign_copy};
 use quality::LinkOverrides;
-use raftwerk_wire::view::Clog;
+use raftwerk_wire::view::StalledLink;
 use std::hash::{Hash, Hasher};
 
 /// Maximum number of messages in flight.
@@ -46,7 +46,7 @@ impl SenderRng {
             loss: Stream::new(seed, Purpose::Loss, sender),
             duplicate: Stream::new(seed, Purpose::Duplicate, sender),
             reorder: Stream::new(seed, Purpose::Reorder, sender),
-            foreign: Stream::new(seed, Purpose::Stranger, sender),
+            foreign: Stream::new(seed, Purpose::ForeignMessage, sender),
         }
     }
 }
@@ -173,7 +173,7 @@ impl Network {
             .count_if(Class::Duplicated, is_duplicated)
             .then(|| rng.duplicate.within(model.delay_min, 3 * model.delay_max));
         let foreign = match &content {
-            Content::Peer(message) if rng.foreign.chance(model.strangers_per_million) => {
+            Content::Peer(message) if rng.foreign.chance(model.foreign_per_million) => {
                 let delay = rng.foreign.within(model.delay_min, model.delay_max);
                 Some((
                     delay,
@@ -421,7 +421,7 @@ impl Network {
     }
 
     /// The clogged directions in order, each with its number of queued messages.
-    pub fn clogged(&self) -> Vec<Clog> {
+    pub fn clogged(&self) -> Vec<StalledLink> {
         if self.clogs.is_none() {
             return Vec::new();
         }
@@ -431,7 +431,7 @@ impl Network {
             .flatten()
             .filter(|envelope| envelope.is_held());
         let held: Vec<u64> = held.map(|envelope| envelope.id).collect();
-        let clog = |(from, to, ids): (u64, u64, &[u64])| Clog {
+        let clog = |(from, to, ids): (u64, u64, &[u64])| StalledLink {
             from,
             to,
             held: ids.iter().filter(|id| held.contains(id)).count(),

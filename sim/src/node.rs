@@ -26,7 +26,7 @@ pub(crate) use clients::{Caller, Process};
 use raftwerk_core::{BootError, Durable, Raft, Span, Time};
 use raftwerk_kv::{DecodeError, Store};
 use raftwerk_node::node::{Input as NodeInput, MAIN};
-use raftwerk_node::{Options, Replica, Retention};
+use raftwerk_node::{Replica, ReplicaOptions, Retention};
 use raftwerk_wire::view::NodeCondition;
 pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
 use std::collections::VecDeque;
@@ -153,12 +153,12 @@ impl Node {
             id,
             condition: NodeCondition::Crashed,
             presence,
-            clock: Clock::starting_at(setup.born),
+            clock: Clock::starting_at(setup.created_at),
             machine: id,
             group: MAIN,
             stage: Stage::Started,
             host_state: None,
-            disk: Disk::new(durable).with_volatile_cache(setup.disk.lies),
+            disk: Disk::new(durable).with_volatile_cache(setup.disk.volatile_syncs),
             applying: 0,
             apply_at: NEVER,
             last_ticket: 0,
@@ -213,24 +213,24 @@ impl Node {
     }
 
     /// The replica's options. With `as_server`, they follow the server's.
-    fn options(&self, setup: &Setup, now: u64) -> Options {
+    fn options(&self, setup: &Setup, now: u64) -> ReplicaOptions {
         let options = if setup.as_server {
             // Tiny limits, because runs are short and values small. They differ between members, as
             // they may in a real cluster.
             let time = Some(Span::millis(100 * self.id));
             let bytes = 1_000 << (setup.seed % 8);
-            Options {
+            ReplicaOptions {
                 retention: Some(Retention {
                     time,
                     bytes,
                     ceiling: u64::MAX,
                 }),
-                ..Options::server()
+                ..ReplicaOptions::server()
             }
         } else {
-            Options::default()
+            ReplicaOptions::default()
         };
-        Options {
+        ReplicaOptions {
             node: self.id,
             group: setup.group,
             needs_confirmed_map: setup.has_migrations && setup.group != MAIN,
@@ -346,7 +346,7 @@ impl NodeMut<'_> {
             options.starting &= !raft.recall(applied);
         }
         let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
-        replica.keep_settings();
+        replica.track_settings();
         let host_state = || Box::new(HostState::new(setup));
         self.host_state = setup.as_server.then(host_state);
         self.applying = replica.applied().0;

@@ -3,7 +3,7 @@
 
 use crate::node::ApplyLimiter;
 use crate::setup::Setup;
-use raftwerk_kv::{Answer, Payload, Store};
+use raftwerk_kv::{CommandResult, Payload, Store};
 use raftwerk_node::Reply;
 
 use raftwerk_node::watches::OpenWatches;
@@ -19,7 +19,7 @@ pub enum NodeEvent {
     /// The replica installed a snapshot.
     Installed,
     /// The replica applied this command, with this response.
-    Applied(Payload, Answer),
+    Applied(Payload, CommandResult),
     /// The replica reported whether it knows a leader.
     KnowsLeader(bool),
     /// The replica replied to the [`World::call`](crate::World::call) with this number.

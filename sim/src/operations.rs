@@ -1,12 +1,12 @@
 //! Web UI views of client operations and of in-flight requests, responses and snapshot chunks.
 
 use crate::action::Op;
-use crate::clients::{Client, Ending, FinishedOperation, Operation};
+use crate::clients::{Client, FinishedOperation, Operation, OperationOutcome};
 use crate::network::{ClientRequest, Content, Reply, ReplyBody, RequestBody};
 use crate::text::t;
 use crate::transact;
 use raftwerk_core::Refusal;
-use raftwerk_kv::{Answer, Command, KeyValue, Request, StoreError};
+use raftwerk_kv::{Command, CommandResult, KeyValue, Request, StoreError};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::explain::refusal;
 use raftwerk_wire::view::{ClientView, MessageView, OperationView, show_bytes};
@@ -53,7 +53,7 @@ fn pending(operation: &Operation) -> OperationView {
 }
 
 fn finished(operation: &FinishedOperation) -> OperationView {
-    let (outcome, answer) = describe_outcome(&operation.op, &operation.ending);
+    let (outcome, answer) = describe_outcome(&operation.op, &operation.outcome);
     OperationView {
         text: operation.op.to_string(),
         label: operation.op.label(),
@@ -62,8 +62,8 @@ fn finished(operation: &FinishedOperation) -> OperationView {
         started: operation.started,
         ended: Some(operation.ended),
         answer: Some(answer),
-        read: match &operation.ending {
-            Ending::Read { item, .. } => item.as_ref().map(key_value),
+        read: match &operation.outcome {
+            OperationOutcome::Read { item, .. } => item.as_ref().map(key_value),
             _ => None,
         },
         outcome: Some(outcome.to_string()),
@@ -71,22 +71,22 @@ fn finished(operation: &FinishedOperation) -> OperationView {
 }
 
 /// An operation's outcome (`ok`, `failed` or `unknown`) and its localized description.
-fn describe_outcome(op: &Op, ending: &Ending) -> (&'static str, String) {
+fn describe_outcome(op: &Op, ending: &OperationOutcome) -> (&'static str, String) {
     match ending {
-        Ending::Read { item: None, age } => (
+        OperationOutcome::Read { item: None, age } => (
             "ok",
             t!("op.missing", key = op.key(), age = age_suffix(op, *age)),
         ),
-        Ending::Read {
+        OperationOutcome::Read {
             item: Some(item),
             age,
         } => (
             "ok",
             format!("{}{}", describe_item(item), age_suffix(op, *age)),
         ),
-        Ending::Written(answer) => describe_write(op, answer),
-        Ending::Failed(reason) => ("failed", t!(reason).to_string()),
-        Ending::Unknown(reason) => ("unknown", t!("op.unknown", why = t!(reason))),
+        OperationOutcome::Written(answer) => describe_write(op, answer),
+        OperationOutcome::Failed(reason) => ("failed", t!(reason).to_string()),
+        OperationOutcome::Unknown(reason) => ("unknown", t!("op.unknown", why = t!(reason))),
     }
 }
 
@@ -120,27 +120,31 @@ fn key_value(item: &KeyValue) -> String {
 }
 
 /// Like `describe_outcome`, for a write that the store has executed.
-fn describe_write(op: &Op, answer: &Answer) -> (&'static str, String) {
+fn describe_write(op: &Op, answer: &CommandResult) -> (&'static str, String) {
     match answer {
-        Answer::Put { revision, .. } => ("ok", t!("op.written_as_revision", revision)),
-        Answer::Deleted {
+        CommandResult::Put { revision, .. } => ("ok", t!("op.written_as_revision", revision)),
+        CommandResult::Deleted {
             previous: Some(_),
             revision,
         } => ("ok", t!("op.deleted_as_revision", revision)),
-        Answer::Deleted { previous: None, .. } => ("ok", t!("op.was_not_set", key = op.key())),
-        Answer::Compared {
+        CommandResult::Deleted { previous: None, .. } => {
+            ("ok", t!("op.was_not_set", key = op.key()))
+        }
+        CommandResult::Compared {
             succeeded: true,
             revision,
             ..
         } => ("ok", t!("op.written_as_revision", revision)),
-        Answer::Compared {
+        CommandResult::Compared {
             current: Some(item),
             ..
         } => ("failed", t!("op.mismatch", found = describe_item(item))),
-        Answer::Compared { current: None, .. } => {
+        CommandResult::Compared { current: None, .. } => {
             ("failed", t!("op.mismatch_missing", key = op.key()))
         }
-        Answer::Refused(StoreError::Moved) => ("failed", t!("op.another_range_key").to_string()),
+        CommandResult::Rejected(StoreError::Moved) => {
+            ("failed", t!("op.another_range_key").to_string())
+        }
         other => ("ok", format!("{other:?}")),
     }
 }
@@ -221,7 +225,7 @@ fn reply_fields(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
     match result {
         ReplyBody::Done { id, answer } => {
             let text = match (answer, op) {
-                (Answer::SessionOpened { session }, _) => t!("op.session_open", session),
+                (CommandResult::SessionOpened { session }, _) => t!("op.session_open", session),
                 (answer, Some(op)) => {
                     describe_write(op, &transact::as_compare_response(answer.clone())).1
                 }

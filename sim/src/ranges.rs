@@ -32,7 +32,7 @@ use crate::{Action, GroupView, Op, Platform, Purpose, Run, Setup, Stream, World}
 use callers::MachineState;
 use raftwerk_core::Members;
 use raftwerk_kv::Store;
-use raftwerk_node::node::Copying;
+use raftwerk_node::node::MigrationProgress;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use writers::Writers;
@@ -40,9 +40,9 @@ use writers::Writers;
 /// The interval of placement rounds, the operator and the writers, microseconds.
 pub const TICK: u64 = 25_000;
 /// The cluster does not shrink below this many nodes.
-pub const FLOOR: usize = 3;
+pub const MIN_NODES: usize = 3;
 /// The number of client IDs in each group that are reserved for the cluster's writers.
-pub const OWN_CLIENTS: u64 = writers::WRITERS as u64;
+pub const WRITER_CLIENTS: u64 = writers::WRITERS as u64;
 
 /// Totals of a cluster so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub struct Totals {
 /// A sharded cluster under test: a world plus the operator and the writers that act on it.
 #[derive(Clone)]
 pub struct Cluster {
-    world: World,
+    group: World,
     /// Indexed by machine ID minus one.
     machines: Vec<MachineState>,
     /// The machines that [`Event::CutOff`] has partitioned from the rest.
@@ -82,7 +82,7 @@ pub struct Cluster {
     /// The fixed key set of a run with migrations; otherwise empty.
     keys: &'static [&'static str],
     /// The latest chunk that a migration has read.
-    copying: Option<Copying>,
+    copying: Option<MigrationProgress>,
     rng: Stream,
     totals: Totals,
     rejection: Option<String>,
@@ -97,7 +97,7 @@ impl Cluster {
     /// If the setup is invalid.
     #[must_use]
     pub fn new(mut setup: Setup, zones: u64) -> Cluster {
-        setup.clients = setup.clients.max(OWN_CLIENTS);
+        setup.clients = setup.clients.max(WRITER_CLIENTS);
         setup.zones = Some(zones);
         let mut world = World::recorded(&setup, false);
         world.run_processes();
@@ -109,7 +109,7 @@ impl Cluster {
     pub fn of(world: World) -> Cluster {
         let setup = world.initial_setup.clone();
         Cluster {
-            world,
+            group: world,
             machines: (1..=setup.nodes).map(MachineState::new).collect(),
             cut_off: Vec::new(),
             members: setup.initial_members(),
@@ -146,7 +146,7 @@ impl Cluster {
     /// Stops all machines of a new cluster and puts a platform beneath them. Start them with
     /// [`Event::Start`].
     pub fn install(&mut self, platform: Box<dyn Platform>) {
-        self.world.install(platform);
+        self.group.install(platform);
         self.process_notices();
     }
 
@@ -158,7 +158,7 @@ impl Cluster {
         &mut self,
         work: impl FnOnce(&mut P, &mut World) -> T,
     ) -> T {
-        self.world.with_platform(work)
+        self.group.with_platform(work)
     }
 
     /// Advances by one [`TICK`], unless a check has failed.
@@ -166,14 +166,14 @@ impl Cluster {
         if self.violation.is_some() {
             return;
         }
-        self.world.run_to(self.now() + TICK);
+        self.group.run_to(self.now() + TICK);
         self.process_notices();
         self.write_to_lost_groups();
         self.switch_off_removed_machines();
         self.send_admin_requests();
         self.step_writers();
         self.violation = self
-            .world
+            .group
             .sharding
             .violation
             .take()
@@ -191,19 +191,19 @@ impl Cluster {
     /// Microseconds since the start.
     #[must_use]
     pub fn now(&self) -> u64 {
-        self.world.now
+        self.group.now
     }
 
     /// The newest committed map.
     #[must_use]
     pub fn map(&self) -> &RangeMap {
-        self.world.sharding.maps.at(u64::MAX)
+        self.group.sharding.maps.at(u64::MAX)
     }
 
     /// The map of a node that has applied the log of `main` up to an index.
     #[must_use]
     pub fn map_at(&self, index: u64) -> &RangeMap {
-        self.world.sharding.maps.at(index)
+        self.group.sharding.maps.at(index)
     }
 
     /// The cluster as one node sees it.
@@ -212,17 +212,17 @@ impl Cluster {
     /// If there is no such node.
     #[must_use]
     pub fn view_of(&self, node: u64) -> &RangesView {
-        self.world.machines[node as usize - 1].view()
+        self.group.machines[node as usize - 1].view()
     }
 
     /// Sends a client's operation to a replica. Returns false if the client is busy. The first
-    /// [`OWN_CLIENTS`] client IDs belong to the cluster's writers, so use higher ones.
+    /// [`WRITER_CLIENTS`] client IDs belong to the cluster's writers, so use higher ones.
     ///
     /// # Panics
     /// If there is no such group.
-    pub fn ask(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
+    pub fn send_request(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
         self.in_world(group, |world| {
-            world.act(&Action::Ask { client, node, op }).is_ok()
+            world.act(&Action::Request { client, node, op }).is_ok()
         })
     }
 
@@ -230,23 +230,23 @@ impl Cluster {
     /// `None` before the first step.
     #[must_use]
     pub fn store_at(&self, group: u32, index: u64) -> Option<&Store> {
-        self.world(group).group.checks.store_after_step(index)
+        self.group(group).group.checks.store_after_step(index)
     }
 
     /// The latest chunk of the migration in progress.
     #[must_use]
-    pub fn copying(&self) -> Option<&Copying> {
-        let id = self.map().hand_over.as_ref()?.id;
+    pub fn copying(&self) -> Option<&MigrationProgress> {
+        let id = self.map().migration.as_ref()?.id;
         self.copying
             .as_ref()
-            .filter(|copying| copying.hand_over == id)
+            .filter(|copying| copying.migration_id == id)
     }
 
     /// All group numbers, including those of retired ranges.
     #[must_use]
     pub fn groups(&self) -> std::ops::Range<u32> {
         0..self
-            .world
+            .group
             .group
             .all
             .iter()
@@ -256,14 +256,14 @@ impl Cluster {
 
     /// All groups, including those that a recovery has replaced.
     pub fn incarnations(&self) -> impl Iterator<Item = GroupView<'_>> {
-        (0..self.world.group.all.len()).map(|index| self.world.group_at(index))
+        (0..self.group.group.all.len()).map(|index| self.group.group_at(index))
     }
 
     /// The cluster as the last leader of `main` sees it or, while it is down, the running node with
     /// the newest map.
     #[must_use]
     pub fn view(&self) -> &RangesView {
-        let leader = self.world.newest_leader();
+        let leader = self.group.newest_leader();
         let rank = |machine: &&MachineState| {
             let generation = self.view_of(machine.id).map.generation;
             (
@@ -283,7 +283,7 @@ impl Cluster {
     /// The nodes that have not left, and whether they run.
     pub fn nodes(&self) -> impl Iterator<Item = (u64, NodeCondition)> {
         let remaining = self.machines.iter().filter(|machine| !machine.is_gone);
-        remaining.map(|machine| (machine.id, self.world.main_host(machine.id).condition))
+        remaining.map(|machine| (machine.id, self.group.main_host(machine.id).condition))
     }
 
     /// The current group with this number. Its nodes are the replicas.
@@ -291,9 +291,9 @@ impl Cluster {
     /// # Panics
     /// If there is no such group.
     #[must_use]
-    pub fn world(&self, group: u32) -> GroupView<'_> {
-        self.world
-            .group_at(self.world.group.current(group).expect("the group exists"))
+    pub fn group(&self, group: u32) -> GroupView<'_> {
+        self.group
+            .group_at(self.group.group.current(group).expect("the group exists"))
     }
 
     /// Gives a workload the world, with a group selected.
@@ -301,8 +301,8 @@ impl Cluster {
     /// # Panics
     /// If there is no such group.
     pub fn in_world<T>(&mut self, group: u32, change: impl FnOnce(&mut World) -> T) -> T {
-        let index = self.world(group).index;
-        self.world.in_group(index, change)
+        let index = self.group(group).index;
+        self.group.in_group(index, change)
     }
 
     /// A group's journal as a single-group run.
@@ -311,16 +311,16 @@ impl Cluster {
     /// If there is no such group.
     #[must_use]
     pub fn run_of(&self, group: u32) -> Run {
-        Run::of_group(self.world(group))
+        Run::of_group(self.group(group))
     }
 
     /// Totals so far.
     #[must_use]
     pub fn totals(&self) -> Totals {
         Totals {
-            moves: self.world.sharding.maps.moves,
-            switches: self.world.sharding.maps.switches,
-            aborts: self.world.sharding.maps.aborts,
+            moves: self.group.sharding.maps.moves,
+            switches: self.group.sharding.maps.switches,
+            aborts: self.group.sharding.maps.aborts,
             ..self.totals
         }
     }
@@ -337,7 +337,7 @@ impl Cluster {
     }
 
     fn is_up(&self, node: u64) -> bool {
-        self.world.main_host(node).condition == NodeCondition::Up
+        self.group.main_host(node).condition == NodeCondition::Up
     }
 
     fn machine(&self, node: u64) -> &MachineState {

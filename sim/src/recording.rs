@@ -53,21 +53,21 @@ pub struct Recording<S = Setup, A = Action> {
     /// The initial configuration.
     pub setup: S,
     /// The root branch first; every other branch follows its parent.
-    pub branches: Vec<Line<A>>,
+    pub branches: Vec<RecordedBranch<A>>,
     /// The current position.
     #[serde(rename = "here")]
-    pub here: Moment,
+    pub position: SavedPosition,
     /// The violation that a tool found on the root branch.
     #[serde(default)]
     pub claim: Option<Claim>,
     /// The lesson in progress.
     #[serde(default)]
-    pub lesson: Option<Progress>,
+    pub lesson: Option<LessonProgress>,
 }
 
 /// One branch, starting at its fork.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Line<A = Action> {
+pub struct RecordedBranch<A = Action> {
     /// The parent's index and the last shared event, or `None` for the root.
     pub from: Option<(usize, u64)>,
     /// The actions, in order.
@@ -81,9 +81,9 @@ pub struct Line<A = Action> {
     pub end: u64,
 }
 
-impl Default for Line {
-    fn default() -> Line {
-        Line {
+impl Default for RecordedBranch {
+    fn default() -> RecordedBranch {
+        RecordedBranch {
             from: None,
             actions: Vec::new(),
             remarks: Vec::new(),
@@ -102,12 +102,12 @@ pub struct RecordedAction<A = Action> {
     pub at: u64,
     /// The action to perform.
     #[serde(rename = "what")]
-    pub what: A,
+    pub action: A,
 }
 
 /// A position in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moment {
+pub struct SavedPosition {
     /// The branch index.
     #[serde(default)]
     pub branch: usize,
@@ -132,17 +132,17 @@ pub struct Remark {
 
 /// Progress through a lesson. The lesson itself is not stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progress {
+pub struct LessonProgress {
     /// The lesson ID.
     pub lesson: String,
     /// The forks taken, as (branch index, name). The main path is the root branch.
     #[serde(rename = "ways")]
-    pub ways: Vec<(usize, String)>,
+    pub forks: Vec<(usize, String)>,
     /// The number of notes shown on the last branch.
     pub notes: usize,
     /// Whether the lesson is finished.
     #[serde(rename = "over")]
-    pub over: bool,
+    pub is_finished: bool,
     /// The reader's answers, as (note index, choice index).
     pub answers: Vec<(usize, usize)>,
 }
@@ -153,7 +153,7 @@ impl<S> Recording<S> {
         Recording {
             setup,
             branches: self.branches,
-            here: self.here,
+            position: self.position,
             claim: self.claim,
             lesson: self.lesson,
         }
@@ -164,7 +164,7 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
     /// A URL-safe encoding with a checksum.
     #[must_use]
     pub fn encode(&self) -> String {
-        seal(postcard::to_allocvec(self).expect("a recording is serializable"))
+        encode_token(postcard::to_allocvec(self).expect("a recording is serializable"))
     }
 
     /// Reverses [`Recording::encode`]. Call [`Recording::check_limits`] before replaying the
@@ -173,7 +173,7 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
     /// # Errors
     /// The token is corrupt or has another format.
     pub fn decode(token: &str) -> Result<Self, RecordingError> {
-        postcard::from_bytes(&unseal(token)?).map_err(|_| RecordingError::Undecodable)
+        postcard::from_bytes(&decode_token(token)?).map_err(|_| RecordingError::Undecodable)
     }
 
     /// Checks that the branches are consistent and, taken together, within these limits.
@@ -186,8 +186,9 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
             true => Ok(()),
             false => Err(RecordingError::Unplayable(reason.to_string())),
         };
-        let total =
-            |count: fn(&Line<A>) -> u64| branches.iter().map(count).fold(0, u64::saturating_add);
+        let total = |count: fn(&RecordedBranch<A>) -> u64| {
+            branches.iter().map(count).fold(0, u64::saturating_add)
+        };
 
         let actions = total(|branch| branch.actions.len() as u64);
         require(
@@ -201,7 +202,7 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
         });
         require(events <= max_events, "it has too many events")?;
 
-        let is_in_bounds = |branch: &Line<A>| {
+        let is_in_bounds = |branch: &RecordedBranch<A>| {
             let (parent, fork) = branch.from.unwrap_or_default();
             branches.get(parent).is_none_or(|parent| fork <= parent.end)
                 && branch
@@ -209,19 +210,21 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
                     .iter()
                     .all(|action| action.event <= branch.end)
         };
-        let current = branches.get(self.here.branch);
+        let current = branches.get(self.position.branch);
         require(
             branches.iter().all(is_in_bounds)
-                && current.is_none_or(|branch| self.here.event <= Some(branch.end)),
+                && current.is_none_or(|branch| self.position.event <= Some(branch.end)),
             "a moment lies beyond its end",
         )?;
 
-        let follows_parent = |(index, branch): (usize, &Line<A>)| match branch.from {
+        let follows_parent = |(index, branch): (usize, &RecordedBranch<A>)| match branch.from {
             None => index == 0,
             Some((parent, _)) => parent < index,
         };
-        let forks = self.lesson.iter().flat_map(|lesson| &lesson.ways);
-        let mut referenced = forks.map(|(branch, _)| *branch).chain([self.here.branch]);
+        let forks = self.lesson.iter().flat_map(|lesson| &lesson.forks);
+        let mut referenced = forks
+            .map(|(branch, _)| *branch)
+            .chain([self.position.branch]);
         require(
             branches.iter().enumerate().all(follows_parent)
                 && referenced.all(|index| index < branches.len()),
@@ -243,8 +246,8 @@ impl Recording {
     pub fn new(setup: Setup) -> Recording {
         Recording {
             setup,
-            branches: vec![Line::default()],
-            here: Moment::default(),
+            branches: vec![RecordedBranch::default()],
+            position: SavedPosition::default(),
             claim: None,
             lesson: None,
         }
@@ -305,7 +308,7 @@ impl Recording {
             return Err(RecordingError::FileTooLarge(bytes.len()));
         }
         let text = text::decode(bytes).ok_or(RecordingError::InvalidEncoding)?;
-        let text = text::unfenced(&text);
+        let text = text::strip_code_fence(&text);
         if text.is_empty() {
             return Err(RecordingError::Empty);
         }
@@ -340,8 +343,8 @@ impl Recording {
     /// Flattens the branches that lead to the current position into a linear run.
     #[must_use]
     pub fn run(&self) -> Run {
-        let mut branch = self.here.branch;
-        let mut last = self.here.event.unwrap_or(u64::MAX);
+        let mut branch = self.position.branch;
+        let mut last = self.position.event.unwrap_or(u64::MAX);
         let mut actions = Vec::new();
         loop {
             let recorded_branch = &self.branches[branch];
@@ -352,7 +355,7 @@ impl Recording {
                 .filter(|action| action.event <= last);
             actions.extend(recorded.map(|action| TimedAction {
                 at: action.at,
-                what: action.what.clone(),
+                action: action.action.clone(),
             }));
             let Some((parent, event)) = recorded_branch.from else {
                 break;
@@ -365,7 +368,7 @@ impl Recording {
         Run {
             setup: self.setup.clone(),
             actions,
-            until: self.here.at,
+            until: self.position.at,
             claim: self.claim.clone(),
         }
     }
@@ -377,19 +380,19 @@ impl From<Run> for Recording {
         let action = |timed: TimedAction| RecordedAction {
             event: 0,
             at: timed.at,
-            what: timed.what,
+            action: timed.action,
         };
-        let root = Line {
+        let root = RecordedBranch {
             actions: run.actions.into_iter().map(action).collect(),
-            ..Line::default()
+            ..RecordedBranch::default()
         };
-        let here = Moment {
+        let here = SavedPosition {
             at: run.until,
-            ..Moment::default()
+            ..SavedPosition::default()
         };
         Recording {
             branches: vec![root],
-            here,
+            position: here,
             claim: run.claim,
             ..Recording::new(run.setup)
         }
@@ -398,7 +401,7 @@ impl From<Run> for Recording {
 
 /// The error message for an oversized file.
 #[must_use]
-pub fn too_large(bytes: usize) -> String {
+pub fn too_large_message(bytes: usize) -> String {
     let size_mib = bytes.div_ceil(1 << 20);
     let limit_mib = MAX_FILE >> 20;
     format!(
@@ -408,16 +411,16 @@ pub fn too_large(bytes: usize) -> String {
 
 /// Appends a checksum and encodes the result as URL-safe base64.
 #[must_use]
-pub fn seal(mut bytes: Vec<u8>) -> String {
+pub fn encode_token(mut bytes: Vec<u8>) -> String {
     bytes.extend(checksum(&bytes));
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// Reverses [`seal`].
+/// Reverses [`encode_token`].
 ///
 /// # Errors
 /// The token is corrupt.
-pub fn unseal(token: &str) -> Result<Vec<u8>, RecordingError> {
+pub fn decode_token(token: &str) -> Result<Vec<u8>, RecordingError> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(token).ok();
     let bytes = bytes.filter(|bytes| bytes.len() > CHECKSUM_BYTES);
     let mut bytes = bytes.ok_or(RecordingError::Corrupt)?;

@@ -12,7 +12,7 @@ impl Run {
     pub fn fault_phase_len(&self) -> usize {
         self.actions
             .iter()
-            .take_while(|action| !action.what.stops_faults())
+            .take_while(|action| !action.action.stops_faults())
             .count()
     }
 
@@ -28,7 +28,7 @@ impl Run {
                 return;
             }
             // An action that is no longer possible is skipped.
-            let _ = world.act_at(&action.what, action.at);
+            let _ = world.act_at(&action.action, action.at);
         }
         let Some(heal) = healing.first() else {
             return run_to(world, self.until);

@@ -40,7 +40,7 @@ pub enum Purpose {
     /// Requests to leaders: transfers and membership changes.
     Churn = 15,
     /// Whether a stray message from another cluster arrives.
-    Stranger = 16,
+    ForeignMessage = 16,
     /// The timing and targets of write errors.
     DiskFailure = 17,
     /// A profile's adjustments to the setup.
@@ -56,7 +56,7 @@ pub enum Purpose {
     /// When the operator acts to replace a wiped node.
     Wipe = 23,
     /// Disk corruption.
-    Rot = 24,
+    Corruption = 24,
     /// The timing and targets of link clogs.
     Clog = 25,
     /// Cross-group events in a sharded cluster.

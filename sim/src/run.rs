@@ -18,7 +18,7 @@ pub struct TimedAction {
     pub at: u64,
     /// The action to perform.
     #[serde(rename = "what")]
-    pub what: Action,
+    pub action: Action,
 }
 
 /// The violation that a replay should reproduce.
@@ -61,11 +61,15 @@ impl Run {
     pub(crate) fn of_group(world: GroupView) -> Run {
         let plan = &world.initial_setup.faults;
         // Healing must know which node fails permanently, and when.
-        let is_failure_permanent = !plan.churn.changes();
+        let is_failure_permanent = !plan.churn.changes_membership();
         let faults = FaultPlan {
-            gone: if is_failure_permanent { plan.gone } else { 0 },
-            gone_at: if is_failure_permanent {
-                plan.gone_at
+            permanent_failure: if is_failure_permanent {
+                plan.permanent_failure
+            } else {
+                0
+            },
+            permanent_failure_at: if is_failure_permanent {
+                plan.permanent_failure_at
             } else {
                 0
             },
@@ -118,7 +122,7 @@ mod tests {
         };
         let client = 1;
         let node = 2;
-        let request = Action::Ask { client, node, op };
+        let request = Action::Request { client, node, op };
         let actions = [
             (5, Action::Crash(1)),
             (5, request),
@@ -126,7 +130,7 @@ mod tests {
         ];
         let actions = actions
             .into_iter()
-            .map(|(at, what)| TimedAction { at, what });
+            .map(|(at, what)| TimedAction { at, action: what });
         Run {
             setup: Setup::random(seed),
             actions: actions.collect(),

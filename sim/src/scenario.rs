@@ -1,6 +1,6 @@
 //! Scenarios: scripts stored as data, used as playground lessons and golden tests.
 //!
-//! [`File::read`] validates a file, [`Player`] runs it on a world that the caller drives, and
+//! [`ScenarioFile::read`] validates a file, [`Player`] runs it on a world that the caller drives, and
 //! [`Lesson`] runs it on a history that a reader steps through. docs/learn/writing-lessons.md
 //! describes the format. The files and their traces are in `static/scenarios`.
 //!
@@ -32,14 +32,14 @@ mod show;
 mod tempo;
 mod trace;
 
-pub use broken::{Broken, KEPT, Source};
-pub use captions::Quote;
-pub use challenge::{Challenge, ChallengeView, Condition, SOLUTION, Verdict};
-pub use command::{COMMANDS, Command, Line, Pattern, Verb};
+pub use broken::{MutantScenario, Source, WITHOUT_MUTANT_SUFFIX};
+pub use captions::CapturedText;
+pub use challenge::{Challenge, ChallengeView, Condition, SOLUTION_SUFFIX, Verdict};
+pub use command::{COMMANDS, Command, CommandText, MessageAction, Pattern};
 pub use error::ScenarioError;
-pub use expression::{Expression, Facts, Value};
-pub use file::{Ask, Choice, File, Fork, Step, Times, Topic, When};
-pub use lesson::{Lesson, LessonStatus, LessonView, Pace, Question, Task};
+pub use expression::{EvalContext, Expression, Value};
+pub use file::{Choice, Fork, QuestionSpec, ScenarioFile, Step, Times, Topic, When};
+pub use lesson::{Advance, Lesson, LessonStatus, LessonView, Question, Task};
 pub use player::{Directive, Note, Player};
 pub use show::{Detail, Show};
 pub use trace::Trace;

@@ -38,7 +38,7 @@ pub struct Setup {
     /// The number of spare nodes, which have the highest IDs and empty disks and are not members.
     /// One starts whenever a disk is wiped, as that machine under a new ID (pitfall D9).
     #[serde(default, rename = "newcomers")]
-    pub newcomers: u64,
+    pub spares: u64,
     /// The seed of all random streams.
     pub seed: u64,
     /// Clients C1 to Cn; at most 16.
@@ -85,7 +85,7 @@ pub struct Setup {
     pub group: u32,
     /// For a range: the cluster's time when the range was created.
     #[serde(skip)]
-    pub born: u64,
+    pub created_at: u64,
     /// Whether ranges work as in the server: a new range takes its keys from `main` in a migration,
     /// and replicas pause until their map is confirmed.
     #[serde(skip)]
@@ -95,7 +95,7 @@ pub struct Setup {
     pub has_more_ids: bool,
     /// In key migration runs: the destroyed or lost replicas, as a bit set.
     #[serde(skip)]
-    pub gone: u32,
+    pub dead_replicas: u32,
     /// A core mutant that is active on some nodes.
     #[cfg(feature = "sabotage")]
     #[serde(default, rename = "sabotage")]
@@ -197,7 +197,7 @@ pub struct NetworkModel {
     pub reorder_extra: u64,
     /// The rate of peer messages that are accompanied by a stray message from another cluster.
     #[serde(default, rename = "strangers_per_million")]
-    pub strangers_per_million: u32,
+    pub foreign_per_million: u32,
 }
 
 /// Disk latency and crash behavior.
@@ -219,7 +219,7 @@ pub struct DiskModel {
     /// The number of acknowledged fsyncs that each disk keeps in a volatile cache. Raft's
     /// guarantees hold only for 0.
     #[serde(default, rename = "lies")]
-    pub lies: u32,
+    pub volatile_syncs: u32,
 }
 
 /// The behavior of the process around a core: how fast it applies entries, and how it batches its
@@ -272,7 +272,7 @@ impl Setup {
         Setup {
             nodes: nodes.clamp(1, MAX_NODES),
             learners: 0,
-            newcomers: 0,
+            spares: 0,
             seed,
             clients: 2,
             network: NetworkModel {
@@ -282,7 +282,7 @@ impl Setup {
                 duplicate_per_million: 0,
                 reorder_per_million: 0,
                 reorder_extra: 0,
-                strangers_per_million: 0,
+                foreign_per_million: 0,
             },
             disk: DiskModel {
                 sync_min: 1_000,
@@ -290,7 +290,7 @@ impl Setup {
                 keep_per_million: 0,
                 tear_per_million: 0,
                 reorder_per_million: 0,
-                lies: 0,
+                volatile_syncs: 0,
             },
             host: HostModel {
                 apply_min: 0,
@@ -318,10 +318,10 @@ impl Setup {
             as_server: false,
             zones: None,
             group: 0,
-            born: 0,
+            created_at: 0,
             has_migrations: false,
             has_more_ids: false,
-            gone: 0,
+            dead_replicas: 0,
             #[cfg(feature = "sabotage")]
             core_mutant: None,
             #[cfg(feature = "sabotage")]
@@ -359,13 +359,14 @@ impl Setup {
     pub(crate) fn node_after(&self, node: u64) -> u64 {
         let next = node % self.nodes + 1;
         let mut all = (next..=self.nodes).chain(1..next);
-        all.find(|id| self.gone >> id & 1 == 0).unwrap_or(next)
+        all.find(|id| self.dead_replicas >> id & 1 == 0)
+            .unwrap_or(next)
     }
 
     /// The initial members of every node except the spares.
     #[must_use]
     pub fn initial_members(&self) -> Members {
-        let members = self.nodes.saturating_sub(self.newcomers);
+        let members = self.nodes.saturating_sub(self.spares);
         let voters = members.saturating_sub(self.learners);
         Members {
             learners: (voters + 1..=members).map(NodeId).collect(),

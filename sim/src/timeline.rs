@@ -69,7 +69,7 @@ pub struct Landmark {
     pub text: String,
     /// For a fault: the action.
     #[serde(default, rename = "what")]
-    pub what: Option<Action>,
+    pub action: Option<Action>,
 }
 
 /// Kinds of marks.
@@ -143,8 +143,9 @@ impl Recorder {
     /// The last faults up to an event, newest first.
     pub fn faults_until(&self, position: u64, count: usize) -> Vec<Landmark> {
         let marks = self.marks.iter().rev();
-        let faults = marks
-            .filter(|mark| matches!(mark.subject, Subject::Fault(_)) && mark.position <= position);
+        let faults = marks.filter(|mark| {
+            matches!(mark.subject, MarkSubject::Fault(_)) && mark.position <= position
+        });
         faults.take(count).map(Mark::landmark).collect()
     }
 
@@ -153,7 +154,7 @@ impl Recorder {
         let mut notes = self
             .marks
             .iter()
-            .filter(|mark| matches!(mark.subject, Subject::Note(_)));
+            .filter(|mark| matches!(mark.subject, MarkSubject::Note(_)));
         notes
             .rfind(|mark| mark.position <= position)
             .map(Mark::landmark)
@@ -174,12 +175,12 @@ impl Recorder {
         let elections = world.counts().elections;
         if elections > self.elections {
             let leader = world.newest_leader().unwrap_or_default();
-            self.add_mark(world, Subject::Leader(leader));
+            self.add_mark(world, MarkSubject::Leader(leader));
             self.elections = elections;
         }
         if committed > self.committed {
             if committed.is_multiple_of(self.commit_step) {
-                self.add_mark(world, Subject::Commit(committed));
+                self.add_mark(world, MarkSubject::Commit(committed));
             }
             self.committed = committed;
         }
@@ -187,7 +188,7 @@ impl Recorder {
             && !self.violated
         {
             self.violated = true;
-            self.add_mark(world, Subject::Violation(violation.check));
+            self.add_mark(world, MarkSubject::Violation(violation.check));
         }
     }
 
@@ -224,7 +225,7 @@ impl Recorder {
         }
     }
 
-    fn add_mark(&mut self, world: &impl Simulation, subject: Subject) {
+    fn add_mark(&mut self, world: &impl Simulation, subject: MarkSubject) {
         let time = world.now();
         let position = world.events();
         let marks = &mut self.marks;
@@ -245,8 +246,8 @@ impl Recorder {
             let marks = &mut self.marks;
             marks.retain(|mark| {
                 let is_candidate = match mark.subject {
-                    Subject::Violation(_) => false,
-                    Subject::Commit(_) => true,
+                    MarkSubject::Violation(_) => false,
+                    MarkSubject::Commit(_) => true,
                     _ => thins_all_kinds,
                 };
                 count += u32::from(is_candidate);
@@ -292,12 +293,12 @@ fn merge_shortest_span(spans: &mut Vec<Span>) {
 struct Mark {
     time: u64,
     position: u64,
-    subject: Subject,
+    subject: MarkSubject,
 }
 
 /// What a timeline mark stands for.
 #[derive(Clone, Debug)]
-pub enum Subject {
+pub enum MarkSubject {
     /// The entry with this index was committed.
     Commit(u64),
     /// A fault began or ended.
@@ -330,11 +331,13 @@ impl fmt::Debug for Note {
 impl Mark {
     fn landmark(&self) -> Landmark {
         let (kind, text, what) = match &self.subject {
-            Subject::Commit(index) => (LandmarkKind::Commit, t!("landmark.commit", index), None),
-            Subject::Leader(node) => (LandmarkKind::Leader, t!("landmark.leader", node), None),
-            Subject::Fault(what) => (LandmarkKind::Fault, what.to_string(), Some(what.clone())),
-            Subject::Note(Note(kind, text)) => (*kind, text(), None),
-            Subject::Violation(check) => {
+            MarkSubject::Commit(index) => {
+                (LandmarkKind::Commit, t!("landmark.commit", index), None)
+            }
+            MarkSubject::Leader(node) => (LandmarkKind::Leader, t!("landmark.leader", node), None),
+            MarkSubject::Fault(what) => (LandmarkKind::Fault, what.to_string(), Some(what.clone())),
+            MarkSubject::Note(Note(kind, text)) => (*kind, text(), None),
+            MarkSubject::Violation(check) => {
                 let title = crate::describe_check(check).map_or(*check, |(title, _)| title);
                 (LandmarkKind::Violation, title.to_string(), None)
             }
@@ -344,7 +347,7 @@ impl Mark {
             position: self.position,
             kind,
             text,
-            what,
+            action: what,
         }
     }
 }

@@ -7,15 +7,15 @@ use std::hash::Hasher;
 
 /// The state hash after each event of a random run.
 #[must_use]
-pub fn hash_trail(seed: u64, events: u64) -> Vec<u64> {
+pub fn state_hashes(seed: u64, events: u64) -> Vec<u64> {
     let mut trail = Vec::with_capacity(usize::try_from(events).unwrap_or_default());
     for_each_hash(seed, events, |hash| trail.push(hash));
     trail
 }
 
-/// A single digest of [`hash_trail`].
+/// A single digest of [`state_hashes`].
 #[must_use]
-pub fn hash_trail_digest(seed: u64, events: u64) -> u64 {
+pub fn state_hashes_digest(seed: u64, events: u64) -> u64 {
     let mut hasher = StableHasher::new();
     for_each_hash(seed, events, |hash| hasher.write_u64(hash));
     hasher.finish()

@@ -3,8 +3,8 @@
 
 use crate::action::Op;
 use raftwerk_kv::{
-    Answer, Command, Compare, Keys, Operation, OperationAnswer, Put, Range, Relation, Target,
-    Transaction,
+    Command, CommandResult, Compare, Keys, Operation, OperationResult, Put, Range, Relation,
+    Target, Transaction,
 };
 
 /// An operation's command. Compare-and-set becomes a transaction that ends by reading the key.
@@ -30,17 +30,17 @@ pub(crate) fn command(op: &Op) -> Option<Command> {
 }
 
 /// Converts a transaction's response to the equivalent compare-and-set response.
-pub(crate) fn as_compare_response(answer: Answer) -> Answer {
+pub(crate) fn as_compare_response(answer: CommandResult) -> CommandResult {
     match answer {
-        Answer::Transaction {
+        CommandResult::Transaction {
             succeeded,
             revision,
             mut answers,
-        } => Answer::Compared {
+        } => CommandResult::Compared {
             succeeded,
             revision,
             current: match answers.pop() {
-                Some(OperationAnswer::Range { mut found, .. }) => found.items.pop(),
+                Some(OperationResult::Range { mut found, .. }) => found.items.pop(),
                 _ => None,
             },
         },

@@ -9,15 +9,15 @@ use crate::node::NodeRef;
 use crate::operations::{self, client, client_outline};
 use crate::world::World;
 use raftwerk_core::{NodeId, Time};
-use raftwerk_wire::groups::groups;
+use raftwerk_wire::partitions::find_partitions;
 use raftwerk_wire::view::{
-    ClientFlight, ClusterView, DiskView, EntryView, Flight, Group, LogView, MessageView, NodeCard,
-    NodeCondition, NodeView, SnapshotView, ViolationView,
+    ClusterView, DiskView, EntryView, InFlightClientMessage, InFlightMessage, LogView, MessageView,
+    NodeCard, NodeCondition, NodeView, PartitionView, SnapshotView, ViolationView,
 };
 
 /// A message between nodes, as a scenario names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PeerFlight {
+pub struct PeerMessage {
     /// The message ID.
     pub id: u64,
     /// The message kind.
@@ -64,10 +64,10 @@ impl World {
 
     /// In-flight messages between nodes, oldest first.
     #[must_use]
-    pub fn peer_flights(&self) -> Vec<PeerFlight> {
+    pub fn peer_messages(&self) -> Vec<PeerMessage> {
         let flights = self.network.in_flight(self.index).into_iter();
         let peers = flights.filter_map(|flight| match (&flight.content, flight.from) {
-            (Content::Peer(message), Endpoint::Node(from)) => Some(PeerFlight {
+            (Content::Peer(message), Endpoint::Node(from)) => Some(PeerMessage {
                 id: flight.id,
                 kind: message.body.name(),
                 from,
@@ -99,14 +99,14 @@ impl World {
         &self,
         after: u64,
         with_fields: impl Fn(u64) -> bool,
-    ) -> (Vec<Flight>, Vec<ClientFlight>) {
+    ) -> (Vec<InFlightMessage>, Vec<InFlightClientMessage>) {
         let mut peers = Vec::new();
         let mut clients = Vec::new();
         let flights = self.network.in_flight(self.index).into_iter();
         for flight in flights.filter(|flight| flight.id > after) {
             let with_fields = with_fields(flight.id);
             match (&flight.content, flight.from, flight.to) {
-                (Content::Peer(message), Endpoint::Node(from), _) => peers.push(Flight {
+                (Content::Peer(message), Endpoint::Node(from), _) => peers.push(InFlightMessage {
                     id: flight.id,
                     from,
                     to: message.to.0,
@@ -127,7 +127,7 @@ impl World {
                     Endpoint::Node(to),
                 ) => {
                     let content = operations::snapshot_transfer(&flight.content, with_fields);
-                    peers.extend(content.map(|content| Flight {
+                    peers.extend(content.map(|content| InFlightMessage {
                         id: flight.id,
                         from,
                         to,
@@ -155,16 +155,16 @@ impl World {
     }
 
     /// The sets of nodes that can reach each other, and whether each has a quorum.
-    fn groups(&self) -> Vec<Group> {
+    fn groups(&self) -> Vec<PartitionView> {
         let nodes: Vec<u64> = (1..=self.setup.nodes).collect();
         let is_running = |id: &u64| self.nodes[*id as usize - 1].condition == NodeCondition::Up;
         let running: Vec<u64> = nodes.iter().copied().filter(is_running).collect();
         let (voters, outgoing) = self.voters();
         let cuts = self.cuts();
-        let mut components = groups(&nodes, &cuts, &voters, &running);
+        let mut components = find_partitions(&nodes, &cuts, &voters, &running);
         if !outgoing.is_empty() {
             // During joint consensus, a group needs both majorities.
-            let old = groups(&nodes, &cuts, &outgoing, &running);
+            let old = find_partitions(&nodes, &cuts, &outgoing, &running);
             for (group, old) in components.iter_mut().zip(old) {
                 group.quorum &= old.quorum;
             }
@@ -190,8 +190,8 @@ fn client_flight(
     client: u64,
     node: u64,
     content: MessageView,
-) -> ClientFlight {
-    ClientFlight {
+) -> InFlightClientMessage {
+    InFlightClientMessage {
         id: flight.id,
         client,
         node,

@@ -4,7 +4,7 @@ use crate::action::Op;
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::Setup;
-use raftwerk_kv::{Answer, KeyValue};
+use raftwerk_kv::{CommandResult, KeyValue};
 use raftwerk_wire::client::ReadMode;
 
 /// The rate of operations that start at a random node instead of the last node contacted.
@@ -127,10 +127,10 @@ impl OperationSource {
     }
 
     /// Remembers the key's value after a write.
-    pub fn on_write(&mut self, op: &Op, answer: &Answer) {
+    pub fn on_write(&mut self, op: &Op, answer: &CommandResult) {
         let seen = match (op, answer) {
-            (Op::Put { value, .. }, Answer::Put { .. }) => value_number(value.as_bytes()),
-            (_, Answer::Compared { current, .. }) => {
+            (Op::Put { value, .. }, CommandResult::Put { .. }) => value_number(value.as_bytes()),
+            (_, CommandResult::Compared { current, .. }) => {
                 current.as_ref().and_then(|item| value_number(&item.value))
             }
             _ => None,

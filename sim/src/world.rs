@@ -402,7 +402,7 @@ impl World {
             let client = client_index as u64 + 1;
             let node = current.node;
             let op = current.op.clone();
-            self.record_action(Action::Ask { client, node, op });
+            self.record_action(Action::Request { client, node, op });
         }
         if let Some((node, request)) = next_request {
             self.send_request(client_index, node, request);

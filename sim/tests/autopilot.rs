@@ -78,8 +78,8 @@ fn spares_are_promoted_only_to_reach_target() {
 #[test]
 fn healing_detects_unreplaced_voter() {
     let mut setup = setup_with_spares();
-    setup.faults.gone = 2;
-    setup.faults.gone_at = 1_000_000;
+    setup.faults.permanent_failure = 2;
+    setup.faults.permanent_failure_at = 1_000_000;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     heal(&mut world);

@@ -1,12 +1,12 @@
 //! Every challenge has a solution that survives being shared, and none solves itself.
 
 use crate::lessons::{file_in, ids_in, play_to_next_stop};
-use raftwerk_sim::scenario::{File, Lesson, LessonStatus, Pace, Verdict};
+use raftwerk_sim::scenario::{Advance, Lesson, LessonStatus, ScenarioFile, Verdict};
 use raftwerk_sim::{Action, History};
 use std::sync::Arc;
 
 /// Challenges with a hidden bug need the `sabotage` feature.
-fn challenges() -> Vec<Arc<File>> {
+fn challenges() -> Vec<Arc<ScenarioFile>> {
     let ids = ids_in("challenges");
     assert_eq!(ids.len(), 8);
     ids.iter()
@@ -36,7 +36,9 @@ fn attempt(lesson: &mut Lesson, history: &mut History, actions: &[&str]) -> Opti
             .act(action, history.now())
             .expect("the action is valid");
     }
-    while verdict(lesson, history).is_none() && lesson.advance(history, u64::MAX) == Pace::Played {}
+    while verdict(lesson, history).is_none() && lesson.advance(history, u64::MAX) == Advance::Played
+    {
+    }
     verdict(lesson, history)
 }
 
@@ -44,13 +46,13 @@ fn attempt(lesson: &mut Lesson, history: &mut History, actions: &[&str]) -> Opti
 fn every_solution_is_accepted_from_a_recording() {
     for file in challenges() {
         let id = &file.id;
-        assert!(file.words.contains_key("de"), "{id}");
+        assert!(file.texts.contains_key("de"), "{id}");
         let (mut solution, mut history) =
             Lesson::begin(Arc::new(file.solution().unwrap())).unwrap();
         while play_to_next_stop(&mut solution, &mut history) {}
         assert_eq!(
             solution.view(&history, "en").status,
-            LessonStatus::Over,
+            LessonStatus::Finished,
             "{id}"
         );
 
@@ -70,7 +72,7 @@ fn no_challenge_solves_itself() {
         let (mut lesson, mut history) = begin(&file.id);
         // More than 30 election timeouts. By then, nothing but heartbeats is left.
         let until = history.now() + 10_000_000;
-        while lesson.advance(&mut history, until) == Pace::Played {}
+        while lesson.advance(&mut history, until) == Advance::Played {}
         let progress = lesson.view(&history, "en").challenge.unwrap();
         assert_eq!(
             (progress.reached, progress.near_miss, progress.verdict),
@@ -154,7 +156,7 @@ fn every_near_miss_is_reported() {
             for step in script.split("; ") {
                 if let Ok(millis) = step.parse::<u64>() {
                     let until = history.now() + millis * 1_000;
-                    while lesson.advance(&mut history, until) == Pace::Played {}
+                    while lesson.advance(&mut history, until) == Advance::Played {}
                 } else {
                     let action = Action::parse(step).unwrap();
                     history.act(action, history.now()).unwrap();

@@ -1,7 +1,9 @@
 //! Rewinding: seeking to a position gives the same result as playing to it, on every branch.
 
 use proptest::prelude::*;
-use raftwerk_sim::{Action, History, Line, Messages, Op, Recording, Sent, Setup};
+use raftwerk_sim::{
+    Action, History, MessageCache, MessageInFlight, Op, RecordedBranch, Recording, Setup,
+};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 
@@ -12,7 +14,7 @@ fn faulty_setup(seed: u64) -> Setup {
     setup.learners = 0;
     setup.autopilot = None;
     setup.faults.max_down = 1;
-    setup.faults.gone = 0;
+    setup.faults.permanent_failure = 0;
     setup.faults.wiped = 0;
     setup
 }
@@ -54,7 +56,7 @@ fn any_action() -> impl Strategy<Value = Action> {
         node().prop_map(Action::ResumeDisk),
         (node(), 0..3_000u64).prop_map(|(node, left)| Action::FillDisk { node, left }),
         node().prop_map(Action::FreeDisk),
-        (node(), 1..3_000_000u32).prop_map(|(node, rate)| Action::RunClock { node, rate }),
+        (node(), 1..3_000_000u32).prop_map(|(node, rate)| Action::SetClockRate { node, rate }),
         (node(), 0..5_000_000u64).prop_map(|(node, by)| Action::JumpClock { node, by }),
         node().prop_map(Action::Isolate),
         node().prop_map(Action::Reconnect),
@@ -86,7 +88,7 @@ fn any_action() -> impl Strategy<Value = Action> {
         (1..400u64).prop_map(Action::Drop),
         (1..400u64).prop_map(Action::Deliver),
         (1..400u64).prop_map(Action::Duplicate),
-        (1..=2u64, node(), op).prop_map(|(client, node, op)| Action::Ask { client, node, op }),
+        (1..=2u64, node(), op).prop_map(|(client, node, op)| Action::Request { client, node, op }),
     ]
 }
 
@@ -285,10 +287,10 @@ fn linear_history(recording: &Recording, mut branch: usize) -> History {
         last = event;
     }
     actions.reverse();
-    let line = Line {
+    let line = RecordedBranch {
         actions,
         end,
-        ..Line::default()
+        ..RecordedBranch::default()
     };
     History::of(&Recording {
         branches: vec![line],
@@ -328,7 +330,7 @@ fn follower_commit_is_caused_by_leader() {
     let now = history.now();
     history
         .act(
-            Action::Ask {
+            Action::Request {
                 client: 1,
                 node: 1,
                 op,
@@ -477,19 +479,19 @@ fn recent_faults_end_at_current_position() {
         history.act(action.clone(), now).unwrap();
         let last = history.recent_faults(5).pop().unwrap();
         assert_eq!(last.position, history.position());
-        assert_eq!(last.what.as_ref(), Some(&action));
-        assert!(action.meaning().is_some());
+        assert_eq!(last.action.as_ref(), Some(&action));
+        assert!(action.explanation().is_some());
     }
     assert_eq!(history.recent_faults(5).len(), 2);
     assert_eq!(history.recent_faults(1).len(), 1);
     history.back();
     let last = history.recent_faults(5).pop().unwrap();
-    assert_eq!(last.what, Some(Action::Clog { from, to }));
+    assert_eq!(last.action, Some(Action::Clog { from, to }));
 }
 
 /// A history at the end of a branch that has its own crash, and all its messages, cached in several
 /// passes.
-fn branch_with_messages() -> (History, Messages) {
+fn branch_with_messages() -> (History, MessageCache) {
     let mut history = History::new(faulty_setup(5));
     play(&mut history, 1_500);
     history.seek(600);
@@ -499,7 +501,7 @@ fn branch_with_messages() -> (History, Messages) {
     });
     assert!(done && history.branch() == 1);
     play(&mut history, 700);
-    let mut messages = Messages::new(&history);
+    let mut messages = MessageCache::new(&history);
     for (from, to) in [(900, 1_000), (300, 700), (0, u64::MAX)] {
         while history.read_messages(&mut messages, from, to, 10) > 0 {}
     }
@@ -515,16 +517,19 @@ fn cached_messages_match_the_stage_view() {
         history.seek(position);
         for flight in history.stage(history.now(), None).flights {
             let known = messages.get(flight.id).expect("the message is cached");
-            let Sent::Peer(cached) = &known.sent else {
+            let MessageInFlight::Peer(cached) = &known.message else {
                 panic!("{known:?} should be a peer message");
             };
-            let identity = |flight: &raftwerk_wire::view::Flight| {
+            let identity = |flight: &raftwerk_wire::view::InFlightMessage| {
                 (flight.from, flight.to, flight.sent, flight.content.clone())
             };
             assert_eq!(identity(cached), identity(&flight));
-            assert!(known.left.is_some_and(|left| left <= position), "{known:?}");
             assert!(
-                known.end.is_none_or(|end| end.event > position),
+                known.sent_in_event.is_some_and(|left| left <= position),
+                "{known:?}"
+            );
+            assert!(
+                known.outcome.is_none_or(|end| end.event > position),
                 "{known:?}"
             );
             seen += 1;
@@ -540,11 +545,11 @@ fn branch_has_only_its_own_messages_and_landmarks() {
     assert!(history.event(last).is_some() && history.event(last + 1).is_none());
     let landmarks = history.landmarks(0);
     for message in messages.all().step_by(17) {
-        history.seek(message.left.expect("the whole branch is cached"));
+        history.seek(message.sent_in_event.expect("the whole branch is cached"));
         let view = history.stage(history.now(), None);
-        let is_in_flight = match &message.sent {
-            Sent::Peer(flight) => view.flights.iter().any(|other| other.id == flight.id),
-            Sent::Client(flight) => view
+        let is_in_flight = match &message.message {
+            MessageInFlight::Peer(flight) => view.flights.iter().any(|other| other.id == flight.id),
+            MessageInFlight::Client(flight) => view
                 .client_flights
                 .iter()
                 .any(|other| other.id == flight.id),

@@ -1,7 +1,8 @@
 //! Lessons end in the same state as their headless scenarios, and each text matches its view.
 
 use raftwerk_sim::scenario::{
-    Directive, Expression, Facts, File, Lesson, LessonStatus, Pace, Player, Step, Trace,
+    Advance, Directive, EvalContext, Expression, Lesson, LessonStatus, Player, ScenarioFile, Step,
+    Trace,
 };
 use raftwerk_sim::{Action, History, World};
 use std::fs;
@@ -15,13 +16,13 @@ fn directory(name: &str) -> std::path::PathBuf {
     root.join("static").join(name)
 }
 
-pub fn file_in(name: &str, id: &str) -> Arc<File> {
+pub fn file_in(name: &str, id: &str) -> Arc<ScenarioFile> {
     let path = directory(name).join(format!("{id}.json"));
     let text = fs::read_to_string(path).expect("the file is readable");
-    Arc::new(File::read(id, &text).unwrap_or_else(|errors| panic!("{}", errors.join("\n"))))
+    Arc::new(ScenarioFile::read(id, &text).unwrap_or_else(|errors| panic!("{}", errors.join("\n"))))
 }
 
-fn file(id: &str) -> Arc<File> {
+fn file(id: &str) -> Arc<ScenarioFile> {
     file_in("scenarios", id)
 }
 
@@ -50,21 +51,21 @@ pub fn play_to_next_stop(lesson: &mut Lesson, history: &mut History) -> bool {
     lesson.perform_task();
     loop {
         match lesson.advance(history, ANY_TIME) {
-            Pace::Played => {}
-            Pace::Stop => return true,
-            Pace::Later => panic!("no event is later than `ANY_TIME`"),
-            Pace::Free => return false,
+            Advance::Played => {}
+            Advance::Stop => return true,
+            Advance::NotDue => panic!("no event is later than `ANY_TIME`"),
+            Advance::Uncontrolled => return false,
         }
     }
 }
 
 fn play_to_end(lesson: &mut Lesson, history: &mut History) {
     while play_to_next_stop(lesson, history) {}
-    assert_eq!(lesson.view(history, "en").status, LessonStatus::Over);
+    assert_eq!(lesson.view(history, "en").status, LessonStatus::Finished);
 }
 
 /// The final hash of a headless run.
-fn headless_hash(file: Arc<File>) -> u64 {
+fn headless_hash(file: Arc<ScenarioFile>) -> u64 {
     let mut world = World::traced(&file.setup().expect("the file was validated"));
     let mut player = Player::new(file);
     loop {
@@ -101,7 +102,7 @@ impl Observations {
         let last = history.recent_events(1).last().map_or(0, |event| event.id);
         for id in self.last + 1..=last {
             self.trace
-                .note(&history.event(id).expect("the event is still stored"));
+                .record(&history.event(id).expect("the event is still stored"));
         }
         self.last = last;
     }
@@ -116,20 +117,22 @@ fn all_steps(steps: &[Step]) -> Vec<&Step> {
 
 /// The current text's claims that do not hold in the current view.
 fn false_claims(
-    file: &File,
+    file: &ScenarioFile,
     lesson: &Lesson,
     history: &History,
     seen: &mut Observations,
 ) -> Vec<String> {
     seen.read(history);
     let view = history.view(history.now());
-    let facts = Facts {
+    let facts = EvalContext {
         view: &view,
         trace: &seen.trace,
     };
-    let said = lesson.said(history).expect("a lesson begins with a text");
+    let said = lesson
+        .caption(history)
+        .expect("a lesson begins with a text");
     let steps = all_steps(&file.steps);
-    let has_caption = |step: &&&Step| step.say.as_ref() == Some(&said.key);
+    let has_caption = |step: &&&Step| step.caption.as_ref() == Some(&said.key);
     let step = steps
         .iter()
         .find(has_caption)
@@ -153,9 +156,9 @@ fn every_caption_matches_the_view() {
             while play_to_next_stop(&mut lesson, &mut history) {
                 failures.extend(false_claims(&file, &lesson, &history, &mut seen));
             }
-            let ways = lesson.view(&history, "en").ways;
+            let ways = lesson.view(&history, "en").forks;
             let Some((name, _)) = ways.first() else { break };
-            lesson.take(&mut history, name).unwrap();
+            lesson.take_fork(&mut history, name).unwrap();
             seen = Observations::default();
         }
     }
@@ -172,18 +175,18 @@ fn next_caption_comes_within_ten_seconds() {
         let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
         let mut playhead = history.now();
         let mut frames = 0;
-        let mut pace = Pace::Played;
-        while pace != Pace::Free {
-            let paced = lesson.reach(&history, playhead, FRAME);
+        let mut pace = Advance::Played;
+        while pace != Advance::Uncontrolled {
+            let paced = lesson.time_after(&history, playhead, FRAME);
             playhead = paced.unwrap_or(playhead + FRAME);
             frames += 1;
-            pace = Pace::Played;
-            while pace == Pace::Played {
+            pace = Advance::Played;
+            while pace == Advance::Played {
                 pace = lesson.advance(&mut history, playhead);
             }
-            if pace == Pace::Stop {
+            if pace == Advance::Stop {
                 if frames > 10 * 60 {
-                    let said = lesson.said(&history).map(|said| &said.key);
+                    let said = lesson.caption(&history).map(|said| &said.key);
                     failures.push(format!("{id}: {} s to {said:?}", frames / 60));
                 }
                 lesson.perform_task();
@@ -200,18 +203,18 @@ fn lessons_show_every_caption_in_order() {
     for id in ids() {
         let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
         let mut last = lesson.view(&history, "en");
-        assert_eq!(last.place.0, 1, "{id}");
+        assert_eq!(last.caption_number.0, 1, "{id}");
         while play_to_next_stop(&mut lesson, &mut history) {
             let view = lesson.view(&history, "en");
-            let new = view.place.0 - last.place.0;
+            let new = view.caption_number.0 - last.caption_number.0;
             assert!(
                 new == 1 || new == 0 && view.task.is_some(),
                 "{id}: {view:?}"
             );
             last = view;
         }
-        assert_eq!(last.place.0, last.place.1, "{id}");
-        assert_eq!(last.status, LessonStatus::Over, "{id}");
+        assert_eq!(last.caption_number.0, last.caption_number.1, "{id}");
+        assert_eq!(last.status, LessonStatus::Finished, "{id}");
         assert!(last.text.contains("Remember: "), "{id}: {}", last.text);
     }
 }
@@ -222,15 +225,15 @@ fn captions_are_tied_to_their_positions() {
     let first = lesson.view(&history, "en");
     assert!(first.text.starts_with("One node must"), "{}", first.text);
     let question = first.question.expect("the lesson starts with a question");
-    assert_eq!((question.chosen, question.right), (None, None));
-    assert_eq!(lesson.advance(&mut history, 0), Pace::Later);
+    assert_eq!((question.chosen, question.correct), (None, None));
+    assert_eq!(lesson.advance(&mut history, 0), Advance::NotDue);
     lesson.choose(&history, 0);
     assert!(play_to_next_stop(&mut lesson, &mut history));
     assert!(play_to_next_stop(&mut lesson, &mut history));
     let won = lesson.view(&history, "en");
     let question = won.question.expect("the question is shown with its answer");
-    assert_eq!((question.chosen, question.right), (Some(0), Some(1)));
-    let why = question.why.expect("a wrong answer has a reason");
+    assert_eq!((question.chosen, question.correct), (Some(0), Some(1)));
+    let why = question.explanation.expect("a wrong answer has a reason");
     assert!(why.starts_with("With two votes each"), "{why}");
     play_to_end(&mut lesson, &mut history);
     assert_eq!(lesson.view(&history, "en").question, None);
@@ -241,7 +244,7 @@ fn captions_are_tied_to_their_positions() {
         (&again.text, &again.status),
         (&first.text, &LessonStatus::Running)
     );
-    assert_eq!(again.question.and_then(|question| question.right), None);
+    assert_eq!(again.question.and_then(|question| question.correct), None);
     assert!(play_to_next_stop(&mut lesson, &mut history));
     assert!(play_to_next_stop(&mut lesson, &mut history));
     assert_eq!(lesson.view(&history, "en").text, won.text);
@@ -255,7 +258,7 @@ fn seeking_does_not_change_a_lesson() {
     let mut rewinds = 0;
     loop {
         lesson.perform_task();
-        if lesson.advance(&mut history, ANY_TIME) == Pace::Free {
+        if lesson.advance(&mut history, ANY_TIME) == Advance::Uncontrolled {
             break;
         }
         if history.position() >= next_rewind {
@@ -265,7 +268,7 @@ fn seeking_does_not_change_a_lesson() {
         }
     }
     assert!(rewinds >= 3, "{rewinds}");
-    assert_eq!(lesson.view(&history, "en").status, LessonStatus::Over);
+    assert_eq!(lesson.view(&history, "en").status, LessonStatus::Finished);
     assert_eq!(history.hash(), headless_hash(file("figure-8")));
 }
 
@@ -274,9 +277,9 @@ fn alternative_branch_starts_at_its_fork() {
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
     play_to_end(&mut lesson, &mut history);
     let main_branch = history.branch();
-    let ways = lesson.view(&history, "en").ways;
+    let ways = lesson.view(&history, "en").forks;
     assert_eq!(ways[0].1, "What if S1 first commits an entry of term 4?");
-    lesson.take(&mut history, "way").unwrap();
+    lesson.take_fork(&mut history, "way").unwrap();
     assert_ne!(history.branch(), main_branch);
     // The question stays, and has another answer here.
     lesson.choose(&history, 1);
@@ -284,10 +287,10 @@ fn alternative_branch_starts_at_its_fork() {
     let view = lesson.view(&history, "en");
     assert!(view.text.contains("has survived"), "{}", view.text);
     let question = view.question.expect("the question is still shown");
-    assert_eq!((question.chosen, question.right), (Some(1), Some(0)));
-    assert!(question.why.is_some());
+    assert_eq!((question.chosen, question.correct), (Some(1), Some(0)));
+    assert!(question.explanation.is_some());
     assert!(
-        lesson.take(&mut history, "way").is_err(),
+        lesson.take_fork(&mut history, "way").is_err(),
         "a fork can be taken only once"
     );
 }
@@ -306,7 +309,7 @@ fn lesson_accepts_equivalent_action() {
     let (mut lesson, mut history) = lesson_awaiting_partition();
     let before = history.position();
     for _ in 0..3 {
-        assert_eq!(lesson.advance(&mut history, ANY_TIME), Pace::Stop);
+        assert_eq!(lesson.advance(&mut history, ANY_TIME), Advance::Stop);
     }
     assert_eq!(history.position(), before);
     // Drawing a line around the other three nodes cuts the same links.
@@ -323,9 +326,12 @@ fn other_action_branches_off_the_lesson() {
     let position = history.position();
     let now = history.now();
     assert!(lesson.is_at_its_end(&history));
-    history.act_aside(Action::Crash(1), now).unwrap();
-    assert!(!lesson.view(&history, "en").here);
-    assert_eq!(lesson.advance(&mut history, ANY_TIME), Pace::Free);
+    history.act_on_new_branch(Action::Crash(1), now).unwrap();
+    assert!(!lesson.view(&history, "en").is_on_branch);
+    assert_eq!(
+        lesson.advance(&mut history, ANY_TIME),
+        Advance::Uncontrolled
+    );
     history.run_until(now + 1_000_000, 10_000);
     history.switch(lesson.branch());
     history.seek(position);
@@ -347,11 +353,11 @@ fn lesson_resumes_at_saved_position() {
     let mut pauses = 0;
     for fork in [None, Some("way")] {
         if let Some(fork) = fork {
-            lesson.take(&mut history, fork).unwrap();
+            lesson.take_fork(&mut history, fork).unwrap();
         }
         loop {
             let pace = lesson.advance(&mut history, ANY_TIME);
-            if pace == Pace::Played {
+            if pace == Advance::Played {
                 continue;
             }
             lesson.choose(&history, 1);
@@ -360,7 +366,7 @@ fn lesson_resumes_at_saved_position() {
                 resumed.view(&resumed_history, "en"),
                 lesson.view(&history, "en")
             );
-            if pace == Pace::Free {
+            if pace == Advance::Uncontrolled {
                 break;
             }
             pauses += 1;
@@ -368,7 +374,7 @@ fn lesson_resumes_at_saved_position() {
                 play_to_end(&mut resumed, &mut resumed_history);
                 assert_eq!(
                     resumed.view(&resumed_history, "en").status,
-                    LessonStatus::Over
+                    LessonStatus::Finished
                 );
             }
             lesson.perform_task();
@@ -383,9 +389,9 @@ fn lesson_resumes_at_saved_position() {
 /// A link stays valid after its lesson is edited, as long as the run stays the same.
 #[test]
 fn edited_lesson_resumes_with_its_answer() {
-    let mut before = File::clone(&file("one-write"));
-    let first = before.steps.iter_mut().find(|step| step.say.is_some());
-    first.expect("the lesson has a caption").say = None;
+    let mut before = ScenarioFile::clone(&file("one-write"));
+    let first = before.steps.iter_mut().find(|step| step.caption.is_some());
+    first.expect("the lesson has a caption").caption = None;
     let (mut lesson, mut history) = Lesson::begin(Arc::new(before)).unwrap();
     while lesson.view(&history, "en").question.is_none() {
         assert!(play_to_next_stop(&mut lesson, &mut history));
@@ -400,7 +406,7 @@ fn edited_lesson_resumes_with_its_answer() {
         (resumed.text, resumed.question),
         (saved.text, saved.question)
     );
-    assert_eq!(resumed.place.0, saved.place.0 + 1);
+    assert_eq!(resumed.caption_number.0, saved.caption_number.0 + 1);
 }
 
 #[test]
@@ -409,7 +415,7 @@ fn overwritten_write_is_reported_as_lost() {
     play_to_end(&mut lesson, &mut history);
     let lost = history.view(history.now()).lost.unwrap();
     assert_eq!((&*lost.entry.text, lost.committed), ("put x=2", false));
-    history.seek(lesson.before(&history));
+    history.seek(lesson.previous_caption(&history));
     assert_eq!(history.view(history.now()).lost, None);
 }
 
@@ -437,7 +443,7 @@ fn german_lessons_run_identically_without_data_loss() {
 fn earlier_editions_still_play() {
     for name in ids_in("scenarios/earlier") {
         let path = directory("scenarios/earlier").join(format!("{name}.json"));
-        let file = File::trusted(&fs::read_to_string(path).unwrap()).unwrap();
+        let file = ScenarioFile::parse_trusted(&fs::read_to_string(path).unwrap()).unwrap();
         let has_mutant = file.broken.is_some() || file.id.ends_with("-bug");
         if has_mutant && !cfg!(feature = "sabotage") {
             continue;

@@ -7,7 +7,7 @@ use raftwerk_sim::{Action, Op, Setup, World};
 /// `volatile_syncs` fsyncs.
 fn power_cut(nodes: u64, volatile_syncs: u32) -> World {
     let mut setup = Setup::playground(nodes, 11);
-    setup.disk.lies = volatile_syncs;
+    setup.disk.volatile_syncs = volatile_syncs;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     let node = world.newest_leader().expect("an election has been won");
@@ -15,7 +15,7 @@ fn power_cut(nodes: u64, volatile_syncs: u32) -> World {
         key: "x".into(),
         value: "1".into(),
     };
-    let request = Action::Ask {
+    let request = Action::Request {
         client: 1,
         node,
         op,

@@ -49,7 +49,10 @@ fn leader_transfers_leadership_on_request() {
     world.act(&transfer(leader, Some(to))).unwrap();
     run(&mut world, 500_000);
     assert_eq!(world.newest_leader(), Some(to));
-    assert!(world.is_quiet(), "the transfer request is resolved");
+    assert!(
+        world.has_no_pending_requests(),
+        "the transfer request is resolved"
+    );
 }
 
 #[test]
@@ -86,7 +89,7 @@ fn members_are_removed_demoted_and_readmitted() {
     let client = 1;
     let node = leader;
     let op = Op::Put { key, value };
-    world.act(&Action::Ask { client, node, op }).unwrap();
+    world.act(&Action::Request { client, node, op }).unwrap();
     run(&mut world, 2_000_000);
     assert_eq!(world.counts().answered, 1);
     heal(&mut world);
@@ -106,8 +109,8 @@ fn random_admin_requests_change_leaders_and_members() {
             pause_min: 100_000,
             pause_max: 600_000,
             transfer: 1,
-            one: 1,
-            many: 1,
+            change_one: 1,
+            change_many: 1,
         };
         assert_eq!(setup.validate(), Ok(()));
         let mut world = World::new(&setup);

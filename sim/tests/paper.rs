@@ -113,7 +113,10 @@ fn a_released_link_with_the_paper_rules_keeps_its_hash() {
 
 /// Plays up to a caption, and returns each log's terms.
 fn terms_at(lesson: &mut Lesson, history: &mut History, caption: &str) -> Vec<String> {
-    while lesson.said(history).is_none_or(|said| said.key != caption) {
+    while lesson
+        .caption(history)
+        .is_none_or(|said| said.key != caption)
+    {
         assert!(play_to_next_stop(lesson, history), "no caption {caption}");
     }
     let terms = |log: Vec<EntryView>| log.iter().map(|entry| entry.term.to_string()).collect();
@@ -147,7 +150,7 @@ fn figure_8_matches_the_paper() {
     ] {
         assert_eq!(terms_at(&mut lesson, &mut history, caption), terms);
     }
-    lesson.take(&mut history, "way").unwrap();
+    lesson.take_fork(&mut history, "way").unwrap();
     let terms = terms_at(&mut lesson, &mut history, "own-term");
     assert_eq!(terms, ["124", "124", "124", "1", "13"]);
 }

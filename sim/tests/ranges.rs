@@ -4,7 +4,7 @@
 use raftwerk_core::{StableHasher, Time};
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Action, Counts, History, Run, Setup};
-use raftwerk_wire::ranges::{LeaderReport, RangeChange, Step};
+use raftwerk_wire::ranges::{LeaderReport, RangeChange, ReconfigureStep};
 use std::hash::{Hash, Hasher};
 
 fn act(cluster: &mut Cluster, event: Event) {
@@ -31,9 +31,9 @@ fn loaded_cluster() -> Cluster {
         let mut setup = Setup::playground(5, seed);
         setup.snapshots.chunk_bytes = 16;
         let mut cluster = Cluster::new(setup, 0);
-        cluster.after_rest(vec![Event::add("r", "a", "g"), Event::Load(1_000_000)]);
+        cluster.act_when_idle(vec![Event::add("r", "a", "g"), Event::Load(1_000_000)]);
         run_until(&mut cluster, |cluster| cluster.totals().written > 200);
-        cluster.after_rest(vec![Event::Load(0)]);
+        cluster.act_when_idle(vec![Event::Load(0)]);
         ticks(&mut cluster, 10);
         cluster
     };
@@ -71,16 +71,16 @@ fn replica_nodes(cluster: &Cluster) -> Vec<u64> {
 #[test]
 fn messages_to_uncreated_replica_are_harmless() {
     let mut cluster = loaded_cluster();
-    cluster.after_rest(vec![move_to_4(), Event::Freeze(4)]);
+    cluster.act_when_idle(vec![move_to_4(), Event::Freeze(4)]);
     run_until(&mut cluster, |cluster| {
         cluster
-            .world(1)
+            .group(1)
             .to_world()
-            .peer_flights()
+            .peer_messages()
             .iter()
             .any(|flight| flight.to == 4)
     });
-    assert!(cluster.world(1).raft(4).is_none());
+    assert!(cluster.group(1).raft(4).is_none());
     cluster.finish().unwrap();
     assert_eq!(replica_nodes(&cluster), [1, 2, 4]);
 }
@@ -92,13 +92,13 @@ fn hard_state_survives_power_cut_during_range_change() {
     let mut votes = 0;
     for delay_ticks in 0..30 {
         let mut cluster = loaded_cluster();
-        cluster.after_rest(vec![Event::add("s", "g", "m"), move_to_4()]);
+        cluster.act_when_idle(vec![Event::add("s", "g", "m"), move_to_4()]);
         run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
         ticks(&mut cluster, delay_ticks);
         let hard_states = |cluster: &Cluster| {
             [1, 2, 3].map(|id| {
                 cluster
-                    .world(2)
+                    .group(2)
                     .raft(id)
                     .map(|raft| raft.view().hard_state_on_disk())
             })
@@ -132,14 +132,14 @@ fn hard_state_survives_power_cut_during_range_change() {
 #[test]
 fn replica_is_destroyed_during_snapshot_transfer() {
     let mut cluster = loaded_cluster();
-    cluster.after_rest(vec![move_to_4()]);
+    cluster.act_when_idle(vec![move_to_4()]);
     run_until(&mut cluster, |cluster| {
-        !cluster.world(1).to_world().chunks().is_empty()
+        !cluster.group(1).to_world().chunks().is_empty()
     });
     ticks(&mut cluster, 3);
     // Chunks queue at the frozen node while the move is cancelled, and arrive when it resumes.
     run_until(&mut cluster, |cluster| {
-        !cluster.world(1).to_world().chunks().is_empty()
+        !cluster.group(1).to_world().chunks().is_empty()
     });
     act(&mut cluster, Event::Freeze(4));
     run_until(&mut cluster, |cluster| {
@@ -147,7 +147,7 @@ fn replica_is_destroyed_during_snapshot_transfer() {
     });
     act(&mut cluster, Event::Start(4));
     run_until(&mut cluster, |cluster| {
-        let store = cluster.world(1).store(4);
+        let store = cluster.group(1).store(4);
         assert!(
             store.is_none_or(|store| store.keys() == 0),
             "the snapshot must not be installed"
@@ -155,14 +155,14 @@ fn replica_is_destroyed_during_snapshot_transfer() {
         store.is_none()
     });
     cluster.finish().unwrap();
-    assert!(cluster.world(1).raft(4).is_none());
+    assert!(cluster.group(1).raft(4).is_none());
     assert_eq!(replica_nodes(&cluster), [1, 2, 3]);
 }
 
 #[test]
 fn write_routed_by_stale_map_reaches_its_range() {
     let mut cluster = loaded_cluster();
-    cluster.after_rest(vec![Event::CutOff(vec![4]), Event::add("s", "g", "m")]);
+    cluster.act_when_idle(vec![Event::CutOff(vec![4]), Event::add("s", "g", "m")]);
     run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
     let before = cluster.totals().misrouted;
     act(
@@ -174,7 +174,7 @@ fn write_routed_by_stale_map_reaches_its_range() {
     );
     cluster.finish().unwrap();
     assert_eq!(cluster.totals().misrouted, before + 1);
-    assert!(cluster.world(2).keys(9).contains(&"hat".to_string()));
+    assert!(cluster.group(2).keys(9).contains(&"hat".to_string()));
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
     let old = cluster.view().report(1).unwrap().replica;
     let name = range.name.clone();
     let from = range.node_of(old).unwrap();
-    cluster.after_rest(vec![
+    cluster.act_when_idle(vec![
         Event::CutOff(vec![from]),
         Event::Change(RangeChange::Move { name, from, to: 4 }),
         Event::Load(0),
@@ -193,7 +193,7 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
         cluster.map().ranges[0].has_retired(old)
     });
     assert_eq!(cluster.view_of(from).map.ranges[0].replicas[0].id, old);
-    assert!(cluster.world(1).raft(old).is_some());
+    assert!(cluster.group(1).raft(old).is_some());
     let key = "cat".to_string();
     act(&mut cluster, Event::Write { node: from, key });
     run_until(&mut cluster, |cluster| cluster.receipt("cat").is_some());
@@ -205,15 +205,15 @@ fn range_uses_up_to_31_replica_ids() {
     let mut setup = Setup::playground(4, 1);
     setup.has_more_ids = true;
     let mut cluster = Cluster::new(setup, 0);
-    cluster.after_rest(vec![Event::add("r", "a", "g"), Event::Load(200_000)]);
+    cluster.act_when_idle(vec![Event::add("r", "a", "g"), Event::Load(200_000)]);
     for to in (0..28).map(|round| (round + 3) % 4 + 1) {
         let name = "r".into();
         let from = to % 4 + 1;
-        cluster.after_rest(vec![Event::Change(RangeChange::Move { name, from, to })]);
+        cluster.act_when_idle(vec![Event::Change(RangeChange::Move { name, from, to })]);
     }
     cluster.finish().unwrap();
-    assert_eq!(cluster.map().ranges[0].target(), [29, 30, 31]);
-    cluster.after_rest(vec![Event::Change(RangeChange::Move {
+    assert_eq!(cluster.map().ranges[0].target_voters(), [29, 30, 31]);
+    cluster.act_when_idle(vec![Event::Change(RangeChange::Move {
         name: "r".into(),
         from: 1,
         to: 4,
@@ -226,7 +226,7 @@ fn range_uses_up_to_31_replica_ids() {
 fn new_range_does_not_hide_concurrent_write() {
     let mut cluster = loaded_cluster();
     let node = cluster.view().leader.unwrap();
-    cluster.after_rest(vec![
+    cluster.act_when_idle(vec![
         Event::Write {
             node,
             key: "hat".into(),
@@ -242,9 +242,9 @@ fn new_range_does_not_hide_concurrent_write() {
 fn members_change_during_a_move() {
     for leaving_node in 1..=5 {
         let mut cluster = loaded_cluster();
-        cluster.after_rest(vec![move_to_4(), Event::Load(200_000)]);
+        cluster.act_when_idle(vec![move_to_4(), Event::Load(200_000)]);
         run_until(&mut cluster, |cluster| {
-            !cluster.world(1).members().learners.is_empty()
+            !cluster.group(1).members().learners.is_empty()
         });
         act(&mut cluster, Event::Stop(leaving_node));
         act(&mut cluster, Event::Join);
@@ -264,7 +264,7 @@ fn members_change_during_a_move() {
 #[test]
 fn range_without_quorum_is_not_moved() {
     let mut cluster = loaded_cluster();
-    cluster.after_rest(vec![Event::Crash(1), Event::Crash(2)]);
+    cluster.act_when_idle(vec![Event::Crash(1), Event::Crash(2)]);
     ticks(&mut cluster, 400);
     assert_eq!(
         (replica_nodes(&cluster), cluster.nodes().count()),
@@ -276,14 +276,14 @@ fn range_without_quorum_is_not_moved() {
 #[test]
 fn majority_healing_keeps_quorum_of_unstarted_range() {
     let mut cluster = Cluster::new(Setup::playground(7, 1), 0);
-    cluster.after_rest(vec![Event::add("r", "a", "g")]);
+    cluster.act_when_idle(vec![Event::add("r", "a", "g")]);
     run_until(&mut cluster, |cluster| !cluster.map().ranges.is_empty());
     let replica_nodes = replica_nodes(&cluster);
     for node in &replica_nodes {
         act(&mut cluster, Event::Crash(*node));
     }
     // The group itself knows no membership yet, so it would accept any loss.
-    assert!(cluster.world(1).has_quorum_without(&[1, 2, 3]));
+    assert!(cluster.group(1).has_quorum_without(&[1, 2, 3]));
     let down = cluster.heal_majority();
     assert_eq!(
         replica_nodes
@@ -292,7 +292,7 @@ fn majority_healing_keeps_quorum_of_unstarted_range() {
             .count(),
         1
     );
-    run_until(&mut cluster, |cluster| cluster.world(1).committed() > 0);
+    run_until(&mut cluster, |cluster| cluster.group(1).committed() > 0);
 }
 
 #[test]
@@ -308,7 +308,7 @@ fn failed_transfer_is_retried_after_target_responds() {
         })
         .unwrap();
     let request = world
-        .peer_flights()
+        .peer_messages()
         .into_iter()
         .find(|flight| flight.kind == "TimeoutNow");
     world.act(&Action::Drop(request.unwrap().id)).unwrap();
@@ -318,7 +318,7 @@ fn failed_transfer_is_retried_after_target_responds() {
             .filter(|raft| raft.view().transfer().is_none())?;
         view.next_step(&LeaderReport::of(1, 1, raft, world.store(1)?)?)
     };
-    assert!((0..1_000).any(|_| world.step() && step(&world) == Some(Step::Transfer(2))));
+    assert!((0..1_000).any(|_| world.step() && step(&world) == Some(ReconfigureStep::Transfer(2))));
     world
         .act(&Action::Transfer {
             node: 1,
@@ -331,13 +331,13 @@ fn failed_transfer_is_retried_after_target_responds() {
 #[test]
 fn split_survives_power_cut_at_any_time() {
     let mut start = loaded_cluster();
-    start.after_rest(vec![split(), Event::Load(500_000)]);
-    run_until(&mut start, |cluster| cluster.map().hand_over.is_some());
-    while start.map().hand_over.is_some() {
+    start.act_when_idle(vec![split(), Event::Load(500_000)]);
+    run_until(&mut start, |cluster| cluster.map().migration.is_some());
+    while start.map().migration.is_some() {
         let mut cluster = start.clone();
         (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
         cluster.finish().unwrap();
-        assert!(cluster.world(2).keys(99).contains(&"a7".to_string()));
+        assert!(cluster.group(2).keys(99).contains(&"a7".to_string()));
         ticks(&mut start, 3);
     }
 }
@@ -345,7 +345,7 @@ fn split_survives_power_cut_at_any_time() {
 #[test]
 fn each_group_replays_as_its_own_run() {
     let mut cluster = loaded_cluster();
-    cluster.after_rest(vec![split(), move_to_4(), Event::Join, Event::Crash(1)]);
+    cluster.act_when_idle(vec![split(), move_to_4(), Event::Join, Event::Crash(1)]);
     cluster.finish().unwrap();
     for group in [0, 1, 2] {
         assert_replays(&cluster.run_of(group), &cluster, group);
@@ -356,9 +356,9 @@ fn each_group_replays_as_its_own_run() {
 #[test]
 fn main_run_fits_in_link_after_many_map_changes() {
     let mut cluster = Cluster::playground(3, 4);
-    cluster.after_rest(vec![Event::Load(0), Event::Join, Event::Join]);
-    cluster.after_rest(vec![Event::Change(RangeChange::Drain { node: 1 })]);
-    cluster.after_rest(vec![Event::Crash(2)]);
+    cluster.act_when_idle(vec![Event::Load(0), Event::Join, Event::Join]);
+    cluster.act_when_idle(vec![Event::Change(RangeChange::Drain { node: 1 })]);
+    cluster.act_when_idle(vec![Event::Crash(2)]);
     cluster.finish().unwrap();
     let run = cluster.run_of(0);
     let maps = cluster.map().generation;
@@ -379,7 +379,7 @@ fn main_run_fits_in_link_after_many_map_changes() {
 #[track_caller]
 fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
     let history = History::of_run(run);
-    let original = cluster.world(group).to_world();
+    let original = cluster.group(group).to_world();
     let worlds = [(history.world(), 0), (&original, cluster.now() - run.until)];
     for id in 1..=original.setup().nodes {
         let [replayed, expected] = worlds.map(|(world, start)| {
@@ -400,7 +400,7 @@ fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
     let [replayed, expected] = worlds.map(|(world, start)| {
         let messages = world.messages().map(|(.., message)| hash(message));
         let operations = (1..=world.setup().clients).filter_map(|id| world.last_operation(id));
-        let operations = operations.map(|op| (op.started - start, op.ended - start, &op.ending));
+        let operations = operations.map(|op| (op.started - start, op.ended - start, &op.outcome));
         let counts = Counts {
             events: 0,
             ..world.counts()
@@ -433,7 +433,7 @@ fn machine_faults_affect_all_its_groups() {
             act(&mut cluster, Event::Machine(fault));
         }
         ticks(&mut cluster, 10);
-        let committed = |cluster: &Cluster| [0, 1, 2].map(|group| cluster.world(group).committed());
+        let committed = |cluster: &Cluster| [0, 1, 2].map(|group| cluster.group(group).committed());
         let before = committed(&cluster);
         ticks(&mut cluster, 200);
         assert_eq!(committed(&cluster), before);

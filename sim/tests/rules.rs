@@ -5,12 +5,12 @@
 
 use crate::lessons::{file_in, ids_in, play_to_next_stop};
 use raftwerk_core::Rule;
-use raftwerk_sim::scenario::{File, Lesson, LessonStatus, Source};
+use raftwerk_sim::scenario::{Lesson, LessonStatus, ScenarioFile, Source};
 use raftwerk_sim::{History, SAFETY_CHECKS};
 use std::path::Path;
 use std::sync::Arc;
 
-fn rules() -> Vec<Arc<File>> {
+fn rules() -> Vec<Arc<ScenarioFile>> {
     let ids = ids_in("rules");
     assert_eq!(ids.len(), 14);
     ids.iter().map(|id| file_in("rules", id)).collect()
@@ -18,15 +18,15 @@ fn rules() -> Vec<Arc<File>> {
 
 /// Plays a run to its end, which verifies its captions' claims. Also returns the number of
 /// captions.
-fn play(file: Arc<File>) -> (History, usize) {
+fn play(file: Arc<ScenarioFile>) -> (History, usize) {
     let (mut lesson, mut history) = Lesson::begin(file).expect("the lesson starts");
     let first = lesson.view(&history, "en");
-    assert_eq!(first.place.0, 1, "{}", first.id);
+    assert_eq!(first.caption_number.0, 1, "{}", first.id);
     assert_eq!(history.world().violation(), None, "{}", first.id);
     while play_to_next_stop(&mut lesson, &mut history) {}
     let last = lesson.view(&history, "en");
-    assert_eq!(last.status, LessonStatus::Over, "{}", last.id);
-    (history, last.place.1)
+    assert_eq!(last.status, LessonStatus::Finished, "{}", last.id);
+    (history, last.caption_number.1)
 }
 
 #[test]
@@ -52,9 +52,9 @@ fn each_mutant_violates_safety_in_a_short_run() {
 #[test]
 fn the_same_run_is_safe_without_the_mutant() {
     for file in rules() {
-        let without_mutant = file.with_its_rule().expect("the file was validated");
+        let without_mutant = file.without_mutant().expect("the file was validated");
         let (history, _) = play(Arc::new(without_mutant));
-        assert_eq!(history.setup().switched_off(), None);
+        assert_eq!(history.setup().describe_mutant(), None);
         assert_eq!(history.world().violation(), None, "{}", file.id);
     }
 }

@@ -29,7 +29,7 @@ fn write(world: &mut World, node: u64, count: u64) {
         let op = Op::Put { key, value };
         let client = 1;
         world
-            .act(&Action::Ask { client, node, op })
+            .act(&Action::Request { client, node, op })
             .expect("the action is valid");
         run(world, 200_000);
         assert!(world.is_idle(1) && !world.last_had_no_response(1));

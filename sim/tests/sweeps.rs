@@ -15,7 +15,7 @@ fn x6_random_runs_inject_every_fault_class() {
     for seed in 0..400 {
         all.add(&random_run(seed, 6_000).injected());
     }
-    for (class, count) in all.each() {
+    for (class, count) in all.by_class() {
         assert!(count > 0, "{class} was never injected");
     }
 }

@@ -2,7 +2,7 @@
 
 use raftwerk_sim::{Action, Op, Setup, World};
 use raftwerk_wire::client::ReadMode;
-use raftwerk_wire::view::{ClientFlight, ClusterView};
+use raftwerk_wire::view::{ClusterView, InFlightClientMessage};
 
 fn stable_cluster(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
@@ -12,7 +12,7 @@ fn stable_cluster(nodes: u64) -> (World, u64) {
 }
 
 fn send_request(world: &mut World, node: u64, op: Op) {
-    let action = Action::Ask {
+    let action = Action::Request {
         client: 1,
         node,
         op,
@@ -31,15 +31,15 @@ fn view(world: &World) -> ClusterView {
     world.view(world.now())
 }
 
-fn field<'a>(flight: &'a ClientFlight, name: &str) -> Option<&'a str> {
+fn field<'a>(flight: &'a InFlightClientMessage, name: &str) -> Option<&'a str> {
     let fields = &flight.content.fields;
     let found = fields.iter().find(|(field, _)| field == name);
     found.map(|(_, value)| value.as_str())
 }
 
 /// Every message between client 1 and the nodes until the client is idle, in send order.
-fn until_idle(world: &mut World) -> Vec<ClientFlight> {
-    let mut seen: Vec<ClientFlight> = Vec::new();
+fn until_idle(world: &mut World) -> Vec<InFlightClientMessage> {
+    let mut seen: Vec<InFlightClientMessage> = Vec::new();
     loop {
         for flight in view(world).client_flights {
             if seen.iter().all(|known| known.id != flight.id) {

@@ -2,7 +2,7 @@
 //! clients get responses, and a healed cluster works.
 
 use crate::random_run;
-use raftwerk_sim::{Action, Op, Setup, World, hash_trail, hash_trail_digest, heal};
+use raftwerk_sim::{Action, Op, Setup, World, heal, state_hashes, state_hashes_digest};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{ClusterView, NodeCondition, OperationView};
 
@@ -44,7 +44,7 @@ fn get(key: &str, mode: ReadMode) -> Op {
 /// Runs an operation of client 1 to its end.
 fn send_request(world: &mut World, node: u64, op: Op) -> OperationView {
     world
-        .act(&Action::Ask {
+        .act(&Action::Request {
             client: 1,
             node,
             op,
@@ -61,18 +61,18 @@ fn send_request(world: &mut World, node: u64, op: Op) -> OperationView {
 #[test]
 fn same_seed_gives_same_run() {
     for seed in 0..10 {
-        let trail = hash_trail(seed, 2_000);
-        assert_eq!(trail, hash_trail(seed, 2_000));
-        assert_ne!(trail, hash_trail(seed + 1, 2_000));
+        let trail = state_hashes(seed, 2_000);
+        assert_eq!(trail, state_hashes(seed, 2_000));
+        assert_ne!(trail, state_hashes(seed + 1, 2_000));
         assert!(trail.windows(2).all(|pair| pair[0] != pair[1]));
     }
-    assert_eq!(hash_trail_digest(1, 500), hash_trail_digest(1, 500));
+    assert_eq!(state_hashes_digest(1, 500), state_hashes_digest(1, 500));
 }
 
 /// Run links and saved runs store state hashes, so these hashes must not change.
 #[test]
 fn random_runs_keep_their_hashes_from_e3c4c09() {
-    let all = (0..20).fold(0, |all, seed| all ^ hash_trail_digest(seed, 5_000));
+    let all = (0..20).fold(0, |all, seed| all ^ state_hashes_digest(seed, 5_000));
     assert_eq!(all, 0x1572_6acc_b903_f0e4);
 }
 
@@ -133,7 +133,7 @@ fn clients_write_and_read_through_any_node() {
 #[test]
 fn invalid_actions_change_nothing() {
     let (mut world, leader) = stable_cluster(3);
-    let action = Action::Ask {
+    let action = Action::Request {
         client: 1,
         node: leader,
         op: put("x", "1"),
@@ -148,7 +148,7 @@ fn invalid_actions_change_nothing() {
     assert_eq!(message, "There is no S4; the nodes are S1 to S3.");
     let message = world.act(&Action::Restart(leader)).unwrap_err().to_string();
     assert_eq!(message, format!("S{leader} has not crashed."));
-    let action = Action::Ask {
+    let action = Action::Request {
         client: 2,
         node: 1,
         op: put("", "1"),
@@ -199,7 +199,7 @@ fn crash_loses_only_unsynced_writes() {
     setup.disk.sync_max = 50_000;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
-    let action = Action::Ask {
+    let action = Action::Request {
         client: 1,
         node: 1,
         op: put("x", "1"),
@@ -276,7 +276,7 @@ fn one_way_cut_blocks_one_direction() {
         world.step();
         let shown = view(&world);
         let crosses_cut =
-            |flight: &&raftwerk_wire::view::Flight| (flight.from, flight.to) == (1, 2);
+            |flight: &&raftwerk_wire::view::InFlightMessage| (flight.from, flight.to) == (1, 2);
         assert!(
             shown
                 .flights

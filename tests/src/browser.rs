@@ -1,7 +1,7 @@
 //! A separate browser session for each test.
 //!
 //! [`Browser::open`] starts with an empty profile, so tests share no storage. Console output is
-//! collected from the start, and [`Browser::must_be_quiet`] fails on any error.
+//! collected from the start, and [`Browser::ensure_no_console_errors`] fails on any error.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use fantoccini::{Client, ClientBuilder, Locator};
 use hyper_util::client::legacy::connect::HttpConnector;
 use serde_json::{Value, json};
 
-use crate::driver::{Driver, Extra};
+use crate::driver::{Driver, VendorCommand};
 use crate::input;
 use crate::wait::until;
 
@@ -29,7 +29,7 @@ pub struct Viewport {
 
 impl Viewport {
     /// A laptop.
-    pub const DESK: Self = Self {
+    pub const DESKTOP: Self = Self {
         width: 1440,
         height: 900,
         mobile: false,
@@ -132,7 +132,7 @@ impl Browser {
         let body = json!({"cmd": command, "params": params});
         let sent = self
             .client
-            .issue_cmd(Extra {
+            .issue_cmd(VendorCommand {
                 path: "goog/cdp/execute",
                 body,
             })
@@ -198,26 +198,26 @@ impl Browser {
         .await
     }
 
-    /// Presses a key or a chord: `a`, `Space`, `ArrowLeft`, `Control+Shift+z`.
+    /// Presses a key or a chord: `a`, `SpaceStatus`, `ArrowLeft`, `Control+Shift+z`.
     pub async fn press(&self, keys: &str) -> Result<()> {
         self.perform(input::chord(keys)?).await
     }
 
     /// Clicks the center of the element with real pointer events.
     pub async fn click(&self, css: &str) -> Result<()> {
-        let middle = self.middle(css).await?;
+        let middle = self.center(css).await?;
         self.perform(input::mouse_path(&[middle])?).await
     }
 
     /// Taps the center of the element.
     pub async fn tap(&self, css: &str) -> Result<()> {
-        let middle = self.middle(css).await?;
+        let middle = self.center(css).await?;
         self.perform(input::finger_path(&[middle])?).await
     }
 
     /// Moves the mouse to the center of the element.
     pub async fn hover(&self, css: &str) -> Result<()> {
-        let middle = self.middle(css).await?;
+        let middle = self.center(css).await?;
         self.perform(input::hover(middle)).await
     }
 
@@ -233,7 +233,7 @@ impl Browser {
     }
 
     /// Scrolls the element into view and returns the viewport coordinates of its center.
-    pub async fn middle(&self, css: &str) -> Result<(f64, f64)> {
+    pub async fn center(&self, css: &str) -> Result<(f64, f64)> {
         let element = self.find(css).await?;
         let script = "const e = arguments[0]; e.scrollIntoView({block: 'nearest'}); \
                       const r = e.getBoundingClientRect(); \
@@ -268,7 +268,7 @@ impl Browser {
         let body = json!({"type": "browser"});
         let new = self
             .client
-            .issue_cmd(Extra {
+            .issue_cmd(VendorCommand {
                 path: "se/log",
                 body,
             })
@@ -284,7 +284,7 @@ impl Browser {
     }
 
     /// Fails if the console shows an error, such as a failed load or an uncaught exception.
-    pub async fn must_be_quiet(&mut self) -> Result<()> {
+    pub async fn ensure_no_console_errors(&mut self) -> Result<()> {
         let lines = self.console().await?;
         let errors: Vec<&str> = lines
             .iter()

@@ -43,7 +43,7 @@ impl Driver {
         command.arg("--port=0").env("TMPDIR", dir.path());
         let mut process = Process::start(command, &dir.path().join("driver.log"))?;
         let port = until("chromedriver to report its port", async || {
-            process.must_run()?;
+            process.ensure_running()?;
             Ok(parse_port(&process.output()))
         })
         .await?;
@@ -131,14 +131,14 @@ fn find_program(variable: &str, names: &[&str]) -> Result<PathBuf> {
 
 /// A non-standard chromedriver command: a POST under the session's URL.
 #[derive(Debug)]
-pub(crate) struct Extra {
+pub(crate) struct VendorCommand {
     /// The path, relative to the session's URL.
     pub(crate) path: &'static str,
     /// The request body.
     pub(crate) body: Value,
 }
 
-impl WebDriverCompatibleCommand for Extra {
+impl WebDriverCompatibleCommand for VendorCommand {
     fn endpoint(&self, base: &Url, session: Option<&str>) -> Result<Url, ParseError> {
         base.join(&format!(
             "session/{}/{}",

@@ -15,7 +15,7 @@ use server::{Request, Response, Server};
 
 /// A fault to inject into the file server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Flaw {
+pub enum ServerFault {
     /// No fault.
     None,
     /// Files with this suffix return 404.
@@ -34,17 +34,17 @@ pub struct FileServer {
 struct Site {
     dir: PathBuf,
     prefix: String,
-    flaw: Flaw,
+    flaw: ServerFault,
 }
 
 impl FileServer {
     /// Serves a directory at `/` on a free port.
     pub fn start(dir: &Path) -> Result<Self> {
-        Self::start_at(dir, "/", Flaw::None)
+        Self::start_at(dir, "/", ServerFault::None)
     }
 
     /// Serves a directory under a path prefix such as `/a/b/`.
-    pub fn start_at(dir: &Path, prefix: &str, flaw: Flaw) -> Result<Self> {
+    pub fn start_at(dir: &Path, prefix: &str, flaw: ServerFault) -> Result<Self> {
         let index = dir.join("index.html");
         index.metadata().with_context(|| {
             format!(
@@ -76,8 +76,8 @@ impl Site {
     fn find(&self, request: &Request) -> Option<Response> {
         let name = request.path.strip_prefix(&self.prefix)?;
         match self.flaw {
-            Flaw::Missing(suffix) if name.ends_with(suffix) => None,
-            Flaw::Garbled(suffix) if name.ends_with(suffix) => Some(Response {
+            ServerFault::Missing(suffix) if name.ends_with(suffix) => None,
+            ServerFault::Garbled(suffix) if name.ends_with(suffix) => Some(Response {
                 body: b"not what you wanted".to_vec(),
                 ..Response::file(&self.dir, name, false)?
             }),
@@ -111,7 +111,7 @@ mod tests {
         std::fs::write(dir.path().join("index.html"), "the page").unwrap();
         std::fs::write(dir.path().join("a.wasm"), "plain").unwrap();
         std::fs::write(dir.path().join("a.wasm.gz"), "small").unwrap();
-        let server = FileServer::start_at(dir.path(), "/sub/", Flaw::None).unwrap();
+        let server = FileServer::start_at(dir.path(), "/sub/", ServerFault::None).unwrap();
         assert!(get(&server, "/sub/", "").ends_with("the page"));
         assert!(get(&server, "/sub/?seed=1", "").ends_with("the page"));
         let wasm = get(&server, "/sub/a.wasm", "");

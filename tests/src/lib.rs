@@ -13,10 +13,10 @@ mod server;
 mod wait;
 
 pub use browser::{Browser, ConsoleLine, Viewport};
-pub use files::{FileServer, Flaw};
+pub use files::{FileServer, ServerFault};
 pub use raftwerk_launcher::{Process, Signal, free_port};
 pub use server::{Raftwerk, binary, cluster};
-pub use wait::{BOUND, until, until_true};
+pub use wait::{WAIT_TIMEOUT, until, until_true};
 
 use std::path::{Path, PathBuf};
 

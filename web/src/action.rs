@@ -3,21 +3,21 @@
 //! Components never change anything themselves; they emit an [`Action`], and the app alone
 //! carries it out, on the playground's history or on the live cluster.
 
+use crate::display_mode::DisplayMode;
 use crate::export::Export;
 use crate::live::replay::file::Contents;
-use crate::screen::Screen;
 use raftwerk_core::Switches;
 use raftwerk_sim::{Action as SimAction, Op};
 
 /// Shown when a change to a real cluster is requested while changes are locked.
-pub const LOCKED: &str = "Changes are locked. Press Unlock changes in the top bar.";
+pub const LOCKED_MESSAGE: &str = "Changes are locked. Press Unlock changes in the top bar.";
 
 /// Shown when it is requested at a moment of the past.
-pub const ONLY_NOW: &str = "History is read-only. Select Back to now to make changes.";
+pub const READ_ONLY_IN_PAST: &str = "History is read-only. Select Back to now to make changes.";
 
 /// The faults that a cluster supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Faults {
+pub enum FaultSupport {
     /// A production cluster, a recording or a single range.
     None,
     /// Nodes started with `--enable-chaos`. Without a supervisor, nothing controls their processes.
@@ -27,18 +27,21 @@ pub enum Faults {
     All,
 }
 
-impl Faults {
+impl FaultSupport {
     /// Why the action cannot work on this cluster, if it cannot.
     #[must_use]
     pub fn rejects(self, action: &Action) -> Option<&'static str> {
         use SimAction::{Crash, Freeze, Restart, Thaw};
         match (self, action) {
-            (Faults::None, Action::Do(_) | Action::Pick(Some(_))) => Some(
-                "Test requests and faults require --enable-chaos and the main range. To edit keys, use Data.",
-            ),
-            (Faults::Network, Action::Do(Crash(_) | Restart(_) | Freeze(_) | Thaw(_))) => {
-                Some("Only raftwerk play can stop and start node processes.")
+            (FaultSupport::None, Action::Intervene(_) | Action::PickPartitionSide(Some(_))) => {
+                Some(
+                    "Test requests and faults require --enable-chaos and the main range. To edit keys, use Data.",
+                )
             }
+            (
+                FaultSupport::Network,
+                Action::Intervene(Crash(_) | Restart(_) | Freeze(_) | Thaw(_)),
+            ) => Some("Only raftwerk play can stop and start node processes."),
             _ => None,
         }
     }
@@ -72,7 +75,7 @@ pub enum ReplayAction {
     /// Replay the election that was won at this position.
     Election(u64),
     /// Show the last replay again.
-    Again,
+    Repeat,
     /// Open the recorded failover that comes with the web UI.
     Example,
     Close,
@@ -118,15 +121,15 @@ pub enum Theme {
 
 /// What a reader does with lessons.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Course {
+pub enum LessonCommand {
     /// Begin one, by its name.
-    Begin(String),
+    Start(String),
     /// Choose an answer.
-    Choose(usize),
+    ChooseAnswer(usize),
     /// Take another way, by its name.
-    Way(String),
+    TakeFork(String),
     /// Go on; what it asks for is done.
-    On,
+    Continue,
     /// Play fast up to the next text.
     Skip,
     /// Back to the previous text.
@@ -143,7 +146,7 @@ pub enum Action {
     /// Playground or live.
     Mode(Mode),
     /// Another page of the top bar.
-    Visit(crate::page::Page),
+    OpenPage(crate::page::Page),
     /// Another language, by its code.
     Language(&'static str),
     /// Play or pause.
@@ -173,11 +176,11 @@ pub enum Action {
     /// Speed by notch; 0 is the default of 1:40.
     Speed(i32),
     /// Whether quiet time runs faster.
-    QuietSkip(bool),
+    SkipIdle(bool),
     /// Look at something.
     Select(Selection),
     /// Intervene in the cluster.
-    Do(SimAction),
+    Intervene(SimAction),
     /// Begin a new run.
     NewRun {
         /// How many nodes.
@@ -188,15 +191,15 @@ pub enum Action {
         clients: u64,
     },
     /// Something about lessons.
-    Lesson(Course),
+    Lesson(LessonCommand),
     /// Play the run shown again, with every rule in force.
-    KeepRules,
+    ReplayWithAllRules,
     /// Begin the run again with other optional rules.
-    Switches(Switches),
+    SetRules(Switches),
     /// Begin the run again with disks that lie about sync (true) or honest ones.
-    Lies(bool),
+    SetVolatileSyncs(bool),
     /// Begin the run again with leaders that keep so many voters by themselves, or do not.
-    Autopilot(Option<u64>),
+    SetAutopilot(Option<u64>),
     /// Unlock (true) or lock changes to the live cluster.
     Unlock(bool),
     /// Unlock changes, and perform those that are waiting for confirmation.
@@ -208,20 +211,20 @@ pub enum Action {
     /// Open the inspector.
     Inspect,
     /// Put a node elsewhere on the stage: as parts of its width and height.
-    Place {
+    MoveNode {
         /// Which.
         node: u64,
         /// Where to.
         at: (f64, f64),
     },
     /// Put every node back on the ring.
-    Ring,
+    ResetLayout,
     /// Drag nodes to other places (true) or draw with the pointer.
     MoveTool(bool),
     /// Light or dark.
     Theme(Theme),
     /// Whether single letters are keys.
-    Letters(bool),
+    SetCharacterKeys(bool),
     /// Open or close the space-time diagram.
     SpaceTime,
     /// Open or close the screen of ranges.
@@ -229,21 +232,21 @@ pub enum Action {
     /// Go to a page of Live.
     LivePage(LivePage),
     /// Show a folder or a key on the page Data.
-    Browse(crate::data::Spot),
+    Browse(crate::data::DataLocation),
     /// Do something to the cluster with ranges.
-    Cluster(raftwerk_sim::ranges::Event),
+    ChangeRanges(raftwerk_sim::ranges::Event),
     /// Begin the simulated one again.
     NewCluster,
     /// Put the Raft group of this name on the stage.
-    Group(String),
+    ShowGroup(String),
     /// Draw for a room, or end that.
-    Show(Screen),
+    SetDisplayMode(DisplayMode),
     /// Take something out of the page.
     Export(Export),
     /// Open or close the list of keys.
     ShowHelp(bool),
     /// Choose the nodes on one side of a partition, in ascending order. `None` stops choosing.
-    Pick(Option<Vec<u64>>),
+    PickPartitionSide(Option<Vec<u64>>),
     /// Leave whatever is open, then clear the selection.
     Escape,
     /// Open or close the panel about links and files.
@@ -265,8 +268,11 @@ impl Action {
     #[must_use]
     pub fn changes_cluster(&self) -> bool {
         match self {
-            Action::Do(SimAction::Ask { op, .. }) => !matches!(op, Op::Get { .. }),
-            _ => matches!(self, Action::Do(_) | Action::Cluster(_) | Action::StartLoad),
+            Action::Intervene(SimAction::Request { op, .. }) => !matches!(op, Op::Get { .. }),
+            _ => matches!(
+                self,
+                Action::Intervene(_) | Action::ChangeRanges(_) | Action::StartLoad
+            ),
         }
     }
 }

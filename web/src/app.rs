@@ -3,37 +3,38 @@
 //! Each module defines its part of the state, and `views` renders it. The app renders when an event
 //! happens or the user acts; animation belongs to the frame loop.
 
-mod act;
+mod callbacks;
+mod execute;
 mod export;
 mod feed;
 mod keyboard;
+mod links;
 mod lock;
 mod overlays;
 mod panels;
-mod parts;
-mod place;
 mod preferences;
 mod ranges;
 mod replay;
 mod router;
 mod rules;
+mod shared_parts;
 mod spacetime;
 mod stage;
 mod views;
-mod wires;
 
 pub use panels::focus;
 
-use crate::action::{Action, Faults};
-use crate::address::{self, Place};
+use crate::action::{Action, FaultSupport};
 use crate::cluster::{Capabilities, Cluster};
+use crate::debug_api;
 use crate::driver::{Driver, Undo};
-use crate::files::{self, Read};
-use crate::frame::{self, Shared};
-use crate::hooks;
+use crate::files::{self, OpenResult};
+use crate::frame_loop::{self, Shared};
 use crate::host::{self, Host};
 use crate::live::replay::{AtEnd, Replay, ReplayError};
 use crate::page::Page;
+use crate::url_state::{self, UrlState};
+use callbacks::Callbacks;
 use feed::Feed;
 use gloo_timers::callback::Interval;
 use lock::Lock;
@@ -47,7 +48,6 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use views::ConsoleState;
 use web_sys::KeyboardEvent;
-use wires::Wires;
 use yew::prelude::*;
 
 /// What happens to the app.
@@ -55,9 +55,9 @@ pub enum Msg {
     /// A person asks for something.
     Act(Action),
     /// An event happened, or the live picture changed.
-    Moved,
+    ClusterChanged,
     /// The live source has news.
-    LiveNews,
+    LiveStatusChanged,
     /// A key.
     Key(KeyboardEvent),
     /// Another panel.
@@ -65,32 +65,32 @@ pub enum Msg {
     /// The settings open or close.
     Settings(bool),
     /// Reduced motion, by the system or by the person.
-    Calm(bool),
+    ReducedMotion(bool),
     /// The window has become as narrow as a phone, or wider.
     Narrow(bool),
     /// The wall is dark, or not.
-    Dark(bool),
+    Blank(bool),
     /// The toast has been read, or undone.
-    ToastGone,
+    DismissToast,
     /// Undo the branch that was just begun.
     Undo(Undo),
     /// The address is to follow what is shown.
-    Follow,
+    SyncUrl,
     /// Another address: *Back*, *Forward*, or one that was typed.
-    Arrived,
+    UrlChanged,
     /// A file was opened.
-    File(Read),
+    File(OpenResult),
     /// A replay is ready. The number is that of its request.
     Replay(u64, AtEnd, Result<Rc<Replay>, ReplayError>),
     /// The real nodes run now, or will not.
     Host(Host),
     /// The line that says so is closed.
-    NewsRead,
+    DismissHostNotice,
 }
 
 pub struct App {
     shared: Rc<RefCell<Shared>>,
-    wires: Wires,
+    callbacks: Callbacks,
     host: Host,
     router: Router,
     prefs: Preferences,
@@ -108,13 +108,13 @@ impl Component for App {
     type Properties = ();
 
     fn create(ctx: &Context<Self>) -> App {
-        let (prefs, host) = (Preferences::load(ctx), Host::now());
-        let mut driver = Driver::new(address::first_run());
+        let (prefs, host) = (Preferences::load(ctx), Host::current());
+        let mut driver = Driver::new(url_state::default_setup());
         driver.skip_first_election();
-        driver.set_calm(prefs.calm);
+        driver.set_reduced_motion(prefs.reduced_motion);
         let shared = Rc::new(RefCell::new(Shared::new(driver)));
         let mut app = App {
-            wires: Wires::new(ctx, &shared),
+            callbacks: Callbacks::new(ctx, &shared),
             shared,
             host,
             router: Router::new(),
@@ -127,49 +127,49 @@ impl Component for App {
             lock: Lock::default(),
             overlays: Overlays::default(),
         };
-        app.overlays.news = !host.has_live() && host != Host::Site;
+        app.overlays.host_notice = !host.has_live() && host != Host::Site;
         app.subscribe(ctx);
-        app.go(ctx, Place::read(), address::was_playing());
+        app.open_url_state(ctx, UrlState::read(), url_state::was_playing());
         app
     }
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
-        self.router.moved |= !matches!(msg, Msg::Follow | Msg::LiveNews);
+        self.router.is_url_stale |= !matches!(msg, Msg::SyncUrl | Msg::LiveStatusChanged);
         match msg {
             Msg::Act(action) => self.perform(ctx, action),
-            Msg::Moved => self.refresh(),
-            Msg::LiveNews => {
+            Msg::ClusterChanged => self.refresh(),
+            Msg::LiveStatusChanged => {
                 self.shared.borrow_mut().live_changed = true;
                 return false;
             }
-            Msg::Key(event) => return self.key(ctx, &event),
+            Msg::Key(event) => return self.on_key(ctx, &event),
             Msg::Tab(tab) => self.open_tab(tab),
             Msg::Settings(open) => {
                 self.overlays.close_popovers();
                 self.overlays.settings = open;
             }
-            Msg::Calm(calm) => {
-                self.prefs.calm = calm;
-                self.shared.borrow_mut().driver.set_calm(calm);
+            Msg::ReducedMotion(calm) => {
+                self.prefs.reduced_motion = calm;
+                self.shared.borrow_mut().driver.set_reduced_motion(calm);
             }
             Msg::Narrow(narrow) => self.prefs.narrow = narrow,
-            Msg::Dark(dark) => self.overlays.dark = dark,
-            Msg::ToastGone => self.overlays.toast = None,
+            Msg::Blank(dark) => self.overlays.blank = dark,
+            Msg::DismissToast => self.overlays.toast = None,
             Msg::Undo(undo) => {
                 self.overlays.toast = None;
                 self.shared.borrow_mut().playback_mut().undo(undo);
-                self.jumped();
+                self.after_seek();
             }
-            Msg::Follow => return self.follow(ctx),
-            Msg::Arrived => self.go(ctx, Place::read(), address::was_playing()),
+            Msg::SyncUrl => return self.sync_url(ctx),
+            Msg::UrlChanged => self.open_url_state(ctx, UrlState::read(), url_state::was_playing()),
             Msg::File(read) => self.open(ctx, read),
             Msg::Replay(request, at_end, replay) => self.on_replay(ctx, request, at_end, replay),
             Msg::Host(host) => {
-                (self.host, self.overlays.news) = (host, self.router.page != Page::Story)
+                (self.host, self.overlays.host_notice) = (host, self.router.page != Page::Story)
             }
-            Msg::NewsRead => self.overlays.news = false,
+            Msg::DismissHostNotice => self.overlays.host_notice = false,
         }
-        self.follow(ctx);
+        self.sync_url(ctx);
         true
     }
 
@@ -187,21 +187,24 @@ impl App {
     /// Connects the app to its event sources for the lifetime of the page.
     fn subscribe(&self, ctx: &Context<Self>) {
         let link = ctx.link().clone();
-        hooks::install(&self.shared);
-        frame::start(self.shared.clone(), link.callback(|()| Msg::Moved));
+        debug_api::install(&self.shared);
+        frame_loop::start(self.shared.clone(), link.callback(|()| Msg::ClusterChanged));
         keyboard::watch(link.callback(Msg::Key));
-        address::watch(link.callback(|()| Msg::Arrived));
+        url_state::watch(link.callback(|()| Msg::UrlChanged));
         host::watch(link.callback(Msg::Host));
-        files::accept(&self.wires.file);
+        files::accept(&self.callbacks.file);
         // Polling once per pause could delay a URL update by two pauses.
-        Interval::new(address::PAUSE / 4, move || link.send_message(Msg::Follow)).forget();
+        Interval::new(url_state::MIN_UPDATE_INTERVAL_MS / 4, move || {
+            link.send_message(Msg::SyncUrl)
+        })
+        .forget();
     }
 
     fn caps(&self) -> Capabilities {
         self.shared.borrow().cluster().capabilities()
     }
 
-    fn faults(&self) -> Faults {
+    fn faults(&self) -> FaultSupport {
         let shared = self.shared.borrow();
         match &shared.live {
             // The buttons also work during a replay, which they close.

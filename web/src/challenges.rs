@@ -2,10 +2,10 @@
 //!
 //! A challenge runs as a lesson. The simulator decides whether it is solved.
 
-use crate::action::{Action, Course};
+use crate::action::{Action, LessonCommand};
 use crate::lessons::text;
 use crate::text::t;
-use raftwerk_sim::scenario::{ChallengeView, File, LessonView, SOLUTION, Verdict};
+use raftwerk_sim::scenario::{ChallengeView, LessonView, SOLUTION_SUFFIX, ScenarioFile, Verdict};
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
 use yew::prelude::*;
@@ -13,8 +13,10 @@ use yew::prelude::*;
 const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/challenges.rs"));
 
 /// A build without mutants leaves out the challenges that need one.
-static ALL: LazyLock<Vec<Arc<File>>> = LazyLock::new(|| {
-    let files = SCENARIOS.iter().filter_map(|text| File::trusted(text).ok());
+static ALL: LazyLock<Vec<Arc<ScenarioFile>>> = LazyLock::new(|| {
+    let files = SCENARIOS
+        .iter()
+        .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
     files
         .filter(|file| file.setup().is_ok())
         .map(Arc::new)
@@ -23,7 +25,7 @@ static ALL: LazyLock<Vec<Arc<File>>> = LazyLock::new(|| {
 
 /// The challenge or solution with this ID.
 #[must_use]
-pub fn find(id: &str) -> Option<Arc<File>> {
+pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
     let challenge = |id: &str| ALL.iter().find(|file| file.id == id);
     match solved_by(id) {
         Some(id) => challenge(id)?.solution().map(Arc::new),
@@ -34,12 +36,12 @@ pub fn find(id: &str) -> Option<Arc<File>> {
 /// The challenge whose solution this lesson shows.
 #[must_use]
 pub fn solved_by(lesson: &str) -> Option<&str> {
-    lesson.strip_suffix(SOLUTION)
+    lesson.strip_suffix(SOLUTION_SUFFIX)
 }
 
 /// Every challenge, easiest first.
 #[must_use]
-pub fn all() -> &'static [Arc<File>] {
+pub fn all() -> &'static [Arc<ScenarioFile>] {
     &ALL
 }
 
@@ -53,7 +55,7 @@ pub struct ChallengeProps {
     /// The heading, as in a lesson.
     pub head: Html,
     /// Receives the reader's actions.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 /// The task, its goals, and the current hint or verdict.
@@ -102,10 +104,10 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
     };
     let start_lesson = |id: String| {
         props
-            .act
-            .reform(move |_: MouseEvent| Action::Lesson(Course::Begin(id.clone())))
+            .dispatch
+            .reform(move |_: MouseEvent| Action::Lesson(LessonCommand::Start(id.clone())))
     };
-    let solution = format!("{}{SOLUTION}", file.id);
+    let solution = format!("{}{SOLUTION_SUFFIX}", file.id);
     html! {
         <section id="lesson" class="lesson challenge" aria-label={lesson.title.clone()} data-standing={status}>
             { props.head.clone() }
@@ -124,7 +126,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
             </div>
             <div class="row">
                 if solved {
-                    <button id="challenge-link" class="primary" onclick={props.act.reform(|_| Action::CopyLink)}>
+                    <button id="challenge-link" class="primary" onclick={props.dispatch.reform(|_| Action::CopyLink)}>
                         { t!("challenge.copy") }</button>
                     if let Some(next) = remaining.next() {
                         <button id="challenge-next" onclick={start_lesson(next.id.clone())}>{ t!("challenge.next") }</button>

@@ -49,7 +49,7 @@ fn check_item(props: &PanelProps, check: &CheckView) -> Html {
             <p>{ &check.statement }</p>
             if let Some(violation) = violation {
                 <p class="detail">{ &violation.detail }</p>
-                <button onclick={props.does(Action::Seek(violation.event))}>
+                <button onclick={props.on_click(Action::Seek(violation.event))}>
                     { t!("checks.go_event") }</button>
             }
         </li>
@@ -70,7 +70,7 @@ pub fn Banner(props: &PanelProps) -> Html {
             </svg>
             <p><b>{ t!("checks.violation", check = title(&violation.check)) }</b>{ " " }{ &violation.detail }</p>
             if props.caps.replay {
-                <button onclick={props.does(Action::Seek(violation.event))}>
+                <button onclick={props.on_click(Action::Seek(violation.event))}>
                     { t!("checks.go_event") }</button>
             }
         </div>

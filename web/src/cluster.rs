@@ -7,10 +7,10 @@ mod simulated;
 
 pub use simulated::Playback;
 
-use crate::action::{Action, Faults, LOCKED, ONLY_NOW};
+use crate::action::{Action, FaultSupport, LOCKED_MESSAGE, READ_ONLY_IN_PAST};
 use crate::driver::Undo;
-use crate::live::Arrival;
-use crate::panel::{ago, moment, span};
+use crate::live::SeekOutcome;
+use crate::panel::{ago, format_duration, format_time};
 use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use std::rc::Rc;
 pub trait Cluster {
     fn capabilities(&self) -> Capabilities;
 
-    fn supported_faults(&self) -> Faults;
+    fn supported_faults(&self) -> FaultSupport;
 
     /// The moment shown, in microseconds.
     fn time(&self) -> f64;
@@ -37,7 +37,7 @@ pub trait Cluster {
     fn link_time(&self) -> Option<u64>;
 
     /// Shows the moment of a [`Cluster::link_time`].
-    fn seek_link_time(&self, time: u64) -> Arrival;
+    fn seek_link_time(&self, time: u64) -> SeekOutcome;
 
     /// The state that the stage needs. Cheap enough to call after every event.
     fn stage_view(&self) -> Rc<ClusterView>;
@@ -66,7 +66,7 @@ pub trait Cluster {
     fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String>;
 
     /// Performs a playback action: play, pause, step or seek.
-    fn navigate(&mut self, action: &Action) -> Arrival;
+    fn navigate(&mut self, action: &Action) -> SeekOutcome;
 }
 
 /// What a kind of cluster supports.
@@ -85,7 +85,7 @@ pub struct Capabilities {
     /// It is a slow-motion replay, whose times count from its start.
     pub slow_motion: bool,
     /// Changes must be unlocked first.
-    pub guarded: bool,
+    pub requires_unlock: bool,
     /// The key that the Write and Read buttons use.
     pub demo_key: &'static str,
 }
@@ -98,7 +98,7 @@ impl Capabilities {
         invariants: true,
         reported: false,
         slow_motion: false,
-        guarded: false,
+        requires_unlock: false,
         demo_key: "x",
     };
 
@@ -109,7 +109,7 @@ impl Capabilities {
         invariants: false,
         reported: true,
         slow_motion: false,
-        guarded: true,
+        requires_unlock: true,
         // A real cluster may have a key `x` that matters.
         demo_key: "raftwerk-demo",
     };
@@ -123,11 +123,11 @@ impl Capabilities {
     #[must_use]
     pub fn timestamp(self, now: u64, time: u64) -> String {
         if self.slow_motion {
-            format!("+{}", span(time))
+            format!("+{}", format_duration(time))
         } else if self.reported {
             ago(now, time)
         } else {
-            moment(time)
+            format_time(time)
         }
     }
 
@@ -135,9 +135,9 @@ impl Capabilities {
     #[must_use]
     pub fn lock_reason(self, unlocked: bool, past: bool) -> Option<&'static str> {
         if past {
-            Some(ONLY_NOW)
+            Some(READ_ONLY_IN_PAST)
         } else {
-            (self.guarded && !unlocked).then_some(LOCKED)
+            (self.requires_unlock && !unlocked).then_some(LOCKED_MESSAGE)
         }
     }
 }

@@ -2,28 +2,28 @@
 //!
 //! | file      | is                                                          |
 //! |-----------|-------------------------------------------------------------|
-//! | `figures` | what the nodes have measured, asked for once a second       |
+//! | `stats` | what the nodes have measured, asked for once a second       |
 //! | `health`  | the server's health problems and their remedies             |
-//! | `curves`  | the last minutes as curves                                  |
+//! | `charts`  | the last minutes as curves                                  |
 //! | `tables`  | nodes, alarms, ranges, leases, watchers and users           |
-//! | `drill`   | a little load, the death of the leader, and what came of it |
+//! | `failover_test`   | a little load, the death of the leader, and what came of it |
 //!
 //! All of it is drawn from answers of a limited size, at most twice a second.
 
-mod curves;
-pub mod drill;
-pub mod figures;
+mod charts;
+pub mod failover_test;
 pub mod health;
 pub mod identity;
+pub mod stats;
 mod tables;
 
 use crate::action::Action;
 use crate::driver::real_now;
-use crate::live::reel::Reel;
+use crate::live::timeline_data::LiveTimeline;
 use crate::text::t;
-use figures::Known;
-use raftwerk_wire::figures::NodeFigures;
+use raftwerk_wire::metrics::NodeMetrics;
 use raftwerk_wire::view::ClusterView;
+use stats::CachedStats;
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -36,11 +36,11 @@ pub struct ConsoleProps {
     /// The moment shown.
     pub view: Rc<ClusterView>,
     /// The last minutes.
-    pub reel: Rc<Reel>,
+    pub live_timeline: Rc<LiveTimeline>,
     /// What the nodes have measured.
-    pub known: Rc<Known>,
+    pub stats: Rc<CachedStats>,
     /// What to do.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 /// [`Console::changed`] decides whether to draw.
@@ -82,8 +82,9 @@ impl Component for Console {
     }
 
     fn changed(&mut self, ctx: &Context<Console>, old: &ConsoleProps) -> bool {
-        let (new, old) = (&ctx.props().reel, &old.reel);
-        (new.cursor, new.taken) != (old.cursor, old.taken) || real_now() - self.drawn >= PAUSE
+        let (new, old) = (&ctx.props().live_timeline, &old.live_timeline);
+        (new.cursor, new.recorded_at) != (old.cursor, old.recorded_at)
+            || real_now() - self.drawn >= PAUSE
     }
 
     fn rendered(&mut self, _: &Context<Console>, _: bool) {
@@ -92,10 +93,10 @@ impl Component for Console {
 
     fn view(&self, ctx: &Context<Console>) -> Html {
         let props = ctx.props();
-        let figures = props.known.figures.as_ref();
+        let figures = props.stats.stats.as_ref();
         html! { <>
             if figures.is_some() {
-                { curves::curves(props, self, &ctx.link().callback(|msg: Msg| msg)) }
+                { charts::charts_view(props, self, &ctx.link().callback(|msg: Msg| msg)) }
             }
             if let Some(note) = note(props) { <p id="figures-note" class="soft">{ note }</p> }
             { tables::nodes(props) }
@@ -106,15 +107,15 @@ impl Component for Console {
 
 /// What is missing, or is not of the moment shown.
 fn note(props: &ConsoleProps) -> Option<String> {
-    let known = &props.known;
-    let Some(figures) = &known.figures else {
-        return known.problem.clone();
+    let known = &props.stats;
+    let Some(figures) = &known.stats else {
+        return known.error.clone();
     };
     if let Some(age) = known.too_old() {
-        let reason = known.problem.as_deref().unwrap_or_default();
+        let reason = known.error.as_deref().unwrap_or_default();
         return Some(t!("console.metrics_old", age, reason));
     }
-    if props.reel.cursor.is_some() {
+    if props.live_timeline.cursor.is_some() {
         return Some(t!("console.metrics_current").to_string());
     }
     let older = figures.nodes.iter().any(|node| node.older);
@@ -122,7 +123,7 @@ fn note(props: &ConsoleProps) -> Option<String> {
 }
 
 /// The address of a node's console. Addresses come from the cluster, so other schemes are not linked.
-fn console_url(node: &NodeFigures) -> Option<String> {
+fn console_url(node: &NodeMetrics) -> Option<String> {
     let is_web = node.url.starts_with("http://") || node.url.starts_with("https://");
     is_web.then(|| node.url.clone())
 }
@@ -130,14 +131,14 @@ fn console_url(node: &NodeFigures) -> Option<String> {
 /// Links to the consoles of all nodes except `lost`.
 ///
 /// The console cannot switch by itself: each node is another origin, with its own login.
-pub fn other_consoles(known: &Known, lost: u64) -> Option<Html> {
+pub fn other_consoles(known: &CachedStats, lost: u64) -> Option<Html> {
     let others = known
-        .figures
+        .stats
         .as_ref()?
         .nodes
         .iter()
         .filter(|node| node.id != lost);
-    let link = |node: &NodeFigures| {
+    let link = |node: &NodeMetrics| {
         Some(html! { <>{ " " }<a href={console_url(node)?}>{ format!("S{}", node.id) }</a></> })
     };
     let links = Vec::from_iter(others.filter_map(link));

@@ -26,7 +26,7 @@ pub struct LearnProps {
     /// The current language, so that a change redraws the page.
     pub lang: &'static str,
     /// Receives the reader's actions.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 /// The Learn page.
@@ -39,7 +39,7 @@ pub fn Learn(props: &LearnProps) -> Html {
             query.set(event.target_unchecked_into::<HtmlInputElement>().value());
         }
     };
-    let (act, all, done) = (&props.act, card::lessons(), lessons::done());
+    let (act, all, done) = (&props.dispatch, card::lessons(), lessons::done());
     let is_searching = !query.trim().is_empty();
     let found = is_searching.then(|| {
         let others = card::rules().into_iter().chain(card::challenges());
@@ -138,7 +138,7 @@ fn track(act: &Callback<Action>, track: Track, all: &[Entry], done: &[String]) -
 }
 
 fn story_card(act: &Callback<Action>) -> Html {
-    let onclick = lessons::follow(act, Action::Visit(Page::Story));
+    let onclick = lessons::follow(act, Action::OpenPage(Page::Story));
     html! {
         <li><a id="to-story" href="?story" {onclick}>
             <div class="thumbnail">{ thumbnail::story() }</div>
@@ -166,7 +166,7 @@ fn rules_card(act: &Callback<Action>, done: &[String]) -> Option<Html> {
     let files = crate::rules::all();
     let (first, count) = (files.first()?, files.len());
     let done = files.iter().filter(|it| done.contains(&it.id)).count();
-    let onclick = lessons::follow(act, Action::Visit(Page::Rules));
+    let onclick = lessons::follow(act, Action::OpenPage(Page::Rules));
     Some(html! {
         <li class="wide"><a id="rules-open" href="?break" {onclick}>
             <div class="thumbnail" aria-hidden="true">{ crate::rules::source(first) }</div>

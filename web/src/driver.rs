@@ -9,11 +9,11 @@
 //! `sharded` for a cluster with ranges.
 
 mod group;
-mod journey;
 mod lesson;
 mod pacing;
 mod play;
 mod record;
+mod seek;
 mod sharded;
 mod stepping;
 
@@ -22,7 +22,7 @@ pub use sharded::Sharded;
 
 use crate::replicas::Replicas;
 use crate::speed::{FASTEST, SLOWEST};
-use raftwerk_sim::scenario::Pace;
+use raftwerk_sim::scenario::Advance;
 use raftwerk_sim::{Action as SimAction, History, Landmark, Simulation};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
@@ -45,7 +45,7 @@ pub trait Model: Sized {
     const TIME_STEP: f64;
 
     /// Runs the next event if it is due by `until`.
-    fn advance(driver: &mut Driver<Self>, until: u64) -> Pace;
+    fn advance(driver: &mut Driver<Self>, until: u64) -> Advance;
 
     /// Plays `span` of simulated time. Returns whether a redraw is needed.
     fn play(driver: &mut Driver<Self>, span: f64) -> bool {
@@ -84,15 +84,15 @@ pub struct Driver<M: Model = Group> {
     model: M,
     playhead: f64,
     playing: bool,
-    notch: i32,
-    quiet_skip: bool,
+    speed: i32,
+    skips_idle: bool,
     skipping: bool,
     /// Whether the lesson is fast-forwarding to its next caption.
-    hurried: bool,
+    is_fast_forwarding: bool,
     /// Reduced motion: playback jumps between narrated events instead of animating.
-    calm: bool,
+    reduced_motion: bool,
     /// Real milliseconds since the last reduced-motion step.
-    calm_wait: f64,
+    step_wait_ms: f64,
     view: Rc<ClusterView>,
     /// Maps replica IDs to nodes if this is the run of one range.
     pub replicas: Replicas,
@@ -106,16 +106,16 @@ impl<M: Model> Driver<M> {
             model,
             playhead: 0.0,
             playing: true,
-            notch: 0,
-            quiet_skip: true,
+            speed: 0,
+            skips_idle: true,
             skipping: false,
-            hurried: false,
-            calm: false,
-            calm_wait: 0.0,
+            is_fast_forwarding: false,
+            reduced_motion: false,
+            step_wait_ms: 0.0,
             replicas: Replicas::default(),
             view: Rc::default(),
         };
-        driver.settle();
+        driver.sync_playhead();
         driver
     }
 
@@ -144,30 +144,30 @@ impl<M: Model> Driver<M> {
     /// Starts or pauses playback.
     pub fn play(&mut self, on: bool) {
         self.playing = on;
-        self.calm_wait = 0.0;
+        self.step_wait_ms = 0.0;
         self.skipping = self.skipping && on;
-        self.hurried = false;
+        self.is_fast_forwarding = false;
     }
 
     /// The position of the speed slider.
     #[must_use]
-    pub fn notch(&self) -> i32 {
-        self.notch
+    pub fn speed(&self) -> i32 {
+        self.speed
     }
 
     /// Sets the speed, clamped to the slider's range.
-    pub fn set_notch(&mut self, notch: i32) {
-        self.notch = notch.clamp(SLOWEST, FASTEST);
+    pub fn set_speed(&mut self, notch: i32) {
+        self.speed = notch.clamp(SLOWEST, FASTEST);
     }
 
     /// Whether idle periods are fast-forwarded.
     #[must_use]
-    pub fn quiet_skip(&self) -> bool {
-        self.quiet_skip
+    pub fn skips_idle(&self) -> bool {
+        self.skips_idle
     }
 
-    pub fn set_quiet_skip(&mut self, on: bool) {
-        self.quiet_skip = on;
+    pub fn set_skip_idle(&mut self, on: bool) {
+        self.skips_idle = on;
     }
 
     /// Whether an idle period is being fast-forwarded right now.
@@ -182,13 +182,13 @@ impl<M: Model> Driver<M> {
     }
 
     /// Moves the playhead to the last event played, and refreshes the view.
-    fn settle(&mut self) {
+    fn sync_playhead(&mut self) {
         self.playhead = self.history.now() as f64;
         self.refresh();
     }
 
     /// The current position, for undoing a later action.
-    fn here(&self) -> Undo {
+    fn undo_point(&self) -> Undo {
         Undo {
             branch: self.history.branch(),
             position: self.history.position(),

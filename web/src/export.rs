@@ -1,21 +1,21 @@
 //! Exports an image, the events for other tools, or an HTML snippet that embeds the run.
 
 mod events;
+mod image;
 mod logs;
 mod menu;
-mod picture;
 pub mod save;
 
-pub use logs::Colours;
+pub use image::{escape, theme_colors};
+pub use logs::Colors;
 pub use menu::buttons;
-pub use picture::{colours, escape};
 
-use crate::look::Look;
+use crate::display::DisplayOptions;
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, EventView};
 
 /// The maximum number of exported events. The newest are kept.
-pub const MOST_EVENTS: usize = 20_000;
+pub const MAX_EVENTS: usize = 20_000;
 
 /// An export format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,20 +33,20 @@ pub enum Export {
     /// The events for ShiViz, which draws them as a space-time diagram.
     ShiViz,
     /// An `<iframe>` snippet that embeds the run.
-    Frame,
+    Embed,
 }
 
 /// Downloads an image of the current state, with a caption above it.
 ///
 /// # Errors
 /// No stage is visible, or the browser blocked the download.
-pub fn save_picture(
+pub fn save_image(
     export: Export,
     view: &ClusterView,
-    look: &Look,
+    look: &DisplayOptions,
     caption: &str,
 ) -> Result<(), String> {
-    let picture = picture::take(view, look, caption).ok_or(t!("export.no-picture"))?;
+    let picture = image::capture(view, look, caption).ok_or(t!("export.no-picture"))?;
     match export {
         Export::Png => save::png("raftwerk.png", picture),
         _ => save::text("raftwerk.svg", "image/svg+xml", &picture.svg),

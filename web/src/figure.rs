@@ -6,11 +6,11 @@ use yew::prelude::*;
 /// The parts of the layout.
 pub struct Figure {
     /// The caption and its buttons.
-    pub words: Html,
+    pub caption: Html,
     /// The cluster diagram.
     pub stage: Html,
     /// The logs or the space-time diagram, unless they are empty.
-    pub beside: Option<Html>,
+    pub side_panel: Option<Html>,
     /// The number of nodes, which determines the height of the logs.
     pub nodes: usize,
     pub playing: bool,
@@ -22,10 +22,10 @@ impl Figure {
     pub fn view(self) -> Html {
         html! {
             <div class={classes!("figure", self.playing.then_some("playing"))}>
-                { self.words }
+                { self.caption }
                 <div class="picture" inert={self.inert} style={format!("--rows:{}", self.nodes)}>
                     <section class="center">{ self.stage }</section>
-                    if let Some(beside) = self.beside { <section class="beside">{ beside }</section> }
+                    if let Some(beside) = self.side_panel { <section class="beside">{ beside }</section> }
                 </div>
             </div>
         }

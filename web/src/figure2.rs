@@ -80,7 +80,7 @@ const BOXES: [(&str, &[Rule]); 7] = [
 
 /// A rule to highlight.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Mark {
+pub struct RuleHighlight {
     /// Its name, such as `AppendEntries 3`. A name that is not in the figure only appears above it.
     pub rule: String,
     /// The values that it was applied to.
@@ -93,18 +93,18 @@ pub struct Mark {
 #[function_component]
 pub fn Figure2Panel(props: &PanelProps) -> Html {
     let node = match props.selection {
-        Selection::Node(node) if props.look.details => Some(node),
+        Selection::Node(node) if props.display.details => Some(node),
         _ => None,
     };
-    let violation = props.view.violation.iter().map(|violation| Mark {
+    let violation = props.view.violation.iter().map(|violation| RuleHighlight {
         rule: crate::checks::title(&violation.check).to_string(),
         detail: violation.detail.clone(),
         broken: true,
     });
     let marks = Vec::from_iter(violation.chain(fired::latest(&props.view, &props.events, node)));
-    let entry = |(view, mark): (&EventView, Mark)| {
+    let entry = |(view, mark): (&EventView, RuleHighlight)| {
         html! {
-            <li><button data-step={view.step.to_string()} title={t!("why.go_moment")} onclick={props.does(Action::Seek(view.step))}>
+            <li><button data-step={view.step.to_string()} title={t!("why.go_moment")} onclick={props.on_click(Action::Seek(view.step))}>
                 <time>{ props.caps.timestamp(props.view.now, view.event.at.0) }</time>
                 <span><b>{ mark.rule }</b>{ " " }{ mark.detail }</span>
             </button></li>
@@ -112,7 +112,7 @@ pub fn Figure2Panel(props: &PanelProps) -> Html {
     };
     let earlier = fired::history(&props.events, node).filter(|(_, mark)| !marks.contains(mark));
     let history = Html::from_iter(earlier.take(MAX_HISTORY).map(entry));
-    html! { <Figure2 key={props.look.lang} {marks} {history} /> }
+    html! { <Figure2 key={props.display.lang} {marks} {history} /> }
 }
 
 /// How a sentence cites the rule with this name, such as "AppendEntries, rule 4".
@@ -136,7 +136,7 @@ pub fn rule_text(name: &str) -> Option<Html> {
 #[derive(Properties, PartialEq)]
 pub struct Figure2Props {
     /// The rules to highlight. The list scrolls to the first.
-    pub marks: Vec<Mark>,
+    pub marks: Vec<RuleHighlight>,
     /// List items for the rules that fired earlier.
     #[prop_or_default]
     pub history: Html,

@@ -1,13 +1,13 @@
 //! Opens saved runs and recordings from the file picker, drag and drop, or the server.
 
 use crate::live::http::send;
-use crate::live::recorded::{self, MAX_PAST};
+use crate::live::recorded::{self, MAX_RECORDING_BYTES};
 use crate::live::requests::Request;
 use crate::ranges::Link;
 use crate::text::t;
 use js_sys::Uint8Array;
-use raftwerk_sim::{Recording, too_large};
-use raftwerk_wire::past::ClusterPast;
+use raftwerk_sim::{Recording, too_large_message};
+use raftwerk_wire::recording::ClusterRecording;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use wasm_bindgen_futures::JsFuture;
@@ -15,23 +15,23 @@ use web_sys::{DragEvent, File};
 use yew::Callback;
 
 /// The parsed contents of a file.
-pub enum Opened {
+pub enum OpenedFile {
     /// A run of the playground.
     Run(Box<Recording>),
     /// A run of the Ranges view.
     Ranges(Box<Link>),
     /// A recording of a live cluster's recent history.
-    Past(Box<ClusterPast>),
+    LiveHistory(Box<ClusterRecording>),
 }
 
 /// The result of opening a file. The error is a message for the user.
-pub type Read = Result<Opened, String>;
+pub type OpenResult = Result<OpenedFile, String>;
 
 /// Reads a file.
-pub fn open(file: &File, done: Callback<Read>) {
+pub fn open(file: &File, done: Callback<OpenResult>) {
     let size = file.size() as usize;
-    if size > MAX_PAST {
-        return done.emit(Err(too_large(size)));
+    if size > MAX_RECORDING_BYTES {
+        return done.emit(Err(too_large_message(size)));
     }
     let bytes = JsFuture::from(file.array_buffer());
     wasm_bindgen_futures::spawn_local(async move {
@@ -43,7 +43,7 @@ pub fn open(file: &File, done: Callback<Read>) {
 }
 
 /// Installs a permanent handler that opens files dropped on the page.
-pub fn accept(done: &Callback<Read>) {
+pub fn accept(done: &Callback<OpenResult>) {
     let Some(document) = web_sys::window().and_then(|window| window.document()) else {
         return;
     };
@@ -69,7 +69,7 @@ pub fn accept(done: &Callback<Read>) {
 }
 
 /// Opens a file from the page's server.
-pub fn fetch(path: &'static str, done: Callback<Read>) {
+pub fn fetch(path: &'static str, done: Callback<OpenResult>) {
     wasm_bindgen_futures::spawn_local(async move {
         let request = Request {
             method: "GET",
@@ -83,13 +83,13 @@ pub fn fetch(path: &'static str, done: Callback<Read>) {
     });
 }
 
-fn parse(bytes: &[u8]) -> Read {
+fn parse(bytes: &[u8]) -> OpenResult {
     if let Some(past) = recorded::read(bytes) {
-        past.map(Opened::Past)
+        past.map(OpenedFile::LiveHistory)
     } else if let Some(link) = Link::from_file(bytes) {
-        Ok(Opened::Ranges(Box::new(link?)))
+        Ok(OpenedFile::Ranges(Box::new(link?)))
     } else {
-        Ok(Opened::Run(Box::new(Recording::from_file(bytes)?)))
+        Ok(OpenedFile::Run(Box::new(Recording::from_file(bytes)?)))
     }
 }
 
@@ -106,7 +106,7 @@ mod tests {
 
     fn ranges(bytes: &[u8]) -> Link {
         match parse(bytes).unwrap() {
-            Opened::Ranges(link) => *link,
+            OpenedFile::Ranges(link) => *link,
             _ => panic!("not a ranges run"),
         }
     }
@@ -118,7 +118,7 @@ mod tests {
         assert_eq!((link.lesson(), driver.history().position()), ("scaling", 4));
         assert_eq!(driver.state().cluster.nodes().count(), 4);
 
-        let encoded = link.word().unwrap();
+        let encoded = link.to_token().unwrap();
         let (start, rest) = encoded.split_at(9);
         for text in [
             link.to_file(),
@@ -150,9 +150,11 @@ mod tests {
 
     #[test]
     fn a_ranges_link_in_a_remark_does_not_change_the_file_type() {
-        let mut run = Recording::new(crate::address::first_run());
+        let mut run = Recording::new(crate::url_state::default_setup());
         let text = r#"{"ranges": 1} /#ranges=2"#.to_string();
         run.branches[0].remarks = vec![raftwerk_sim::Remark { event: 0, text }];
-        assert!(matches!(parse(run.to_file().as_bytes()), Ok(Opened::Run(read)) if *read == run));
+        assert!(
+            matches!(parse(run.to_file().as_bytes()), Ok(OpenedFile::Run(read)) if *read == run)
+        );
     }
 }

@@ -56,7 +56,7 @@ fn tag() -> Option<Element> {
 impl Host {
     /// Reads the current page's tag.
     #[must_use]
-    pub fn now() -> Host {
+    pub fn current() -> Host {
         let mode = tag().and_then(|tag| tag.get_attribute("content"));
         Host::from_mode(&mode.unwrap_or_default())
     }
@@ -95,7 +95,7 @@ impl Host {
 
     /// The local cluster's status message.
     #[must_use]
-    pub fn news(self) -> Option<&'static str> {
+    pub fn status_message(self) -> Option<&'static str> {
         Some(match self {
             Host::Unknown => return None,
             Host::Site => t!("host.none"),
@@ -108,9 +108,9 @@ impl Host {
     }
 }
 
-/// Polls the server and reports each change of [`Host::now`], until no further change is possible.
+/// Polls the server and reports each change of [`Host::current`], until no further change is possible.
 pub fn watch(changed: Callback<Host>) {
-    if !Host::now().may_change() {
+    if !Host::current().may_change() {
         return;
     }
     let poll = async move {
@@ -121,12 +121,12 @@ pub fn watch(changed: Callback<Host>) {
         };
         let host = match http::send(&request).await {
             Ok(reply) => Host::from_html(&reply.body),
-            Err(http::NoAnswer::Broke) => Host::Ended,
+            Err(http::HttpError::ConnectionFailed) => Host::Ended,
             // The real server accepts connections only when its nodes have started.
             Err(_) => Host::Unknown,
         };
         let mode = MODES.iter().find(|(candidate, _)| *candidate == host);
-        if let Some(((_, mode), tag)) = mode.zip(tag()).filter(|_| host != Host::now()) {
+        if let Some(((_, mode), tag)) = mode.zip(tag()).filter(|_| host != Host::current()) {
             let _ = tag.set_attribute("content", mode);
             changed.emit(host);
         }
@@ -136,8 +136,8 @@ pub fn watch(changed: Callback<Host>) {
 }
 
 /// The notice below the top bar that shows the local cluster's build status.
-pub fn line(host: Host, act: &Callback<Action>, close: &Callback<()>) -> Html {
-    let Some(news) = host.news() else {
+pub fn notice(host: Host, act: &Callback<Action>, close: &Callback<()>) -> Html {
+    let Some(news) = host.status_message() else {
         return html! {};
     };
     let live = act.reform(|_: MouseEvent| Action::Mode(Mode::Live));

@@ -13,15 +13,15 @@ mod node;
 mod peers;
 mod store;
 
-use crate::action::{Action, Faults, Selection};
-use crate::keys::{self, Does};
-use crate::knobs;
-use crate::live::requests::executor;
-use crate::long::Long;
+use crate::action::{Action, FaultSupport, Selection};
+use crate::expandable::ExpandableText;
+use crate::explanation::WhyPanel;
+use crate::live::requests::executor_description;
 use crate::membership;
 use crate::panel::PanelProps;
+use crate::run_controls;
+use crate::shortcuts::{self, Shortcut};
 use crate::text::t;
-use crate::why::Why;
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
@@ -52,19 +52,19 @@ pub fn Inspector(props: &PanelProps) -> Html {
     html! {
         <section class="inspector panel" id="inspector" aria-label={t!("inspector.inspector")} ref={panel}>
             { body }
-            if show_explanation { <Why ..props.clone() /> }
+            if show_explanation { <WhyPanel ..props.clone() /> }
         </section>
     }
 }
 
 /// A one-line summary of each node, shown while nothing is selected.
 fn overview(props: &PanelProps) -> Html {
-    let non_members = membership::outside(&props.view);
+    let non_members = membership::non_members(&props.view);
     let line = |card: &raftwerk_wire::view::NodeCard| {
         let text = match (&card.view, fields::condition_name(card.condition)) {
             (Some(view), None) => t!(
                 "inspector.summary",
-                role = fields::standing(view, non_members.contains(&card.id)),
+                role = fields::role_label(view, non_members.contains(&card.id)),
                 term = view.term,
                 commit = view.commit,
                 last = view.log.last
@@ -77,7 +77,7 @@ fn overview(props: &PanelProps) -> Html {
         };
         html! {
             <li key={card.id}>
-                <button class="step" onclick={props.does(Action::Select(Selection::Node(card.id)))}>
+                <button class="step" onclick={props.on_click(Action::Select(Selection::Node(card.id)))}>
                     <span><b>{ format!("S{}", card.id) }</b>{ format!("  {text}") }</span>
                 </button>
             </li>
@@ -89,7 +89,7 @@ fn overview(props: &PanelProps) -> Html {
             <p class="empty">{ t!("inspector.no_node_known_yet") }</p>
         } else {
             <ul class="plain">{ for props.view.nodes.iter().map(line) }</ul>
-            { knobs::all(props) }
+            { run_controls::all(props) }
             <p class="soft hint">
                 { t!("inspector.select_node_link_message") }
             </p>
@@ -101,7 +101,7 @@ fn overview(props: &PanelProps) -> Html {
 fn action(
     props: &PanelProps,
     label: &str,
-    key: impl Into<Option<Does>>,
+    key: impl Into<Option<Shortcut>>,
     intervention: SimAction,
 ) -> Html {
     actions(props, label, key, vec![intervention])
@@ -112,38 +112,45 @@ fn action(
 fn actions(
     props: &PanelProps,
     label: &str,
-    key: impl Into<Option<Does>>,
+    key: impl Into<Option<Shortcut>>,
     interventions: Vec<SimAction>,
 ) -> Html {
-    let rejected = |step: &SimAction| props.supported.rejects(&Action::Do(step.clone())).is_some();
+    let rejected = |step: &SimAction| {
+        props
+            .supported
+            .rejects(&Action::Intervene(step.clone()))
+            .is_some()
+    };
     if interventions.iter().any(rejected) {
         return html! {};
     }
     let key = key.into();
-    let title = match (props.caps.guarded, props.lock()) {
+    let title = match (props.caps.requires_unlock, props.lock()) {
         (_, Some(reason)) => reason.to_string(),
-        (true, None) => interventions.first().map_or_else(String::new, executor),
+        (true, None) => interventions
+            .first()
+            .map_or_else(String::new, executor_description),
         (false, None) => label.to_string(),
     };
-    let title = key.map_or(title.clone(), |key| keys::tip(&title, key));
-    let act = props.act.clone();
+    let title = key.map_or(title.clone(), |key| shortcuts::tooltip(&title, key));
+    let act = props.dispatch.clone();
     let onclick = Callback::from(move |_: MouseEvent| {
         for step in &interventions {
-            act.emit(Action::Do(step.clone()));
+            act.emit(Action::Intervene(step.clone()));
         }
     });
     html! {
         <button {onclick} {title} class={classes!(props.lock().map(|_| "locked"))}>
             { label.to_string() }
-            { keys::cap(key) }
+            { shortcuts::key_hint(key) }
         </button>
     }
 }
 
 /// In Live mode, a hint that the controls are locked, or that they affect real processes.
 fn lock_hint(props: &PanelProps) -> Html {
-    let text = match (props.caps.guarded, props.lock()) {
-        _ if props.supported == Faults::None => return html! {},
+    let text = match (props.caps.requires_unlock, props.lock()) {
+        _ if props.supported == FaultSupport::None => return html! {},
         (false, _) => return html! {},
         (true, Some(reason)) => reason,
         (true, None) => t!("inspector.unlocked"),
@@ -153,5 +160,5 @@ fn lock_hint(props: &PanelProps) -> Html {
 
 /// One term and value of a definition list.
 fn fact(name: &str, value: impl Into<String>) -> Html {
-    html! { <><dt>{ name.to_string() }</dt><dd><Long text={Into::<String>::into(value)} /></dd></> }
+    html! { <><dt>{ name.to_string() }</dt><dd><ExpandableText text={Into::<String>::into(value)} /></dd></> }
 }

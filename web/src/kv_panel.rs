@@ -3,15 +3,15 @@
 //! In the playground a request is a recorded action. In Live mode it is an HTTP request to the
 //! chosen node. A write that gets no response is shown as having an unknown outcome.
 
-mod answers;
+mod results;
 
-pub use answers::operations;
+pub use results::operations;
 
 use crate::action::{Action, Selection};
 use crate::cluster::Capabilities;
-use crate::keys::{self, Does};
 use crate::panel::PanelProps;
-use crate::stage::offers::likely_leader;
+use crate::shortcuts::{self, Shortcut};
+use crate::stage::menus::likely_leader;
 use crate::text::t;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;
@@ -171,7 +171,7 @@ pub fn KvPanel(props: &PanelProps) -> Html {
                 </div>
                 if let Some(reason) = &*error { <p class="wrong" role="alert">{ reason }</p> }
             </form>
-            { answers::list(props) }
+            { results::list(props) }
         </section>
     }
 }
@@ -186,7 +186,7 @@ fn submit(
     let form = form.clone();
     let op = chosen.op.clone();
     let error = error.clone();
-    let act = props.act.clone();
+    let act = props.dispatch.clone();
     let view = props.view.clone();
     let client = chosen.client(&view);
     let caps = props.caps;
@@ -195,7 +195,7 @@ fn submit(
         match parse_form(&form, &op, client, &view, caps) {
             Ok(action) => {
                 error.set(None);
-                act.emit(Action::Do(action));
+                act.emit(Action::Intervene(action));
                 increment_value(&form);
                 save_draft(&form);
             }
@@ -222,9 +222,12 @@ fn selectors(props: &PanelProps, form: &Form, chosen: &Selectors) -> Html {
         ("delete", "delete"),
         ("cas", t!("kv.cas")),
     ];
-    let shortcuts = [(t!("kv.write"), Does::Write), (t!("kv.read"), Does::Read)];
+    let shortcuts = [
+        (t!("kv.write"), Shortcut::Write),
+        (t!("kv.read"), Shortcut::Read),
+    ];
     let shortcuts = shortcuts
-        .map(|(label, key)| keys::tip(label, key))
+        .map(|(label, key)| shortcuts::tooltip(label, key))
         .join(", ");
     html! { <>
         <label class="c2">{ "Client" }
@@ -247,7 +250,7 @@ fn selectors(props: &PanelProps, form: &Form, chosen: &Selectors) -> Html {
         </label>
         <label class="c2" hidden={op != "get"}>{ t!("kv.read") }
             <select id="kv-read" ref={form.read.clone()}
-                title={keys::tip(t!("kv.read-mode"), Does::ReadMode)}>
+                title={shortcuts::tooltip(t!("kv.read-mode"), Shortcut::ReadMode)}>
                 <option value="leader" selected={true}>{ t!("kv.leader") }</option>
                 <option value="follower">{ t!("kv.follower") }</option>
                 <option value="quorum">{ t!("kv.quorum") }</option>
@@ -331,7 +334,7 @@ fn parse_form(
     let node = choice(&form.node).parse().ok();
     let node = node.or_else(|| default_node(view, client, caps));
     let node = node.ok_or(t!("kv.no-node"))?;
-    Ok(SimAction::Ask { client, node, op })
+    Ok(SimAction::Request { client, node, op })
 }
 
 /// The node that a client contacts by default: its last known leader. Otherwise, simulated clients

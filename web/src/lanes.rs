@@ -79,19 +79,19 @@ pub fn names(nodes: impl Iterator<Item = u64>) -> Html {
 }
 
 /// A period in which a node's state and term did not change.
-pub struct Stretch {
+pub struct LaneSegment {
     /// The start and end positions.
-    pub place: (f64, f64),
+    pub extent: (f64, f64),
     /// The state, as a CSS class.
     pub state: &'static str,
     pub term: u64,
 }
 
 /// Draws one lane per node from its segments.
-pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<Stretch>)>) -> Html {
-    let lanes: Vec<(u64, Vec<Stretch>)> = lanes.collect();
+pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<LaneSegment>)>) -> Html {
+    let lanes: Vec<(u64, Vec<LaneSegment>)> = lanes.collect();
     let height = MARKER_ROW_HEIGHT + lanes.len() as f64 * LANE_HEIGHT;
-    let lane = |(row, (node, segments)): (usize, (u64, Vec<Stretch>))| {
+    let lane = |(row, (node, segments)): (usize, (u64, Vec<LaneSegment>))| {
         let offset = format!(
             "translate(0 {:.0})",
             MARKER_ROW_HEIGHT + row as f64 * LANE_HEIGHT
@@ -110,8 +110,8 @@ pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<Stretch>)>) -> Html {
     }
 }
 
-fn span(key: usize, stretch: &Stretch) -> Html {
-    let (from, to) = stretch.place;
+fn span(key: usize, stretch: &LaneSegment) -> Html {
+    let (from, to) = stretch.extent;
     let state = stretch.state;
     let x = from * WIDTH;
     let width = ((to - from) * WIDTH).max(0.6);
@@ -128,20 +128,20 @@ fn span(key: usize, stretch: &Stretch) -> Html {
 }
 
 /// Filters markers from left to right, keeping only the first of any that overlap.
-pub struct Row<K> {
+pub struct MarkerRow<K> {
     last: Option<(K, f64)>,
 }
 
-impl<K> Default for Row<K> {
-    fn default() -> Row<K> {
-        Row { last: None }
+impl<K> Default for MarkerRow<K> {
+    fn default() -> MarkerRow<K> {
+        MarkerRow { last: None }
     }
 }
 
-impl<K: PartialEq> Row<K> {
+impl<K: PartialEq> MarkerRow<K> {
     /// Places a marker unless it overlaps the previous one of its kind. If `yields` is set,
     /// overlapping any kind hides it. Returns whether it was placed.
-    pub fn has_room(&mut self, kind: K, at: f64, yields: bool) -> bool {
+    pub fn try_place(&mut self, kind: K, at: f64, yields: bool) -> bool {
         let overlaps =
             |(last, last_at): &(K, f64)| at - last_at < MIN_MARKER_GAP && (yields || *last == kind);
         let room = !self.last.as_ref().is_some_and(overlaps);
@@ -171,15 +171,15 @@ pub fn mark(
 
 #[cfg(test)]
 mod tests {
-    use super::Row;
+    use super::MarkerRow;
 
     #[test]
     fn overlapping_markers_are_hidden() {
-        let mut row = Row::default();
-        assert!(row.has_room('a', 0.1, false));
-        assert!(!row.has_room('a', 0.102, false));
-        assert!(row.has_room('b', 0.102, false));
-        assert!(!row.has_room('a', 0.103, true));
-        assert!(row.has_room('b', 0.2, true));
+        let mut row = MarkerRow::default();
+        assert!(row.try_place('a', 0.1, false));
+        assert!(!row.try_place('a', 0.102, false));
+        assert!(row.try_place('b', 0.102, false));
+        assert!(!row.try_place('a', 0.103, true));
+        assert!(row.try_place('b', 0.2, true));
     }
 }

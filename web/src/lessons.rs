@@ -7,10 +7,10 @@ mod strip;
 
 pub use strip::LessonStrip;
 
-use crate::action::{Action, Course};
+use crate::action::{Action, LessonCommand};
 use crate::media::storage;
 use crate::text::t;
-use raftwerk_sim::scenario::File;
+use raftwerk_sim::scenario::ScenarioFile;
 use std::sync::Arc;
 use yew::prelude::*;
 
@@ -23,14 +23,14 @@ const EARLIER: &[&str] = include!(concat!(env!("OUT_DIR"), "/earlier.rs"));
 const DONE_KEY: &str = "raftwerk-lessons";
 
 thread_local! {
-    static ALL: Vec<Arc<File>> = {
-        let files = SCENARIOS.iter().filter_map(|text| File::trusted(text).ok());
+    static ALL: Vec<Arc<ScenarioFile>> = {
+        let files = SCENARIOS.iter().filter_map(|text| ScenarioFile::parse_trusted(text).ok());
         files.map(Arc::new).collect()
     };
 }
 
 /// Every lesson.
-pub fn all() -> Vec<Arc<File>> {
+pub fn all() -> Vec<Arc<ScenarioFile>> {
     ALL.with(Clone::clone)
 }
 
@@ -38,7 +38,7 @@ pub fn all() -> Vec<Arc<File>> {
 ///
 /// # Errors
 /// The ID is unknown.
-pub fn find(id: &str) -> Result<Arc<File>, String> {
+pub fn find(id: &str) -> Result<Arc<ScenarioFile>, String> {
     let found = all().into_iter().find(|file| file.id == id);
     let found = found
         .or_else(|| crate::rules::find(id))
@@ -47,9 +47,11 @@ pub fn find(id: &str) -> Result<Arc<File>, String> {
 }
 
 /// Every version of a lesson that a link may refer to, current version first.
-pub fn editions(id: &str) -> impl Iterator<Item = Arc<File>> {
-    let earlier = EARLIER.iter().filter_map(|text| File::trusted(text).ok());
-    let earlier = earlier.flat_map(|file| [file.solution(), file.with_its_rule(), Some(file)]);
+pub fn versions(id: &str) -> impl Iterator<Item = Arc<ScenarioFile>> {
+    let earlier = EARLIER
+        .iter()
+        .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
+    let earlier = earlier.flat_map(|file| [file.solution(), file.without_mutant(), Some(file)]);
     let earlier = earlier.flatten().filter(move |file| file.id == id);
     let earlier = earlier.map(Arc::new);
     find(id).into_iter().chain(earlier)
@@ -75,13 +77,13 @@ pub fn finish(id: &str) {
 
 /// A scenario's text in the current language.
 #[must_use]
-pub fn text<'a>(file: &'a File, key: &str) -> &'a str {
+pub fn text<'a>(file: &'a ScenarioFile, key: &str) -> &'a str {
     file.text(crate::text::language(), key).unwrap_or_default()
 }
 
 /// The click handler for a link to a lesson.
 pub fn open(act: &Callback<Action>, id: &str) -> Callback<MouseEvent> {
-    follow(act, Action::Lesson(Course::Begin(id.to_string())))
+    follow(act, Action::Lesson(LessonCommand::Start(id.to_string())))
 }
 
 /// The click handler for a link within the app. A modified click is left to the browser.
@@ -104,7 +106,7 @@ mod tests {
         assert_eq!(all().len(), SCENARIOS.len());
         for file in all() {
             for (code, _) in crate::text::LANGUAGES {
-                assert!(file.words.contains_key(code), "{} in {code}", file.id);
+                assert!(file.texts.contains_key(code), "{} in {code}", file.id);
             }
         }
     }

@@ -8,52 +8,52 @@
 //! |---|---|
 //! | `socket`, `http` | the wires |
 //! | `reader` | when each item of a stream happened, however late it is read |
-//! | `others` | the streams of the other nodes, where a single node serves the page |
-//! | `fold` | from reports to the picture of any moment, with `node`, `shared_view`, `flights` |
-//! | `past` | what was received in the last minutes |
-//! | `recall` | what the nodes kept themselves, from before the page was opened |
+//! | `peer_streams` | the streams of the other nodes, where a single node serves the page |
+//! | `aggregator` | from reports to the picture of any moment, with `node`, `shared_view`, `flights` |
+//! | `history` | what was received in the last minutes |
+//! | `backfill` | what the nodes kept themselves, from before the page was opened |
 //! | `recorded` | the same from a file, without a cluster |
-//! | `travel`, `strip`, `reel` | looking back: the moment shown, and the data of the timeline |
+//! | `cursor`, `overview`, `timeline_data` | looking back: the moment shown, and the data of the timeline |
 //! | `replay` | an election, a write or a fault in slow motion |
 //! | `clients`, `requests` | what the page itself asks |
 
+mod aggregator;
+mod backfill;
 mod clients;
+mod cursor;
 mod flights;
-mod fold;
+mod history;
 pub mod http;
 mod node;
-mod others;
-mod past;
+pub mod overview;
+mod peer_streams;
 mod reader;
-mod recall;
 pub mod recorded;
-pub mod reel;
 pub mod replay;
 pub mod requests;
 mod shared_view;
 mod socket;
-pub mod strip;
-mod travel;
+pub mod timeline_data;
 
-use crate::action::{Action, ONLY_NOW};
+use crate::action::{Action, READ_ONLY_IN_PAST};
 use crate::text::t;
-use clients::Book;
-use fold::Fold;
+use aggregator::Aggregator;
+use clients::ClientTable;
+use cursor::Cursor;
+pub use cursor::SeekOutcome;
 use gloo_timers::callback::{Interval, Timeout};
-use others::Others;
-pub use past::is_routine;
+pub use history::is_routine;
+use peer_streams::PeerStreams;
 use raftwerk_sim::{Action as SimAction, Landmark, Op};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::view::{ClientView, ClusterView, EventView};
-use reader::{Item, News};
+use reader::{Batch, Item};
 use recorded::Recorded;
-use reel::Reel;
 use socket::{Socket, SocketEvent};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
-pub use travel::Arrival;
-use travel::Cursor;
+use timeline_data::LiveTimeline;
 use yew::Callback;
 
 /// Changes are reported at most this often (milliseconds).
@@ -61,7 +61,7 @@ const BEAT: u32 = 50;
 /// Ages grow on screen at least this often (in beats).
 const AGE_BEATS: u32 = 8;
 /// A picture that is older than this is not called live (microseconds).
-pub const OLD_NEWS: u64 = 1_000_000;
+pub const STALE_AFTER: u64 = 1_000_000;
 /// Of a picture that is older than this, nothing is said in the present tense (microseconds).
 const NO_NEWS: u64 = 2_000_000;
 /// First and longest pause before another attempt to connect (milliseconds).
@@ -87,7 +87,7 @@ pub struct LiveStatus {
     /// Whether the stream comes from a supervisor and not from a single node.
     pub supervisor: bool,
     /// The node that serves the page, if it is one.
-    pub own: Option<u64>,
+    pub serving_node: Option<u64>,
     /// What is wrong, or empty.
     pub message: String,
 }
@@ -97,22 +97,22 @@ pub struct LiveStatus {
 pub struct Live(Rc<Inner>);
 
 struct Inner {
-    fold: RefCell<Fold>,
+    aggregator: RefCell<Aggregator>,
     /// What is shown is a recording.
     recorded: Option<Recorded>,
     /// The range that is observed; `None`: `main`.
     range: Option<String>,
     cursor: Cell<Cursor>,
-    book: RefCell<Book>,
+    clients: RefCell<ClientTable>,
     /// The faults of each unfinished action. The first is being sent.
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
     socket: RefCell<Option<Socket>>,
     /// The node that serves the page, if it is one.
     own: Cell<Option<u64>>,
-    others: Others,
+    others: PeerStreams,
     retry: RefCell<Option<Timeout>>,
-    beat: RefCell<Option<Interval>>,
-    pause: Cell<u32>,
+    ticker: RefCell<Option<Interval>>,
+    retry_delay: Cell<u32>,
     open: Cell<bool>,
     ever_open: Cell<bool>,
     /// While the connection is lost: the last moment at which the state was known.
@@ -122,14 +122,14 @@ struct Inner {
     /// From when on the page has missed something, until it has asked for what the nodes kept.
     missed: Cell<Option<u64>>,
     /// Whether what they kept from before the page has come, or will not.
-    recalled: Cell<bool>,
+    is_backfilled: Cell<bool>,
     /// When the page began, in microseconds since 1970. It goes by the cluster's clock as soon as
     /// that is known, so that a link means the same moment in every browser.
     began: Cell<u64>,
     /// The moment of a link, until the past has come.
-    wanted: Cell<Option<u64>>,
+    pending_seek: Cell<Option<u64>>,
     /// The last thing asked for that was refused later, and when.
-    refused: RefCell<Option<(u64, String)>>,
+    last_rejection: RefCell<Option<(u64, String)>>,
     changed: Callback<()>,
     notice: Callback<String>,
 }
@@ -149,12 +149,12 @@ impl Live {
         notice: Callback<String>,
     ) -> Live {
         let inner = Rc::new(Inner {
-            recalled: Cell::new(range.is_some()),
+            is_backfilled: Cell::new(range.is_some()),
             range,
-            ..Inner::of(Fold::new(page_now()), on_change, notice)
+            ..Inner::of(Aggregator::new(browser_now()), on_change, notice)
         });
         let (weak, beats) = (Rc::downgrade(&inner), Cell::new(0));
-        *inner.beat.borrow_mut() = Some(Interval::new(BEAT, move || {
+        *inner.ticker.borrow_mut() = Some(Interval::new(BEAT, move || {
             let Some(inner) = weak.upgrade() else { return };
             beats.set(beats.get() + 1);
             // A moment of the past changes no more; only how long ago it was.
@@ -162,7 +162,7 @@ impl Live {
             if (inner.dirty.replace(false) && !paused) || beats.get() >= AGE_BEATS {
                 beats.set(0);
                 if inner.open.get() && inner.missed.get().is_none() {
-                    others::follow(&inner);
+                    peer_streams::follow(&inner);
                 }
                 inner.changed.emit(());
             }
@@ -182,32 +182,32 @@ impl Live {
     pub fn now(&self) -> u64 {
         let recorded = self.0.recorded.as_ref().and_then(Recorded::now);
         let moment = recorded.or(self.0.cursor.get().0);
-        moment.or(self.0.lost_at.get()).unwrap_or_else(page_now)
+        moment.or(self.0.lost_at.get()).unwrap_or_else(browser_now)
     }
 
     /// The age of the last known state, while the connection is lost.
     #[must_use]
-    pub fn lost_for(&self) -> Option<u64> {
-        Some(page_now().saturating_sub(self.0.lost_at.get()?))
+    pub fn disconnected_for(&self) -> Option<u64> {
+        Some(browser_now().saturating_sub(self.0.lost_at.get()?))
     }
 
     /// Now, or the end of the recording.
     #[must_use]
-    pub fn newest(&self) -> u64 {
-        self.0.recorded.as_ref().map_or_else(page_now, |_| BEGUN)
+    pub fn latest_time(&self) -> u64 {
+        self.0.recorded.as_ref().map_or_else(browser_now, |_| BEGUN)
     }
 
     /// Whether the picture follows the cluster.
     #[must_use]
-    pub fn following(&self) -> bool {
+    pub fn is_following(&self) -> bool {
         self.0.cursor.get().0.is_none()
     }
 
     /// How old the newest state of any node is, if it is too old to be called live.
     #[must_use]
     pub fn age(&self) -> Option<u64> {
-        let newest = self.0.fold.borrow().newest()?;
-        Some(self.newest().saturating_sub(newest)).filter(|age| *age > OLD_NEWS)
+        let newest = self.0.aggregator.borrow().latest_report_time()?;
+        Some(self.latest_time().saturating_sub(newest)).filter(|age| *age > STALE_AFTER)
     }
 
     /// Whether the nodes have stopped reporting.
@@ -218,11 +218,11 @@ impl Live {
 
     /// Goes to another moment of the last minutes, or back to now.
     #[must_use]
-    pub fn travel(&self, action: &Action) -> Arrival {
+    pub fn seek(&self, action: &Action) -> SeekOutcome {
         let mut cursor = self.0.cursor.get();
         let arrival = match &self.0.recorded {
-            Some(recorded) => recorded.travel(&mut cursor, action, &self.0.fold.borrow()),
-            None => cursor.travel(action, &self.0.fold.borrow(), page_now()),
+            Some(recorded) => recorded.seek(&mut cursor, action, &self.0.aggregator.borrow()),
+            None => cursor.seek(action, &self.0.aggregator.borrow(), browser_now()),
         };
         self.0.cursor.set(cursor);
         arrival
@@ -230,8 +230,8 @@ impl Live {
 
     /// The moment shown, in milliseconds since 1970; `None`: now.
     #[must_use]
-    pub fn date(&self) -> Option<u64> {
-        if let Some(date) = self.0.wanted.get() {
+    pub fn wall_clock_ms(&self) -> Option<u64> {
+        if let Some(date) = self.0.pending_seek.get() {
             return Some(date);
         }
         let moment = self.0.cursor.get().0?;
@@ -242,85 +242,91 @@ impl Live {
 
     /// Goes to the moment of a link, as soon as it is known what the nodes kept.
     #[must_use]
-    pub fn go_to(&self, date: u64) -> Arrival {
-        if !self.0.recalled.get() {
-            self.0.wanted.set(Some(date));
-            return Arrival::Elsewhere;
+    pub fn seek_wall_clock(&self, date: u64) -> SeekOutcome {
+        if !self.0.is_backfilled.get() {
+            self.0.pending_seek.set(Some(date));
+            return SeekOutcome::Moved;
         }
         let moment = date.saturating_mul(1_000).saturating_add(BEGUN);
         let moment = moment.saturating_sub(self.0.began.get());
         // A link has whole milliseconds.
-        let from = self.0.fold.borrow().past().from();
+        let from = self.0.aggregator.borrow().history().complete_from();
         let kept = from > 0 && moment + 1_000 > from;
-        if !kept || moment > page_now() {
-            return Arrival::Nowhere(t!("live.link_expired"));
+        if !kept || moment > browser_now() {
+            return SeekOutcome::Failed(t!("live.link_expired"));
         }
-        self.travel(&Action::SeekTime(moment))
+        self.seek(&Action::SeekTime(moment))
     }
 
     /// What the stage shows of the moment shown: no logs, no keys.
     #[must_use]
-    pub fn stage(&self) -> ClusterView {
+    pub fn stage_snapshot(&self) -> ClusterView {
         self.picture(false)
     }
 
     /// The whole picture of the moment shown.
     #[must_use]
-    pub fn whole(&self) -> ClusterView {
+    pub fn complete_view(&self) -> ClusterView {
         self.picture(true)
     }
 
     /// The clients now, even while the past is shown.
     #[must_use]
     pub fn clients(&self) -> Vec<ClientView> {
-        self.0.book.borrow().view(page_now())
+        self.0.clients.borrow().view(browser_now())
     }
 
     fn picture(&self, whole: bool) -> ClusterView {
-        let (now, book) = (self.now(), self.0.book.borrow());
+        let (now, book) = (self.now(), self.0.clients.borrow());
         ClusterView {
             clients: book.view(now),
             client_flights: book.flights(now),
-            ..self.0.fold.borrow().view(now, whole)
+            ..self.0.aggregator.borrow().view(now, whole)
         }
     }
 
     /// The last events up to the moment shown, newest last.
     #[must_use]
     pub fn events(&self) -> Vec<EventView> {
-        self.0.fold.borrow().events(self.now())
+        self.0.aggregator.borrow().events(self.now())
     }
 
     /// The last faults up to the moment shown, newest last.
     #[must_use]
     pub fn faults(&self, most: usize) -> Vec<Landmark> {
-        strip::last_faults(self.0.fold.borrow().past(), self.now(), most)
+        overview::last_faults(self.0.aggregator.borrow().history(), self.now(), most)
     }
 
     /// More events.
     #[must_use]
     pub fn last_events(&self, most: usize) -> Vec<EventView> {
-        self.0.fold.borrow().past().events(self.now(), most)
+        self.0
+            .aggregator
+            .borrow()
+            .history()
+            .events(self.now(), most)
     }
 
     /// An event by its number.
     #[must_use]
     pub fn event(&self, id: u64) -> Option<EventView> {
-        let fold = self.0.fold.borrow();
-        fold.past().find(id).map(|record| (*record.event).clone())
+        let fold = self.0.aggregator.borrow();
+        fold.history()
+            .find_event(id)
+            .map(|record| (*record.event).clone())
     }
 
     /// The last minutes, for the bar below the stage.
     #[must_use]
-    pub fn reel(&self) -> Reel {
-        let fold = self.0.fold.borrow();
+    pub fn timeline_data(&self) -> LiveTimeline {
+        let fold = self.0.aggregator.borrow();
         let cursor = self.0.cursor.get().0;
-        Reel {
+        LiveTimeline {
             age: self.age(),
-            strip: strip::strip(fold.past(), self.newest()),
+            overview: overview::overview(fold.history(), self.latest_time()),
             cursor: cursor.map(|_| self.now()),
-            taken: self.taken(),
-            events_from: fold.past().events_from(),
+            recorded_at: self.recorded_at(),
+            events_from: fold.history().events_from(),
             messages_from: fold.flights_from(),
         }
     }
@@ -328,18 +334,18 @@ impl Live {
     /// What the top bar says.
     #[must_use]
     pub fn status(&self) -> LiveStatus {
-        let fold = self.0.fold.borrow();
-        let (connected_nodes, total) = fold.connected(self.newest());
-        let refused = self.0.refused.borrow().clone();
+        let fold = self.0.aggregator.borrow();
+        let (connected_nodes, total) = fold.connected(self.latest_time());
+        let refused = self.0.last_rejection.borrow().clone();
         let message = match refused {
-            _ if self.taken().is_some() => {
+            _ if self.recorded_at().is_some() => {
                 let recorded = self.0.recorded.as_ref();
-                recorded.map_or_else(String::new, Recorded::words)
+                recorded.map_or_else(String::new, Recorded::description)
             }
-            Some((at, why)) if page_now().saturating_sub(at) < REFUSAL_SHOWN => why,
+            Some((at, why)) if browser_now().saturating_sub(at) < REFUSAL_SHOWN => why,
             _ if self.0.message.borrow().is_empty() => match &self.0.range {
                 Some(name) => t!("live.range_shown", name),
-                None => fold.unguarded.clone(),
+                None => fold.security_warning.clone(),
             },
             _ => self.0.message.borrow().clone(),
         };
@@ -348,7 +354,7 @@ impl Live {
             total,
             chaos_allowed: fold.chaos(),
             supervisor: fold.supervisor(),
-            own: self.0.own.get(),
+            serving_node: self.0.own.get(),
             message,
         }
     }
@@ -358,19 +364,19 @@ impl Live {
     /// # Errors
     /// Why it cannot even begin, in one sentence.
     pub fn act(&self, what: &SimAction) -> Result<(), String> {
-        if !self.following() {
-            return Err(ONLY_NOW.to_string());
+        if !self.is_following() {
+            return Err(READ_ONLY_IN_PAST.to_string());
         }
         if self.0.range.is_some() {
             return Err(t!("live.only_main").to_string());
         }
-        if let SimAction::Ask { client, node, op } = what {
+        if let SimAction::Request { client, node, op } = what {
             return self.ask(*client, *node, op);
         }
         if !self.0.open.get() {
             return Err(t!("live.not_connected").to_string());
         }
-        let faults = requests::faults(what, &self.0.fold.borrow().members())?;
+        let faults = requests::faults_for_action(what, &self.0.aggregator.borrow().members())?;
         let mut pending = self.0.pending_faults.borrow_mut();
         if faults.len() > MOST_FAULTS || pending.len() >= MOST_FAULTS {
             return Err(t!("live.too_many_faults").to_string());
@@ -386,17 +392,17 @@ impl Live {
         op.validate()?;
         let ticket = self
             .0
-            .book
+            .clients
             .borrow_mut()
-            .begin(page_now(), client, node, op)?;
+            .start(browser_now(), client, node, op)?;
         self.0.dirty.set(true);
         let (inner, op) = (self.0.clone(), op.clone());
         wasm_bindgen_futures::spawn_local(async move {
-            let (answer, outcome) = http::ask(&op, node).await;
+            let (answer, outcome) = http::execute(&op, node).await;
             inner
-                .book
+                .clients
                 .borrow_mut()
-                .end(page_now(), client, ticket, answer, outcome);
+                .complete(browser_now(), client, ticket, answer, outcome);
             inner.dirty.set(true);
         });
         Ok(())
@@ -404,30 +410,30 @@ impl Live {
 }
 
 impl Inner {
-    fn of(fold: Fold, changed: Callback<()>, notice: Callback<String>) -> Inner {
+    fn of(fold: Aggregator, changed: Callback<()>, notice: Callback<String>) -> Inner {
         Inner {
-            fold: RefCell::new(fold),
+            aggregator: RefCell::new(fold),
             recorded: None,
             range: None,
             cursor: Cell::default(),
-            book: RefCell::default(),
+            clients: RefCell::default(),
             pending_faults: RefCell::default(),
             socket: RefCell::default(),
             own: Cell::default(),
-            others: Others::default(),
+            others: PeerStreams::default(),
             retry: RefCell::default(),
-            beat: RefCell::default(),
-            pause: Cell::new(FIRST_PAUSE),
+            ticker: RefCell::default(),
+            retry_delay: Cell::new(FIRST_PAUSE),
             open: Cell::new(false),
             ever_open: Cell::new(false),
             lost_at: Cell::default(),
             dirty: Cell::new(true),
             message: RefCell::new(t!("live.connecting").to_string()),
             missed: Cell::new(Some(0)),
-            recalled: Cell::new(false),
+            is_backfilled: Cell::new(false),
             began: Cell::new(page_began()),
-            wanted: Cell::default(),
-            refused: RefCell::default(),
+            pending_seek: Cell::default(),
+            last_rejection: RefCell::default(),
             changed,
             notice,
         }
@@ -442,7 +448,7 @@ fn page_began() -> u64 {
 
 /// Now on the clock of the timeline, microseconds.
 #[must_use]
-pub fn page_now() -> u64 {
+pub fn browser_now() -> u64 {
     BEGUN + (crate::driver::real_now() * 1_000.0) as u64
 }
 
@@ -459,7 +465,7 @@ async fn send_faults(inner: Rc<Inner>) {
         for fault in &faults {
             if let Err(why) = http::fault(fault).await {
                 inner.notice.emit(why.clone());
-                *inner.refused.borrow_mut() = Some((page_now(), why));
+                *inner.last_rejection.borrow_mut() = Some((browser_now(), why));
                 break;
             }
         }
@@ -473,7 +479,7 @@ fn open(inner: &Rc<Inner>) {
     // For a range, another replica may answer this time.
     let own = inner.own.get().filter(|_| inner.range.is_none());
     inner.own.set(own);
-    let resume = own.and_then(|own| inner.fold.borrow().resume(own));
+    let resume = own.and_then(|own| inner.aggregator.borrow().resume_position(own));
     let socket = Socket::open(inner.range.as_deref(), None, resume, move |report| {
         if let Some(inner) = weak.upgrade() {
             take(&inner, report);
@@ -486,15 +492,17 @@ fn open(inner: &Rc<Inner>) {
 }
 
 fn take(inner: &Rc<Inner>, event: SocketEvent) {
-    if !matches!(event, SocketEvent::News(_)) && inner.missed.get().is_none() {
-        inner.missed.set(inner.fold.borrow().newest());
+    if !matches!(event, SocketEvent::Message(_)) && inner.missed.get().is_none() {
+        inner
+            .missed
+            .set(inner.aggregator.borrow().latest_report_time());
     }
     match event {
-        SocketEvent::News(news) => {
+        SocketEvent::Message(news) => {
             if !inner.open.replace(true) {
                 inner.ever_open.set(true);
                 inner.lost_at.set(None);
-                inner.pause.set(FIRST_PAUSE);
+                inner.retry_delay.set(FIRST_PAUSE);
                 inner.message.borrow_mut().clear();
             }
             // Nodes keep no past of ranges.
@@ -510,8 +518,10 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
         SocketEvent::Failed => {
             inner.open.set(false);
             inner.others.clear();
-            inner.lost_at.set(inner.fold.borrow().newest());
-            inner.fold.borrow_mut().lost(page_now());
+            inner
+                .lost_at
+                .set(inner.aggregator.borrow().latest_report_time());
+            inner.aggregator.borrow_mut().on_disconnect(browser_now());
             *inner.message.borrow_mut() = if inner.ever_open.get() {
                 t!("live.reconnecting").to_string()
             } else if let Some(name) = &inner.range {
@@ -519,8 +529,8 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
             } else {
                 t!("live.no_cluster").to_string()
             };
-            let pause = inner.pause.get();
-            inner.pause.set((pause * 2).min(LONGEST_PAUSE));
+            let pause = inner.retry_delay.get();
+            inner.retry_delay.set((pause * 2).min(LONGEST_PAUSE));
             again(inner, pause);
         }
     }
@@ -530,25 +540,25 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
 /// Asks for what the nodes kept of the time since a moment, which the page has missed; 0: before it
 /// was opened.
 fn ask_past(inner: &Rc<Inner>, since: u64) {
-    let (weak, back) = (Rc::downgrade(inner), page_now());
+    let (weak, back) = (Rc::downgrade(inner), browser_now());
     wasm_bindgen_futures::spawn_local(async move {
         // The nodes answer at once, and what they kept takes a while to arrive.
-        let taken = page_now();
-        let past = http::past(None).await;
+        let taken = browser_now();
+        let past = http::fetch_history(None).await;
         let Some(inner) = weak.upgrade() else { return };
         if let Some(mut past) = past {
             if since == 0 {
                 let date = past.taken.saturating_mul(1_000);
                 inner.began.set(date.saturating_sub(taken - BEGUN));
             }
-            let mut fold = inner.fold.borrow_mut();
+            let mut fold = inner.aggregator.borrow_mut();
             past.items.retain(|item| !fold.has_event(&item.item));
-            fold.fill(recall::recall(past, taken), since, back);
+            fold.backfill(backfill::rebuild(past, taken), since, back);
         }
-        inner.recalled.set(true);
+        inner.is_backfilled.set(true);
         let live = Live(inner);
-        if let Some(date) = live.0.wanted.take()
-            && let Arrival::Nowhere(why) = live.go_to(date)
+        if let Some(date) = live.0.pending_seek.take()
+            && let SeekOutcome::Failed(why) = live.seek_wall_clock(date)
         {
             live.0.notice.emit(why.to_string());
         }
@@ -556,19 +566,19 @@ fn ask_past(inner: &Rc<Inner>, since: u64) {
     });
 }
 
-fn fold(inner: &Inner, news: News) {
-    let mut fold = inner.fold.borrow_mut();
-    fold.arrive(page_now(), news.is_batch);
+fn fold(inner: &Inner, news: Batch) {
+    let mut fold = inner.aggregator.borrow_mut();
+    fold.on_batch(browser_now(), news.is_batch);
     for (at, item) in news.items {
         match item {
-            Item::Supervisor(item) => fold.item(at, item),
+            Item::Supervisor(item) => fold.on_item(at, item),
             Item::Node(report) => {
                 inner.own.set(Some(report.node));
-                fold.report(at, report);
+                fold.on_report(at, report);
             }
         }
     }
-    if news.is_foreign {
+    if news.has_unknown_items {
         *inner.message.borrow_mut() = t!("live.other_version").to_string();
     }
 }

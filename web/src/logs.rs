@@ -11,13 +11,13 @@ mod row;
 mod summary;
 
 use crate::action::{Action, Selection};
+use crate::display::truncate;
 use crate::driver::real_now;
-use crate::look::cut;
 use crate::narration::node_list;
 use crate::palette::term_class;
 use crate::panel::PanelProps;
 use crate::size::use_size;
-use crate::stage::offers::leaders;
+use crate::stage::menus::leaders;
 use crate::text::t;
 use entry::CommittedLog;
 use ghosts::Ghosts;
@@ -46,7 +46,7 @@ pub fn Logs(props: &PanelProps) -> Html {
     let ghosts = use_mut_ref(Ghosts::default)
         .borrow_mut()
         .update(&props.view, real_now());
-    let grid = Grid::new(&props.view, &props.look, size);
+    let grid = Grid::new(&props.view, &props.display, size);
     let end = grid.end_offset();
     // A scroll event arrives after its cause, by which time a new entry may have moved the end.
     let auto_scroll_offset = use_mut_ref(|| 0);
@@ -80,9 +80,13 @@ pub fn Logs(props: &PanelProps) -> Html {
         offset: scrolled.map_or(end, |offset| offset.min(end)),
         committed: CommittedLog::of(&props.view),
         leader: selected.or(leaders.first()).copied(),
-        ghosts: if props.calm { Vec::new() } else { ghosts },
+        ghosts: if props.reduced_motion {
+            Vec::new()
+        } else {
+            ghosts
+        },
     };
-    let look = &props.look;
+    let look = &props.display;
     let cards = || props.view.nodes.iter();
     let mut entries = cards()
         .filter_map(|card| card.view.as_ref())
@@ -96,7 +100,7 @@ pub fn Logs(props: &PanelProps) -> Html {
         "logs",
         props.large.then_some("large"),
         is_about_terms.then_some("by-term"),
-        (props.calm || props.caps.reported).then_some("still"),
+        (props.reduced_motion || props.caps.reported).then_some("still"),
         (grid.row < TWO_LINE_MIN_HEIGHT).then_some("one-line"),
         (grid.pitch < FULL_TERM_MIN_WIDTH).then_some("short-term"),
         (look.terms
@@ -145,12 +149,12 @@ pub fn Logs(props: &PanelProps) -> Html {
 }
 
 /// Whether entries that are not on disk yet are marked. In the playground, the mark would only flicker.
-fn shows_disk(props: &PanelProps) -> bool {
-    props.look.commits && (props.look.details || props.look.is_lesson)
+fn marks_unsynced(props: &PanelProps) -> bool {
+    props.display.commits && (props.display.details || props.display.is_lesson)
 }
 
 fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
-    let act = props.act.clone();
+    let act = props.dispatch.clone();
     let entry = |event: MouseEvent| {
         let cell = event
             .target_dyn_into::<Element>()?
@@ -169,7 +173,7 @@ fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
 }
 
 fn legend(props: &PanelProps) -> Html {
-    let look = &props.look;
+    let look = &props.display;
     let key = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
     html! {
         <div class={classes!("legend", term_class(0))} aria-hidden="true">
@@ -177,7 +181,7 @@ fn legend(props: &PanelProps) -> Html {
             { key("key", t!("logs.not_yet")) }
             { key("key conflict", t!("logs.conflict")) }
             if look.commits { { key("commit-index", "commitIndex") } }
-            if shows_disk(props) { { key("wavy", t!("logs.not_disk")) } }
+            if marks_unsynced(props) { { key("wavy", t!("logs.not_disk")) } }
             if look.details {
                 { key("marker applied", "lastApplied") }{ key("marker match", "matchIndex") }{ key("marker next", "nextIndex") }
             }
@@ -205,7 +209,7 @@ fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
     };
     html! {
         <p class="lost-write" data-committed={lost.committed.to_string()}>
-            <s translate="no">{ cut(entry::label(&lost.entry), 12) }</s>{ " " }{ note }
+            <s translate="no">{ truncate(entry::label(&lost.entry), 12) }</s>{ " " }{ note }
         </p>
     }
 }

@@ -82,13 +82,13 @@ pub fn stored_theme() -> Theme {
 
 /// Whether single-character shortcuts are enabled. They are by default.
 #[must_use]
-pub fn letters() -> bool {
+pub fn character_keys() -> bool {
     let stored = storage().and_then(|storage| storage.get_item(LETTERS_KEY).ok().flatten());
     stored.as_deref() != Some("off")
 }
 
 /// Stores whether single-character shortcuts are enabled.
-pub fn set_letters(on: bool) {
+pub fn set_character_keys(on: bool) {
     if let Some(storage) = storage() {
         let _ = if on {
             storage.remove_item(LETTERS_KEY)

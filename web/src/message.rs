@@ -1,8 +1,8 @@
 //! A common view of the messages in flight, whether between nodes or between a client and a node.
 
-use crate::stage::geometry::Way;
+use crate::stage::geometry::Endpoints;
 use crate::text::t;
-use raftwerk_wire::view::{ClientFlight, ClusterView, Flight, MessageView};
+use raftwerk_wire::view::{ClusterView, InFlightClientMessage, InFlightMessage, MessageView};
 
 /// A message in flight.
 #[derive(Clone, Copy, Debug)]
@@ -10,7 +10,7 @@ pub struct Message<'a> {
     /// The message's ID.
     pub id: u64,
     /// Sender and receiver.
-    pub way: Way,
+    pub endpoints: Endpoints,
     /// The send time, in microseconds.
     pub sent: u64,
     /// The arrival time, if known.
@@ -26,14 +26,14 @@ pub struct Message<'a> {
 impl Message<'_> {
     /// The labels of the sender and the receiver.
     #[must_use]
-    pub fn ends(&self) -> (String, String) {
+    pub fn endpoint_names(&self) -> (String, String) {
         let node = |id| format!("S{id}");
         let client = |id| format!("{} {id}", t!("client.name"));
-        match self.way {
-            Way::None => Default::default(),
-            Way::Link(from, to) => (node(from), node(to)),
-            Way::Request(from, to) => (client(from), node(to)),
-            Way::Answer(to, from) => (node(from), client(to)),
+        match self.endpoints {
+            Endpoints::None => Default::default(),
+            Endpoints::Link(from, to) => (node(from), node(to)),
+            Endpoints::Request(from, to) => (client(from), node(to)),
+            Endpoints::Response(to, from) => (node(from), client(to)),
         }
     }
 
@@ -69,7 +69,7 @@ impl Message<'_> {
     /// Its sender, receiver and term.
     #[must_use]
     pub fn route(&self) -> String {
-        let (from, to) = self.ends();
+        let (from, to) = self.endpoint_names();
         let term = self.content.term;
         if self.has_term() {
             t!("message.route_in_term", from, to, term)
@@ -81,15 +81,15 @@ impl Message<'_> {
     /// Whether it carries a term. Client requests do not.
     #[must_use]
     pub fn has_term(&self) -> bool {
-        matches!(self.way, Way::Link(..)) || self.content.term > 0
+        matches!(self.endpoints, Endpoints::Link(..)) || self.content.term > 0
     }
 }
 
-impl<'a> From<&'a Flight> for Message<'a> {
-    fn from(flight: &'a Flight) -> Message<'a> {
+impl<'a> From<&'a InFlightMessage> for Message<'a> {
+    fn from(flight: &'a InFlightMessage) -> Message<'a> {
         Message {
             id: flight.id,
-            way: Way::Link(flight.from, flight.to),
+            endpoints: Endpoints::Link(flight.from, flight.to),
             sent: flight.sent,
             due: flight.due,
             held: flight.held,
@@ -99,15 +99,15 @@ impl<'a> From<&'a Flight> for Message<'a> {
     }
 }
 
-impl<'a> From<&'a ClientFlight> for Message<'a> {
-    fn from(flight: &'a ClientFlight) -> Message<'a> {
+impl<'a> From<&'a InFlightClientMessage> for Message<'a> {
+    fn from(flight: &'a InFlightClientMessage) -> Message<'a> {
         let (client, node) = (flight.client, flight.node);
         Message {
             id: flight.id,
-            way: if flight.content.reply {
-                Way::Answer(client, node)
+            endpoints: if flight.content.reply {
+                Endpoints::Response(client, node)
             } else {
-                Way::Request(client, node)
+                Endpoints::Request(client, node)
             },
             sent: flight.sent,
             due: flight.due,

@@ -9,9 +9,9 @@ mod feed;
 
 pub use feed::NarrationFeed;
 
-use crate::events::sentence;
-use crate::figure2::{self, Mark};
-use crate::look::cut;
+use crate::display::truncate;
+use crate::event_list::sentence;
+use crate::figure2::{self, RuleHighlight};
 use crate::text::t;
 use entries::Label;
 use raftwerk_core::LogId;
@@ -35,7 +35,7 @@ pub struct Line {
     /// The trace event behind it, for "Why?".
     pub event: Option<EventView>,
     /// The rule of Figure 2 that fired.
-    pub rule: Option<Mark>,
+    pub rule: Option<RuleHighlight>,
     pub is_fault: bool,
 }
 
@@ -200,7 +200,7 @@ impl<'a> Narrator<'a> {
     }
 
     /// The events that one input caused on the same node as the event `at`.
-    fn siblings(&self, at: usize) -> impl Iterator<Item = &'a Kind> {
+    fn sibling_events(&self, at: usize) -> impl Iterator<Item = &'a Kind> {
         let events = self.sources.events;
         let is_sibling = move |other: &&EventView| {
             (other.step, other.event.node) == (events[at].step, events[at].event.node)
@@ -225,7 +225,7 @@ impl<'a> Narrator<'a> {
                     )
             )
         };
-        (self.sources.is_notable)(event) && !self.siblings(at).any(is_covered)
+        (self.sources.is_notable)(event) && !self.sibling_events(at).any(is_covered)
     }
 
     /// Builds the feed line for a non-empty group of items that share a sentence.
@@ -241,7 +241,7 @@ impl<'a> Narrator<'a> {
         };
         match last {
             Item::Action(action) => Line {
-                is_fault: !matches!(action.what, Some(SimAction::Ask { .. })),
+                is_fault: !matches!(action.action, Some(SimAction::Request { .. })),
                 ..line(action.time, self.action(action))
             },
             Item::Result(client, op) => {
@@ -283,8 +283,8 @@ impl<'a> Narrator<'a> {
 
     /// The sentence for a client request or an injected fault.
     fn action(&self, action: &Landmark) -> String {
-        match &action.what {
-            Some(SimAction::Ask { client, node, op }) => {
+        match &action.action {
+            Some(SimAction::Request { client, node, op }) => {
                 let client = self.client(*client);
                 let label = op.label();
                 match op {
@@ -312,7 +312,7 @@ impl<'a> Narrator<'a> {
         let client = self.client(client);
         let label = &op.label;
         let node = op.node;
-        let result = cut(
+        let result = truncate(
             op.read
                 .as_ref()
                 .or(op.answer.as_ref())
@@ -338,7 +338,7 @@ impl<'a> Narrator<'a> {
         let nodes = node_list(nodes);
         Some(match kind {
             Kind::StartedElection { .. } => {
-                let waited = self.siblings(at).find_map(|kind| match kind {
+                let waited = self.sibling_events(at).find_map(|kind| match kind {
                     Kind::ElectionTimedOut { waited, .. } => Some(waited.0 / 1_000),
                     _ => None,
                 });
@@ -399,9 +399,10 @@ impl<'a> Narrator<'a> {
                 }
             }
             Kind::AcceptedAppend { last, new, .. } => {
-                let entries = self.entries(at, (last.0 + 1).saturating_sub(*new as u64), last.0);
+                let entries =
+                    self.entry_names(at, (last.0 + 1).saturating_sub(*new as u64), last.0);
                 let stored = t!("narration.stored", nodes, count, entries);
-                self.copies(at, last.0)
+                self.replication_progress(at, last.0)
                     .map_or(stored.clone(), |copies| format!("{stored} {copies}"))
             }
             Kind::CutLog {
@@ -418,16 +419,16 @@ impl<'a> Narrator<'a> {
                         count = removed - 1
                     ),
                 };
-                let last = self.siblings(at).find_map(|kind| match kind {
+                let last = self.sibling_events(at).find_map(|kind| match kind {
                     Kind::AcceptedAppend { last, .. } => Some(last.0),
                     _ => None,
                 });
-                let entries = self.entries(at, index.0, last.unwrap_or(index.0));
+                let entries = self.entry_names(at, index.0, last.unwrap_or(index.0));
                 t!("narration.overwritten", node, entry, index, entries)
             }
             Kind::Committed { from, to, reason } => match reason {
                 CommitReason::Quorum { matched } => {
-                    let entries = self.entries(at, from.0 + 1, to.0);
+                    let entries = self.entry_names(at, from.0 + 1, to.0);
                     let holders = matched.iter().filter(|(_, index)| index >= to);
                     let (leader_ack, others): (Vec<u64>, _) =
                         holders.map(|(id, _)| id.0).partition(|id| *id == node);
@@ -448,7 +449,7 @@ impl<'a> Narrator<'a> {
                     )
                 }
                 CommitReason::Leader(_) => {
-                    let entry = self.entries(at, to.0, to.0);
+                    let entry = self.entry_names(at, to.0, to.0);
                     t!("narration.learned", nodes, count, entry, index = to)
                 }
                 CommitReason::Snapshot(_) => return None,

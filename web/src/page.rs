@@ -52,7 +52,7 @@ pub fn remember(query: &str) {
 }
 
 /// Sets `data-story` and `lang` on the root element, for style sheets and screen readers.
-pub fn mark(page: Page, language: &str) {
+pub fn set_document_attributes(page: Page, language: &str) {
     let document = web_sys::window().and_then(|window| window.document());
     if let Some(root) = document.and_then(|document| document.document_element()) {
         let _ = root.toggle_attribute_with_force("data-story", page == Page::Story);

@@ -3,9 +3,9 @@
 //! Panels display what the core, the simulator or a live node reported, and compute no protocol
 //! state. They emit [`Action`]s, which only the app performs.
 
-use crate::action::{Action, Faults, Selection};
+use crate::action::{Action, FaultSupport, Selection};
 use crate::cluster::Capabilities;
-use crate::look::Look;
+use crate::display::DisplayOptions;
 use crate::text::t;
 use raftwerk_sim::Landmark;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
@@ -31,19 +31,19 @@ pub struct PanelProps {
     #[prop_or_default]
     pub unlocked: bool,
     /// The faults that the cluster supports.
-    pub supported: Faults,
+    pub supported: FaultSupport,
     /// Whether a live cluster is shown at an earlier time.
     #[prop_or_default]
     pub past: bool,
     /// Reduced motion.
     #[prop_or_default]
-    pub calm: bool,
+    pub reduced_motion: bool,
     /// Whether the panel is enlarged for a presentation.
     #[prop_or_default]
     pub large: bool,
     /// Display options for the logs.
     #[prop_or_default]
-    pub look: Look,
+    pub display: DisplayOptions,
     /// Looks up events that are too old for `events`.
     #[prop_or_default]
     pub lookup: Option<Callback<u64, Option<EventView>>>,
@@ -51,7 +51,7 @@ pub struct PanelProps {
     #[prop_or_default]
     pub names: Rc<Vec<String>>,
     /// Receives the user's actions.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 /// Views are compared by identity, because each new view is a new allocation. Callbacks are not
@@ -64,9 +64,9 @@ impl PartialEq for PanelProps {
             && self.caps == other.caps
             && self.supported == other.supported
             && (self.unlocked, self.past) == (other.unlocked, other.past)
-            && self.calm == other.calm
+            && self.reduced_motion == other.reduced_motion
             && self.large == other.large
-            && self.look == other.look
+            && self.display == other.display
     }
 }
 
@@ -92,15 +92,15 @@ impl PanelProps {
 
     /// A click handler that emits `action`.
     #[must_use]
-    pub fn does(&self, action: Action) -> Callback<MouseEvent> {
-        let act = self.act.clone();
+    pub fn on_click(&self, action: Action) -> Callback<MouseEvent> {
+        let act = self.dispatch.clone();
         Callback::from(move |_| act.emit(action.clone()))
     }
 }
 
 /// Formats a duration in milliseconds or seconds.
 #[must_use]
-pub fn span(micros: u64) -> String {
+pub fn format_duration(micros: u64) -> String {
     match micros {
         0..10_000 => format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100),
         10_000..1_000_000 => format!("{} ms", micros / 1_000),
@@ -113,19 +113,19 @@ pub fn span(micros: u64) -> String {
 
 /// Formats a simulated time as seconds with three decimals.
 #[must_use]
-pub fn moment(micros: u64) -> String {
+pub fn format_time(micros: u64) -> String {
     format!("{}.{:03} s", micros / 1_000_000, micros % 1_000_000 / 1_000)
 }
 
 /// Formats the age of a live event.
 #[must_use]
 pub fn ago(now: u64, then: u64) -> String {
-    format!("{} ago", coarse(now.saturating_sub(then)))
+    format!("{} ago", format_coarse(now.saturating_sub(then)))
 }
 
 /// Formats a duration with low precision.
 #[must_use]
-pub fn coarse(micros: u64) -> String {
+pub fn format_coarse(micros: u64) -> String {
     match micros {
         0..10_000_000 => format!("{}.{} s", micros / 1_000_000, micros % 1_000_000 / 100_000),
         10_000_000..120_000_000 => format!("{} s", micros / 1_000_000),
@@ -135,11 +135,11 @@ pub fn coarse(micros: u64) -> String {
 
 /// Describes the age of a live node's last report.
 #[must_use]
-pub fn source(card: &NodeCard) -> String {
+pub fn report_age(card: &NodeCard) -> String {
     if card.view.is_some() {
         match card.age {
-            0..=crate::live::OLD_NEWS => "reported just now".to_string(),
-            age => format!("last report {} ago", coarse(age)),
+            0..=crate::live::STALE_AFTER => "reported just now".to_string(),
+            age => format!("last report {} ago", format_coarse(age)),
         }
     } else {
         "no report yet".to_string()
@@ -154,13 +154,13 @@ pub fn node_or_dash(node: Option<u64>) -> String {
 
 /// A button that selects a node.
 pub fn node_link(props: &PanelProps, node: u64) -> Html {
-    let onclick = props.does(Action::Select(Selection::Node(node)));
+    let onclick = props.on_click(Action::Select(Selection::Node(node)));
     html! { <button class="link" {onclick}>{ format!("S{node}") }</button> }
 }
 
 /// A button that selects a client.
 pub fn client_link(props: &PanelProps, client: u64) -> Html {
-    let onclick = props.does(Action::Select(Selection::Client(client)));
+    let onclick = props.on_click(Action::Select(Selection::Client(client)));
     html! { <button class="link" {onclick}>{ format!("{} {client}", t!("client.name")) }</button> }
 }
 
@@ -170,11 +170,11 @@ mod tests {
 
     #[test]
     fn time_formats() {
-        assert_eq!(span(1_250), "1.2 ms");
-        assert_eq!(span(128_400), "128 ms");
-        assert_eq!(span(1_284_000), "1.2 s");
-        assert_eq!(moment(1_284_900), "1.284 s");
+        assert_eq!(format_duration(1_250), "1.2 ms");
+        assert_eq!(format_duration(128_400), "128 ms");
+        assert_eq!(format_duration(1_284_000), "1.2 s");
+        assert_eq!(format_time(1_284_900), "1.284 s");
         assert_eq!(ago(900_000, 700_000), "0.2 s ago");
-        assert_eq!(coarse(300_000_000), "5 min");
+        assert_eq!(format_coarse(300_000_000), "5 min");
     }
 }

@@ -14,22 +14,22 @@
 //! | `script`, `labels` | the lessons, and sentences in the reader's language |
 
 mod consequences;
-mod hand_over;
+mod key_migration;
 mod labels;
 mod link;
+mod link_v1;
 mod lists;
-mod migration;
 mod remote;
 mod ring;
 mod script;
 mod simulation;
 mod state;
 mod table;
-mod trips;
 mod views;
+mod write_animation;
 
 pub use consequences::consequences;
-pub use hand_over::split_main;
+pub use key_migration::split_main;
 pub use link::{Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation, URL_FRAGMENT};
 pub use remote::{Remote, change};
 pub use script::{LESSONS, lesson_named};
@@ -39,7 +39,7 @@ use crate::action::{Action, Selection};
 use crate::stage::node::NodeModel;
 use crate::text::{self, t};
 use raftwerk_core::trace::Role;
-use raftwerk_wire::figures::RangeFigures;
+use raftwerk_wire::metrics::RangeMetrics;
 use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use state::Write;
@@ -60,7 +60,7 @@ const LEGEND: &[(&str, &str)] = &[
 ];
 
 /// The legend for the help dialog.
-pub fn signs() -> Html {
+pub fn legend() -> Html {
     let entry = |(name, meaning): &(&'static str, &'static str)| html! { <><dt>{ text::get(name) }</dt><dd>{ text::get(meaning) }</dd></> };
     html! { <>{ for LEGEND.iter().map(entry) }</> }
 }
@@ -74,17 +74,17 @@ pub struct Scene {
     cut_off: Vec<u64>,
     writes: Vec<Write>,
     /// Milliseconds between animation steps, or 0 while paused.
-    pace: u32,
+    tick_ms: u32,
     /// The cluster's status, or the reason that it cannot be shown.
     status: String,
     is_live: bool,
     /// Size and rate of each range, where a server measures them.
-    figures: Vec<RangeFigures>,
+    stats: Vec<RangeMetrics>,
 }
 
 /// Which part of the view to render. Lessons show the ring and table in place of the stage and logs.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Portion {
+pub enum Section {
     /// The key space diagram.
     Ring,
     /// The replica placement table.
@@ -95,39 +95,39 @@ pub enum Portion {
 
 /// Props of [`Ranges`].
 #[derive(Properties, PartialEq)]
-pub struct Board {
+pub struct RangesProps {
     /// The cluster state.
     pub scene: Scene,
     /// The part of the view to render.
-    pub portion: Portion,
+    pub section: Section,
     /// Whether the cluster may be changed.
-    pub is_open: bool,
+    pub is_editable: bool,
     /// Reduced motion.
-    pub calm: bool,
+    pub reduced_motion: bool,
     /// The user's current selection.
     pub selection: Selection,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
     /// Receives the user's actions.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 /// A replica's role in its Raft group.
 #[derive(Clone, Copy, PartialEq)]
-enum Part {
-    Leads,
-    Follows,
-    Learns,
-    Leaves,
+enum ReplicaRole {
+    Leader,
+    Follower,
+    Learner,
+    Leaving,
 }
 
-impl Part {
+impl ReplicaRole {
     fn label(self) -> &'static str {
         match self {
-            Part::Leads => t!("ranges.role-leader"),
-            Part::Follows => t!("ranges.role-follower"),
-            Part::Learns => t!("ranges.role-learner"),
-            Part::Leaves => t!("ranges.leaving"),
+            ReplicaRole::Leader => t!("ranges.role-leader"),
+            ReplicaRole::Follower => t!("ranges.role-follower"),
+            ReplicaRole::Learner => t!("ranges.role-learner"),
+            ReplicaRole::Leaving => t!("ranges.leaving"),
         }
     }
 
@@ -135,23 +135,23 @@ impl Part {
     fn model(self, term: u64) -> NodeModel {
         NodeModel {
             term,
-            role: Some(if self == Part::Leads {
+            role: Some(if self == ReplicaRole::Leader {
                 Role::Leader
             } else {
                 Role::Follower
             }),
-            is_learner: self == Part::Learns,
-            is_outside: self == Part::Leaves,
+            is_learner: self == ReplicaRole::Learner,
+            is_non_member: self == ReplicaRole::Leaving,
             ..NodeModel::default()
         }
     }
 
     fn class(self) -> &'static str {
         match self {
-            Part::Leads => "is-leader",
-            Part::Follows => "is-follower",
-            Part::Learns => "is-learner",
-            Part::Leaves => "is-leaving",
+            ReplicaRole::Leader => "is-leader",
+            ReplicaRole::Follower => "is-follower",
+            ReplicaRole::Learner => "is-learner",
+            ReplicaRole::Leaving => "is-leaving",
         }
     }
 }
@@ -159,14 +159,14 @@ impl Part {
 /// A range, or `main`.
 type Owner<'a> = Option<&'a KeyRange>;
 
-fn name_of(owner: Owner<'_>) -> &str {
+fn owner_name(owner: Owner<'_>) -> &str {
     owner.map_or(MAIN, |range| &range.name)
 }
 
 impl Scene {
     /// The most recent placement decision.
     #[must_use]
-    pub fn newest(&self) -> Option<String> {
+    pub fn latest_decision(&self) -> Option<String> {
         self.view.map.localized_decisions().next()
     }
 
@@ -175,7 +175,7 @@ impl Scene {
         let ranges = &self.view.map.ranges;
         let owners = ranges.iter().map(Some).chain([None]);
         let leaderless = owners.filter(|owner| self.leader(*owner).is_none());
-        let leaderless = Vec::from_iter(leaderless.map(name_of));
+        let leaderless = Vec::from_iter(leaderless.map(owner_name));
         match ranges.len() {
             _ if !leaderless.is_empty() => {
                 t!("ranges.headline-leaderless", names = leaderless.join(", "))
@@ -204,10 +204,10 @@ impl Scene {
     }
 
     /// The role of a node's replica in a group, if it has one.
-    fn part(&self, owner: Owner, node: u64) -> Option<Part> {
+    fn replica_role(&self, owner: Owner, node: u64) -> Option<ReplicaRole> {
         let (is_voter, is_leaving) = match owner {
             Some(range) => {
-                let replica = range.on(node)?;
+                let replica = range.replica_on(node)?;
                 let report = self.view.report(range.group);
                 let is_voter = report.is_some_and(|report| report.voters.contains(&replica.id));
                 (is_voter || !replica.arriving, replica.leaving)
@@ -222,15 +222,15 @@ impl Scene {
             ),
         };
         Some(match (is_voter, is_leaving) {
-            _ if self.leader(owner) == Some(node) => Part::Leads,
-            (_, true) => Part::Leaves,
-            (true, _) => Part::Follows,
-            (false, _) => Part::Learns,
+            _ if self.leader(owner) == Some(node) => ReplicaRole::Leader,
+            (_, true) => ReplicaRole::Leaving,
+            (true, _) => ReplicaRole::Follower,
+            (false, _) => ReplicaRole::Learner,
         })
     }
 
     /// Whether a node is running and reachable, even if it has not joined yet.
-    fn answers(&self, node: u64) -> bool {
+    fn is_reachable(&self, node: u64) -> bool {
         let is_running = |(id, condition): &(u64, NodeCondition)| match condition {
             NodeCondition::Unknown => *id == node && self.view.health(node).is_alive(),
             condition => *id == node && *condition == NodeCondition::Up,
@@ -239,9 +239,9 @@ impl Scene {
     }
 }
 
-impl Board {
+impl RangesProps {
     fn click(&self, action: Action) -> Callback<MouseEvent> {
-        self.act.reform(move |_| action.clone())
+        self.dispatch.reform(move |_| action.clone())
     }
 
     fn button(&self, id: &str, label: &str, action: Action) -> Html {
@@ -251,17 +251,17 @@ impl Board {
 
 /// The Ranges view.
 #[function_component]
-pub fn Ranges(board: &Board) -> Html {
+pub fn Ranges(board: &RangesProps) -> Html {
     // The focused button may have been removed along with the stage.
-    use_effect_with(board.portion, |portion| {
-        if *portion == Portion::All {
+    use_effect_with(board.section, |portion| {
+        if *portion == Section::All {
             crate::app::focus("#ranges");
         }
     });
-    match board.portion {
-        Portion::Ring => html! { <div id="ranges" class="ranges">{ board.ring() }</div> },
-        Portion::Table => html! { <div class="ranges placed">{ board.table() }</div> },
-        Portion::All => html! {
+    match board.section {
+        Section::Ring => html! { <div id="ranges" class="ranges">{ board.ring() }</div> },
+        Section::Table => html! { <div class="ranges placed">{ board.table() }</div> },
+        Section::All => html! {
             <main id="ranges" class="ranges" tabindex="-1">
                 <div class="ring-card">
                     <h2>{ board.scene.headline() }</h2>

@@ -7,9 +7,9 @@
 
 mod ids;
 
-pub use ids::of_intervention as nodes_of;
+pub use ids::node_ids_mut as nodes_of;
 
-use crate::live::reel::Reel;
+use crate::live::timeline_data::LiveTimeline;
 use crate::text::t;
 use raftwerk_sim::{Action as SimAction, Lane, Timeline};
 use raftwerk_wire::ranges::{RangeMap, check_name};
@@ -35,7 +35,7 @@ pub struct Replicas {
     /// By their numbers.
     known: Vec<Replica>,
     /// The nodes of a live cluster that the others hear.
-    pub answering: Vec<u64>,
+    pub reachable: Vec<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,13 +48,13 @@ struct Replica {
 
 /// Those of the group that the app shows.
 #[must_use]
-pub fn shown() -> Rc<Replicas> {
+pub fn current_replicas() -> Rc<Replicas> {
     SHOWN.with_borrow(Rc::clone)
 }
 
 /// The app shows this group from now on.
 pub fn show(replicas: &Replicas) {
-    if *shown() != *replicas {
+    if *current_replicas() != *replicas {
         SHOWN.set(Rc::new(replicas.clone()));
     }
 }
@@ -136,7 +136,7 @@ impl Replicas {
 
     /// The replica of a node at the moment shown; 0 if it has none.
     #[must_use]
-    pub fn on(&self, node: u64) -> u64 {
+    pub fn replica_on(&self, node: u64) -> u64 {
         let is_there = |known: &&Replica| known.node == node && known.id <= NEWEST.get();
         match self.range {
             Some(_) => self
@@ -195,19 +195,19 @@ impl Replicas {
             self.find(card.id).is_some_and(|known| {
                 let is_there =
                     !known.is_retired || is_member || card.condition == NodeCondition::Up;
-                is_there && self.on(known.node) == card.id
+                is_there && self.replica_on(known.node) == card.id
             })
         };
         let staying: Vec<u64> = picture.nodes.iter().filter(stays).map(|it| it.id).collect();
         // A browser opens its streams one after another, which takes seconds on a busy machine. That is
         // no lost contact, so a live range appears when each node that answers has been heard.
         let is_awaited = |card: &NodeCard| {
-            let is_expected = self.answering.contains(&self.node(card.id)) && card.age < OPENING;
+            let is_expected = self.reachable.contains(&self.node(card.id)) && card.age < OPENING;
             is_expected && card.condition == NodeCondition::Unknown && card.view.is_none()
         };
         let waits = picture.nodes.iter().any(is_awaited);
-        ids::keep(picture, if waits { &[] } else { &staying });
-        ids::of_view(picture, self);
+        ids::retain_members(picture, if waits { &[] } else { &staying });
+        ids::rewrite_view(picture, self);
         picture.nodes.sort_by_key(|card| card.id);
         view
     }
@@ -215,7 +215,7 @@ impl Replicas {
     /// An event.
     #[must_use]
     pub fn event(&self, mut event: EventView) -> EventView {
-        ids::of_event(&mut event.event, self);
+        ids::rewrite_event(&mut event.event, self);
         event
     }
 
@@ -254,15 +254,15 @@ impl Replicas {
     #[must_use]
     pub fn marks(&self, mut marks: Vec<raftwerk_sim::Landmark>) -> Vec<raftwerk_sim::Landmark> {
         for mark in &mut marks {
-            let mut ids = Vec::from_iter(mark.what.iter_mut().flat_map(ids::of_intervention));
+            let mut ids = Vec::from_iter(mark.action.iter_mut().flat_map(ids::node_ids_mut));
             ids.iter_mut().for_each(|id| **id = self.node(**id));
             let are_known = ids.iter().all(|id| **id > 0);
-            mark.text = match &mark.what {
+            mark.text = match &mark.action {
                 Some(action) if are_known => action.to_string(),
                 _ => self.text(&mark.text),
             };
             // The simulator also stops a replica that is deleted or not yet created, while its node runs.
-            if let (Some(SimAction::Crash(node @ 1..)), Some(_)) = (&mark.what, &self.range) {
+            if let (Some(SimAction::Crash(node @ 1..)), Some(_)) = (&mark.action, &self.range) {
                 mark.text = t!("events.replica_stops", node);
             }
         }
@@ -271,12 +271,12 @@ impl Replicas {
 
     /// The last minutes of a live range, with a lane for the last replica of each node.
     #[must_use]
-    pub fn reel(&self, mut reel: Reel) -> Reel {
-        let strip = &mut reel.strip;
+    pub fn live_timeline(&self, mut reel: LiveTimeline) -> LiveTimeline {
+        let strip = &mut reel.overview;
         strip.lanes.retain_mut(|lane| {
             let replica = lane.node;
             lane.node = self.node(replica);
-            self.on(lane.node) == replica
+            self.replica_on(lane.node) == replica
         });
         strip.lanes.sort_by_key(|lane| lane.node);
         for mark in &mut strip.marks {
@@ -292,8 +292,8 @@ impl Replicas {
     pub fn translate_action(&self, what: &SimAction) -> Result<SimAction, String> {
         let mut what = what.clone();
         let mut fits = !matches!(what, SimAction::Join(_));
-        for id in ids::of_intervention(&mut what) {
-            *id = self.on(*id);
+        for id in ids::node_ids_mut(&mut what) {
+            *id = self.replica_on(*id);
             fits &= *id > 0;
         }
         let fits = fits || self.range.is_none();
@@ -313,11 +313,11 @@ mod tests {
     fn moved() -> (History, Replicas) {
         let mut cluster = Cluster::playground(4, 1);
         let drain = raftwerk_wire::ranges::RangeChange::Drain { node: 1 };
-        cluster.after_rest(vec![Event::Change(drain)]);
-        cluster.after_rest(vec![Event::CutOff(vec![2])]);
+        cluster.act_when_idle(vec![Event::Change(drain)]);
+        cluster.act_when_idle(vec![Event::CutOff(vec![2])]);
         (0..30).for_each(|_| cluster.tick());
         cluster.heal();
-        cluster.after_rest(Vec::new());
+        cluster.act_when_idle(Vec::new());
         let replicas = Replicas::parse("carts.-7.8.9.6", 4).unwrap();
         (History::of_run(&cluster.run_of(1)), replicas)
     }

@@ -14,7 +14,7 @@ pub use result::{ending, next, opening, verdict};
 pub use source::source;
 
 use crate::lessons::text;
-use raftwerk_sim::scenario::{File, KEPT};
+use raftwerk_sim::scenario::{ScenarioFile, WITHOUT_MUTANT_SUFFIX};
 use raftwerk_sim::{Recording, Run};
 use std::sync::Arc;
 
@@ -23,38 +23,38 @@ const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/rules.rs"));
 
 thread_local! {
     /// Empty in a build without mutants.
-    static ALL: Vec<Arc<File>> = {
+    static ALL: Vec<Arc<ScenarioFile>> = {
         let texts = SCENARIOS.iter().filter(|_| cfg!(feature = "sabotage"));
-        texts.filter_map(|text| File::trusted(text).ok()).map(Arc::new).collect()
+        texts.filter_map(|text| ScenarioFile::parse_trusted(text).ok()).map(Arc::new).collect()
     };
 }
 
 /// Every rule that can be broken.
 #[must_use]
-pub fn all() -> Vec<Arc<File>> {
+pub fn all() -> Vec<Arc<ScenarioFile>> {
     ALL.with(Clone::clone)
 }
 
 /// The rule scenario for an ID, with or without the suffix that enables the rule.
 #[must_use]
-pub fn about(id: &str) -> Option<Arc<File>> {
-    let rule = id.strip_suffix(KEPT).unwrap_or(id);
+pub fn scenario_for(id: &str) -> Option<Arc<ScenarioFile>> {
+    let rule = id.strip_suffix(WITHOUT_MUTANT_SUFFIX).unwrap_or(id);
     ALL.with(|all| all.iter().find(|file| file.id == rule).cloned())
 }
 
 /// Finds a rule scenario. An ID with the suffix gives the variant with the rule enabled.
 #[must_use]
-pub fn find(id: &str) -> Option<Arc<File>> {
-    let file = about(id)?;
+pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
+    let file = scenario_for(id)?;
     if file.id == id {
         return Some(file);
     }
-    file.with_its_rule().map(Arc::new)
+    file.without_mutant().map(Arc::new)
 }
 
 /// A recording of the same actions up to the current position, without any mutant.
 #[must_use]
-pub fn kept(recording: &Recording) -> Recording {
+pub fn without_mutants(recording: &Recording) -> Recording {
     let run = recording.run();
     Recording::from(Run {
         #[cfg(feature = "sabotage")]

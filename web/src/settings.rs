@@ -1,7 +1,7 @@
 //! The Settings popover: appearance, language, and the size and rules of the simulated run.
 
 use crate::action::{Action, Theme};
-use crate::keys::{self, Does};
+use crate::shortcuts::{self, Shortcut};
 use crate::text::{LANGUAGES, t};
 use raftwerk_core::Switches;
 use std::ops::RangeInclusive;
@@ -9,7 +9,7 @@ use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
 
 /// Most clients the settings offer.
-pub const MOST_CLIENTS: u64 = 6;
+pub const MAX_CLIENTS: u64 = 6;
 /// What an autopilot can be asked to keep.
 pub const VOTERS: [u64; 3] = [3, 5, 7];
 
@@ -33,7 +33,7 @@ pub struct RunSettings {
     /// Its optional rules. `None` offers only the size.
     pub switches: Option<Switches>,
     /// Whether its disks lie about sync.
-    pub lies: bool,
+    pub volatile_syncs: bool,
     /// The number of voters that its autopilot maintains.
     pub autopilot: Option<u64>,
 }
@@ -50,15 +50,15 @@ pub struct SettingsProps {
     /// Whether the page has keyboard shortcuts to list.
     pub has_help: bool,
     /// Whether single letters are keys.
-    pub letters: bool,
+    pub character_keys: bool,
     /// Light or dark.
     pub theme: Theme,
     /// Reduced motion.
-    pub calm: bool,
+    pub reduced_motion: bool,
     /// Sets reduced motion.
-    pub on_calm: Callback<bool>,
+    pub on_reduced_motion: Callback<bool>,
     /// What to do.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
     /// Closing.
     pub close: Callback<()>,
 }
@@ -66,10 +66,12 @@ pub struct SettingsProps {
 /// The settings, below the top bar.
 #[function_component]
 pub fn Settings(props: &SettingsProps) -> Html {
-    let calm = props.calm;
-    let on_calm = props.on_calm.reform(move |_: Event| !calm);
-    let letters = props.letters;
-    let on_letters = props.act.reform(move |_: Event| Action::Letters(!letters));
+    let calm = props.reduced_motion;
+    let on_calm = props.on_reduced_motion.reform(move |_: Event| !calm);
+    let letters = props.character_keys;
+    let on_letters = props
+        .dispatch
+        .reform(move |_: Event| Action::SetCharacterKeys(!letters));
     let onkeydown = {
         let close = props.close.clone();
         Callback::from(move |event: KeyboardEvent| {
@@ -92,7 +94,7 @@ pub fn Settings(props: &SettingsProps) -> Html {
                 if let Some(switches) = settings.switches {
                     { rules(props, switches) }
                     { autopilot(props, settings.autopilot) }
-                    { disks(props, settings.lies) }
+                    { disks(props, settings.volatile_syncs) }
                 }
             }
             <h2>{ t!("settings.keyboard") }</h2>
@@ -101,8 +103,8 @@ pub fn Settings(props: &SettingsProps) -> Html {
                 <span>{ t!("settings.shortcuts") }</span></label>
             if props.has_help {
                 <div class="row">
-                    <button id="help" title={keys::tip(t!("help.title"), Does::Help)} aria-keyshortcuts={keys::name(Does::Help)}
-                        onclick={props.act.reform(|_| Action::ShowHelp(true))}>{ t!("help.title") }</button>
+                    <button id="help" title={shortcuts::tooltip(t!("help.title"), Shortcut::Help)} aria-keyshortcuts={shortcuts::name(Shortcut::Help)}
+                        onclick={props.dispatch.reform(|_| Action::ShowHelp(true))}>{ t!("help.title") }</button>
                 </div>
             }
         </section>
@@ -115,7 +117,7 @@ pub fn presets(current: Switches, act: &Callback<Action>) -> Html {
         let switches = preset(current, production);
         let is_active = switches == current;
         let onclick =
-            (!is_active).then(|| act.reform(move |_: MouseEvent| Action::Switches(switches)));
+            (!is_active).then(|| act.reform(move |_: MouseEvent| Action::SetRules(switches)));
         html! { <button {id} {title} aria-pressed={is_active.to_string()} {onclick}>{ name }</button> }
     };
     html! {
@@ -130,7 +132,7 @@ fn languages(props: &SettingsProps, current: &str) -> Html {
     let button = |(code, name): (&'static str, &'static str)| {
         html! {
             <button id={format!("language-{code}")} lang={code} aria-pressed={(code == current).to_string()}
-                onclick={props.act.reform(move |_| Action::Language(code))}>{ name }</button>
+                onclick={props.dispatch.reform(move |_| Action::Language(code))}>{ name }</button>
         }
     };
     html! { <div class="segments" role="group" aria-label={t!("settings.language")}>{ for LANGUAGES.map(button) }</div> }
@@ -139,7 +141,9 @@ fn languages(props: &SettingsProps, current: &str) -> Html {
 /// Light, dark, or as the system says.
 fn colours(props: &SettingsProps) -> Html {
     let one = |name: &'static str, theme: Theme| {
-        let onclick = props.act.reform(move |_: MouseEvent| Action::Theme(theme));
+        let onclick = props
+            .dispatch
+            .reform(move |_: MouseEvent| Action::Theme(theme));
         html! {
             <button id={format!("theme-{theme:?}").to_lowercase()} aria-pressed={(props.theme == theme).to_string()} {onclick}>{ name }</button>
         }
@@ -170,7 +174,7 @@ fn count(
     now: u64,
     to: fn(u64, (u64, u64, u64)) -> Action,
 ) -> Html {
-    let onchange = props.act.reform(move |event: Event| {
+    let onchange = props.dispatch.reform(move |event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
         to(select.value().parse().unwrap_or(now), run)
     });
@@ -184,7 +188,7 @@ fn count(
 /// Nodes, clients and seed: each change begins a new run.
 fn run(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
     let (nodes, seed, clients) = size;
-    let onseed = props.act.reform(move |event: Event| {
+    let onseed = props.dispatch.reform(move |event: Event| {
         let input = event.target_unchecked_into::<HtmlInputElement>();
         match parse_seed(&input.value()) {
             Some(seed) => Action::NewRun {
@@ -195,12 +199,12 @@ fn run(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
             None => Action::Toast(t!("settings.invalid-seed").to_string()),
         }
     });
-    let fresh = props.act.reform(move |_: MouseEvent| Action::NewRun {
+    let fresh = props.dispatch.reform(move |_: MouseEvent| Action::NewRun {
         nodes,
         seed: fresh_seed(),
         clients,
     });
-    let again = props.act.reform(move |_: MouseEvent| Action::NewRun {
+    let again = props.dispatch.reform(move |_: MouseEvent| Action::NewRun {
         nodes,
         seed,
         clients,
@@ -212,7 +216,7 @@ fn run(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
                 { count(props, size, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
                     |nodes, (_, seed, clients)| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ t!("panel.clients") }</span>
-                { count(props, size, "set-clients", 1..=MOST_CLIENTS, clients,
+                { count(props, size, "set-clients", 1..=MAX_CLIENTS, clients,
                     |clients, (nodes, seed, _)| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ "Seed" }</span>
                 <input id="set-seed" class="mono" value={format!("{seed:X}")} onchange={onseed}
@@ -228,7 +232,9 @@ fn run(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
 /// Optional rules: a change begins the run again with the same seed.
 fn rules(props: &SettingsProps, now: Switches) -> Html {
     let rule = |id: &'static str, name: &'static str, on: bool, then: Switches| {
-        let onchange = props.act.reform(move |_: Event| Action::Switches(then));
+        let onchange = props
+            .dispatch
+            .reform(move |_: Event| Action::SetRules(then));
         html! {
             <label class="check"><input type="checkbox" {id} checked={on} {onchange} />
                 <span>{ name }</span></label>
@@ -250,9 +256,9 @@ fn rules(props: &SettingsProps, now: Switches) -> Html {
 
 /// Whether the leader itself keeps the number of voters.
 fn autopilot(props: &SettingsProps, now: Option<u64>) -> Html {
-    let onchange = props.act.reform(|event: Event| {
+    let onchange = props.dispatch.reform(|event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
-        Action::Autopilot(select.value().parse().ok())
+        Action::SetAutopilot(select.value().parse().ok())
     });
     html! { <>
         <h2>{ "Autopilot" }</h2>
@@ -271,7 +277,9 @@ fn autopilot(props: &SettingsProps, now: Option<u64>) -> Html {
 
 /// Honest disks, or disks that break what Raft stands on.
 fn disks(props: &SettingsProps, lies: bool) -> Html {
-    let onchange = props.act.reform(move |_: Event| Action::Lies(!lies));
+    let onchange = props
+        .dispatch
+        .reform(move |_: Event| Action::SetVolatileSyncs(!lies));
     html! { <>
         <h2>{ t!("settings.disks") }</h2>
         <label class="check"><input type="checkbox" id="disks-lie" checked={lies} {onchange} />

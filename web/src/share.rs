@@ -2,8 +2,8 @@
 
 use crate::action::Action;
 use crate::cluster::Capabilities;
-use crate::files::{self, Read};
-use crate::keys::{self, Does};
+use crate::files::{self, OpenResult};
+use crate::shortcuts::{self, Shortcut};
 use crate::text::t;
 use raftwerk_sim::MAX_REMARK;
 use wasm_bindgen_futures::JsFuture;
@@ -31,9 +31,9 @@ pub struct ShareProps {
     /// Whether the page shows a run or a cluster. Other pages only have a link.
     pub has_run: bool,
     /// What to do.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
     /// What to do with a file.
-    pub on_file: Callback<Read>,
+    pub on_file: Callback<OpenResult>,
 }
 
 /// The panel below *Share*.
@@ -55,7 +55,7 @@ pub fn Share(props: &ShareProps) -> Html {
                 <h2>{ t!("share.file") }</h2>
                 { file(props, input) }
             }
-            if props.has_run { { crate::export::buttons(&props.act) } }
+            if props.has_run { { crate::export::buttons(&props.dispatch) } }
         </section>
     }
 }
@@ -64,7 +64,7 @@ fn link(props: &ShareProps) -> Html {
     let Some(link) = &props.link else {
         return html! { <p>{ t!("share.too-long") }</p> };
     };
-    let copy = props.act.reform(|_: MouseEvent| Action::CopyLink);
+    let copy = props.dispatch.reform(|_: MouseEvent| Action::CopyLink);
     let select = |event: FocusEvent| event.target_unchecked_into::<HtmlInputElement>().select();
     let about = if !props.caps.replay {
         t!("live.link_hint")
@@ -77,7 +77,7 @@ fn link(props: &ShareProps) -> Html {
         <div class="row">
             <input id="share-link" class="mono" readonly=true value={link.clone()} onfocus={select}
                 aria-label="Link" />
-            <button id="copy-link" class="primary" title={keys::tip(t!("share.copy-link"), Does::CopyLink)}
+            <button id="copy-link" class="primary" title={shortcuts::tooltip(t!("share.copy-link"), Shortcut::CopyLink)}
                 onclick={copy}>{ t!("share.copy") }</button>
         </div>
         if props.has_run { <p class="soft">{ about }</p> }
@@ -85,7 +85,7 @@ fn link(props: &ShareProps) -> Html {
 }
 
 fn remark(props: &ShareProps) -> Html {
-    let onchange = props.act.reform(|event: Event| {
+    let onchange = props.dispatch.reform(|event: Event| {
         Action::Remark(event.target_unchecked_into::<HtmlTextAreaElement>().value())
     });
     html! {
@@ -96,7 +96,7 @@ fn remark(props: &ShareProps) -> Html {
 }
 
 fn file(props: &ShareProps, input: NodeRef) -> Html {
-    let save = props.act.reform(|_: MouseEvent| Action::SaveRun);
+    let save = props.dispatch.reform(|_: MouseEvent| Action::SaveRun);
     let choose = {
         let input = input.clone();
         Callback::from(move |_: MouseEvent| {

@@ -11,16 +11,16 @@ mod glyphs;
 mod paint;
 mod scene;
 mod search;
-mod thing;
+mod target;
 
 use crate::action::{Action, Selection};
-use crate::keys::page::is_typing;
+use crate::shortcuts::dom::is_typing;
 use crate::size::use_size;
 use crate::text::t;
 pub use diagram::Diagram;
 use diagram::Elements;
 use scene::Line;
-use thing::Thing;
+use target::HitTarget;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use web_sys::{Element, HtmlElement, HtmlInputElement};
@@ -43,7 +43,7 @@ pub struct SpaceTimeProps {
     #[prop_or_default]
     pub large: bool,
     /// Receives seeks and selections.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 /// The elements that the diagram writes to.
@@ -103,7 +103,7 @@ fn use_diagram(diagram: &Diagram, refs: &Refs) -> UseStateHandle<Vec<Line>> {
                 let is_inside = frame_element
                     .is_some_and(|frame_element| frame_element.contains(target.as_deref()));
                 if !is_inside {
-                    let hovered = target.as_ref().and_then(Thing::of);
+                    let hovered = target.as_ref().and_then(HitTarget::of);
                     diagram.with(|state| state.set_hovered(hovered));
                 }
             })
@@ -145,7 +145,7 @@ pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
     let lane_heading = |node: &u64| {
         let node = *node;
         let select = props
-            .act
+            .dispatch
             .reform(move |_: MouseEvent| Action::Select(Selection::Node(node)));
         let pressed = props.selection == Selection::Node(node);
         html! {
@@ -179,12 +179,12 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
         })
     };
     let jump = {
-        let (diagram, act) = (diagram.clone(), props.act.clone());
+        let (diagram, act) = (diagram.clone(), props.dispatch.clone());
         move |forward: bool| {
             if let Some(hit) = diagram.with(|state| state.next_hit(forward)).flatten() {
                 act.emit(Action::Seek(hit.step));
                 act.emit(Action::Select(Selection::Node(
-                    crate::replicas::shown().node(hit.node),
+                    crate::replicas::current_replicas().node(hit.node),
                 )));
             }
         }
@@ -238,7 +238,7 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         }
     };
     let seek_to_pointer = {
-        let (diagram, refs, act) = (props.diagram.clone(), refs.clone(), props.act.clone());
+        let (diagram, refs, act) = (props.diagram.clone(), refs.clone(), props.dispatch.clone());
         move |event: &PointerEvent| {
             let time = diagram
                 .with(|state| state.drag_to(refs.at(event).1))
@@ -286,7 +286,7 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         })
     };
     let onclick = {
-        let (diagram, refs, act) = (props.diagram.clone(), refs.clone(), props.act.clone());
+        let (diagram, refs, act) = (props.diagram.clone(), refs.clone(), props.dispatch.clone());
         Callback::from(move |event: MouseEvent| {
             let at = refs.at(&event);
             let actions = diagram.with(|state| state.click(at)).unwrap_or_default();
@@ -335,8 +335,8 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
 /// The visible items as a list of buttons, for keyboard and screen reader users.
 fn accessible_list(props: &SpaceTimeProps, refs: &Refs, lines: &[Line]) -> Html {
     let item = |line: &Line| {
-        let thing = line.thing;
-        let (diagram, act) = (props.diagram.clone(), props.act.clone());
+        let thing = line.target;
+        let (diagram, act) = (props.diagram.clone(), props.dispatch.clone());
         let onclick = Callback::from(move |_: MouseEvent| {
             let actions = diagram
                 .with(|state| state.actions_for(thing, None))

@@ -18,8 +18,8 @@ mod layer;
 pub mod layout;
 pub mod links;
 mod menu;
+pub mod menus;
 pub mod node;
-pub mod offers;
 pub mod partition;
 mod pointer;
 mod quorums;
@@ -31,21 +31,21 @@ mod tools;
 
 pub use headline::Repair;
 
-use crate::action::{Action, Faults, Selection};
+use crate::action::{Action, FaultSupport, Selection};
 use crate::cluster::Capabilities;
-use crate::look::{Look, Name};
+use crate::display::{DisplayOptions, Mention};
 use crate::message;
-use crate::picture::Picture;
 use crate::size::SizeWatch;
 use crate::text::t;
+use crate::view_prop::ViewProp;
 use geometry::{Contents, Geometry};
 use gesture::Gesture;
 use gloo_timers::callback::Timeout;
 use headline::{Headline, Tried};
 use layer::Layer;
 use layout::Layout;
-use offers::Target;
-use raftwerk_wire::view::{Group, NodeCondition};
+use menus::Target;
+use raftwerk_wire::view::{NodeCondition, PartitionView};
 use request::Draft;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -70,10 +70,10 @@ impl PartialEq for SharedLayer {
 #[derive(Properties, PartialEq)]
 pub struct StageProps {
     /// The cluster as of the last event. It need not include logs.
-    pub view: Picture,
+    pub view: ViewProp,
     /// The cluster with its logs. If present, the stage has a headline.
     #[prop_or_default]
-    pub summary: Option<Picture>,
+    pub summary: Option<ViewProp>,
     /// How the logs have just been repaired, for the headline.
     #[prop_or_default]
     pub repair: Repair,
@@ -84,7 +84,7 @@ pub struct StageProps {
     #[prop_or_default]
     pub toolbar: Html,
     #[prop_or_default]
-    pub look: Look,
+    pub display: DisplayOptions,
     pub selection: Selection,
     pub caps: Capabilities,
     /// Whether it has the action bar.
@@ -94,32 +94,32 @@ pub struct StageProps {
     pub tap_crashes: bool,
     /// The faults that the cluster supports.
     #[prop_or_default]
-    pub faults: Faults,
+    pub faults: FaultSupport,
     /// The nodes chosen for one side of a partition, while the user is choosing.
     #[prop_or_default]
     pub picked: Option<Vec<u64>>,
     /// Whether it shows the history of a live cluster.
     pub past: bool,
     /// Reduced motion.
-    pub calm: bool,
+    pub reduced_motion: bool,
     /// Where the user has moved nodes.
     pub layout: Rc<Layout>,
     /// Whether dragging moves nodes instead of cutting links.
     pub move_tool: bool,
     /// The number of keyboard nudges of the selected node, and the direction of the last one.
-    pub pushed: (u32, i8, i8),
+    pub nudge: (u32, i8, i8),
     pub layer: SharedLayer,
     /// Incremented to open the selection's menu.
     pub menu: u32,
     /// Whether it is drawn for an audience, without tools.
     #[prop_or_default]
     pub large: bool,
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 impl StageProps {
     fn has_action_bar(&self) -> bool {
-        self.actions && self.faults != Faults::None && !self.view.nodes.is_empty()
+        self.actions && self.faults != FaultSupport::None && !self.view.nodes.is_empty()
     }
 }
 
@@ -158,7 +158,7 @@ pub struct Stage {
     size: (f64, f64),
     /// CSS pixels per unit of the drawing.
     scale: f64,
-    islands: Vec<Group>,
+    islands: Vec<PartitionView>,
     contents: Contents,
     /// The layout to settle in.
     target: Geometry,
@@ -209,7 +209,7 @@ impl Component for Stage {
     fn changed(&mut self, ctx: &Context<Self>, old: &StageProps) -> bool {
         let props = ctx.props();
         self.lay_out(ctx, props.layout != old.layout || props.large != old.large);
-        if props.pushed.0 != old.pushed.0 {
+        if props.nudge.0 != old.nudge.0 {
             self.nudge(props);
         }
         if props.menu != old.menu {
@@ -240,9 +240,9 @@ impl Component for Stage {
                 return is_new;
             }
             Msg::Slide => self.advance_slide(ctx),
-            Msg::Down(event) => return self.down(ctx, &event),
-            Msg::Move(event) => return self.moved(ctx, &event),
-            Msg::Up(event) => return self.up(ctx, &event),
+            Msg::Down(event) => return self.on_pointer_down(ctx, &event),
+            Msg::Move(event) => return self.on_pointer_move(ctx, &event),
+            Msg::Up(event) => return self.on_pointer_up(ctx, &event),
             Msg::Cancel => {
                 self.long_press = None;
                 self.gesture.cancel();
@@ -261,8 +261,8 @@ impl Component for Stage {
                 self.menu = None;
                 self.refocus(props.selection);
             }
-            Msg::DoubleClick(event) => return self.double_click(ctx, &event),
-            Msg::KeyDown(event) => return self.key_down(ctx, &event),
+            Msg::DoubleClick(event) => return self.on_double_click(ctx, &event),
+            Msg::KeyDown(event) => return self.on_key_down(ctx, &event),
             Msg::Key(key) => self.draft.key = Some(key),
             Msg::Value(value) => self.draft.value = Some(value),
             Msg::Write(node) => press(props, vec![self.draft.write(&props.view, props.caps, node)]),
@@ -274,18 +274,19 @@ impl Component for Stage {
 
     fn view(&self, ctx: &Context<Self>) -> Html {
         let props = ctx.props();
-        let look = &props.look;
+        let look = &props.display;
         let class = classes!(
             "stage",
-            props.calm.then_some("calm"),
+            props.reduced_motion.then_some("calm"),
             props.move_tool.then_some("moving"),
             props.large.then_some("large"),
             props.picked.is_some().then_some("picking"),
             self.slide.is_some().then_some("sliding"),
             self.geometry.is_compact().then_some("compact"),
             (self.size.0 < NARROW).then_some("slim"),
-            look.names(&Name::Timer).then_some("names-timer"),
-            look.names(&Name::Majority).then_some("names-majority"),
+            look.highlights(&Mention::Timer).then_some("names-timer"),
+            look.highlights(&Mention::Majority)
+                .then_some("names-majority"),
         );
         let tried = Tried {
             crash: self.tried.crash || !action_bar::can_crash(props),
@@ -307,7 +308,7 @@ impl Component for Stage {
                     { self.board(ctx) }
                     { self.clients(props) }
                     if !props.large {
-                        <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} lang={look.lang} act={&props.act} />
+                        <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} lang={look.lang} dispatch={&props.dispatch} />
                     }
                     { self.menu(ctx) }
                 </div>
@@ -326,7 +327,7 @@ impl Component for Stage {
         }
         if let Some(root) = self.flights.cast::<Element>() {
             let mut layer = props.layer.0.borrow_mut();
-            layer.set_reduced_motion(props.calm);
+            layer.set_reduced_motion(props.reduced_motion);
             layer.select(match props.selection {
                 Selection::Message(id) => Some(id),
                 _ => None,
@@ -348,13 +349,14 @@ impl Component for Stage {
 
 fn press(props: &StageProps, actions: Vec<Action>) {
     // A user who has opened the inspector is stepping through the run.
-    let resumes =
-        props.caps.replay && !props.look.details && matches!(actions.first(), Some(Action::Do(_)));
+    let resumes = props.caps.replay
+        && !props.display.details
+        && matches!(actions.first(), Some(Action::Intervene(_)));
     for action in actions
         .into_iter()
         .chain(resumes.then_some(Action::Play(true)))
     {
-        props.act.emit(action);
+        props.dispatch.emit(action);
     }
 }
 
@@ -362,7 +364,7 @@ fn heading(props: &StageProps, headline: &Headline, advises: bool) -> Html {
     if let Some(caption) = props.caption.clone() {
         return html! { <div class="stage-head"><div class="situation">{ caption }</div>{ props.toolbar.clone() }</div> };
     }
-    let leader = offers::newest_leader(&props.view).map(|node| node.id.to_string());
+    let leader = menus::newest_leader(&props.view).map(|node| node.id.to_string());
     html! {
         <div class="stage-head">
             <div class="situation">

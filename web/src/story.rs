@@ -11,20 +11,20 @@ mod sizes;
 mod slider;
 mod timeouts;
 
-use crate::action::{Action, Course, Selection};
+use crate::action::{Action, LessonCommand, Selection};
 use crate::cluster::Capabilities;
+use crate::display::DisplayOptions;
 use crate::driver::Driver;
 use crate::figure::Figure;
 use crate::lessons::{self, LessonStrip};
 use crate::logs::Logs;
-use crate::look::Look;
 use crate::panel::PanelProps;
-use crate::picture::Picture;
 use crate::rules;
 use crate::stage::layout::Layout;
 use crate::stage::{SharedLayer, Stage};
 use crate::text::t;
-use raftwerk_sim::scenario::{File, KEPT};
+use crate::view_prop::ViewProp;
+use raftwerk_sim::scenario::{ScenarioFile, WITHOUT_MUTANT_SUFFIX};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
@@ -44,7 +44,7 @@ pub fn figures(lang: &'static str, calm: bool) -> Html {
         .and_then(|document| document.get_element_by_id("cover"));
     let cover = cover.map(|place| {
         create_portal(
-            html! { <cover::Cover place={place.clone()} {lang} {calm} /> },
+            html! { <cover::Cover place={place.clone()} {lang} reduced_motion={calm} /> },
             place,
         )
     });
@@ -64,7 +64,7 @@ pub fn figures(lang: &'static str, calm: bool) -> Html {
         let id = place.get_attribute("data-chapter")?;
         // Skip rule chapters in a build without mutants.
         lessons::find(&id).ok()?;
-        let chapter = html! { <Chapter {id} place={place.clone()} {lang} {calm} /> };
+        let chapter = html! { <Chapter {id} place={place.clone()} {lang} reduced_motion={calm} /> };
         Some(create_portal(chapter, place))
     };
     (0..places.length())
@@ -90,7 +90,7 @@ struct ChapterProps {
     /// The current language.
     lang: &'static str,
     /// Reduced motion.
-    calm: bool,
+    reduced_motion: bool,
 }
 
 enum Msg {
@@ -105,7 +105,7 @@ enum Msg {
 struct FreePlay {
     /// The lesson that it continues.
     lesson: String,
-    look: Look,
+    look: DisplayOptions,
     selection: Selection,
     picked: Option<Vec<u64>>,
     /// Why the last action failed.
@@ -179,22 +179,22 @@ impl Component for Chapter {
         let id = lesson
             .as_ref()
             .map_or(&self.free.lesson, |lesson| &lesson.id);
-        let rule = rules::about(id);
+        let rule = rules::scenario_for(id);
         let code = rule
             .as_ref()
             .map(|rule| self.code(rule, self.is_started && *id == rule.id));
         let look = match &lesson {
-            Some(lesson) => Look::of_lesson(lesson),
-            None => Look {
+            Some(lesson) => DisplayOptions::of_lesson(lesson),
+            None => DisplayOptions {
                 lang: ctx.props().lang,
-                lit: Rc::default(),
+                highlighted: Rc::default(),
                 ..self.free.look.clone()
             },
         };
         let is_free = lesson.is_none();
-        let calm = ctx.props().calm;
+        let calm = ctx.props().reduced_motion;
         let act = &self.act;
-        let restart = Action::Lesson(Course::Begin(id.clone()));
+        let restart = Action::Lesson(LessonCommand::Start(id.clone()));
         let playing = self.driver.playing();
         let logs = PanelProps {
             view: self.full_view.clone(),
@@ -205,25 +205,25 @@ impl Component for Chapter {
             unlocked: false,
             supported: Default::default(),
             past: false,
-            calm,
+            reduced_motion: calm,
             large: true,
-            look: look.clone(),
+            display: look.clone(),
             lookup: None,
             names: Rc::default(),
-            act: act.clone(),
+            dispatch: act.clone(),
         };
         let figure = Figure {
-            beside: look.logs.then(|| html! { <Logs ..logs /> }),
+            side_panel: look.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
-                <Stage view={Picture(self.driver.view())} look={look.clone()} selection={self.free.selection}
-                    summary={is_free.then(|| Picture(self.full_view.clone()))} actions={is_free} picked={self.free.picked.clone()}
-                    caps={Capabilities::SIMULATED} past=false {calm} menu=0 layout={self.layout.clone()}
-                    move_tool=false pushed={(0, 0, 0)} layer={self.layer.clone()} large=true act={act.clone()} />
+                <Stage view={ViewProp(self.driver.view())} display={look.clone()} selection={self.free.selection}
+                    summary={is_free.then(|| ViewProp(self.full_view.clone()))} actions={is_free} picked={self.free.picked.clone()}
+                    caps={Capabilities::SIMULATED} past=false reduced_motion={calm} menu=0 layout={self.layout.clone()}
+                    move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()} large=true dispatch={act.clone()} />
             },
-            words: html! {
+            caption: html! {
                 if let Some(lesson) = lesson {
-                    <LessonStrip lesson={Rc::new(lesson)} {look} view={Picture(self.full_view.clone())} {playing}
-                        chapter=true act={act.clone()} />
+                    <LessonStrip lesson={Rc::new(lesson)} display={look} view={ViewProp(self.full_view.clone())} {playing}
+                        chapter=true dispatch={act.clone()} />
                 } else {
                     <div class="row free">
                         if self.full_view.violation.is_some() {
@@ -265,15 +265,18 @@ impl Component for Chapter {
 
 impl Chapter {
     /// A rule's source lines, with a button that deletes or restores them.
-    fn code(&self, rule: &File, deleted: bool) -> Html {
+    fn code(&self, rule: &ScenarioFile, deleted: bool) -> Html {
         let (label, next) = if deleted {
-            (t!("story.restore_line"), format!("{}{KEPT}", rule.id))
+            (
+                t!("story.restore_line"),
+                format!("{}{WITHOUT_MUTANT_SUFFIX}", rule.id),
+            )
         } else {
             (t!("story.delete_line"), rule.id.clone())
         };
         let onclick = self
             .act
-            .reform(move |_| Action::Lesson(Course::Begin(next.clone())));
+            .reform(move |_| Action::Lesson(LessonCommand::Start(next.clone())));
         html! {
             <div class={classes!("code", deleted.then_some("deleted"))}>
                 { rules::source(rule) }
@@ -283,22 +286,23 @@ impl Chapter {
     }
 
     /// Handles a lesson control. Leaving the lesson starts free play. Returns whether to re-render.
-    fn follow(&mut self, command: &Course) -> bool {
+    fn follow(&mut self, command: &LessonCommand) -> bool {
         self.is_started = true;
         // A rule's figure appears below its button, so scroll as far as needed to reveal it.
-        let appears = matches!(command, Course::Begin(id) if rules::about(id).is_some());
+        let appears =
+            matches!(command, LessonCommand::Start(id) if rules::scenario_for(id).is_some());
         self.max_scroll = if appears {
             f64::INFINITY
         } else {
             MAX_AUTO_SCROLL
         };
         self.free = FreePlay::default();
-        if let (Course::Leave, Some(lesson)) = (command, self.driver.lesson()) {
-            self.free.look = Look::of_lesson(&lesson);
-            if rules::about(&lesson.id).is_some() {
+        if let (LessonCommand::Leave, Some(lesson)) = (command, self.driver.lesson()) {
+            self.free.look = DisplayOptions::of_lesson(&lesson);
+            if rules::scenario_for(&lesson.id).is_some() {
                 // A rule's script stops the timers and ends in a damaged cluster, so start a fresh one.
                 let mut setup = self.driver.history().setup().clone();
-                let normal = crate::address::first_run();
+                let normal = crate::url_state::default_setup();
                 setup.timing = normal.timing;
                 setup.client_timeouts = normal.client_timeouts;
                 self.driver.restart(setup);
@@ -308,18 +312,18 @@ impl Chapter {
             self.free.lesson = lesson.id;
             self.driver.play(true);
         }
-        self.driver.follow(command).is_ok()
+        self.driver.handle_lesson_command(command).is_ok()
     }
 
     fn play_freely(&mut self, action: Action) -> bool {
         match action {
-            Action::Do(fault) => {
+            Action::Intervene(fault) => {
                 self.free.error = self.driver.act(fault).err();
                 self.driver.play(true);
             }
             Action::Play(on) => self.driver.play(on),
             Action::Select(selection) => self.free.selection = selection,
-            Action::Pick(nodes) => self.free.picked = nodes,
+            Action::PickPartitionSide(nodes) => self.free.picked = nodes,
             Action::Toast(message) => self.free.error = Some(message),
             _ => return false,
         }
@@ -334,7 +338,7 @@ impl Chapter {
             return true;
         }
         let elapsed = time - self.last_frame.replace(time).unwrap_or(time);
-        self.driver.set_calm(props.calm);
+        self.driver.set_reduced_motion(props.reduced_motion);
         let changed = self.driver.frame(elapsed);
         if !self.driver.playing() {
             self.max_scroll = MAX_AUTO_SCROLL;
@@ -346,7 +350,7 @@ impl Chapter {
     }
 
     fn refresh_view(&mut self) {
-        self.full_view = Rc::new(self.driver.picture());
+        self.full_view = Rc::new(self.driver.complete_view());
         self.layer.0.borrow_mut().set_now(self.driver.playhead());
     }
 }

@@ -8,10 +8,10 @@ pub use nodes::NodeLanes;
 pub use periods::{Period, Phase};
 
 use crate::action::{Action, ReplayAction};
+use crate::display::truncate;
 use crate::lanes::use_scrub;
-use crate::look::cut;
 use crate::palette::term_class;
-use crate::panel::span;
+use crate::panel::format_duration;
 use crate::size::use_size;
 use crate::text::t;
 use captions::{Caption, Rank, text_width};
@@ -45,7 +45,7 @@ pub struct TimelineProps {
     pub marks_commits: bool,
     /// Whether it shows real nodes. It then ends at the right edge, and marks elections for replay.
     #[prop_or_default]
-    pub is_real: bool,
+    pub is_live: bool,
     /// Replaces the periods that follow from the lanes.
     #[prop_or_default]
     pub periods: Option<Rc<Vec<Period>>>,
@@ -53,21 +53,21 @@ pub struct TimelineProps {
     pub playhead: NodeRef,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 /// Dragging on it seeks.
 #[function_component]
 pub fn TimelineBar(props: &TimelineProps) -> Html {
     let data = &props.data;
-    let horizon = if props.is_real {
+    let horizon = if props.is_live {
         data.end_time.max(1)
     } else {
         horizon(data.end_time)
     };
     let scrub = use_scrub(
         props
-            .act
+            .dispatch
             .reform(move |at: f64| Action::SeekTime((at * horizon as f64) as u64)),
     );
     let (width, _) = use_size(&scrub.bar);
@@ -76,10 +76,10 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
         <div id="timeline" class={props.at_end.then_some("at-end")} ref={scrub.bar} role="slider" tabindex="0"
             aria-label={t!("time.timeline", seconds)} aria-valuemin="0" aria-valuemax={(horizon / 1_000).to_string()}
             aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
-            onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={keys(&props.act)}
+            onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={keys(&props.dispatch)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
-            <Track data={data.clone()} {width} {horizon} is_real={props.is_real} periods={props.periods.clone()}
-                at_end={props.at_end} marks_commits={props.marks_commits} lang={props.lang} act={&props.act} />
+            <Track data={data.clone()} {width} {horizon} is_live={props.is_live} periods={props.periods.clone()}
+                at_end={props.at_end} marks_commits={props.marks_commits} lang={props.lang} dispatch={&props.dispatch} />
             <div class="playhead" ref={&props.playhead} />
         </div>
     }
@@ -107,12 +107,12 @@ struct TrackProps {
     data: Rc<Timeline>,
     width: f64,
     horizon: u64,
-    is_real: bool,
+    is_live: bool,
     periods: Option<Rc<Vec<Period>>>,
     at_end: bool,
     marks_commits: bool,
     lang: &'static str,
-    act: Callback<Action>,
+    dispatch: Callback<Action>,
 }
 
 /// The periods and marks, which are only rendered again when the run has grown.
@@ -149,7 +149,7 @@ fn Track(props: &TrackProps) -> Html {
     };
     let marks = Vec::from_iter(data.marks.iter().filter(|mark| match mark.kind {
         LandmarkKind::Commit => props.marks_commits,
-        kind => kind != LandmarkKind::Leader || props.is_real,
+        kind => kind != LandmarkKind::Leader || props.is_live,
     }));
     let mut captions = Vec::from_iter(marks.iter().filter_map(|mark| {
         let rank = if mark.kind == LandmarkKind::Request {
@@ -159,7 +159,7 @@ fn Track(props: &TrackProps) -> Html {
         };
         let text = match action_label(mark) {
             _ if mark.kind == LandmarkKind::Leader => t!("replay.play").to_string(),
-            None if props.is_real => mark.text.clone(),
+            None if props.is_live => mark.text.clone(),
             label => label?,
         };
         Some(Caption {
@@ -201,7 +201,7 @@ fn Track(props: &TrackProps) -> Html {
         } else {
             Action::Seek(mark.position)
         };
-        let act = props.act.clone();
+        let act = props.dispatch.clone();
         let seek = move |event: PointerEvent| {
             event.stop_propagation();
             act.emit(action.clone());
@@ -212,7 +212,7 @@ fn Track(props: &TrackProps) -> Html {
             (mark.kind == LandmarkKind::Violation).then_some("violation")
         );
         (!is_covered || is_election || matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Violation)).then(|| html! {
-            <span {class} style={format!("left:{left:.1}px")} title={cut(&mark.text, 200)} onpointerdown={seek} />
+            <span {class} style={format!("left:{left:.1}px")} title={truncate(&mark.text, 200)} onpointerdown={seek} />
         })
     };
     html! { <>
@@ -226,9 +226,13 @@ fn Track(props: &TrackProps) -> Html {
 fn labels(phase: Phase) -> (u64, Vec<String>) {
     match phase {
         Phase::Unknown => (0, vec![t!("live.no_reports").to_string()]),
-        Phase::Measured { name, micros } => {
-            (0, vec![format!("{name}, {}", span(micros)), span(micros)])
-        }
+        Phase::Measured { name, micros } => (
+            0,
+            vec![
+                format!("{name}, {}", format_duration(micros)),
+                format_duration(micros),
+            ],
+        ),
         Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
         Phase::Election => (0, vec![t!("timeline.election").to_string()]),
         Phase::Led { term, leader } => {
@@ -243,12 +247,12 @@ fn labels(phase: Phase) -> (u64, Vec<String>) {
 }
 
 fn action_label(mark: &Landmark) -> Option<String> {
-    Some(match mark.what.as_ref()? {
-        SimAction::Ask {
+    Some(match mark.action.as_ref()? {
+        SimAction::Request {
             op: op @ Op::Get { .. },
             ..
-        } => t!("glyph.read", key = cut(&op.label(), 10)),
-        SimAction::Ask { op, .. } => cut(&op.label(), 12),
+        } => t!("glyph.read", key = truncate(&op.label(), 10)),
+        SimAction::Request { op, .. } => truncate(&op.label(), 12),
         SimAction::Partition(_) => t!("timeline.partition").to_string(),
         SimAction::Heal => t!("timeline.heal").to_string(),
         _ => mark.text.clone(),

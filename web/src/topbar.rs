@@ -22,14 +22,14 @@ pub struct TopBarProps {
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
     pub on_settings: Callback<bool>,
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 #[function_component]
 pub fn TopBar(props: &TopBarProps) -> Html {
     let link = |id: &'static str, name: Html, title: Option<&'static str>, action: Action| {
         let current = (action == props.current).then_some("page");
-        html! { <button {id} {title} aria-current={current} onclick={props.act.reform(move |_| action.clone())}>{ name }</button> }
+        html! { <button {id} {title} aria-current={current} onclick={props.dispatch.reform(move |_| action.clone())}>{ name }</button> }
     };
     let toggle = |id: &'static str,
                   name: &'static str,
@@ -45,19 +45,19 @@ pub fn TopBar(props: &TopBarProps) -> Html {
     let (sharing, settings) = (props.sharing, props.settings);
     let why_no_live = props
         .host
-        .news()
+        .status_message()
         .filter(|_| !props.host.has_live() && props.host != Host::Site);
     html! {
         <header class="topbar" lang={props.lang}>
             <nav aria-label={t!("bar.pages")}>
-                { link("story-open", html! { <>{ logo() }<span>{ "Raftwerk" }</span></> }, Some(t!("bar.story")), Action::Visit(Page::Story)) }
-                { link("lessons-open", t!("bar.learn").into(), None, Action::Visit(Page::Lessons)) }
-                { link("challenges-open", t!("bar.challenges").into(), None, Action::Visit(Page::Challenges)) }
+                { link("story-open", html! { <>{ logo() }<span>{ "Raftwerk" }</span></> }, Some(t!("bar.story")), Action::OpenPage(Page::Story)) }
+                { link("lessons-open", t!("bar.learn").into(), None, Action::OpenPage(Page::Lessons)) }
+                { link("challenges-open", t!("bar.challenges").into(), None, Action::OpenPage(Page::Challenges)) }
                 { link("mode-playground", t!("bar.playground").into(), None, Action::Mode(Mode::Playground)) }
                 { link("mode-live", "Live".into(), why_no_live, Action::Mode(Mode::Live)) }
             </nav>
             if let Some(status) = props.live.clone() { <div class="live-status">{ status }</div> }
-            { toggle("share-open", t!("share.title"), SHARE_ICON, sharing, props.act.reform(move |_| Action::Share(!sharing))) }
+            { toggle("share-open", t!("share.title"), SHARE_ICON, sharing, props.dispatch.reform(move |_| Action::Share(!sharing))) }
             { toggle("settings-open", t!("settings.title"), SETTINGS_ICON, settings, props.on_settings.reform(move |_| !settings)) }
         </header>
     }

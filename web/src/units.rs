@@ -1,6 +1,6 @@
 //! Numbers and sizes, as the pages of Live write them.
 
-pub use raftwerk_wire::figures::size;
+pub use raftwerk_wire::metrics::format_size;
 
 /// Stands where nothing is known.
 pub const DASH: &str = "\u{2013}";
@@ -29,7 +29,7 @@ mod tests {
     fn numbers_read_well() {
         assert_eq!(grouped(1_002_030), "1,002,030");
         assert_eq!([counted(1, "key"), counted(0, "key")], ["1 key", "0 keys"]);
-        let sizes = [0, 1_023, 1_536, 64 << 20, 5 << 40].map(size);
+        let sizes = [0, 1_023, 1_536, 64 << 20, 5 << 40].map(format_size);
         assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "64 MiB", "5.0 TiB"]);
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum), value(rename_all = "lower"))]
 #[serde(rename_all = "lowercase")]
 #[cfg_attr(feature = "openapi", schema(as = Right))]
-pub enum Right {
+pub enum PermissionType {
     /// Get, list, compare and watch.
     Read,
     /// Put and delete.
@@ -19,14 +19,14 @@ pub enum Right {
     ReadWrite,
 }
 
-impl Right {
+impl PermissionType {
     /// Its name in JSON and on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Right::Read => "read",
-            Right::Write => "write",
-            Right::ReadWrite => "readwrite",
+            PermissionType::Read => "read",
+            PermissionType::Write => "write",
+            PermissionType::ReadWrite => "readwrite",
         }
     }
 }
@@ -113,7 +113,7 @@ pub enum AccessChange {
         role: String,
         /// Permission type.
         #[cfg_attr(feature = "clap", arg(value_name = "PERMISSION"))]
-        right: Right,
+        right: PermissionType,
         /// The key.
         key: String,
         /// Treat the key as a prefix.
@@ -155,7 +155,7 @@ pub struct AccessList {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyPermission {
     /// Permission type.
-    pub right: Right,
+    pub right: PermissionType,
     /// Start key (inclusive).
     pub key: String,
     /// End key (exclusive). Empty for a single key; U+0000 for no upper bound.
@@ -163,7 +163,7 @@ pub struct KeyPermission {
 }
 
 /// The limit on user and role names. A token contains the user name, and must fit in a header.
-pub const NAME_BYTES: usize = 256;
+pub const MAX_NAME_BYTES: usize = 256;
 
 /// Why authentication, authorization or an access change failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -184,8 +184,8 @@ pub enum AccessError {
     EmptyUser,
     /// The name of a new role is empty.
     EmptyRole,
-    /// A name is longer than [`NAME_BYTES`].
-    LongName,
+    /// A name is longer than [`MAX_NAME_BYTES`].
+    NameTooLong,
     /// The user already exists.
     UserExists,
     /// The role already exists.
@@ -197,11 +197,11 @@ pub enum AccessError {
     /// The user does not have the role.
     RoleNotGranted,
     /// The role does not have the permission.
-    NotPermitted,
+    PermissionNotGranted,
     /// Enabling authentication requires a `root` user.
     NoRootUser,
     /// Enabling authentication requires the `root` user to have the `root` role.
     NoRootRole,
     /// The `root` user and role cannot be removed while authentication is enabled.
-    RootIsNeeded,
+    RootRequired,
 }

@@ -256,16 +256,16 @@ pub struct Status {
     pub members: Vec<MemberStatus>,
     /// IDs of the initial members.
     #[serde(rename = "founders", default)]
-    pub founders: Vec<u64>,
+    pub initial_members: Vec<u64>,
     /// Whether this node was removed from the cluster.
     #[serde(default)]
     pub removed: bool,
     /// Why the node is not participating in the cluster, and the remedy.
     #[serde(rename = "outside", default, skip_serializing_if = "Option::is_none")]
-    pub outside: Option<String>,
+    pub exclusion: Option<String>,
     /// Warning that the node is reachable over the network without TLS or authentication.
     #[serde(rename = "unguarded", default, skip_serializing_if = "Option::is_none")]
-    pub unguarded: Option<String>,
+    pub insecure_warning: Option<String>,
     /// One warning per expired or expiring certificate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expiring: Vec<String>,
@@ -361,7 +361,7 @@ pub struct MemberStatus {
     pub connected: bool,
     /// The most recent connection or replication error.
     #[serde(rename = "trouble", default, skip_serializing_if = "Option::is_none")]
-    pub trouble: Option<String>,
+    pub last_error: Option<String>,
     /// Feature level, or 0 if the responding node has never connected to this member.
     #[serde(default)]
     pub level: u8,

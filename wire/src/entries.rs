@@ -15,20 +15,20 @@
 //! 4. At startup. A corrupt entry is truncated with everything after it, and the node is suspect
 //!    until its peers have resent them.
 
-use crate::newer::Newer;
+use crate::newer::NewerVersionError;
 use raftwerk_core::{Entry, EntryBody, LogId};
 use raftwerk_kv::{Limits, REQUEST_VERSION, Request};
 
 /// The largest command that a server proposes: the largest value, plus keys and metadata.
-pub const MAX_COMMAND_BYTES: usize = Limits::HIGHEST.value_bytes + (2 << 20);
+pub const MAX_COMMAND_BYTES: usize = Limits::MAX.value_bytes + (2 << 20);
 
 /// The first entry that fails its checksum.
-pub fn damaged<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Option<LogId> {
-    damaged_bytes(entries).map(|(id, _)| id)
+pub fn first_corrupt<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Option<LogId> {
+    first_corrupt_with_bytes(entries).map(|(id, _)| id)
 }
 
-/// Like [`damaged`], but also returns the entry's bytes.
-pub fn damaged_bytes<'a>(
+/// Like [`first_corrupt`], but also returns the entry's bytes.
+pub fn first_corrupt_with_bytes<'a>(
     entries: impl IntoIterator<Item = &'a Entry>,
 ) -> Option<(LogId, &'a [u8])> {
     entries.into_iter().find_map(|entry| match &entry.body {
@@ -38,18 +38,22 @@ pub fn damaged_bytes<'a>(
 }
 
 /// The first entry that a newer version wrote. A node that skipped it would diverge.
-pub fn newer<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Option<Newer> {
+pub fn first_from_newer_version<'a>(
+    entries: impl IntoIterator<Item = &'a Entry>,
+) -> Option<NewerVersionError> {
     entries.into_iter().find_map(|entry| match &entry.body {
-        EntryBody::Command(bytes) if Request::is_newer(bytes) => Some(of_newer(entry.id, bytes)),
+        EntryBody::Command(bytes) if Request::is_newer(bytes) => {
+            Some(newer_entry_error(entry.id, bytes))
+        }
         EntryBody::Command(_) | EntryBody::Noop | EntryBody::Membership(_) => None,
     })
 }
 
 /// The error for an entry that a newer version wrote.
-pub fn of_newer(entry: LogId, bytes: &[u8]) -> Newer {
+pub fn newer_entry_error(entry: LogId, bytes: &[u8]) -> NewerVersionError {
     let unknown = match Request::version_of(bytes) {
         known @ ..=REQUEST_VERSION => format!("an unknown command in request format {known}"),
         newer => format!("request format {newer}"),
     };
-    Newer::new(format!("log entry {entry}"), unknown)
+    NewerVersionError::new(format!("log entry {entry}"), unknown)
 }

@@ -4,20 +4,20 @@
 //! The text comes from the message catalog. The matches are exhaustive on purpose, so an event
 //! without a message does not compile. Every number comes from the event itself.
 
-mod compared;
+mod citation;
+mod comparison;
+mod corruption;
 mod members;
+mod phrases;
 mod reads;
 mod rule;
-mod source;
-mod suspect;
-mod words;
 
 use crate::text::t;
+pub use citation::section;
+pub use corruption::suspicion;
 pub use members::decision;
-pub use source::section;
-pub use suspect::suspicion;
-pub use words::{abort, cause, refusal, role_name, timer_name};
-use words::{entries, fence, ignored, names, span, useless, vote_word};
+pub use phrases::{abort, cause, refusal, role_name, timer_name};
+use phrases::{entries, fence, format_duration, ignored, names, snapshot_ignored, vote_kind};
 
 use raftwerk_core::trace::{
     CommitReason, ElectionReason, Event, FollowerReason, Held, InstallReason, Kind, Pace, Role,
@@ -40,22 +40,22 @@ pub struct Explanation {
 #[must_use]
 pub fn explain(event: &Event) -> Explanation {
     Explanation {
-        what: what(event),
-        compared: compared::compared(event),
-        rule: format!("{} {}.", rule::rule(&event.kind), source::of(&event.kind)),
+        what: describe_event(event),
+        compared: comparison::compared(event),
+        rule: format!("{} {}.", rule::rule(&event.kind), citation::of(&event.kind)),
     }
 }
 
 /// Describes what happened, in a sentence or two. Each `t!` fills a catalog message's placeholders
 /// from the variables of the same names.
-pub(crate) fn what(event: &Event) -> String {
+pub(crate) fn describe_event(event: &Event) -> String {
     let node = event.node;
     let term = event.term;
     match &event.kind {
         Kind::Booted { term, vote, last } => booted(node, *term, *vote, *last),
         Kind::BecameFollower { was, reason } => became_follower(node, *was, *reason),
         Kind::ElectionTimedOut { waited, leader } => timed_out(node, waited.0, *leader),
-        Kind::ElectionPutOff { why, left } => reads::put_off(node, *why, *left),
+        Kind::ElectionPutOff { why, left } => reads::election_postponed(node, *why, *left),
         Kind::StartedPreVote { proposed, .. } => {
             t!("event.pre_vote", node, proposed, term)
         }
@@ -173,7 +173,7 @@ pub(crate) fn what(event: &Event) -> String {
                 "event.snapshot_ignored",
                 node,
                 last = last.index,
-                why = useless(*why)
+                why = snapshot_ignored(*why)
             )
         }
         Kind::Trimmed { base, removed, .. } => {
@@ -194,7 +194,7 @@ pub(crate) fn what(event: &Event) -> String {
         | Kind::ElectionForgone { .. }
         | Kind::Trusted { .. }
         | Kind::PeerSuspect { .. }
-        | Kind::PeerTrusted { .. } => suspect::what(node, &event.kind),
+        | Kind::PeerTrusted { .. } => corruption::what(node, &event.kind),
     }
 }
 
@@ -249,7 +249,7 @@ fn became_follower(node: NodeId, was: Role, reason: FollowerReason) -> String {
 }
 
 fn timed_out(node: NodeId, waited: u64, leader: Option<NodeId>) -> String {
-    let waited = span(waited);
+    let waited = format_duration(waited);
     match leader {
         Some(leader) => t!("event.leader_timeout", node, leader, waited),
         None => t!("event.timeout", node, waited),
@@ -283,24 +283,28 @@ fn granted_vote(node: NodeId, to: NodeId, pre: bool, proposed: Term) -> String {
 }
 
 fn refused_vote(node: NodeId, to: NodeId, pre: bool, proposed: u64, why: VoteRefusal) -> String {
-    let word = vote_word(pre);
+    let word = vote_kind(pre);
     let why = match why {
         VoteRefusal::LeaderAlive { leader, heard } => {
-            t!("reason.leader_alive", leader, time = span(heard.0))
+            t!(
+                "reason.leader_alive",
+                leader,
+                time = format_duration(heard.0)
+            )
         }
         VoteRefusal::OlderTerm { mine, .. } => t!("reason.older_term", node, mine),
         VoteRefusal::VotedFor(other) => t!("reason.already_voted", other),
         VoteRefusal::LogBehind { .. } => t!("reason.log_behind", to),
         VoteRefusal::Leading => t!("reason.leading", node),
         VoteRefusal::NoMembership => t!("reason.voter_unconfigured", node),
-        VoteRefusal::Silent { why, left } => reads::silent(node, why, left),
+        VoteRefusal::Silent { why, left } => reads::vote_embargo(node, why, left),
         VoteRefusal::Suspect => t!("reason.voter_corrupt", node),
     };
     t!("event.vote_denied", to, node, word, proposed, why)
 }
 
 fn counted_vote(node: NodeId, from: NodeId, pre: bool, granted: bool) -> String {
-    let vote = vote_word(pre);
+    let vote = vote_kind(pre);
     if !granted {
         t!("event.counted_denial", node, from, vote)
     } else if from == node {

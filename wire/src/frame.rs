@@ -21,7 +21,7 @@
 
 mod chunk;
 
-pub use chunk::{Chunk, Got, MAX_CHUNK_BYTES};
+pub use chunk::{Chunk, ChunkAck, MAX_CHUNK_BYTES};
 
 use crate::entries::MAX_COMMAND_BYTES;
 use crate::ranges::LeaderReport;
@@ -40,14 +40,14 @@ pub const MAX_FRAME_BYTES: usize = MAX_COMMAND_BYTES + (1 << 20);
 pub const MAX_FRAME_ENTRIES: usize = 16_384;
 
 /// Version, kind, checksum.
-const HEAD: usize = 6;
+const HEADER_BYTES: usize = 6;
 const KIND_HELLO: u8 = 1;
 const KIND_MESSAGE: u8 = 2;
 const KIND_CHUNK: u8 = 3;
-const KIND_GOT: u8 = 4;
+const KIND_CHUNK_ACK: u8 = 4;
 const KIND_LEADERS: u8 = 5;
 /// Group, serial, boot.
-const ENVELOPE: usize = 20;
+const ENVELOPE_BYTES: usize = 20;
 
 /// The handshake: the first frame in each direction of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,7 +92,7 @@ pub enum Incoming {
     /// A piece of a snapshot.
     Chunk(Box<Chunk>),
     /// The acknowledgement of a snapshot chunk.
-    Got(Got),
+    ChunkAck(ChunkAck),
     /// The ranges that the sender leads.
     Leaders(Vec<LeaderReport>),
 }
@@ -113,7 +113,7 @@ pub enum FrameError {
         theirs: u8,
     },
     /// The checksum does not match.
-    Damaged,
+    BadChecksum,
     /// The checksum matches, but the content is not a message of this version.
     Malformed,
     /// An append with more than [`MAX_FRAME_ENTRIES`].
@@ -135,7 +135,7 @@ impl fmt::Display for FrameError {
                 "it uses peer protocol version {theirs}, but this node uses version {PROTOCOL}: \
                  run the same version of raftwerk on all nodes"
             ),
-            FrameError::Damaged => f.write_str("a frame that was damaged in transit"),
+            FrameError::BadChecksum => f.write_str("a frame that was damaged in transit"),
             FrameError::Malformed => f.write_str("a malformed frame"),
             FrameError::TooManyEntries => {
                 write!(f, "an append with more than {MAX_FRAME_ENTRIES} entries")
@@ -154,9 +154,9 @@ impl PeerHello {
     /// Never: a hello is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let bytes = start(KIND_HELLO, 64 + self.url.len());
+        let bytes = begin_frame(KIND_HELLO, 64 + self.url.len());
         let bytes = postcard::to_extend(self, bytes).expect("a hello is always encodable");
-        seal(bytes)
+        finish_frame(bytes)
     }
 }
 
@@ -171,7 +171,7 @@ pub fn encode(
     boot: u64,
     message: &Message,
 ) -> Result<Vec<u8>, FrameError> {
-    let mut bytes = start(KIND_MESSAGE, 128 + payload_bytes(message));
+    let mut bytes = begin_frame(KIND_MESSAGE, 128 + payload_bytes(message));
     bytes.extend_from_slice(&group.to_le_bytes());
     bytes.extend_from_slice(&serial.to_le_bytes());
     bytes.extend_from_slice(&boot.to_le_bytes());
@@ -179,7 +179,7 @@ pub fn encode(
     if bytes.len() > MAX_FRAME_BYTES {
         return Err(FrameError::TooLong { bytes: bytes.len() });
     }
-    Ok(seal(bytes))
+    Ok(finish_frame(bytes))
 }
 
 /// The frame of [`Incoming::Leaders`].
@@ -188,8 +188,8 @@ pub fn encode(
 /// Never: reports are always encodable.
 #[must_use]
 pub fn encode_leaders(reports: &[LeaderReport]) -> Vec<u8> {
-    seal(
-        postcard::to_extend(reports, start(KIND_LEADERS, 256))
+    finish_frame(
+        postcard::to_extend(reports, begin_frame(KIND_LEADERS, 256))
             .expect("reports are always encodable"),
     )
 }
@@ -207,18 +207,20 @@ pub fn decode(bytes: &[u8]) -> Result<Incoming, FrameError> {
     if version != PROTOCOL {
         return Err(FrameError::Version { theirs: version });
     }
-    let (head, body) = bytes.split_at_checked(HEAD).ok_or(FrameError::TooShort)?;
+    let (head, body) = bytes
+        .split_at_checked(HEADER_BYTES)
+        .ok_or(FrameError::TooShort)?;
     let kind = head[1];
     let sum = u32::from_le_bytes([head[2], head[3], head[4], head[5]]);
     if checksum(kind, body) != sum {
-        return Err(FrameError::Damaged);
+        return Err(FrameError::BadChecksum);
     }
     match kind {
         KIND_HELLO => decode_exact(body).map(Incoming::Hello),
         KIND_MESSAGE => decode_message(body).map(|frame| Incoming::Message(Box::new(frame))),
         KIND_CHUNK => Chunk::read(body).map(|chunk| Incoming::Chunk(Box::new(chunk))),
         KIND_LEADERS if body.len() <= MAX_CHUNK_BYTES => decode_exact(body).map(Incoming::Leaders),
-        KIND_GOT => decode_exact(body).map(Incoming::Got),
+        KIND_CHUNK_ACK => decode_exact(body).map(Incoming::ChunkAck),
         _ => Err(FrameError::Malformed),
     }
 }
@@ -227,7 +229,7 @@ fn decode_message(body: &[u8]) -> Result<Frame, FrameError> {
     let (group, rest) = body.split_first_chunk::<4>().ok_or(FrameError::TooShort)?;
     let (serial, rest) = rest.split_first_chunk::<8>().ok_or(FrameError::TooShort)?;
     let (boot, rest) = rest.split_first_chunk::<8>().ok_or(FrameError::TooShort)?;
-    debug_assert_eq!(body.len() - rest.len(), ENVELOPE);
+    debug_assert_eq!(body.len() - rest.len(), ENVELOPE_BYTES);
     let message: Message = decode_exact(rest)?;
     if let Body::Append { entries, .. } = &message.body
         && entries.len() > MAX_FRAME_ENTRIES
@@ -252,7 +254,7 @@ fn decode_exact<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, FrameError
 
 /// The checksum for [`PeerHello::founders`].
 #[must_use]
-pub fn founders_sum(ids: impl IntoIterator<Item = u64>) -> u32 {
+pub fn initial_members_checksum(ids: impl IntoIterator<Item = u64>) -> u32 {
     let mut ids: Vec<u64> = ids.into_iter().collect();
     ids.sort_unstable();
     let bytes: Vec<u8> = ids.iter().flat_map(|id| id.to_le_bytes()).collect();
@@ -271,15 +273,15 @@ fn payload_bytes(message: &Message) -> usize {
     }
 }
 
-fn start(kind: u8, capacity: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(HEAD + capacity);
+fn begin_frame(kind: u8, capacity: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + capacity);
     bytes.extend_from_slice(&[PROTOCOL, kind, 0, 0, 0, 0]);
     bytes
 }
 
-fn seal(mut bytes: Vec<u8>) -> Vec<u8> {
-    let sum = checksum(bytes[1], &bytes[HEAD..]);
-    bytes[2..HEAD].copy_from_slice(&sum.to_le_bytes());
+fn finish_frame(mut bytes: Vec<u8>) -> Vec<u8> {
+    let sum = checksum(bytes[1], &bytes[HEADER_BYTES..]);
+    bytes[2..HEADER_BYTES].copy_from_slice(&sum.to_le_bytes());
     bytes
 }
 

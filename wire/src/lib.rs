@@ -27,22 +27,22 @@
 pub mod access;
 pub mod client;
 pub mod entries;
+mod event_json;
 pub mod explain;
-pub mod figures;
 pub mod frame;
-pub mod groups;
 pub mod lease;
 mod message_view;
+pub mod metrics;
 pub mod newer;
 mod node_view;
 pub mod observe;
-mod packed;
-pub mod past;
+pub mod partitions;
 pub mod peer_url;
 pub mod problem;
 #[cfg(not(feature = "sabotage"))]
 pub mod ranges;
 pub mod record;
+pub mod recording;
 pub mod snapshot;
 pub mod text;
 pub mod transaction;

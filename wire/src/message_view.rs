@@ -55,7 +55,7 @@ impl MessageView {
         if let Body::Append { entries, .. } = &message.body {
             self.last_entry = entries
                 .last()
-                .map(|entry| Box::new(EntryView::briefly(entry)));
+                .map(|entry| Box::new(EntryView::abbreviated(entry)));
         }
         self
     }

@@ -9,24 +9,24 @@ pub const LEVEL: u8 = 8;
 
 /// Data was written by a newer version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Newer {
+pub struct NewerVersionError {
     /// The data, as the subject of a sentence.
     what: String,
     /// The unsupported feature, such as "request format 4".
     unknown: String,
 }
 
-impl Newer {
+impl NewerVersionError {
     /// `what` names the data, and `unknown` the unsupported feature.
-    pub fn new(what: impl fmt::Display, unknown: impl fmt::Display) -> Newer {
-        Newer {
+    pub fn new(what: impl fmt::Display, unknown: impl fmt::Display) -> NewerVersionError {
+        NewerVersionError {
             what: what.to_string(),
             unknown: unknown.to_string(),
         }
     }
 }
 
-impl fmt::Display for Newer {
+impl fmt::Display for NewerVersionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

@@ -3,8 +3,8 @@
 use crate::explain;
 use crate::text::t;
 use crate::view::{
-    ChangeView, DiskView, EntryView, ItemView, LogView, NodeView, PeerView, PilotView, ReadView,
-    SHOWN_KEYS, SnapshotView, StoreView, TimerView, TransferView, VoteView, show_bytes,
+    AutopilotView, ChangeView, DiskView, EntryView, ItemView, LogView, NodeView, PeerView,
+    ReadView, SHOWN_KEYS, SnapshotView, StoreView, TimerView, TransferView, VoteView, show_bytes,
 };
 use raftwerk_core::autopilot::Autopilot;
 use raftwerk_core::trace::{Held, Role};
@@ -151,7 +151,7 @@ fn log(view: View<'_>, shown: usize) -> LogView {
     } else {
         Vec::new()
     };
-    let entries: Vec<EntryView> = tail.iter().map(EntryView::briefly).collect();
+    let entries: Vec<EntryView> = tail.iter().map(EntryView::abbreviated).collect();
     let last = view.last();
     let first_shown = entries
         .first()
@@ -184,9 +184,9 @@ fn transfer(transfer: &TransferStatus) -> TransferView {
     }
 }
 
-fn autopilot_view(autopilot: &Autopilot) -> PilotView {
+fn autopilot_view(autopilot: &Autopilot) -> AutopilotView {
     let last = autopilot.last();
-    PilotView {
+    AutopilotView {
         wanted: autopilot.policy().target,
         last: last.map(|(at, decision)| (at.0, explain::decision(decision))),
     }

@@ -3,7 +3,7 @@
 //! Reports are numbered from 1 within each process run, which `boot` identifies. A stream opens
 //! with [`ReportKind::Hello`] and a full [`ReportKind::View`]. A subscriber that passes its last
 //! number gets the rest from a ring buffer, or [`ReportKind::Gap`] if they were evicted. The
-//! supervisor relays all nodes' streams as [`FromSupervisor`], so that the web UI survives the loss
+//! supervisor relays all nodes' streams as [`SupervisorEvent`], so that the web UI survives the loss
 //! of any node.
 
 use crate::view::{EventView, MessageView, NodeCondition, NodeView};
@@ -92,7 +92,7 @@ pub enum ReportKind {
 /// One item of the supervisor's stream (`/v1/observe` on the port of `raftwerk play`).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum FromSupervisor {
+pub enum SupervisorEvent {
     /// State of all processes: at the start and after each change.
     Processes {
         /// One entry per node.

@@ -213,7 +213,7 @@ impl ErrorKind {
 
     /// Whether the request had no effect, and the next leader may serve it.
     #[must_use]
-    pub fn is_for_next_leader(self) -> bool {
+    pub fn is_retryable_at_next_leader(self) -> bool {
         use ErrorKind::*;
         matches!(
             self,
@@ -233,7 +233,7 @@ impl ErrorKind {
 
     /// Whether the node takes no part in the cluster.
     #[must_use]
-    pub fn is_outside(self) -> bool {
+    pub fn is_not_participating(self) -> bool {
         use ErrorKind::*;
         matches!(self, Removed | EmptyDisk | WaitingForMembers)
     }
@@ -268,7 +268,7 @@ mod tests {
     fn kinds_round_trip_and_retryable_ones_had_no_effect() {
         for &kind in ErrorKind::ALL {
             assert_eq!(Problem::new(kind, "").error_kind(), kind);
-            let is_retried = kind.is_for_next_leader() || kind.is_transient();
+            let is_retried = kind.is_retryable_at_next_leader() || kind.is_transient();
             assert!(!(is_retried && kind.may_have_executed()), "{kind:?}");
         }
     }

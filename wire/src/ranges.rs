@@ -9,13 +9,13 @@
 //! The leader of `main` changes the map (`placement`, `scaling`), and each range's leader follows
 //! it (`steps`). This module has only the rules, which `raftwerk_node::placement` applies.
 
+mod completeness;
 mod copies;
 mod decision;
 mod error;
-mod gathering;
-mod hand_over;
 mod health;
 mod keys;
+mod migration;
 mod placement;
 mod plan;
 mod reason;
@@ -27,17 +27,17 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
+pub use completeness::subtract;
 pub use copies::CopySearch;
 pub use decision::{Action, Decision};
 pub use error::{InvalidName, RangeChangeError};
-pub use gathering::without;
-pub use hand_over::{HandOver, Phase, Progress};
 pub use health::{Health, HealthTracker};
 pub use keys::{DNS_PREFIX, range_keys};
+pub use migration::{KeyMigration, MigrationEvent, MigrationPhase};
 pub use plan::{Migration, MigrationSize, RangePlan};
 pub use reason::Reason;
 pub use requests::check_name;
-pub use steps::{LeaderReport, Step};
+pub use steps::{LeaderReport, ReconfigureStep};
 
 use serde::{Deserialize, Serialize};
 
@@ -71,10 +71,10 @@ pub struct RangeMap {
     pub reasons: Vec<Reason>,
     /// The key migration in progress, if any.
     #[serde(rename = "hand_over", default, skip_serializing_if = "Option::is_none")]
-    pub hand_over: Option<Box<HandOver>>,
+    pub migration: Option<Box<KeyMigration>>,
     /// Number of key migrations started.
     #[serde(rename = "hand_overs", default, skip_serializing_if = "is_zero")]
-    pub hand_overs: u64,
+    pub migration_count: u64,
     /// Highest group ID ever used. Set from the first key migration onward.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub last_group: u32,
@@ -256,7 +256,7 @@ impl RangeMap {
     /// All groups except `main`: the ranges, and a migration's spare range.
     pub fn groups(&self) -> impl Iterator<Item = &KeyRange> {
         let spare = self
-            .hand_over
+            .migration
             .as_ref()
             .and_then(|migration| migration.spare.as_ref());
         self.ranges.iter().chain(spare)
@@ -269,8 +269,9 @@ impl RangeMap {
     }
 
     /// The ranges with a replica on this node.
-    pub fn held_by(&self, node: u64) -> impl Iterator<Item = &KeyRange> {
-        self.groups().filter(move |range| range.on(node).is_some())
+    pub fn groups_on(&self, node: u64) -> impl Iterator<Item = &KeyRange> {
+        self.groups()
+            .filter(move |range| range.replica_on(node).is_some())
     }
 
     /// A node's label, or the default if it has none.
@@ -299,7 +300,7 @@ impl RangeMap {
 impl KeyRange {
     /// The range's replica on a node.
     #[must_use]
-    pub fn on(&self, node: u64) -> Option<&Replica> {
+    pub fn replica_on(&self, node: u64) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.node == node)
     }
 
@@ -307,7 +308,7 @@ impl KeyRange {
     /// may lag far behind.
     #[must_use]
     pub fn serving_on(&self, node: u64) -> Option<&Replica> {
-        self.on(node)
+        self.replica_on(node)
             .filter(|replica| !replica.arriving && !replica.leaving)
     }
 
@@ -328,7 +329,7 @@ impl KeyRange {
 impl NodeLabel {
     /// Whether the node may hold replicas.
     #[must_use]
-    pub fn serves(&self) -> bool {
+    pub fn accepts_replicas(&self) -> bool {
         !self.draining && !self.leaving
     }
 }

@@ -1,6 +1,6 @@
 //! The WAL file format. All groups on a node share one log.
 //!
-//! A file is named after the number of its first record, a [`Start`]. [`Record`]s follow:
+//! A file is named after the number of its first record, a [`FileStart`]. [`Record`]s follow:
 //!
 //! ```text
 //! magic u32 | kind u8 | 0 u8 | 0 u16 | padding u32 | length u32 | number u64 | synced u64
@@ -24,11 +24,11 @@
 //! only with a seal, so this cannot destroy acknowledged data. If a block is corrupted later, the
 //! following seal still has its votes. A seal counts as synced only with the next batch.
 //!
-//! **To change the format** ([`Record`], [`Start`], or the core types inside them, such as `Entry`,
+//! **To change the format** ([`Record`], [`FileStart`], or the core types inside them, such as `Entry`,
 //! `EntryBody`, `Members` and `HardState`): postcard is positional and has no defaults, so any
 //! change alters the bytes. Raise [`FORMAT`], keep the old types for reading old files
 //! (`raftwerk_disk::older_versions`), and write the new format only when no node needs to
-//! downgrade. The header and the leading [`Opening`] must never change, because older versions use
+//! downgrade. The header and the leading [`FileIdentity`] must never change, because older versions use
 //! them to recognize a newer file.
 //!
 //! Decoding never panics and allocates at most a fixed multiple of the record. No length is trusted
@@ -36,7 +36,7 @@
 
 mod body;
 
-pub use body::{Change, Head, Opening, Record, Replica, Start};
+pub use body::{Change, FileIdentity, FileStart, GroupState, Record, Replica};
 
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +61,7 @@ const MAGIC: [u8; 4] = *b"RWL1";
 
 /// The record type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum RecordKind {
     /// The first record of a file.
     Open,
     /// A bare [`Change`], in a file of an older format.
@@ -74,7 +74,7 @@ pub enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// The record type.
-    pub kind: Kind,
+    pub kind: RecordKind,
     /// Zeros after the record, up to the end of a block.
     pub padding: u32,
     /// Length of the body.
@@ -104,7 +104,7 @@ pub fn aligned(length: usize) -> usize {
 /// # Panics
 ///
 /// If the body exceeds [`MAX_BODY_BYTES`] or cannot be encoded, which is a bug.
-pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: Kind, number: u64, synced: u64, body: &T) {
+pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: RecordKind, number: u64, synced: u64, body: &T) {
     let start = out.len();
     out.resize(start + HEADER_BYTES, 0);
     let taken = std::mem::take(out);
@@ -140,9 +140,9 @@ impl Header {
         let mut bytes = [0; HEADER_BYTES];
         bytes[0..4].copy_from_slice(&MAGIC);
         bytes[4] = match self.kind {
-            Kind::Open => 1,
-            Kind::Change => 2,
-            Kind::Record => 3,
+            RecordKind::Open => 1,
+            RecordKind::Change => 2,
+            RecordKind::Record => 3,
         };
         bytes[8..12].copy_from_slice(&self.padding.to_le_bytes());
         bytes[12..16].copy_from_slice(&self.length.to_le_bytes());
@@ -166,9 +166,9 @@ impl Header {
             return None;
         }
         let kind = match head[4] {
-            1 => Kind::Open,
-            2 => Kind::Change,
-            3 => Kind::Record,
+            1 => RecordKind::Open,
+            2 => RecordKind::Change,
+            3 => RecordKind::Record,
             _ => return None,
         };
         let header = Header {
@@ -209,7 +209,7 @@ impl Header {
 
 /// Decodes the prefix of an `Open` record's body, which is the same in every format.
 #[must_use]
-pub fn read_opening(body: &[u8]) -> Option<Opening> {
+pub fn read_opening(body: &[u8]) -> Option<FileIdentity> {
     let read = postcard::take_from_bytes(body);
     read.ok().map(|(opening, _)| opening)
 }
@@ -248,30 +248,33 @@ mod tests {
     #[test]
     fn records_round_trip() {
         let mut out = Vec::new();
-        let opening = Opening {
+        let opening = FileIdentity {
             format: FORMAT,
             cluster: ClusterId(5),
             node: NodeId(1),
         };
-        let start = Start {
+        let start = FileStart {
             opening,
             replaces: false,
-            heads: vec![Head::default()],
+            heads: vec![GroupState::default()],
         };
-        push(&mut out, Kind::Open, 1, 0, &start);
+        push(&mut out, RecordKind::Open, 1, 0, &start);
         pad(&mut out, 0, 64);
         let first = Header::read(&out).expect("the first record");
-        assert_eq!((first.kind, first.number, first.synced), (Kind::Open, 1, 0));
+        assert_eq!(
+            (first.kind, first.number, first.synced),
+            (RecordKind::Open, 1, 0)
+        );
         assert_eq!(first.body(&out).and_then(read_body), Some(start));
         let read = first.body(&out).and_then(read_opening);
         assert_eq!((read, first.padding), (Some(opening), 64));
         let at = first.record_bytes();
         assert_eq!((at, at % 8), (out.len(), 0));
-        push(&mut out, Kind::Change, 2, 1, &change());
+        push(&mut out, RecordKind::Change, 2, 1, &change());
         let second = Header::read(&out[at..]).expect("the second record");
         assert_eq!(
             (second.kind, second.number, second.synced),
-            (Kind::Change, 2, 1)
+            (RecordKind::Change, 2, 1)
         );
         assert_eq!(second.body(&out[at..]).and_then(read_body), Some(change()));
         assert_eq!(at + second.record_bytes(), out.len());
@@ -280,7 +283,7 @@ mod tests {
     #[test]
     fn header_and_body_corruption_are_distinguished() {
         let mut good = Vec::new();
-        push(&mut good, Kind::Change, 2, 1, &change());
+        push(&mut good, RecordKind::Change, 2, 1, &change());
         let length = Header::read(&good).expect("good").length as usize;
         for at in 0..good.len() {
             let mut bad = good.clone();
@@ -301,7 +304,7 @@ mod tests {
     #[test]
     fn newer_header_is_not_mistaken_for_corruption() {
         let mut good = Vec::new();
-        push(&mut good, Kind::Change, 2, 1, &change());
+        push(&mut good, RecordKind::Change, 2, 1, &change());
         assert!(!Header::is_newer(&good));
         for (at, value) in [(4, 4), (6, 1), (8, 1), (11, 1), (14, 0xff)] {
             let mut newer = good.clone();
@@ -319,7 +322,7 @@ mod tests {
             let found = Header::read(&bytes).and_then(|header| header.body(&bytes).map(<[u8]>::len));
             prop_assert_eq!(found, None);
             let _: Option<Change> = read_body(&bytes);
-            let _: Option<Start> = read_body(&bytes);
+            let _: Option<FileStart> = read_body(&bytes);
             let _: Option<Record> = read_body(&bytes);
         }
     }

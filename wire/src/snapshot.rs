@@ -4,7 +4,7 @@
 //! magic u64 | length of the head u32 | crc32 of the head u32 | head: postcard(Head) | state
 //! ```
 //!
-//! **To change the format** ([`Head`], or the core's `SnapshotMeta` and `Members` inside it):
+//! **To change the format** ([`SnapshotHeader`], or the core's `SnapshotMeta` and `Members` inside it):
 //! postcard is positional and has no defaults, so any change alters the bytes. Raise [`FORMAT`],
 //! which stays first, and keep the old types for reading old files. Snapshots are sent to peers, so
 //! write the new format only when all members can read it (`native/peers/src/level.rs`). The state
@@ -23,7 +23,7 @@ use std::hash::Hasher;
 pub const FORMAT: u16 = 1;
 
 /// The maximum header size. Each member takes about ten bytes.
-pub const MAX_HEAD_BYTES: usize = 64 << 10;
+pub const MAX_HEADER_BYTES: usize = 64 << 10;
 
 /// First bytes of every snapshot file.
 const MAGIC: [u8; 8] = *b"RWSNAP\r\n";
@@ -36,7 +36,7 @@ const BLOCK: usize = 64 << 10;
 
 /// The header of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
+pub struct SnapshotHeader {
     /// The format version, which comes first in every version.
     pub format: u16,
     /// The cluster.
@@ -47,41 +47,41 @@ pub struct Head {
 
 /// Why a snapshot file is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bad {
+pub enum SnapshotFileError {
     /// The magic number is wrong, or the header is corrupt.
-    Head,
+    BadHeader,
     /// The file has another format version.
     Version {
         /// The version found.
         format: u16,
     },
     /// The header is intact, but this version cannot decode it.
-    Unknown,
+    UnknownHeader,
     /// The state's length differs from the header's.
-    Length,
+    BadLength,
     /// The state fails its hash.
-    Hash,
+    BadHash,
 }
 
-impl fmt::Display for Bad {
+impl fmt::Display for SnapshotFileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Bad::Head => f.write_str("its header is damaged"),
-            Bad::Version { format } => {
+            SnapshotFileError::BadHeader => f.write_str("its header is damaged"),
+            SnapshotFileError::Version { format } => {
                 write!(f, "snapshot format {format}")
             }
-            Bad::Unknown => f.write_str("an unknown snapshot header"),
-            Bad::Length => f.write_str("its length does not match its header"),
-            Bad::Hash => f.write_str("its content is damaged"),
+            SnapshotFileError::UnknownHeader => f.write_str("an unknown snapshot header"),
+            SnapshotFileError::BadLength => f.write_str("its length does not match its header"),
+            SnapshotFileError::BadHash => f.write_str("its content is damaged"),
         }
     }
 }
 
-impl Head {
+impl SnapshotHeader {
     /// A header in the current format.
     #[must_use]
-    pub fn new(cluster: ClusterId, meta: SnapshotMeta) -> Head {
-        Head {
+    pub fn new(cluster: ClusterId, meta: SnapshotMeta) -> SnapshotHeader {
+        SnapshotHeader {
             format: FORMAT,
             cluster,
             meta,
@@ -92,14 +92,14 @@ impl Head {
     ///
     /// # Errors
     ///
-    /// [`Bad::Head`] if it exceeds [`MAX_HEAD_BYTES`], which no valid membership does.
-    pub fn encode(&self) -> Result<Vec<u8>, Bad> {
+    /// [`SnapshotFileError::BadHeader`] if it exceeds [`MAX_HEADER_BYTES`], which no valid membership does.
+    pub fn encode(&self) -> Result<Vec<u8>, SnapshotFileError> {
         let mut bytes = MAGIC.to_vec();
         bytes.resize(PREFIX_BYTES, 0);
-        bytes = postcard::to_extend(self, bytes).map_err(|_| Bad::Head)?;
+        bytes = postcard::to_extend(self, bytes).map_err(|_| SnapshotFileError::BadHeader)?;
         let length = bytes.len() - PREFIX_BYTES;
-        if length > MAX_HEAD_BYTES {
-            return Err(Bad::Head);
+        if length > MAX_HEADER_BYTES {
+            return Err(SnapshotFileError::BadHeader);
         }
         let sum = checksum(&bytes[PREFIX_BYTES..]);
         let length = u32::try_from(length).expect("checked above");
@@ -113,50 +113,53 @@ impl Head {
     /// # Errors
     ///
     /// The header is corrupt or from another version.
-    pub fn read(bytes: &[u8]) -> Result<(Head, usize), Bad> {
-        let prefix: &[u8; PREFIX_BYTES] = bytes.first_chunk().ok_or(Bad::Head)?;
+    pub fn read(bytes: &[u8]) -> Result<(SnapshotHeader, usize), SnapshotFileError> {
+        let prefix: &[u8; PREFIX_BYTES] =
+            bytes.first_chunk().ok_or(SnapshotFileError::BadHeader)?;
         let u32_at = |at: usize| {
             u32::from_le_bytes([prefix[at], prefix[at + 1], prefix[at + 2], prefix[at + 3]])
         };
         let length = u32_at(8) as usize;
-        if prefix[..8] != MAGIC || length > MAX_HEAD_BYTES {
-            return Err(Bad::Head);
+        if prefix[..8] != MAGIC || length > MAX_HEADER_BYTES {
+            return Err(SnapshotFileError::BadHeader);
         }
         let end = PREFIX_BYTES + length;
-        let head = bytes.get(PREFIX_BYTES..end).ok_or(Bad::Head)?;
+        let head = bytes
+            .get(PREFIX_BYTES..end)
+            .ok_or(SnapshotFileError::BadHeader)?;
         if checksum(head) != u32_at(12) {
-            return Err(Bad::Head);
+            return Err(SnapshotFileError::BadHeader);
         }
         match postcard::take_from_bytes::<u16>(head) {
             Ok((FORMAT, _)) => {}
-            Ok((format, _)) => return Err(Bad::Version { format }),
-            Err(_) => return Err(Bad::Head),
+            Ok((format, _)) => return Err(SnapshotFileError::Version { format }),
+            Err(_) => return Err(SnapshotFileError::BadHeader),
         }
         match postcard::take_from_bytes(head) {
             Ok((head, [])) => Ok((head, end)),
-            _ => Err(Bad::Unknown),
+            _ => Err(SnapshotFileError::UnknownHeader),
         }
     }
 }
 
 /// Stores the state's length and hash in the snapshot's metadata.
-pub fn sign(meta: &mut SnapshotMeta, state: &[u8]) {
-    let mut hash = Hash::default();
-    state.chunks(BLOCK).for_each(|block| hash.block(block));
+pub fn set_length_and_hash(meta: &mut SnapshotMeta, state: &[u8]) {
+    let mut hash = SnapshotHasher::default();
+    state.chunks(BLOCK).for_each(|block| hash.update(block));
     meta.bytes = state.len() as u64;
     meta.hash = hash.finish();
 }
 
 /// Hashes a snapshot's state, block by block.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Hash(StableHasher);
+pub struct SnapshotHasher(StableHasher);
 
-impl Hash {
+impl SnapshotHasher {
     /// The size of every block but the last.
     pub const BLOCK: usize = BLOCK;
 
     /// Hashes the next block.
-    pub fn block(&mut self, bytes: &[u8]) {
+    pub fn update(&mut self, bytes: &[u8]) {
         self.0.write(bytes);
     }
 
@@ -182,8 +185,8 @@ mod tests {
             },
             ..SnapshotMeta::default()
         };
-        sign(&mut meta, state);
-        let mut bytes = Head::new(ClusterId(7), meta)
+        set_length_and_hash(&mut meta, state);
+        let mut bytes = SnapshotHeader::new(ClusterId(7), meta)
             .encode()
             .expect("the header is within its limit");
         bytes.extend_from_slice(state);
@@ -193,7 +196,7 @@ mod tests {
     #[test]
     fn header_round_trips_and_detects_corruption() {
         let good = file(b"the state");
-        let (head, start) = Head::read(&good).expect("a valid header");
+        let (head, start) = SnapshotHeader::read(&good).expect("a valid header");
         assert_eq!(
             (head.cluster, &good[start..]),
             (ClusterId(7), &b"the state"[..])
@@ -202,24 +205,27 @@ mod tests {
         for at in 0..start {
             let mut bad = good.clone();
             bad[at] ^= 1 << (at % 8);
-            assert!(Head::read(&bad).is_err(), "byte {at}");
-            assert!(Head::read(&good[..at]).is_err(), "cut at {at}");
+            assert!(SnapshotHeader::read(&bad).is_err(), "byte {at}");
+            assert!(SnapshotHeader::read(&good[..at]).is_err(), "cut at {at}");
         }
     }
 
     #[test]
     fn version_mismatch_is_reported() {
-        let mut head = Head::new(ClusterId(7), SnapshotMeta::default());
+        let mut head = SnapshotHeader::new(ClusterId(7), SnapshotMeta::default());
         head.format = 9;
         let bytes = head.encode().expect("the header is within its limit");
-        assert_eq!(Head::read(&bytes), Err(Bad::Version { format: 9 }));
+        assert_eq!(
+            SnapshotHeader::read(&bytes),
+            Err(SnapshotFileError::Version { format: 9 })
+        );
     }
 
     proptest! {
         #[test]
         fn random_bytes_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-            prop_assert!(Head::read(&bytes).is_err());
-            let _ = Head::read(&[&MAGIC[..], &bytes].concat());
+            prop_assert!(SnapshotHeader::read(&bytes).is_err());
+            let _ = SnapshotHeader::read(&[&MAGIC[..], &bytes].concat());
         }
     }
 }

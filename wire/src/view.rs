@@ -6,19 +6,19 @@
 
 mod client;
 mod cluster;
-mod flight;
+mod message;
 mod node;
 mod settings;
 mod state;
 
 pub use client::{ClientView, OperationView};
 pub use cluster::{
-    CheckView, Clog, ClusterView, EventView, Group, LostEntry, NodeCard, NodeCondition,
-    ViolationView,
+    CheckView, ClusterView, EventView, LostEntry, NodeCard, NodeCondition, PartitionView,
+    StalledLink, ViolationView,
 };
-pub use flight::{AppendRejection, ClientFlight, Flight, MessageView};
+pub use message::{AppendRejection, InFlightClientMessage, InFlightMessage, MessageView};
 pub use node::{
-    ChangeView, DiskView, NodeView, PeerView, PilotView, ReadView, SnapshotView, TimerView,
+    AutopilotView, ChangeView, DiskView, NodeView, PeerView, ReadView, SnapshotView, TimerView,
     TransferView, VoteView,
 };
 pub use settings::{LinkQuality, RunSettings, Timeouts, ms};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 
 use crate::package::CONTENT;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const CONFIG: &str = "etc/raftwerk/raftwerk.toml";
@@ -48,7 +48,7 @@ pub fn run(workspace: &Workspace, binary: &Path) -> Result<PathBuf> {
     }
     let install = |from: &Path, to: &str, mode: &str| {
         let mut install = workspace.command("install");
-        must(
+        run_checked(
             install
                 .args(["-D", "--mode", mode])
                 .arg(from)
@@ -63,7 +63,7 @@ pub fn run(workspace: &Workspace, binary: &Path) -> Result<PathBuf> {
     fs::write(root.join("DEBIAN/conffiles"), format!("/{CONFIG}\n"))?;
     fs::write(root.join("DEBIAN/control"), control(arch))?;
     // Make the files world-readable regardless of the umask.
-    must(
+    run_checked(
         workspace
             .command("chmod")
             .args(["-R", "u+rwX,go+rX,go-ws"])
@@ -72,7 +72,7 @@ pub fn run(workspace: &Workspace, binary: &Path) -> Result<PathBuf> {
     let package = root.with_file_name(format!("raftwerk_{VERSION}_{arch}.deb"));
     let mut build = workspace.command("dpkg-deb");
     build.args(["--root-owner-group", "-Zgzip", "-z6", "--build"]);
-    must(build.arg(&root).arg(&package).stdout(std::io::stderr()))?;
+    run_checked(build.arg(&root).arg(&package).stdout(std::io::stderr()))?;
     Ok(package)
 }
 
@@ -81,7 +81,7 @@ fn add_manuals(workspace: &Workspace, binary: &Path, share: &Path) -> Result<()>
     let docs = share.join("doc/raftwerk");
     let pages = share.join("man/man1");
     fs::create_dir_all(&docs)?;
-    must(
+    run_checked(
         workspace
             .command("cp")
             .args(["-R", "--parents"])
@@ -89,18 +89,18 @@ fn add_manuals(workspace: &Workspace, binary: &Path, share: &Path) -> Result<()>
             .arg(&docs),
     )?;
     fs::copy(docs.join("LICENSE-MIT"), docs.join("copyright"))?;
-    must(
+    run_checked(
         workspace
             .command(binary)
             .arg("man")
             .arg(&pages)
             .stdout(std::io::stderr()),
     )?;
-    must(workspace.command("gzip").arg("-9nr").arg(&pages))?;
+    run_checked(workspace.command("gzip").arg("-9nr").arg(&pages))?;
     for (shell, dir, name) in SHELLS {
         fs::create_dir_all(share.join(dir))?;
         let file = File::create(share.join(dir).join(name))?;
-        must(
+        run_checked(
             workspace
                 .command(binary)
                 .args(["completion", shell])

@@ -34,7 +34,7 @@ pub struct Response {
     /// The status code and reason, such as `200 OK`.
     pub status: &'static str,
     /// Header lines, each terminated by CRLF.
-    pub head: String,
+    pub headers: String,
     /// The response body.
     pub body: Vec<u8>,
 }
@@ -44,7 +44,7 @@ impl Response {
     pub fn text(status: &'static str, text: &str) -> Self {
         Self {
             status,
-            head: "Content-Type: text/plain; charset=utf-8\r\n".to_owned(),
+            headers: "Content-Type: text/plain; charset=utf-8\r\n".to_owned(),
             body: format!("{text}\n").into_bytes(),
         }
     }
@@ -67,7 +67,11 @@ impl Response {
             std::fs::read(dir.join(name)).ok()?
         };
         let status = "200 OK";
-        Some(Self { status, head, body })
+        Some(Self {
+            status,
+            headers: head,
+            body,
+        })
     }
 }
 
@@ -150,7 +154,11 @@ fn serve(mut stream: &TcpStream, handler: &impl Fn(&Request) -> Response) -> io:
     let is_read = matches!(method, "GET" | "HEAD");
     let path = rest.split([' ', '?']).next().filter(|_| is_read);
     let path = path.unwrap_or_default().to_owned();
-    let Response { status, head, body } = handler(&Request { path, gzip });
+    let Response {
+        status,
+        headers: head,
+        body,
+    } = handler(&Request { path, gzip });
     let head = format!(
         "HTTP/1.1 {status}\r\n{head}Content-Length: {}\r\nCache-Control: no-store\r\n\
          Connection: close\r\n\r\n",

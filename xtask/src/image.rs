@@ -12,7 +12,7 @@ use crate::server;
 use crate::setup::{self, Need};
 use crate::steps::Outcome;
 use crate::tools;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 /// Default name of the image.
 pub const TAG: &str = "raftwerk";
@@ -41,7 +41,7 @@ pub fn build(workspace: &Workspace, binary: &Path, tag: &str) -> Result<()> {
         dockerfile += &format!("COPY library-{number} {library}\n");
     }
     fs::write(context.join("Dockerfile"), dockerfile)?;
-    must(
+    run_checked(
         workspace
             .command("docker")
             .args(["build", "--tag", tag])
@@ -84,7 +84,7 @@ pub fn check(workspace: &Workspace) -> Result<Outcome> {
     set_mode(&restricted, 0o750)?;
     let context = workspace.target.join("xtask/image");
     write_context(workspace, &context, &restricted)?;
-    must(
+    run_checked(
         workspace
             .command("chroot")
             .arg(format!("--userspec={USER}"))

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use crate::steps::suite::BROWSER;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use crate::{deb, package};
 
 /// Installs with each method into a directory under `target/`, and opens the web UI in a browser.
@@ -23,12 +23,12 @@ pub fn check(workspace: &Workspace) -> Result<()> {
         .arg(archive);
     let unpacked = dir.join("package");
     fs::create_dir_all(&unpacked)?;
-    must(tar.arg("--directory").arg(&unpacked))?;
+    run_checked(tar.arg("--directory").arg(&unpacked))?;
     check_web_ui(workspace, &unpacked.join("raftwerk"))?;
 
     let package = deb::run(workspace, &unpacked.join("raftwerk"))?;
     let mut dpkg = workspace.command("dpkg-deb");
-    must(dpkg.arg("--extract").arg(package).arg(dir.join("deb")))?;
+    run_checked(dpkg.arg("--extract").arg(package).arg(dir.join("deb")))?;
     check_web_ui(workspace, &dir.join("deb/usr/bin/raftwerk"))
 }
 
@@ -48,7 +48,7 @@ fn from_git(workspace: &Workspace, install_root: &Path) -> Result<()> {
         // `.git` may be a file, which only git itself understands.
         .env("CARGO_NET_GIT_FETCH_WITH_CLI", "true")
         .current_dir(std::env::temp_dir());
-    must(&mut install).context("`cargo install --git`")
+    run_checked(&mut install).context("`cargo install --git`")
 }
 
 /// Runs two browser tests against the installed binary.
@@ -57,6 +57,6 @@ fn check_web_ui(workspace: &Workspace, binary: &Path) -> Result<()> {
     // The tests start `raftwerk play` and a cluster of `raftwerk node`, outside the checkout.
     test.arg("story::play_opens_the_story_and_a_node_opens_live");
     test.arg("nodes::one_node_shows_and_injects_faults_into_all");
-    must(test.env("RAFTWERK_BIN", binary))
+    run_checked(test.env("RAFTWERK_BIN", binary))
         .with_context(|| format!("the web UI of {}", binary.display()))
 }

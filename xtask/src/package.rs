@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use crate::{bundle, image, server};
 
 /// The files and directories that are packaged with the binary.
@@ -59,7 +59,7 @@ pub fn run(workspace: &Workspace) -> Result<PathBuf> {
     }
     // Readable by all users, whatever the umask was.
     let mut chmod = workspace.command("chmod");
-    must(chmod.args(["-R", "u+rwX,go+rX,go-w"]).arg(&staging))?;
+    run_checked(chmod.args(["-R", "u+rwX,go+rX,go-w"]).arg(&staging))?;
     let directory = workspace.target.join("package");
     fs::create_dir_all(&directory)?;
     let archive = directory.join(format!("{name}.tar.gz"));
@@ -71,7 +71,7 @@ pub fn run(workspace: &Workspace) -> Result<PathBuf> {
     } else {
         ["--owner=0", "--group=0"]
     });
-    must(tar.arg("--directory").arg(&staging).arg(&name))?;
+    run_checked(tar.arg("--directory").arg(&staging).arg(&name))?;
     Ok(archive)
 }
 

@@ -6,7 +6,7 @@ use anyhow::Result;
 use crate::setup;
 use crate::steps::browser;
 use crate::steps::suite::BROWSER;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 /// Writes `docs/leader-dies.gif`, `static/social.png` and `docs/images`.
 pub fn run(workspace: &Workspace) -> Result<()> {
@@ -16,5 +16,5 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     browser::build(workspace)?;
     // The browser tests' build includes the binary. `cargo run` would resolve other features.
     BROWSER.build(workspace)?;
-    must(&mut workspace.command(workspace.target.join("debug/pictures")))
+    run_checked(&mut workspace.command(workspace.target.join("debug/pictures")))
 }

@@ -6,7 +6,7 @@ use std::process::Child;
 use anyhow::{Context, Result, ensure};
 
 use crate::ui::{self, Profile};
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 /// A running build of the unoptimized server, which reads the quick web UI from disk.
 pub struct QuickBuild {
@@ -57,6 +57,6 @@ pub fn release(workspace: &Workspace, target: Option<&str>) -> Result<PathBuf> {
         build.args(["--target", target]);
         directory.push(target);
     }
-    must(&mut build)?;
+    run_checked(&mut build)?;
     Ok(directory.join("release/raftwerk"))
 }

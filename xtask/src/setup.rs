@@ -14,7 +14,7 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use crate::{tools, ui};
 use system::System;
 
@@ -263,7 +263,7 @@ fn install_crate(workspace: &Workspace, name: &str, version: &str) -> Result<()>
     cargo.args([name, "--version", version]);
     cargo.arg("--root").arg(workspace.tools());
     cargo.arg("--target-dir");
-    must(cargo.arg(workspace.tools().join("build")))
+    run_checked(cargo.arg(workspace.tools().join("build")))
 }
 
 fn install_conda_package(
@@ -279,7 +279,7 @@ fn install_conda_package(
     let mut micromamba = workspace.command("micromamba");
     micromamba.args(["create", "--yes", "--quiet", "--override-channels"]);
     micromamba.args(["--channel", "conda-forge", &format!("{name}={version}")]);
-    must(micromamba.arg("--prefix").arg(&prefix))?;
+    run_checked(micromamba.arg("--prefix").arg(&prefix))?;
     // These are self-contained Go binaries, so they can be copied out of the environment.
     let bin = workspace.tools().join("bin");
     std::fs::create_dir_all(&bin)?;

@@ -4,12 +4,12 @@ use std::ffi::OsStr;
 
 use anyhow::Result;
 
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 /// Passes the arguments to the simulator. Relative paths start at the workspace root.
 pub fn run(workspace: &Workspace, args: &[impl AsRef<OsStr>]) -> Result<()> {
     let line = "run --release -p raftwerk-lab --bin sim --";
-    must(workspace.cargo().args(line.split(' ')).args(args))
+    run_checked(workspace.cargo().args(line.split(' ')).args(args))
 }
 
 /// The weekly search. A failure does not stop the remaining profiles.

@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 
 use crate::setup::{self, Need};
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use crate::{compose, image, installed, mutation, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
 use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SWEEPS, Suite};
@@ -189,7 +189,7 @@ pub const STEPS: &[Step] = &[
     step("mutation", When::All, "mutation tests: the core's tests and the simulator catch every mutant",
         |workspace| {
             mutation::run(workspace)?;
-            passed(must(mutation::mutation_command(workspace).args(["--check", "--json"])))
+            passed(run_checked(mutation::mutation_command(workspace).args(["--check", "--json"])))
         },
     ).needing(&[&[setup::UNIX]]),
     step("lint-mutation", When::All, "Clippy on the mutants and the build tools", |workspace| {
@@ -233,7 +233,7 @@ pub const STEPS: &[Step] = &[
         "chaos-soak",
         When::Soak,
         "five real nodes under faults for an hour, with and without ranges",
-        |workspace| passed(must(CHAOS.command(workspace)?.env("RAFTWERK_SECONDS", "3600"))),
+        |workspace| passed(run_checked(CHAOS.command(workspace)?.env("RAFTWERK_SECONDS", "3600"))),
     ).running(&[CHAOS]).with_timers(),
     step(
         "upgrade",
@@ -312,7 +312,7 @@ pub const STEPS: &[Step] = &[
         "workflow",
         When::Soak,
         "actionlint accepts the GitHub workflows",
-        |workspace| passed(must(&mut workspace.command("actionlint"))),
+        |workspace| passed(run_checked(&mut workspace.command("actionlint"))),
     )
     .needing(&[&[setup::ACTIONLINT]]),
 ];
@@ -325,7 +325,7 @@ const RUN_LAB_RELEASE: &str = "run --release -p raftwerk-lab --bin";
 
 /// Runs cargo with the arguments in `line`.
 fn cargo(workspace: &Workspace, line: &str) -> Result<Outcome> {
-    passed(must(workspace.cargo().args(line.split_whitespace())))
+    passed(run_checked(workspace.cargo().args(line.split_whitespace())))
 }
 
 fn passed(result: Result<()>) -> Result<Outcome> {
@@ -350,5 +350,5 @@ fn build_server(workspace: &Workspace) -> Result<()> {
 /// Runs the simulator from the test build. A release build would take longer than it saves.
 fn simulate(workspace: &Workspace, flags: &str) -> Result<Outcome> {
     let mut sim = workspace.command(binary(workspace, "sim")?);
-    passed(must(sim.args(flags.split(' ')).arg("--json")))
+    passed(run_checked(sim.args(flags.split(' ')).arg("--json")))
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::bundle::Bundle;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use crate::{setup, size};
 
 /// How the page is compiled.
@@ -57,7 +57,7 @@ pub fn run(workspace: &Workspace, profile: Profile) -> Result<()> {
 /// Compiles and bundles the page; returns whether it changed.
 pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
     setup::require(workspace, &[setup::WASM])?;
-    must(&mut compile(workspace, profile))?;
+    run_checked(&mut compile(workspace, profile))?;
     // Two checks may want the page at the same time.
     fs::create_dir_all(workspace.target.join("xtask"))?;
     let lock = File::create(workspace.target.join("xtask/page.lock"))?;

@@ -79,12 +79,12 @@ impl Workspace {
     pub fn export(&self, commit: &str, dir: &Path) -> Result<()> {
         let archive = dir.with_extension("tar");
         std::fs::create_dir_all(dir)?;
-        must(
+        run_checked(
             self.command("git")
                 .args(["archive", commit, "--output"])
                 .arg(&archive),
         )?;
-        must(
+        run_checked(
             self.command("tar")
                 .arg("-xf")
                 .arg(&archive)
@@ -95,7 +95,7 @@ impl Workspace {
 }
 
 /// Runs a command to completion. A failure is an error that includes the command line.
-pub fn must(command: &mut Command) -> Result<()> {
+pub fn run_checked(command: &mut Command) -> Result<()> {
     let status = command
         .status()
         .with_context(|| format!("cannot start `{}`", command_line(command)))?;

@@ -33,7 +33,7 @@ pub(crate) fn read_lease(from: &mut Reader, last: Option<i64>) -> Result<Lease, 
         }
         lease.copies = Some(Arc::new(Copies { mark, anchors }));
     }
-    if !lease.is_possible() || last >= Some(id) {
+    if !lease.is_valid() || last >= Some(id) {
         return Err(DecodeError::Inconsistent("leases"));
     }
     Ok(lease)

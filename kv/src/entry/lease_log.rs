@@ -29,7 +29,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, DecodeError> {
         },
         2 => LeaseStep::Revoke,
         3 => LeaseStep::Release,
-        found => return Err(DecodeError::Choice { of: "step", found }),
+        found => return Err(DecodeError::InvalidTag { of: "step", found }),
     };
     let mut leases = Vec::new();
     for _ in 0..from.number()? {

@@ -3,15 +3,15 @@
 //! A transaction starts with its comparison and operation counts. They are validated first, which
 //! bounds the nesting depth of malicious input.
 
-use super::answer::{Form, read_key_value, read_optional, write_key_value, write_optional};
+use super::result::{KeyFormat, read_key_value, read_optional, write_key_value, write_optional};
 use super::{read_key, read_value};
-use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
 use crate::limits::MAX_SHORT_KEY_BYTES;
 use crate::range::{Keys, Order, Range, RangeResult};
+use crate::result::KeyValue;
 use crate::transaction::{
-    Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction, room_inside,
+    Compare, Operation, OperationResult, Put, Relation, Target, Transaction, nested_limit,
 };
 
 pub(super) fn write_transaction(out: &mut impl Sink, transaction: &Transaction) {
@@ -42,7 +42,7 @@ pub(super) fn read_transaction(
         Ok::<usize, DecodeError>(usize::try_from(count).unwrap_or(usize::MAX))
     };
     let parts = [count()?, count()?, count()?];
-    let max_ops = room_inside(max_ops, parts)?;
+    let max_ops = nested_limit(max_ops, parts)?;
     let mut transaction = Transaction::default();
     for _ in 0..parts[0] {
         transaction.compares.push(read_compare(from)?);
@@ -57,7 +57,7 @@ pub(super) fn read_transaction(
 }
 
 fn invalid_tag<T>(of: &'static str, found: u8) -> Result<T, DecodeError> {
-    Err(DecodeError::Choice { of, found })
+    Err(DecodeError::InvalidTag { of, found })
 }
 
 fn write_compare(out: &mut impl Sink, compare: &Compare) {
@@ -235,23 +235,23 @@ fn read_range(from: &mut Reader) -> Result<Range, DecodeError> {
 }
 
 /// Writes the number of operation results, then each one's tag and fields.
-pub(super) fn write_answers(out: &mut impl Sink, answers: &[OperationAnswer], form: Form) {
+pub(super) fn write_answers(out: &mut impl Sink, answers: &[OperationResult], form: KeyFormat) {
     out.number(answers.len() as u64);
     for answer in answers {
         match answer {
-            OperationAnswer::Range { revision, found } => {
+            OperationResult::Range { revision, found } => {
                 out.byte(0);
                 out.number(*revision);
                 write_items(out, &found.items, form);
                 out.flag(found.more);
                 out.number(found.count);
             }
-            OperationAnswer::Put { revision, previous } => {
+            OperationResult::Put { revision, previous } => {
                 out.byte(1);
                 out.number(*revision);
                 write_optional(out, previous.as_ref(), form);
             }
-            OperationAnswer::Deleted {
+            OperationResult::Deleted {
                 revision,
                 count,
                 previous,
@@ -261,7 +261,7 @@ pub(super) fn write_answers(out: &mut impl Sink, answers: &[OperationAnswer], fo
                 out.number(*count);
                 write_items(out, previous, form);
             }
-            OperationAnswer::Transaction { succeeded, answers } => {
+            OperationResult::Transaction { succeeded, answers } => {
                 out.byte(3);
                 out.flag(*succeeded);
                 write_answers(out, answers, form);
@@ -274,13 +274,13 @@ pub(super) fn write_answers(out: &mut impl Sink, answers: &[OperationAnswer], fo
 pub(super) fn read_answers(
     from: &mut Reader,
     max_ops: usize,
-) -> Result<Vec<OperationAnswer>, DecodeError> {
+) -> Result<Vec<OperationResult>, DecodeError> {
     let count = usize::try_from(from.number()?).unwrap_or(usize::MAX);
-    let max_ops = room_inside(max_ops, [count, 0, 0])?;
+    let max_ops = nested_limit(max_ops, [count, 0, 0])?;
     let mut answers = Vec::new();
     for _ in 0..count {
         answers.push(match from.byte()? {
-            0 => OperationAnswer::Range {
+            0 => OperationResult::Range {
                 revision: from.number()?,
                 found: RangeResult {
                     items: read_items(from)?,
@@ -288,16 +288,16 @@ pub(super) fn read_answers(
                     count: from.number()?,
                 },
             },
-            1 => OperationAnswer::Put {
+            1 => OperationResult::Put {
                 revision: from.number()?,
-                previous: read_optional(from, Form::Leases)?,
+                previous: read_optional(from, KeyFormat::WithLeases)?,
             },
-            2 => OperationAnswer::Deleted {
+            2 => OperationResult::Deleted {
                 revision: from.number()?,
                 count: from.number()?,
                 previous: read_items(from)?,
             },
-            3 => OperationAnswer::Transaction {
+            3 => OperationResult::Transaction {
                 succeeded: from.flag("comparison result")?,
                 answers: read_answers(from, max_ops)?,
             },
@@ -307,7 +307,7 @@ pub(super) fn read_answers(
     Ok(answers)
 }
 
-fn write_items(out: &mut impl Sink, items: &[KeyValue], form: Form) {
+fn write_items(out: &mut impl Sink, items: &[KeyValue], form: KeyFormat) {
     out.number(items.len() as u64);
     for item in items {
         write_key_value(out, item, form);
@@ -317,7 +317,7 @@ fn write_items(out: &mut impl Sink, items: &[KeyValue], form: Form) {
 fn read_items(from: &mut Reader) -> Result<Vec<KeyValue>, DecodeError> {
     let mut items = Vec::new();
     for _ in 0..from.number()? {
-        items.push(read_key_value(from, Form::Leases)?);
+        items.push(read_key_value(from, KeyFormat::WithLeases)?);
     }
     Ok(items)
 }

@@ -2,19 +2,19 @@
 
 use super::{read_sessions, write_sessions};
 use crate::codec::{DecodeError, Reader, Sink};
-use crate::entry::{Form, read_key, read_key_value, write_key_value};
+use crate::entry::{KeyFormat, read_key, read_key_value, write_key_value};
 use crate::history::{Change, History};
 use crate::record::Record;
-use crate::store::{Past, Store};
+use crate::store::{HistoryState, Store};
 use crate::table::Table;
 
 impl Store {
     pub(super) fn write_latest(&self, history: &History, out: &mut impl Sink) {
         out.number(self.keys.len() as u64);
         for item in self.keys.iter() {
-            write_key_value(out, &item.item(), Form::First);
+            write_key_value(out, &item.item(), KeyFormat::WithoutLeases);
         }
-        write_sessions(out, &self.sessions, Form::First);
+        write_sessions(out, &self.sessions, KeyFormat::WithoutLeases);
         out.number(history.compacted());
         out.number(history.len() as u64);
         for change in history.iter() {
@@ -30,8 +30,8 @@ impl Store {
         self.revision = revision;
         self.keys = read_keys(from, revision)?;
         self.bytes = self.keys.iter().map(Record::bytes).sum();
-        self.sessions = read_sessions(from, self, Form::First)?;
-        self.past = Past::Changes(read_history(from, revision, &self.keys)?);
+        self.sessions = read_sessions(from, self, KeyFormat::WithoutLeases)?;
+        self.history = HistoryState::Recent(read_history(from, revision, &self.keys)?);
         Ok(())
     }
 }
@@ -39,7 +39,7 @@ impl Store {
 fn read_keys(from: &mut Reader, revision: u64) -> Result<Table<Record>, DecodeError> {
     let mut keys: Table<Record> = Table::new();
     for _ in 0..from.number()? {
-        let item = read_key_value(from, Form::First)?;
+        let item = read_key_value(from, KeyFormat::WithoutLeases)?;
         if item.mod_revision > revision {
             return Err(DecodeError::Inconsistent("a key is newer than the store"));
         }
@@ -55,7 +55,7 @@ fn write_change(out: &mut impl Sink, change: &Change) {
     match change {
         Change::Put(item) => {
             out.byte(1);
-            write_key_value(out, item, Form::First);
+            write_key_value(out, item, KeyFormat::WithoutLeases);
         }
         Change::Deleted { key, revision } => {
             out.byte(2);
@@ -67,13 +67,13 @@ fn write_change(out: &mut impl Sink, change: &Change) {
 
 fn read_change(from: &mut Reader) -> Result<Change, DecodeError> {
     Ok(match from.byte()? {
-        1 => Change::Put(read_key_value(from, Form::First)?),
+        1 => Change::Put(read_key_value(from, KeyFormat::WithoutLeases)?),
         2 => Change::Deleted {
             key: read_key(from)?,
             revision: from.number()?,
         },
         found => {
-            return Err(DecodeError::Choice {
+            return Err(DecodeError::InvalidTag {
                 of: "change",
                 found,
             });

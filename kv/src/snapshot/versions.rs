@@ -11,11 +11,11 @@ use super::{read_sessions, write_sessions};
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
 use crate::entry::{
-    Form, borrow_key, borrow_value, read_key, read_lease, write_key_value, write_lease,
+    KeyFormat, borrow_key, borrow_value, read_key, read_lease, write_key_value, write_lease,
 };
 use crate::migrated::Migrated;
 use crate::record::{Header, Record};
-use crate::store::{Batch, Past, Store};
+use crate::store::{Batch, HistoryState, Store};
 use crate::table::Builder;
 use crate::versions::{Revision, Versions};
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ impl Store {
     /// Writes sessions, leases, the base state in key order, and then the changes of each later
     /// revision.
     pub(super) fn write_versions(&self, versions: &Versions, out: &mut impl Sink) {
-        write_sessions(out, &self.sessions, Form::Leases);
+        write_sessions(out, &self.sessions, KeyFormat::WithLeases);
         out.number(self.leases.iter().count() as u64);
         for lease in self.leases.iter() {
             write_lease(out, &lease);
@@ -41,7 +41,7 @@ impl Store {
                 if self.settings.is_some() {
                     out.number(versions.position(record));
                 }
-                write_key_value(out, &record.item(), Form::Leases);
+                write_key_value(out, &record.item(), KeyFormat::WithLeases);
             };
             let replaced = versions.replaced_where(is_in_base_state);
             let mut replaced = replaced.iter().peekable();
@@ -85,7 +85,7 @@ impl Store {
         revision: u64,
         older: &Store,
     ) -> Result<(), DecodeError> {
-        self.sessions = read_sessions(from, self, Form::Leases)?;
+        self.sessions = read_sessions(from, self, KeyFormat::WithLeases)?;
         self.read_leases(from)?;
         let compacted = from.number()?;
         if compacted > revision || compacted < self.history_origin() {
@@ -98,7 +98,7 @@ impl Store {
         };
         let mut versions = Versions::new(compacted, self.changes_of(newest));
         versions.positions_after = self.origin();
-        self.past = Past::Versions(versions);
+        self.history = HistoryState::Mvcc(versions);
         self.revision = compacted.max(1);
         if self.migrated.is_some() {
             self.read_numbered_changes(from, revision)?;
@@ -157,7 +157,7 @@ impl Store {
                 lease: lease.cast_signed(),
                 position,
             };
-            if !header.has_possible_numbers() {
+            if !header.has_valid_revisions() {
                 return Err(DecodeError::Inconsistent("revisions of a key"));
             }
             let start = self.last_migration_of_key(&key, compacted);
@@ -172,7 +172,7 @@ impl Store {
             }
             changed += usize::from(mod_revision == compacted && !has_migrated);
             let record = Record::new(header, &key, value);
-            self.leases.hold(record.key(), 0, header.lease);
+            self.leases.reattach(record.key(), 0, header.lease);
             self.bytes += record.bytes();
             while older.next_if(|old| old.key() < record.key()).is_some() {}
             let shared = older.next_if(|old| {
@@ -254,7 +254,7 @@ impl Store {
                 return Err(DecodeError::Inconsistent("a missing key was deleted"));
             }
         }
-        self.end(batch);
+        self.finish_batch(batch);
         Ok(())
     }
 }

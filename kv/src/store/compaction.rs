@@ -5,8 +5,8 @@
 
 use std::ops::Range;
 
-use super::{Past, Store};
-use crate::answer::StoreError;
+use super::{HistoryState, Store};
+use crate::result::StoreError;
 
 /// The number of changes per compaction step. With millions of keys, each change costs several
 /// cache misses, and a step takes tens of milliseconds.
@@ -21,9 +21,9 @@ impl Store {
 
     /// The approximate memory of the history, identical on all replicas.
     pub fn history_bytes(&self) -> u64 {
-        match &self.past {
-            Past::Changes(_) => 0,
-            Past::Versions(versions) => versions.memory(),
+        match &self.history {
+            HistoryState::Recent(_) => 0,
+            HistoryState::Mvcc(versions) => versions.memory(),
         }
     }
 
@@ -31,9 +31,9 @@ impl Store {
     /// [`Store::history_bytes`], and covers at most `max_changes` unless a single revision has
     /// more. Returns `revisions.start` if there is nothing to do.
     pub fn compaction_step(&self, revisions: Range<u64>, bytes: u64, max_changes: usize) -> u64 {
-        match &self.past {
-            Past::Changes(_) => revisions.start,
-            Past::Versions(versions) => versions.step(revisions, bytes, max_changes),
+        match &self.history {
+            HistoryState::Recent(_) => revisions.start,
+            HistoryState::Mvcc(versions) => versions.step(revisions, bytes, max_changes),
         }
     }
 
@@ -41,7 +41,7 @@ impl Store {
         if revision <= self.revision {
             self.summarize_deletions(revision);
         }
-        let Past::Versions(versions) = &mut self.past else {
+        let HistoryState::Mvcc(versions) = &mut self.history else {
             return Ok(());
         };
         let compacted = versions.compacted();

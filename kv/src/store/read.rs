@@ -2,12 +2,12 @@
 
 use std::iter::Peekable;
 
-use super::{Past, Store};
-use crate::answer::{KeyValue, StoreError};
+use super::{HistoryState, Store};
 use crate::command::Payload;
 use crate::history::{Change, Changes, Compacted};
 use crate::range::{Keys, Order, Range, RangeResult};
 use crate::record::Record;
+use crate::result::{KeyValue, StoreError};
 use crate::table::Rows;
 use crate::versions::{Revision, Versions};
 
@@ -80,9 +80,9 @@ impl Store {
     /// The compaction revision: the oldest that can be read, unless the keys have migrated since. 0 if
     /// nothing is compacted.
     pub fn oldest_revision(&self) -> u64 {
-        match &self.past {
-            Past::Changes(_) => self.revision,
-            Past::Versions(versions) => versions.compacted(),
+        match &self.history {
+            HistoryState::Recent(_) => self.revision,
+            HistoryState::Mvcc(versions) => versions.compacted(),
         }
     }
 
@@ -95,13 +95,13 @@ impl Store {
     pub fn changes_after(&self, revision: u64, limit: usize) -> Result<Changes, Compacted> {
         let mut items = Vec::new();
         let mut more = false;
-        match &self.past {
-            Past::Changes(history) => {
+        match &self.history {
+            HistoryState::Recent(history) => {
                 let mut changes = history.after(revision)?;
                 items.extend(changes.by_ref().take(limit.max(1)).cloned());
                 more = changes.next().is_some();
             }
-            Past::Versions(versions) => {
+            HistoryState::Mvcc(versions) => {
                 let known = self.compacted_revision_of(&Keys::all());
                 if revision < known {
                     return Err(Compacted { revision: known });
@@ -126,8 +126,8 @@ impl Store {
     /// The deletions of these keys that are still kept, oldest first, each with its revision.
     pub fn deletions(&self, keys: &Keys) -> Vec<(Payload, u64)> {
         let mut found = Vec::new();
-        match &self.past {
-            Past::Changes(history) => {
+        match &self.history {
+            HistoryState::Recent(history) => {
                 for change in history.after(history.compacted()).into_iter().flatten() {
                     if let Change::Deleted { key, revision } = change
                         && keys.contains(key)
@@ -136,9 +136,9 @@ impl Store {
                     }
                 }
             }
-            Past::Versions(versions) => {
+            HistoryState::Mvcc(versions) => {
                 for Revision { number, changes } in versions.after(0) {
-                    let deleted = changes.iter().filter(|change| change.difference < 0);
+                    let deleted = changes.iter().filter(|change| change.key_count_delta < 0);
                     let deleted = deleted.filter(|change| keys.contains(&change.key));
                     found.extend(deleted.map(|change| (change.key.clone(), *number)));
                 }
@@ -154,18 +154,18 @@ impl Store {
 
     /// Compaction has removed the changes up to this revision; 0 if it has removed none.
     pub fn compacted_revision(&self) -> u64 {
-        match &self.past {
-            Past::Changes(history) => history.compacted(),
+        match &self.history {
+            HistoryState::Recent(history) => history.compacted(),
             // The changes of the oldest revision that can be read are still known.
-            Past::Versions(versions) => versions.compacted().saturating_sub(1),
+            HistoryState::Mvcc(versions) => versions.compacted().saturating_sub(1),
         }
     }
 
     /// A key as it was at a revision that is not compacted.
     pub(super) fn get_at(&self, key: &[u8], revision: u64) -> Option<Record> {
-        match (self.keys.get(key), &self.past) {
+        match (self.keys.get(key), &self.history) {
             (Some(item), _) if item.mod_revision() <= revision => Some(item.clone()),
-            (now, Past::Versions(versions)) => versions.get(key, now, revision),
+            (now, HistoryState::Mvcc(versions)) => versions.get(key, now, revision),
             _ => None,
         }
     }
@@ -194,13 +194,13 @@ impl Store {
         descending: bool,
     ) -> Box<dyn Iterator<Item = Record> + 'a> {
         let now = self.items(keys);
-        let Past::Versions(versions) = &self.past else {
+        let HistoryState::Mvcc(versions) = &self.history else {
             return in_direction(now.cloned(), descending);
         };
         if revision >= self.revision {
             return in_direction(now.cloned(), descending);
         }
-        let unindexed = now.filter_map(move |item| versions.without_signpost(item, revision));
+        let unindexed = now.filter_map(move |item| versions.get_without_bookmark(item, revision));
         Box::new(Merged {
             left: in_direction(unindexed, descending).peekable(),
             right: in_direction(versions.at(keys, revision), descending).peekable(),
@@ -222,7 +222,7 @@ impl Store {
     /// How many keys the interval contained at a revision.
     fn count(&self, keys: &Keys, revision: u64) -> u64 {
         let now = self.items(keys).len();
-        let (Past::Versions(versions), true) = (&self.past, revision < self.revision) else {
+        let (HistoryState::Mvcc(versions), true) = (&self.history, revision < self.revision) else {
             return now as u64;
         };
         if self.is_interval_shorter(versions, keys, revision) {
@@ -234,9 +234,9 @@ impl Store {
             .after(revision)
             .flat_map(|later| later.changes.iter())
         {
-            if change.difference != 0 && keys.contains(&change.key) {
-                created += usize::from(change.difference > 0);
-                removed += usize::from(change.difference < 0);
+            if change.key_count_delta != 0 && keys.contains(&change.key) {
+                created += usize::from(change.key_count_delta > 0);
+                removed += usize::from(change.key_count_delta < 0);
             }
         }
         (now + removed - created) as u64
@@ -245,7 +245,7 @@ impl Store {
     /// Whether scanning the interval is cheaper than scanning all changes since the revision. Both
     /// give the same count.
     fn is_interval_shorter(&self, versions: &Versions, keys: &Keys, revision: u64) -> bool {
-        let steps = self.items(keys).len() + versions.at(keys, revision).most_steps();
+        let steps = self.items(keys).len() + versions.at(keys, revision).max_steps();
         let limit = CHANGES_PER_KEY * steps;
         let since = versions.after(revision);
         // The first test bounds the time of the second.
@@ -368,7 +368,7 @@ mod tests {
             let found = intervals.each_ref().map(|keys| store.count(keys, revision));
             assert_eq!(found, expected, "at {revision}");
         }
-        let Past::Versions(versions) = &store.past else {
+        let HistoryState::Mvcc(versions) = &store.history else {
             panic!("MVCC is enabled");
         };
         let scans_interval = |keys, revision| store.is_interval_shorter(versions, keys, revision);

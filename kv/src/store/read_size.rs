@@ -1,6 +1,6 @@
 //! Upper bounds on the size of a read, so that a host can reserve memory first.
 
-use super::{Past, Store};
+use super::{HistoryState, Store};
 use crate::range::{Keys, Order, Range};
 
 impl Store {
@@ -9,10 +9,10 @@ impl Store {
         if range.count_only {
             return 0;
         }
-        let keys = match (&range.keys, &self.past) {
+        let keys = match (&range.keys, &self.history) {
             (Keys::One(_), _) => 1,
-            (keys, Past::Versions(versions)) if range.revision > 0 => {
-                self.items(keys).len() + versions.at(keys, range.revision).most_steps()
+            (keys, HistoryState::Mvcc(versions)) if range.revision > 0 => {
+                self.items(keys).len() + versions.at(keys, range.revision).max_steps()
             }
             (keys, _) => self.items(keys).len(),
         };
@@ -36,11 +36,11 @@ impl Store {
         } else {
             usize::MAX
         };
-        let past = match (&range.keys, &self.past) {
+        let past = match (&range.keys, &self.history) {
             _ if range.revision == 0 => None,
             (Keys::One(key), _) => self.get_at(key, range.revision).map(|item| item.bytes()),
-            (_, Past::Versions(versions)) => Some(versions.bytes()),
-            (_, Past::Changes(_)) => None,
+            (_, HistoryState::Mvcc(versions)) => Some(versions.bytes()),
+            (_, HistoryState::Recent(_)) => None,
         };
         let present = self
             .items(&range.keys)

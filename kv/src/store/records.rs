@@ -1,6 +1,6 @@
 //! The store's size, and the records that etcd's `HashKV` covers.
 
-use super::{Past, Store};
+use super::{HistoryState, Store};
 use crate::history::Change;
 use crate::range::Keys;
 
@@ -10,7 +10,7 @@ const KEY_RECORD_BYTES: u64 = 49;
 impl Store {
     /// The approximate snapshot size that compaction cannot free: current and staged keys.
     pub fn present_bytes(&self) -> u64 {
-        let staged = self.staged().or(self.handed());
+        let staged = self.staged().or(self.migrating());
         let keys = self.keys.len() + staged.map_or(0, |staged| staged.keys.len());
         self.bytes + staged.map_or(0, |staged| staged.bytes) + KEY_RECORD_BYTES * keys as u64
     }
@@ -19,20 +19,20 @@ impl Store {
     pub fn bytes(&self) -> u64 {
         let staged = self
             .staged()
-            .or(self.handed())
+            .or(self.migrating())
             .map_or(0, |staged| staged.bytes);
-        match &self.past {
-            Past::Changes(_) => self.bytes,
-            Past::Versions(versions) => self.bytes + versions.bytes() + staged,
+        match &self.history {
+            HistoryState::Recent(_) => self.bytes,
+            HistoryState::Mvcc(versions) => self.bytes + versions.bytes() + staged,
         }
     }
 
     /// The changes that etcd's `HashKV` covers at a readable revision, oldest first, each with its
     /// sub-revision: the compacted puts that are still live, then all later changes.
     pub fn records(&self, revision: u64) -> impl Iterator<Item = (u64, Change)> {
-        let versions = match &self.past {
-            Past::Changes(_) => None,
-            Past::Versions(versions) => Some(versions),
+        let versions = match &self.history {
+            HistoryState::Recent(_) => None,
+            HistoryState::Mvcc(versions) => Some(versions),
         };
         let all = Keys::all();
         let oldest = self.oldest_revision_of(&all);

@@ -3,10 +3,10 @@
 //! fail.
 
 use super::{Batch, Store};
-use crate::answer::{Answer, StoreError};
 use crate::range::{Keys, Range, RangeResult};
 use crate::record::{Header, Record};
-use crate::transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
+use crate::result::{CommandResult, StoreError};
+use crate::transaction::{Compare, Operation, OperationResult, Put, Relation, Target, Transaction};
 
 /// A validated transaction with its branches resolved.
 struct Plan {
@@ -31,11 +31,11 @@ impl Store {
         &mut self,
         batch: &mut Batch,
         transaction: Transaction,
-    ) -> Result<Answer, StoreError> {
+    ) -> Result<CommandResult, StoreError> {
         let plan = self.plan(transaction)?;
         let succeeded = plan.succeeded;
         let answers = self.execute_plan(batch, plan);
-        Ok(Answer::Transaction {
+        Ok(CommandResult::Transaction {
             succeeded,
             revision: self.revision,
             answers,
@@ -47,8 +47,8 @@ impl Store {
     /// # Errors
     ///
     /// A requested revision is compacted or in the future.
-    pub fn look(&self, transaction: Transaction) -> Result<Answer, StoreError> {
-        assert!(transaction.only_reads(), "writes must go through the log");
+    pub fn execute_read_only(&self, transaction: Transaction) -> Result<CommandResult, StoreError> {
+        assert!(transaction.is_read_only(), "writes must go through the log");
         let mut batch = Batch::after(self.revision);
         self.clone().transact(&mut batch, transaction)
     }
@@ -104,20 +104,20 @@ impl Store {
         found.all(|item| compare_holds(compare, Some(item)))
     }
 
-    fn execute_plan(&mut self, batch: &mut Batch, plan: Plan) -> Vec<OperationAnswer> {
+    fn execute_plan(&mut self, batch: &mut Batch, plan: Plan) -> Vec<OperationResult> {
         let steps = plan.steps.into_iter();
         let answers = steps.map(|step| match step {
-            PlannedOp::Result(found) => OperationAnswer::Range {
+            PlannedOp::Result(found) => OperationResult::Range {
                 revision: self.revision,
                 found,
             },
-            PlannedOp::Range(range) => OperationAnswer::Range {
+            PlannedOp::Range(range) => OperationResult::Range {
                 revision: self.revision,
                 found: self.read_at(&range, self.revision),
             },
             PlannedOp::Put(put) => self.execute_put(batch, put),
             PlannedOp::Delete { keys, previous } => self.execute_delete(batch, &keys, previous),
-            PlannedOp::Transaction(inner) => OperationAnswer::Transaction {
+            PlannedOp::Transaction(inner) => OperationResult::Transaction {
                 succeeded: inner.succeeded,
                 answers: self.execute_plan(batch, inner),
             },
@@ -125,7 +125,7 @@ impl Store {
         answers.collect()
     }
 
-    fn execute_put(&mut self, batch: &mut Batch, put: Put) -> OperationAnswer {
+    fn execute_put(&mut self, batch: &mut Batch, put: Put) -> OperationResult {
         let present = || self.keys.get(&put.key);
         let value = put
             .value
@@ -135,7 +135,7 @@ impl Store {
             .lease
             .or_else(|| present().map(|item| item.header().lease));
         let previous = self.put(batch, &put.key, &value, lease.unwrap_or_default());
-        OperationAnswer::Put {
+        OperationResult::Put {
             revision: self.revision,
             previous: previous.filter(|_| put.previous).map(Record::into_item),
         }
@@ -146,7 +146,7 @@ impl Store {
         batch: &mut Batch,
         keys: &Keys,
         previous: bool,
-    ) -> OperationAnswer {
+    ) -> OperationResult {
         let bounds = self.bounds(keys);
         let first = bounds.start;
         let count = bounds.len();
@@ -156,7 +156,7 @@ impl Store {
             self.record_deletion(batch, &item);
             removed.extend(previous.then(|| item.into_item()));
         }
-        OperationAnswer::Deleted {
+        OperationResult::Deleted {
             revision: self.revision,
             count: count as u64,
             previous: removed,

@@ -3,11 +3,11 @@
 //! A small entry, such as a range delete, revocation or compaction, can touch any number of keys.
 //! To stay responsive, a host applies such an entry to a clone on another thread.
 
-use super::{Past, Store};
+use super::{HistoryState, Store};
 use crate::codec::DecodeError;
 use crate::command::{Command, Detail, Request};
-use crate::hand_over::HandOverStep;
 use crate::import::{ImportStep, Staged};
+use crate::migration::MigrationStep;
 use crate::range::Keys;
 use crate::transaction::{Operation, Transaction};
 
@@ -19,7 +19,7 @@ pub struct DecodedEntry<'a> {
 }
 
 impl<'a> DecodedEntry<'a> {
-    /// Decodes an entry. Applying an undecodable one returns [`crate::Answer::Malformed`].
+    /// Decodes an entry. Applying an undecodable one returns [`crate::CommandResult::Malformed`].
     pub fn new(entry: &'a [u8]) -> Self {
         let request = Request::decode_with_detail(entry);
         Self { entry, request }
@@ -63,14 +63,14 @@ impl Store {
                 step: ImportStep::Begin | ImportStep::Abort,
                 ..
             } => self.staged().map_or(0, |staged| staged.keys.len() as u64),
-            Command::HandOver { step, .. } => {
+            Command::Migration { step, .. } => {
                 let rows = |staged: &Staged| (staged.keys.len() + staged.leases.rows()) as u64;
-                match (step, self.handed().map(rows)) {
-                    (HandOverStep::Seal { parts, .. }, None) => {
-                        (self.keys_among(parts) + self.leases.rows()) as u64 + self.past_changes()
+                match (step, self.migrating().map(rows)) {
+                    (MigrationStep::Seal { parts, .. }, None) => {
+                        (self.count_keys(parts) + self.leases.rows()) as u64 + self.past_changes()
                     }
-                    (HandOverStep::Keep { .. }, Some(staged)) => staged + self.past_changes(),
-                    (HandOverStep::Drop { .. }, Some(staged)) => staged,
+                    (MigrationStep::Keep { .. }, Some(staged)) => staged + self.past_changes(),
+                    (MigrationStep::Drop { .. }, Some(staged)) => staged,
                     _ => 0,
                 }
             }
@@ -101,23 +101,23 @@ impl Store {
     }
 
     fn past_keys_in(&self, keys: &Keys) -> u64 {
-        match &self.past {
-            Past::Changes(_) => 0,
-            Past::Versions(versions) => versions.at(keys, 0).most_steps() as u64,
+        match &self.history {
+            HistoryState::Recent(_) => 0,
+            HistoryState::Mvcc(versions) => versions.at(keys, 0).max_steps() as u64,
         }
     }
 
     /// How many changes the MVCC history holds.
     pub fn past_changes(&self) -> u64 {
-        match &self.past {
-            Past::Changes(_) => 0,
-            Past::Versions(versions) => versions.changes() as u64,
+        match &self.history {
+            HistoryState::Recent(_) => 0,
+            HistoryState::Mvcc(versions) => versions.changes() as u64,
         }
     }
 
     /// The changes that are kept up to a revision. It stops counting above `limit`.
     fn changes_up_to(&self, revision: u64, limit: u64) -> u64 {
-        let Past::Versions(versions) = &self.past else {
+        let HistoryState::Mvcc(versions) = &self.history else {
             return 0;
         };
         let mut changes = 0;

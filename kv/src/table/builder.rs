@@ -1,6 +1,6 @@
 //! Bulk-loads a table from sorted rows, leaf by leaf.
 
-use super::parts::{Parts, WIDTH};
+use super::slots::{Slots, WIDTH};
 use super::{Child, Node, Row, Table};
 
 /// A table under construction.
@@ -23,7 +23,7 @@ impl<R: Row> Builder<R> {
         if self.rows.len() == WIDTH {
             let rows = std::mem::replace(&mut self.rows, Vec::with_capacity(WIDTH));
             self.leaves
-                .push(Child::new(Node::Leaf(Parts::new(rows)).into()));
+                .push(Child::new(Node::Leaf(Slots::new(rows)).into()));
         }
         self.rows.push(row);
     }
@@ -33,12 +33,12 @@ impl<R: Row> Builder<R> {
             return Table::new();
         }
         let mut level = self.leaves;
-        level.push(Child::new(Node::Leaf(Parts::new(self.rows)).into()));
+        level.push(Child::new(Node::Leaf(Slots::new(self.rows)).into()));
         while level.len() > 1 {
             let mut above = Vec::new();
             for children in level.chunks(WIDTH) {
                 above.push(Child::new(
-                    Node::Inner(Parts::new(children.to_vec())).into(),
+                    Node::Inner(Slots::new(children.to_vec())).into(),
                 ));
             }
             level = above;

@@ -35,7 +35,7 @@ impl Watch {
         if !was_never_deleted {
             let summary = store.imports.as_ref()?.deletions.as_ref()?;
             for (key, deletion) in summary
-                .among(&self.keys)
+                .overlapping(&self.keys)
                 .filter(|(_, deletion)| deletion.revision >= first)
             {
                 if deletion.revision > first || !deletion.is_exact {

@@ -76,7 +76,7 @@ impl Watchers {
 
     /// Wakes the watches whose keys have changed. Call it after a snapshot and after every entry,
     /// because the next entry may compact these changes.
-    pub fn note(&mut self, store: &Store) {
+    pub fn observe(&mut self, store: &Store) {
         let before = std::mem::replace(&mut self.revision, store.revision());
         if self.idle_len == 0 || before == self.revision {
             return;
@@ -108,7 +108,7 @@ impl Watchers {
     }
 
     /// The number of idle watches, which need no history.
-    pub fn quiet(&self) -> usize {
+    pub fn idle_count(&self) -> usize {
         self.idle_len
     }
 

@@ -29,9 +29,9 @@ fn check_store(bytes: &[u8]) {
 
 fn check_request(bytes: &[u8]) {
     if let Ok((request, detail)) = Request::decode_with_detail(bytes) {
-        assert_eq!(request.command.validate_within(Limits::HIGHEST), Ok(()));
+        assert_eq!(request.command.validate_within(Limits::MAX), Ok(()));
         let encoded = request.encode_with(detail);
-        let raised = Request::raised(&encoded, bytes[0].max(4));
+        let raised = Request::upgrade_format(&encoded, bytes[0].max(4));
         assert!(encoded == bytes || raised.as_deref() == Some(bytes));
     }
 }
@@ -69,18 +69,18 @@ proptest! {
         });
         let content = &bytes[..bytes.len() - 4];
         for_each_corruption(content, |content| {
-            let sealed = Request::sealed(content.to_vec());
+            let sealed = Request::with_checksum(content.to_vec());
             check_request(&sealed);
             // Some versions are one bit apart, and a request may be raised from one to the other.
-            let is_upgraded = (5..=REQUEST_VERSION).any(|to| Request::raised(&bytes, to).as_ref() == Some(&sealed));
+            let is_upgraded = (5..=REQUEST_VERSION).any(|to| Request::upgrade_format(&bytes, to).as_ref() == Some(&sealed));
             let is_same = Request::decode_with_detail(&sealed) == Ok((request.clone(), detail));
             assert_eq!(is_same, is_upgraded);
         });
         for end in 0..content.len() {
-            assert!(Request::decode(&Request::sealed(content[..end].to_vec())).is_err());
+            assert!(Request::decode(&Request::with_checksum(content[..end].to_vec())).is_err());
             assert_corruption_detected(&bytes[..end]);
         }
-        let longer = Request::sealed([content, &[0]].concat());
+        let longer = Request::with_checksum([content, &[0]].concat());
         prop_assert_eq!(Request::decode(&longer), Err(DecodeError::Trailing));
     }
 
@@ -93,7 +93,7 @@ proptest! {
         for version in 1..=REQUEST_VERSION {
             bytes[0] = version;
             check_store(&bytes);
-            check_request(&Request::sealed(bytes.clone()));
+            check_request(&Request::with_checksum(bytes.clone()));
         }
     }
 }
@@ -170,9 +170,9 @@ fn empty_store_round_trips() {
 #[test]
 fn decode_enforces_limits() {
     let decode = |command: Command| Request::decode(&Request::from(command).encode());
-    let rejected = |error| Err(DecodeError::Refused(error));
+    let rejected = |error| Err(DecodeError::InvalidCommand(error));
     let key = vec![1; MAX_KEY_BYTES];
-    let value = vec![2; Limits::HIGHEST.value_bytes];
+    let value = vec![2; Limits::MAX.value_bytes];
     assert!(decode(Command::put(&key, &value)).is_ok());
     assert_eq!(
         decode(Command::delete("")),
@@ -247,39 +247,39 @@ fn unknown_versions_and_tags_are_reported() {
     );
     assert_eq!(
         Request::decode(&[2, 0, 4, 0, 0, 0, 0]),
-        Err(DecodeError::Damaged)
+        Err(DecodeError::BadChecksum)
     );
-    let decode = |content: &[u8]| Request::decode(&Request::sealed(content.to_vec()));
+    let decode = |content: &[u8]| Request::decode(&Request::with_checksum(content.to_vec()));
     let of = "session flag";
     assert_eq!(
         decode(&[2, 7, 4]),
-        Err(DecodeError::Choice { of, found: 7 })
+        Err(DecodeError::InvalidTag { of, found: 7 })
     );
     let of = "command";
     assert_eq!(
         decode(&[2, 0, 9]),
-        Err(DecodeError::Choice { of, found: 9 })
+        Err(DecodeError::InvalidTag { of, found: 9 })
     );
     // Earlier versions do not have the commands of later ones.
     assert_eq!(
         decode(&[3, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 1]),
-        Err(DecodeError::Choice { of, found: 7 })
+        Err(DecodeError::InvalidTag { of, found: 7 })
     );
     let of = "detail";
     assert_eq!(
         decode(&[3, 0, 4, 0]),
-        Err(DecodeError::Choice { of, found: 0 })
+        Err(DecodeError::InvalidTag { of, found: 0 })
     );
     assert_eq!(Store::decode(&[9]), Err(DecodeError::Version { found: 9 }));
     assert_eq!(
-        DecodeError::Choice { of, found: 9 }.to_string(),
+        DecodeError::InvalidTag { of, found: 9 }.to_string(),
         "invalid detail: 9"
     );
 }
 
 #[test]
 fn newer_entry_is_not_mistaken_for_corruption() {
-    let sealed = |content: &[u8]| Request::sealed(content.to_vec());
+    let sealed = |content: &[u8]| Request::with_checksum(content.to_vec());
     let newer_version = sealed(&[REQUEST_VERSION + 1, 0, 6]);
     let unknown_command = sealed(&[REQUEST_VERSION, 0, 99, 1]);
     for newer in [newer_version, unknown_command] {
@@ -296,18 +296,18 @@ fn newer_entry_is_not_mistaken_for_corruption() {
 /// The version is a literal because stored entries must keep their meaning when a format is added.
 #[test]
 fn the_features_of_format_6_stay_in_format_6() {
-    use raftwerk_kv::{HandOverStep, ImportStep, MAX_LONG_VALUE_BYTES, MAX_SHORT_KEY_BYTES};
+    use raftwerk_kv::{ImportStep, MAX_LARGE_VALUE_BYTES, MAX_SHORT_KEY_BYTES, MigrationStep};
     for command in [
         Command::Import {
             id: 1,
             step: ImportStep::Begin,
         },
-        Command::HandOver {
+        Command::Migration {
             id: 1,
-            step: HandOverStep::Drop { fence: false },
+            step: MigrationStep::Drop { fence: false },
         },
         Command::put("k".repeat(MAX_SHORT_KEY_BYTES + 1).as_str(), "v"),
-        Command::put("k", "v".repeat(MAX_LONG_VALUE_BYTES + 1).as_str()),
+        Command::put("k", "v".repeat(MAX_LARGE_VALUE_BYTES + 1).as_str()),
     ] {
         let request = Request::from(command);
         let entry = request.encode();

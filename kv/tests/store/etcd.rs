@@ -3,8 +3,8 @@
 //! compaction.
 
 use raftwerk_kv::{
-    Answer, Change, Command, CommandError, Compare, KeyValue, Keys, MAX_LEASE_SECONDS,
-    MAX_OPERATIONS, Operation, OperationAnswer, Order, Put, Range, RangeResult, Relation, Request,
+    Change, Command, CommandError, CommandResult, Compare, KeyValue, Keys, MAX_LEASE_SECONDS,
+    MAX_OPERATIONS, Operation, OperationResult, Order, Put, Range, RangeResult, Relation, Request,
     Store, StoreError, Target, Transaction,
 };
 
@@ -49,7 +49,7 @@ impl Log {
         compares: Vec<Compare>,
         success: Vec<Operation>,
         failure: Vec<Operation>,
-    ) -> Answer {
+    ) -> CommandResult {
         let transaction = Transaction {
             compares,
             success,
@@ -60,9 +60,9 @@ impl Log {
     }
 
     /// Executes operations without a comparison; returns their results.
-    fn run(&mut self, operations: Vec<Operation>) -> Vec<OperationAnswer> {
+    fn run(&mut self, operations: Vec<Operation>) -> Vec<OperationResult> {
         match self.transact(vec![], operations, vec![]) {
-            Answer::Transaction { answers, .. } => answers,
+            CommandResult::Transaction { answers, .. } => answers,
             other => panic!("expected results, got {other:?}"),
         }
     }
@@ -70,7 +70,7 @@ impl Log {
     fn run_expecting_error(&mut self, operations: Vec<Operation>) -> StoreError {
         let before = self.store.revision();
         match self.transact(vec![], operations, vec![]) {
-            Answer::Refused(error) if self.store.revision() == before => error,
+            CommandResult::Rejected(error) if self.store.revision() == before => error,
             other => panic!("expected an error, got {other:?}"),
         }
     }
@@ -78,7 +78,7 @@ impl Log {
     /// Whether a comparison holds.
     fn holds(&mut self, compare: Compare) -> bool {
         match self.transact(vec![compare], vec![], vec![]) {
-            Answer::Transaction { succeeded, .. } => succeeded,
+            CommandResult::Transaction { succeeded, .. } => succeeded,
             other => panic!("expected a result, got {other:?}"),
         }
     }
@@ -238,13 +238,13 @@ fn p1_to_p5_versions_and_previous_keys() {
     let revision = 2;
     assert_eq!(
         set(&mut log, "1"),
-        [OperationAnswer::Put { revision, previous }]
+        [OperationResult::Put { revision, previous }]
     );
     let previous = Some(item("x", "1", [2, 2, 1]));
     let revision = 3;
     assert_eq!(
         set(&mut log, "2"),
-        [OperationAnswer::Put { revision, previous }]
+        [OperationResult::Put { revision, previous }]
     );
     log.delete("x");
     set(&mut log, "3");
@@ -316,7 +316,7 @@ fn p15_keys_are_in_the_order_of_their_bytes() {
 #[test]
 fn d1_to_d4_t13_a_delete_makes_one_revision_or_none() {
     let mut log = store_with_four_keys();
-    let none = OperationAnswer::Deleted {
+    let none = OperationResult::Deleted {
         revision: 5,
         count: 0,
         previous: vec![],
@@ -331,7 +331,7 @@ fn d1_to_d4_t13_a_delete_makes_one_revision_or_none() {
     let previous = vec![item("b", "1", [3, 3, 1]), item("c", "1", [4, 4, 1])];
     let revision = 6;
     let count = 2;
-    let all = OperationAnswer::Deleted {
+    let all = OperationResult::Deleted {
         revision,
         count,
         previous,
@@ -351,7 +351,7 @@ fn d1_to_d4_t13_a_delete_makes_one_revision_or_none() {
 #[test]
 fn t1_t2_t3_t30_one_revision_for_all_changes() {
     let mut log = empty();
-    let nothing = Answer::Transaction {
+    let nothing = CommandResult::Transaction {
         succeeded: true,
         revision: 1,
         answers: vec![],
@@ -363,7 +363,7 @@ fn t1_t2_t3_t30_one_revision_for_all_changes() {
     let absent = equals("a", Target::Version(0));
     let failed = log.transact(vec![absent], vec![put("a", "2")], vec![put("c", "1")]);
     let previous = None;
-    let answers = vec![OperationAnswer::Put {
+    let answers = vec![OperationResult::Put {
         revision: 3,
         previous,
     }];
@@ -371,7 +371,7 @@ fn t1_t2_t3_t30_one_revision_for_all_changes() {
     let revision = 3;
     assert_eq!(
         failed,
-        Answer::Transaction {
+        CommandResult::Transaction {
             succeeded,
             revision,
             answers
@@ -419,7 +419,7 @@ fn t6_t8_double_delete_and_exclusive_puts_are_allowed() {
     let mut log = store_with_four_keys();
     let removed = log.run(vec![delete(single_key("a")), delete(single_key("a"))]);
     let previous = Vec::new;
-    let gone = |count| OperationAnswer::Deleted {
+    let gone = |count| OperationResult::Deleted {
         revision: 6,
         count,
         previous: previous(),
@@ -437,19 +437,19 @@ fn t6_t8_double_delete_and_exclusive_puts_are_allowed() {
 #[test]
 fn t10_t11_t12_each_operation_sees_the_ones_before_it() {
     let mut log = store_with_four_keys();
-    let revisions = |answers: &[OperationAnswer]| -> Vec<u64> {
-        let revision = |answer: &OperationAnswer| match answer {
-            OperationAnswer::Range { revision, .. }
-            | OperationAnswer::Put { revision, .. }
-            | OperationAnswer::Deleted { revision, .. } => *revision,
-            OperationAnswer::Transaction { .. } => 0,
+    let revisions = |answers: &[OperationResult]| -> Vec<u64> {
+        let revision = |answer: &OperationResult| match answer {
+            OperationResult::Range { revision, .. }
+            | OperationResult::Put { revision, .. }
+            | OperationResult::Deleted { revision, .. } => *revision,
+            OperationResult::Transaction { .. } => 0,
         };
         answers.iter().map(revision).collect()
     };
     let answers = log.run(vec![get("a"), put("a", "2"), get("a")]);
     assert_eq!(revisions(&answers), [5, 6, 6]);
-    let value = |answer: &OperationAnswer| match answer {
-        OperationAnswer::Range { found, .. } => found.items[0].value.clone(),
+    let value = |answer: &OperationResult| match answer {
+        OperationResult::Range { found, .. } => found.items[0].value.clone(),
         other => panic!("{other:?}"),
     };
     assert_eq!(
@@ -467,14 +467,14 @@ fn t14_t15_nested_comparisons_see_initial_state() {
     let absent = || vec![equals("a", Target::Version(0))];
     let inner = nested(absent(), vec![get("a")], vec![]);
     let answers = log.run(vec![put("a", "1"), inner]);
-    let OperationAnswer::Transaction {
+    let OperationResult::Transaction {
         succeeded: true,
         answers,
     } = &answers[1]
     else {
         panic!("{answers:?}");
     };
-    assert!(matches!(&answers[..], [OperationAnswer::Range { found, .. }] if found.count == 1));
+    assert!(matches!(&answers[..], [OperationResult::Range { found, .. }] if found.count == 1));
 }
 
 #[test]
@@ -574,7 +574,7 @@ fn t27_t28_t29_nothing_is_written_if_something_fails() {
     assert_eq!(&*log.store.get(b"a").unwrap().value, b"1");
     // The revision before the transaction can still be read after a put.
     let answers = log.run(vec![put("a", "2"), at(5)]);
-    let OperationAnswer::Range { found, .. } = &answers[1] else {
+    let OperationResult::Range { found, .. } = &answers[1] else {
         panic!("{answers:?}");
     };
     assert_eq!(found.items, [item("a", "1", [2, 2, 1])]);
@@ -587,8 +587,8 @@ fn t32_a_transaction_that_only_reads_needs_no_log() {
         success: vec![get("a"), nested(vec![], vec![], vec![get("b")])],
         ..Transaction::default()
     };
-    assert!(transaction.only_reads());
-    let read_only_result = log.store.look(transaction.clone());
+    assert!(transaction.is_read_only());
+    let read_only_result = log.store.execute_read_only(transaction.clone());
     assert_eq!(
         log.submit(Command::Transaction(transaction.clone())),
         read_only_result.unwrap()
@@ -597,7 +597,7 @@ fn t32_a_transaction_that_only_reads_needs_no_log() {
     writing
         .failure
         .push(nested(vec![], vec![], vec![put("a", "1")]));
-    assert!(!writing.only_reads());
+    assert!(!writing.is_read_only());
 }
 
 #[test]
@@ -650,26 +650,26 @@ fn w27_l7_l8_a_lease_ends_with_its_keys_in_one_revision() {
     let revision = 6;
     let leases = vec![3, 8];
     let revoked = log.submit(Command::RevokeLeases { leases });
-    assert_eq!(revoked, Answer::LeasesRevoked { count, revision });
+    assert_eq!(revoked, CommandResult::LeasesRevoked { count, revision });
     let events = log.store.changes_after(5, 99).unwrap().items;
     let keys: Vec<&[u8]> = events.iter().map(|event| &event.key()[..]).collect();
     assert_eq!(keys, [b"a", b"c"]);
     assert_eq!(log.store.keys(), 2);
     let again = log.submit(Command::RevokeLeases { leases: vec![3] });
-    assert_eq!(again, Answer::LeasesRevoked { count: 0, revision });
+    assert_eq!(again, CommandResult::LeasesRevoked { count: 0, revision });
 }
 
 #[test]
 fn l2_to_l6_granting() {
     let mut log = empty();
     let grant = |lease| Command::GrantLease { lease, seconds: 9 };
-    let granted = |lease| Answer::LeaseGranted { lease, revision: 1 };
+    let granted = |lease| CommandResult::LeaseGranted { lease, revision: 1 };
     // The store uses the log index as the ID, unless a client has taken it.
     assert_eq!(log.submit(grant(0)), granted(2));
     assert_eq!(log.submit(grant(-5)), granted(-5));
     assert_eq!(log.submit(grant(5)), granted(5));
     assert_eq!(log.submit(grant(0)), granted(6));
-    let duplicate = Answer::Refused(StoreError::LeaseExists);
+    let duplicate = CommandResult::Rejected(StoreError::LeaseExists);
     assert_eq!(log.submit(grant(5)), duplicate);
     let seconds = |seconds| Command::GrantLease { lease: 1, seconds }.validate();
     assert_eq!(seconds(MAX_LEASE_SECONDS), Ok(()));
@@ -699,9 +699,9 @@ fn k1_k2_k4_k5_what_can_be_compacted() {
     log.put("a", "2");
     let keys = log.read(Range::of(Keys::all()));
     let compact = |log: &mut Log, revision| log.submit(Command::Compact { revision });
-    let done = Answer::Compacted { revision: 6 };
-    let compacted_error = |revision| Answer::Refused(StoreError::Compacted { revision });
-    let future = Answer::Refused(StoreError::Future { revision: 6 });
+    let done = CommandResult::Compacted { revision: 6 };
+    let compacted_error = |revision| CommandResult::Rejected(StoreError::Compacted { revision });
+    let future = CommandResult::Rejected(StoreError::Future { revision: 6 });
     assert_eq!(compact(&mut log, 7), future);
     assert_eq!(compact(&mut log, 0), done);
     assert_eq!(compact(&mut log, 4), done);

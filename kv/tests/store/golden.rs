@@ -2,7 +2,7 @@
 //! these tests fails, replicas of different builds would disagree, and old data could not be
 //! loaded.
 
-use raftwerk_kv::{Answer, Command, Detail, Expect, Request};
+use raftwerk_kv::{Command, CommandResult, Detail, Expect, Request};
 
 use crate::{Log, bytes};
 
@@ -22,7 +22,7 @@ fn history() -> Log {
     log.delete("x");
     let short = log.open();
     log.submit(Command::CloseSession { session: short });
-    assert_eq!(log.append(b"noise".to_vec()), Answer::Malformed);
+    assert_eq!(log.append(b"noise".to_vec()), CommandResult::Malformed);
     log
 }
 
@@ -34,7 +34,7 @@ fn request_bytes_are_pinned() {
         b"\x02\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\x01\0\0\0x\x02\0\0\0hi\x0c\x92\x6c\x6f"
     );
     let delete = Request::from(Command::delete("x")).encode();
-    let sealed = |content: &[u8]| Request::sealed(content.to_vec());
+    let sealed = |content: &[u8]| Request::with_checksum(content.to_vec());
     assert_eq!(delete, sealed(b"\x02\0\x02\x01\0\0\0x"));
     let key = bytes("x");
     let expect = Expect::Revision(258);

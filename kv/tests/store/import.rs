@@ -2,7 +2,7 @@
 
 use crate::{Log, bytes, item};
 use raftwerk_kv::{
-    Answer, Command, ImportStep, KeyValue, Keys, Lease, MAX_KEY_BYTES, MAX_SHORT_KEY_BYTES,
+    Command, CommandResult, ImportStep, KeyValue, Keys, Lease, MAX_KEY_BYTES, MAX_SHORT_KEY_BYTES,
     Operation, Request, Store, StoreError, Transaction, Watch,
 };
 
@@ -29,14 +29,17 @@ impl Log {
     /// Also checks that the store survives a snapshot afterwards.
     fn import(&mut self, id: u64, step: ImportStep) -> Result<(), StoreError> {
         let answer = self.submit(Command::Import { id, step });
-        assert_eq!(Answer::decode(&answer.encode()).as_ref(), Ok(&answer));
+        assert_eq!(
+            CommandResult::decode(&answer.encode()).as_ref(),
+            Ok(&answer)
+        );
         assert_eq!(
             Store::decode(&self.store.encode()).expect("its own snapshot"),
             self.store
         );
         match answer {
-            Answer::Imported { .. } => Ok(()),
-            Answer::Refused(error) => Err(error),
+            CommandResult::Imported { .. } => Ok(()),
+            CommandResult::Rejected(error) => Err(error),
             other => panic!("{other:?}"),
         }
     }
@@ -49,7 +52,7 @@ fn import_is_isolated_and_idempotent() {
     for step in steps(1_000) {
         assert_eq!((log.store.keys(), log.store.leases().count()), (0, 0));
         if step != ImportStep::Begin {
-            let rejected = Answer::Refused(StoreError::Importing);
+            let rejected = CommandResult::Rejected(StoreError::Importing);
             assert_eq!(log.submit(write.clone()), rejected);
         }
         assert_eq!(log.import(5, step.clone()), Ok(()));
@@ -136,9 +139,9 @@ fn new_sessions_do_not_get_the_ids_of_lost_ones() {
         let new = sessions(&mut log);
         let write = |session| Request::tagged(session, 1, Command::put("a", "2"));
         for session in &lost {
-            assert_eq!(log.submit(write(*session)), Answer::UnknownSession);
+            assert_eq!(log.submit(write(*session)), CommandResult::UnknownSession);
         }
-        assert_ne!(log.submit(write(new[0])), Answer::UnknownSession);
+        assert_ne!(log.submit(write(new[0])), CommandResult::UnknownSession);
         assert!(new.iter().all(|session| *session < 1 << 52));
         assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
         lost.extend(new);
@@ -170,6 +173,9 @@ fn only_a_long_key_needs_the_new_formats() {
         assert!(Request::decode(&older).is_ok());
         older.truncate(older.len() - 4);
         older[0] = 5;
-        assert_eq!(log.append(Request::sealed(older)), Answer::Malformed);
+        assert_eq!(
+            log.append(Request::with_checksum(older)),
+            CommandResult::Malformed
+        );
     }
 }

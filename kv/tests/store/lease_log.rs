@@ -2,7 +2,7 @@
 
 use crate::Log;
 use raftwerk_kv::LeaseStep::{self, Expire, Renew, Revoke};
-use raftwerk_kv::{Answer, Command, ImportStep, MAX_LEASE_RECORDS, SharedLease, Store};
+use raftwerk_kv::{Command, CommandResult, ImportStep, MAX_LEASE_RECORDS, SharedLease, Store};
 
 impl Log {
     /// Returns whether the step succeeded for all leases. Checks the snapshot afterwards.
@@ -15,7 +15,7 @@ impl Log {
         assert!(Store::decode(&self.store.encode()).as_ref() == Ok(&self.store));
         matches!(
             answer,
-            Answer::Compared {
+            CommandResult::Compared {
                 succeeded: true,
                 ..
             }

@@ -1,7 +1,7 @@
 //! Commands above the default limits need request format 6, because older members halt at them.
 
 use raftwerk_kv::{
-    Answer, Command, CommandError, Limits, Operation, Put, Request, Store, Transaction,
+    Command, CommandError, CommandResult, Limits, Operation, Put, Request, Store, Transaction,
 };
 
 use crate::Log;
@@ -20,11 +20,11 @@ fn puts(count: usize, value_bytes: usize) -> Command {
 
 #[test]
 fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
-    let large_value = Command::put("x", vec![0; Limits::USUAL.value_bytes + 1]);
-    let max_operations = puts(Limits::HIGHEST.operations, 0);
+    let large_value = Command::put("x", vec![0; Limits::DEFAULT.value_bytes + 1]);
+    let max_operations = puts(Limits::MAX.operations, 0);
     for command in [large_value, puts(129, 0), puts(3, 700_000), max_operations] {
         assert!(command.validate().is_err());
-        assert_eq!(command.validate_within(Limits::HIGHEST), Ok(()));
+        assert_eq!(command.validate_within(Limits::MAX), Ok(()));
         let mut log = Log::default();
         let session = log.open();
         log.submit(Request::tagged(session, 1, command));
@@ -33,7 +33,10 @@ fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
         let mut older = log.entries[1].clone();
         older.truncate(older.len() - 4);
         older[0] = 5;
-        assert_eq!(log.append(Request::sealed(older)), Answer::Malformed);
+        assert_eq!(
+            log.append(Request::with_checksum(older)),
+            CommandResult::Malformed
+        );
     }
 }
 
@@ -44,11 +47,11 @@ fn format_6_limits_operations_and_nesting() {
         deep = transaction(vec![Operation::Transaction(deep)]);
     }
     for command in [
-        puts(Limits::HIGHEST.operations + 1, 0),
+        puts(Limits::MAX.operations + 1, 0),
         Command::Transaction(deep),
     ] {
-        let result = command.validate_within(Limits::HIGHEST);
+        let result = command.validate_within(Limits::MAX);
         assert_eq!(result, Err(CommandError::TooManyOperations));
-        assert_eq!(Log::default().submit(command), Answer::Malformed);
+        assert_eq!(Log::default().submit(command), CommandResult::Malformed);
     }
 }

@@ -5,14 +5,14 @@ mod etcd;
 mod forged;
 mod generators;
 mod golden;
-mod hand_over;
 mod history;
+mod history_limits;
 mod import;
 mod lease_log;
 mod limits;
 mod migrated;
+mod migration;
 mod model;
-mod past;
 mod properties;
 mod records;
 mod resume;
@@ -21,7 +21,7 @@ mod sessions;
 mod settings;
 mod watch;
 
-use raftwerk_kv::{Answer, Command, Detail, Expect, KeyValue, Payload, Request, Store};
+use raftwerk_kv::{Command, CommandResult, Detail, Expect, KeyValue, Payload, Request, Store};
 
 /// A store that assigns the next log index to each entry, and records the entries.
 #[derive(Default)]
@@ -31,30 +31,30 @@ struct Log {
 }
 
 impl Log {
-    fn submit(&mut self, request: impl Into<Request>) -> Answer {
+    fn submit(&mut self, request: impl Into<Request>) -> CommandResult {
         self.append(request.into().encode())
     }
 
-    fn submit_with(&mut self, request: &Request, detail: Detail) -> Answer {
+    fn submit_with(&mut self, request: &Request, detail: Detail) -> CommandResult {
         self.append(request.encode_with(detail))
     }
 
-    fn append(&mut self, entry: Vec<u8>) -> Answer {
+    fn append(&mut self, entry: Vec<u8>) -> CommandResult {
         let index = self.store.applied() + 1;
         let answer = self.store.apply(index, 10 * index, &entry);
         self.entries.push(entry);
         answer
     }
 
-    fn put(&mut self, key: &str, value: &str) -> Answer {
+    fn put(&mut self, key: &str, value: &str) -> CommandResult {
         self.submit(Command::put(key, value))
     }
 
-    fn delete(&mut self, key: &str) -> Answer {
+    fn delete(&mut self, key: &str) -> CommandResult {
         self.submit(Command::delete(key))
     }
 
-    fn cas(&mut self, key: &str, expect: Expect, value: Option<&str>) -> Answer {
+    fn cas(&mut self, key: &str, expect: Expect, value: Option<&str>) -> CommandResult {
         let value = value.map(bytes);
         self.submit(Command::CompareAndSet {
             key: bytes(key),
@@ -65,7 +65,7 @@ impl Log {
 
     fn open(&mut self) -> u64 {
         match self.submit(Command::OpenSession) {
-            Answer::SessionOpened { session } => session,
+            CommandResult::SessionOpened { session } => session,
             other => panic!("expected an open session, got {other:?}"),
         }
     }

@@ -3,9 +3,9 @@
 use crate::{Log, bytes, item};
 use proptest::prelude::*;
 use raftwerk_kv::{
-    Answer, Change, Command, Compacted, HandOverStep, KeyValue, Keys, LEASE_LOG_VERSION,
-    MAX_MIGRATED_INTERVALS, MIGRATED_VERSION, Operation, Put, Range, Request, Store, StoreError,
-    Transaction, Watch, Watchers,
+    Change, Command, CommandResult, Compacted, KeyValue, Keys, LEASE_LOG_VERSION,
+    MAX_MIGRATED_INTERVALS, MIGRATED_VERSION, MigrationStep, Operation, Put, Range, Request, Store,
+    StoreError, Transaction, Watch, Watchers,
 };
 use std::collections::BTreeMap;
 
@@ -24,21 +24,21 @@ fn transaction(success: Vec<Operation>) -> Command {
 }
 
 impl Log {
-    fn submit_as(&mut self, version: u8, command: Command) -> Answer {
+    fn submit_as(&mut self, version: u8, command: Command) -> CommandResult {
         let entry = Request::from(command).encode();
-        self.append(Request::raised(&entry, version).expect("its format is older"))
+        self.append(Request::upgrade_format(&entry, version).expect("its format is older"))
     }
 
-    fn migrate(&mut self, version: u8, steps: impl IntoIterator<Item = HandOverStep>) {
-        let id = self.store.last_hand_over() + 1;
+    fn migrate(&mut self, version: u8, steps: impl IntoIterator<Item = MigrationStep>) {
+        let id = self.store.last_migration_id() + 1;
         for step in steps {
-            let answer = self.submit_as(version, Command::HandOver { id, step });
-            assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
+            let answer = self.submit_as(version, Command::Migration { id, step });
+            assert!(!matches!(answer, CommandResult::Rejected(_)), "{answer:?}");
         }
     }
 
     fn migrate_out(&mut self, version: u8, keys: Keys) {
-        self.migrate(version, [seal(keys), HandOverStep::Drop { fence: false }]);
+        self.migrate(version, [seal(keys), MigrationStep::Drop { fence: false }]);
     }
 
     fn read_at(&self, keys: Keys, revision: u64) -> Result<Vec<KeyValue>, StoreError> {
@@ -51,8 +51,8 @@ impl Log {
     }
 }
 
-fn seal(keys: Keys) -> HandOverStep {
-    HandOverStep::Seal {
+fn seal(keys: Keys) -> MigrationStep {
+    MigrationStep::Seal {
         parts: vec![keys],
         whole: false,
         home: bytes("home"),
@@ -132,7 +132,7 @@ impl Model {
                 Some(keys)
             }
             Step::Abort(keys) => {
-                let steps = [seal(keys.clone()), HandOverStep::Keep { revision: 0 }];
+                let steps = [seal(keys.clone()), MigrationStep::Keep { revision: 0 }];
                 log.migrate(MIGRATED_VERSION, steps);
                 Some(keys)
             }
@@ -140,14 +140,14 @@ impl Model {
             Step::Receive(keys, revision) => {
                 let key = str::from_utf8(keys.first()).expect("a letter");
                 let steps = [
-                    HandOverStep::Receive {
+                    MigrationStep::Receive {
                         parts: vec![keys.clone()],
                     },
-                    HandOverStep::Add {
+                    MigrationStep::Add {
                         leases: Vec::new(),
                         items: vec![item(key, "moved", [revision, revision, 1])],
                     },
-                    HandOverStep::Keep { revision },
+                    MigrationStep::Keep { revision },
                 ];
                 log.migrate(MIGRATED_VERSION, steps);
                 Some(keys)
@@ -263,10 +263,10 @@ fn idle_watch_of_migrated_keys_is_cancelled() {
     let mut log = Log::default();
     let mut watchers = Watchers::default();
     let mut watch = Watch::new(Keys::prefix(b"m"), 1);
-    watchers.note(&log.store);
+    watchers.observe(&log.store);
     watchers.wait(1, &watch);
     log.migrate_out(MIGRATED_VERSION, between(b'm', b't'));
-    watchers.note(&log.store);
+    watchers.observe(&log.store);
     assert!(watchers.take_due().contains(&1));
     watchers.resume(1, &mut watch);
     assert!(watch.read(&log.store, 0).is_err());

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use raftwerk_kv::{
-    Answer, Command, Compare, Detail, Expect, KeyValue, Operation, OperationAnswer, Order, Payload,
-    Range, RangeResult, Relation, Request, StoreError, Target, Transaction,
+    Command, CommandResult, Compare, Detail, Expect, KeyValue, Operation, OperationResult, Order,
+    Payload, Range, RangeResult, Relation, Request, StoreError, Target, Transaction,
 };
 
 use crate::Log;
@@ -18,7 +18,7 @@ pub struct Model {
     pub compacted: u64,
     pub leases: BTreeMap<i64, u64>,
     /// The responses of each open session, by sequence number.
-    pub sessions: BTreeMap<u64, BTreeMap<u64, Answer>>,
+    pub sessions: BTreeMap<u64, BTreeMap<u64, CommandResult>>,
 }
 
 impl Model {
@@ -157,7 +157,7 @@ impl Model {
         &mut self,
         before: &Model,
         transaction: &Transaction,
-    ) -> Result<(bool, Vec<OperationAnswer>), StoreError> {
+    ) -> Result<(bool, Vec<OperationResult>), StoreError> {
         let next = before.revision() + 1;
         let succeeded = transaction
             .compares
@@ -179,7 +179,7 @@ impl Model {
                         self.read(range)
                     }?;
                     let revision = self.revision();
-                    OperationAnswer::Range { revision, found }
+                    OperationResult::Range { revision, found }
                 }
                 Operation::Put(put) => {
                     let present = self.now().remove(&put.key);
@@ -197,7 +197,7 @@ impl Model {
                         return Err(StoreError::NoSuchLease);
                     }
                     self.change(next, &put.key, Some((value, lease)));
-                    OperationAnswer::Put {
+                    OperationResult::Put {
                         revision: self.revision(),
                         previous: present.filter(|_| put.previous),
                     }
@@ -208,7 +208,7 @@ impl Model {
                     for item in &deleted {
                         self.change(next, &item.key, None);
                     }
-                    OperationAnswer::Deleted {
+                    OperationResult::Deleted {
                         revision: self.revision(),
                         count: deleted.len() as u64,
                         previous: if *previous { deleted } else { Vec::new() },
@@ -216,19 +216,19 @@ impl Model {
                 }
                 Operation::Transaction(inner) => {
                     let (succeeded, answers) = self.transact(before, inner)?;
-                    OperationAnswer::Transaction { succeeded, answers }
+                    OperationResult::Transaction { succeeded, answers }
                 }
             });
         }
         Ok((succeeded, answers))
     }
 
-    fn answer(&mut self, index: u64, request: &Request, detail: Detail) -> Answer {
+    fn answer(&mut self, index: u64, request: &Request, detail: Detail) -> CommandResult {
         let Some(tag) = request.session else {
             return self.execute(index, &request.command, detail);
         };
         let Some(answers) = self.sessions.get(&tag.session) else {
-            return Answer::UnknownSession;
+            return CommandResult::UnknownSession;
         };
         let last = answers.keys().last().copied().unwrap_or(0);
         if tag.sequence <= last || tag.sequence == 0 {
@@ -236,7 +236,7 @@ impl Model {
                 .get(&tag.sequence)
                 .filter(|_| tag.sequence == last)
                 .cloned();
-            return kept.unwrap_or(Answer::StaleSequence { last });
+            return kept.unwrap_or(CommandResult::StaleSequence { last });
         }
         let answer = self.execute(index, &request.command, detail);
         if let Some(answers) = self.sessions.get_mut(&tag.session) {
@@ -245,17 +245,17 @@ impl Model {
         answer
     }
 
-    fn execute(&mut self, index: u64, command: &Command, detail: Detail) -> Answer {
+    fn execute(&mut self, index: u64, command: &Command, detail: Detail) -> CommandResult {
         let mut answer = self.command(index, command);
         if let (
             Detail::Revisions,
-            Answer::Put {
+            CommandResult::Put {
                 previous: returned, ..
             }
-            | Answer::Deleted {
+            | CommandResult::Deleted {
                 previous: returned, ..
             }
-            | Answer::Compared {
+            | CommandResult::Compared {
                 current: returned, ..
             },
         ) = (detail, &mut answer)
@@ -269,18 +269,18 @@ impl Model {
     }
 
     /// Executes a command, ignoring sessions and result detail.
-    fn command(&mut self, index: u64, command: &Command) -> Answer {
+    fn command(&mut self, index: u64, command: &Command) -> CommandResult {
         let next = self.revision() + 1;
         match command {
             Command::Put { key, value } => {
                 let previous = self.change(next, key, Some((value.clone(), 0)));
                 let revision = self.revision();
-                Answer::Put { revision, previous }
+                CommandResult::Put { revision, previous }
             }
             Command::Delete { key } => {
                 let previous = self.change(next, key, None);
                 let revision = self.revision();
-                Answer::Deleted { revision, previous }
+                CommandResult::Deleted { revision, previous }
             }
             Command::CompareAndSet { key, expect, value } => {
                 let found = self.now().remove(key);
@@ -292,7 +292,7 @@ impl Model {
                 if succeeded {
                     self.change(next, key, value.clone().map(|value| (value, 0)));
                 }
-                Answer::Compared {
+                CommandResult::Compared {
                     succeeded,
                     revision: self.revision(),
                     current: self.now().remove(key),
@@ -301,10 +301,10 @@ impl Model {
             Command::Transaction(transaction) => {
                 let mut after = self.clone();
                 match after.transact(self, transaction) {
-                    Err(error) => Answer::Refused(error),
+                    Err(error) => CommandResult::Rejected(error),
                     Ok((succeeded, answers)) => {
                         *self = after;
-                        Answer::Transaction {
+                        CommandResult::Transaction {
                             succeeded,
                             revision: self.revision(),
                             answers,
@@ -315,20 +315,20 @@ impl Model {
             Command::SetSettings { .. }
             | Command::SharedLeases { .. }
             | Command::Import { .. }
-            | Command::HandOver { .. } => {
+            | Command::Migration { .. } => {
                 unreachable!("not among the generated commands")
             }
             Command::Compact { revision } => {
                 let newest = self.revision();
                 let compacted = self.compacted;
                 if *revision > newest {
-                    Answer::Refused(StoreError::Future { revision: newest })
+                    CommandResult::Rejected(StoreError::Future { revision: newest })
                 } else if *revision <= compacted && (*revision, compacted) != (0, 0) {
                     let revision = compacted;
-                    Answer::Refused(StoreError::Compacted { revision })
+                    CommandResult::Rejected(StoreError::Compacted { revision })
                 } else {
                     self.compacted = *revision;
-                    Answer::Compacted { revision: newest }
+                    CommandResult::Compacted { revision: newest }
                 }
             }
             Command::GrantLease { lease, seconds } => {
@@ -339,11 +339,11 @@ impl Model {
                     *lease
                 };
                 if self.leases.contains_key(&lease) {
-                    return Answer::Refused(StoreError::LeaseExists);
+                    return CommandResult::Rejected(StoreError::LeaseExists);
                 }
                 self.leases.insert(lease, *seconds);
                 let revision = self.revision();
-                Answer::LeaseGranted { lease, revision }
+                CommandResult::LeaseGranted { lease, revision }
             }
             Command::RevokeLeases { leases } => {
                 let mut count = 0;
@@ -354,15 +354,15 @@ impl Model {
                     }
                 }
                 let revision = self.revision();
-                Answer::LeasesRevoked { count, revision }
+                CommandResult::LeasesRevoked { count, revision }
             }
             Command::OpenSession => {
                 self.sessions.insert(index, BTreeMap::new());
-                Answer::SessionOpened { session: index }
+                CommandResult::SessionOpened { session: index }
             }
             Command::CloseSession { session } => match self.sessions.remove(session) {
-                Some(_) => Answer::SessionClosed,
-                None => Answer::UnknownSession,
+                Some(_) => CommandResult::SessionClosed,
+                None => CommandResult::UnknownSession,
             },
         }
     }
@@ -398,7 +398,7 @@ pub fn run_steps(steps: &[Step]) -> (Log, Model) {
             model.answer(log.store.applied(), &request, step.detail),
             "{request:?}"
         );
-        if let Answer::SessionOpened { session } = answer {
+        if let CommandResult::SessionOpened { session } = answer {
             opened.push(session);
         }
     }

@@ -170,8 +170,8 @@ proptest! {
             prop_assert_eq!(new.store.read(&past), Err(StoreError::Compacted { revision }));
         }
         let entry = Request::from(command).encode_with(detail);
-        let raised = Request::raised(&entry, 4).unwrap();
-        prop_assert_eq!(Request::raised(&raised, 4), None);
+        let raised = Request::upgrade_format(&entry, 4).unwrap();
+        prop_assert_eq!(Request::upgrade_format(&raised, 4), None);
         let mut old = old;
         prop_assert_eq!(new.append(raised), old.append(entry));
         prop_assert!(new.store.keeps_versions() && !old.store.keeps_versions());

@@ -75,7 +75,7 @@ fn a_snapshot_shares_what_the_older_store_has() {
         log.submit(Request::from(command));
     }
     let mut all = log.store.encode();
-    let store = Store::decode_in_pieces(&mut |buffer| buffer.append(&mut all), &older).unwrap();
+    let store = Store::decode_chunked(&mut |buffer| buffer.append(&mut all), &older).unwrap();
     assert_eq!(store, log.store);
     let [old, new] = [&older, &store].map(|store| store.get(b"same").unwrap());
     assert_eq!(old.value.as_ptr(), new.value.as_ptr());
@@ -110,13 +110,13 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
         }
         let mut chunks = Vec::new();
         log.store
-            .encode_in_pieces(7, &mut |chunk| chunks.push(chunk.to_vec()));
+            .encode_chunked(7, &mut |chunk| chunks.push(chunk.to_vec()));
         assert!(log.store.encode().chunks(7).eq(&chunks));
         let decode = |chunks: &[Vec<u8>]| {
             let mut chunks = chunks.iter();
             let mut next =
                 |buffer: &mut Vec<u8>| buffer.extend(chunks.next().into_iter().flatten());
-            Store::decode_in_pieces(&mut next, &Store::new())
+            Store::decode_chunked(&mut next, &Store::new())
         };
         assert_eq!(decode(&chunks).unwrap(), log.store);
         assert!(decode(&chunks[..chunks.len() - 1]).is_err());

@@ -3,7 +3,7 @@
 use crate::{Log, bytes};
 use proptest::prelude::*;
 use raftwerk_kv::{
-    Command, Event, HandOverStep, ImportStep, Keys, LEASE_LOG_VERSION, Operation, Put, Request,
+    Command, Event, ImportStep, Keys, LEASE_LOG_VERSION, MigrationStep, Operation, Put, Request,
     Store, Transaction, Watch,
 };
 
@@ -11,7 +11,7 @@ impl Log {
     /// Applies a command in format 7, and restarts from a snapshot.
     fn submit_and_reload(&mut self, command: Command) {
         self.append(
-            Request::raised(&Request::from(command).encode(), LEASE_LOG_VERSION)
+            Request::upgrade_format(&Request::from(command).encode(), LEASE_LOG_VERSION)
                 .expect("an older format"),
         );
         let loaded = Store::decode(&self.store.encode()).expect("the snapshot decodes");
@@ -152,8 +152,8 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
     let parts = vec![Keys::prefix(b"m")];
     let whole = false;
     let home = bytes("a");
-    let step = HandOverStep::Seal { parts, whole, home };
-    log.submit_and_reload(Command::HandOver { id: 1, step });
+    let step = MigrationStep::Seal { parts, whole, home };
+    log.submit_and_reload(Command::Migration { id: 1, step });
     assert_eq!(
         ["deleted", "idle", "moved"].map(|key| log.resumes(key, 4)),
         [false, true, false]

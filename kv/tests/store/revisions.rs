@@ -1,6 +1,6 @@
 //! Revisions and versions follow etcd v3; compare-and-set; pages.
 
-use raftwerk_kv::{Answer, Expect, MAX_KEY_BYTES, Payload, Store};
+use raftwerk_kv::{CommandResult, Expect, MAX_KEY_BYTES, Payload, Store};
 
 use crate::{Log, bytes, item};
 
@@ -10,7 +10,7 @@ fn an_empty_store_is_at_one_and_the_first_write_makes_two() {
     assert_eq!(log.store.revision(), 1);
     assert_eq!(
         log.put("x", "1"),
-        Answer::Put {
+        CommandResult::Put {
             revision: 2,
             previous: None
         }
@@ -26,7 +26,7 @@ fn put_of_equal_value_advances_revision() {
     let previous = Some(item("x", "1", [2, 2, 1]));
     assert_eq!(
         log.put("x", "1"),
-        Answer::Put {
+        CommandResult::Put {
             revision: 3,
             previous
         }
@@ -40,7 +40,7 @@ fn a_delete_of_nothing_does_not_advance() {
     log.put("x", "1");
     assert_eq!(
         log.delete("y"),
-        Answer::Deleted {
+        CommandResult::Deleted {
             revision: 2,
             previous: None
         }
@@ -57,7 +57,7 @@ fn the_version_starts_again_after_a_delete() {
     let previous = Some(item("x", "2", [2, 3, 2]));
     assert_eq!(
         log.delete("x"),
-        Answer::Deleted {
+        CommandResult::Deleted {
             revision: 4,
             previous
         }
@@ -65,7 +65,7 @@ fn the_version_starts_again_after_a_delete() {
     assert_eq!(log.store.keys(), 0);
     assert_eq!(
         log.put("x", "3"),
-        Answer::Put {
+        CommandResult::Put {
             revision: 5,
             previous: None
         }
@@ -77,13 +77,13 @@ fn the_version_starts_again_after_a_delete() {
 fn compare_and_set_by_absence() {
     let mut log = Log::default();
     let created = Some(item("x", "1", [2, 2, 1]));
-    let succeeded = Answer::Compared {
+    let succeeded = CommandResult::Compared {
         succeeded: true,
         revision: 2,
         current: created.clone(),
     };
     assert_eq!(log.cas("x", Expect::Absent, Some("1")), succeeded);
-    let failed = Answer::Compared {
+    let failed = CommandResult::Compared {
         succeeded: false,
         revision: 2,
         current: created,
@@ -95,7 +95,7 @@ fn compare_and_set_by_absence() {
 #[test]
 fn compare_and_set_by_value() {
     let mut log = Log::default();
-    let nothing = Answer::Compared {
+    let nothing = CommandResult::Compared {
         succeeded: false,
         revision: 1,
         current: None,
@@ -103,14 +103,14 @@ fn compare_and_set_by_value() {
     assert_eq!(log.cas("x", Expect::Value(bytes("")), Some("1")), nothing);
     log.put("x", "1");
     let found = Some(item("x", "1", [2, 2, 1]));
-    let failed = Answer::Compared {
+    let failed = CommandResult::Compared {
         succeeded: false,
         revision: 2,
         current: found,
     };
     assert_eq!(log.cas("x", Expect::Value(bytes("2")), None), failed);
     let changed = Some(item("x", "2", [2, 3, 2]));
-    let succeeded = Answer::Compared {
+    let succeeded = CommandResult::Compared {
         succeeded: true,
         revision: 3,
         current: changed,
@@ -125,19 +125,19 @@ fn compare_and_set_by_value() {
 fn compare_and_set_by_revision_and_removing() {
     let mut log = Log::default();
     let created = Some(item("x", "1", [2, 2, 1]));
-    let succeeded = Answer::Compared {
+    let succeeded = CommandResult::Compared {
         succeeded: true,
         revision: 2,
         current: created.clone(),
     };
     assert_eq!(log.cas("x", Expect::Revision(0), Some("1")), succeeded);
-    let failed = Answer::Compared {
+    let failed = CommandResult::Compared {
         succeeded: false,
         revision: 2,
         current: created,
     };
     assert_eq!(log.cas("x", Expect::Revision(3), None), failed);
-    let deleted = Answer::Compared {
+    let deleted = CommandResult::Compared {
         succeeded: true,
         revision: 3,
         current: None,
@@ -149,7 +149,7 @@ fn compare_and_set_by_revision_and_removing() {
 #[test]
 fn conditional_delete_of_absent_key_is_a_no_op() {
     let mut log = Log::default();
-    let succeeded = Answer::Compared {
+    let succeeded = CommandResult::Compared {
         succeeded: true,
         revision: 1,
         current: None,
@@ -163,13 +163,13 @@ fn an_entry_that_breaks_a_limit_or_the_format_is_a_no_op() {
     let mut log = Log::default();
     log.put("x", "1");
     let before = log.store.clone();
-    assert_eq!(log.put("", "1"), Answer::Malformed);
+    assert_eq!(log.put("", "1"), CommandResult::Malformed);
     assert_eq!(
         log.put(&"k".repeat(MAX_KEY_BYTES + 1), "1"),
-        Answer::Malformed
+        CommandResult::Malformed
     );
-    assert_eq!(log.append(vec![]), Answer::Malformed);
-    assert_eq!(log.append(vec![2, 0, 4]), Answer::Malformed);
+    assert_eq!(log.append(vec![]), CommandResult::Malformed);
+    assert_eq!(log.append(vec![2, 0, 4]), CommandResult::Malformed);
     assert_eq!(log.store.revision(), before.revision());
     assert!(log.store.range(b"", None, 9).items == before.range(b"", None, 9).items);
     // Malformed entries still advance the applied index and the digest.

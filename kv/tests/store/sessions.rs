@@ -1,8 +1,8 @@
 //! Sessions: exactly-once execution (thesis section 6.3) and eviction.
 
 use raftwerk_kv::{
-    Answer, Command, Detail, MAX_REMEMBERED_BYTES, MAX_SESSIONS, MAX_VALUE_BYTES, Request,
-    SessionInfo, Store,
+    Command, CommandResult, Detail, MAX_SESSION_CACHE_BYTES, MAX_SESSIONS, MAX_VALUE_BYTES,
+    Request, SessionInfo, Store,
 };
 
 use crate::{Log, item};
@@ -14,7 +14,7 @@ fn without_a_session_a_retry_executes_again() {
     let previous = Some(item("x", "1", [2, 2, 1]));
     assert_eq!(
         log.put("x", "1"),
-        Answer::Put {
+        CommandResult::Put {
             revision: 3,
             previous
         }
@@ -29,7 +29,7 @@ fn retry_returns_cached_result() {
     let first = log.submit(request.clone());
     assert_eq!(
         first,
-        Answer::Put {
+        CommandResult::Put {
             revision: 2,
             previous: None
         }
@@ -61,7 +61,7 @@ fn an_older_sequence_is_stale_and_does_nothing() {
     log.submit(Request::tagged(session, 5, Command::put("x", "5")));
     for sequence in [0, 1, 4] {
         let late = Request::tagged(session, sequence, Command::put("x", "late"));
-        assert_eq!(log.submit(late), Answer::StaleSequence { last: 5 });
+        assert_eq!(log.submit(late), CommandResult::StaleSequence { last: 5 });
     }
     assert_eq!(log.store.get(b"x").unwrap().value[..], *b"5");
 }
@@ -71,7 +71,7 @@ fn sequence_zero_is_never_executed() {
     let mut log = Log::default();
     let session = log.open();
     let zero = Request::tagged(session, 0, Command::put("x", "1"));
-    assert_eq!(log.submit(zero), Answer::StaleSequence { last: 0 });
+    assert_eq!(log.submit(zero), CommandResult::StaleSequence { last: 0 });
     assert_eq!(log.store.keys(), 0);
 }
 
@@ -80,21 +80,21 @@ fn an_unknown_session_does_nothing() {
     let mut log = Log::default();
     let session = log.open();
     let unknown = Request::tagged(session + 7, 1, Command::put("x", "1"));
-    assert_eq!(log.submit(unknown), Answer::UnknownSession);
+    assert_eq!(log.submit(unknown), CommandResult::UnknownSession);
     assert_eq!(
         log.submit(Command::CloseSession { session: 9 }),
-        Answer::UnknownSession
+        CommandResult::UnknownSession
     );
     assert_eq!(
         log.submit(Command::CloseSession { session }),
-        Answer::SessionClosed
+        CommandResult::SessionClosed
     );
     assert_eq!(
         log.submit(Command::CloseSession { session }),
-        Answer::UnknownSession
+        CommandResult::UnknownSession
     );
     let closed = Request::tagged(session, 1, Command::put("x", "1"));
-    assert_eq!(log.submit(closed), Answer::UnknownSession);
+    assert_eq!(log.submit(closed), CommandResult::UnknownSession);
     assert_eq!(log.store.keys(), 0);
 }
 
@@ -105,13 +105,16 @@ fn a_session_may_close_itself_and_open_another() {
     let open = Request::tagged(session, 1, Command::OpenSession);
     assert_eq!(
         log.submit(open.clone()),
-        Answer::SessionOpened { session: 2 }
+        CommandResult::SessionOpened { session: 2 }
     );
-    assert_eq!(log.submit(open), Answer::SessionOpened { session: 2 });
+    assert_eq!(
+        log.submit(open),
+        CommandResult::SessionOpened { session: 2 }
+    );
     assert_eq!(log.store.sessions().count(), 2);
     let close = Request::tagged(session, 2, Command::CloseSession { session });
-    assert_eq!(log.submit(close.clone()), Answer::SessionClosed);
-    assert_eq!(log.submit(close), Answer::UnknownSession);
+    assert_eq!(log.submit(close.clone()), CommandResult::SessionClosed);
+    assert_eq!(log.submit(close), CommandResult::UnknownSession);
 }
 
 #[test]
@@ -155,7 +158,7 @@ fn least_recently_used_session_is_evicted() {
     assert!(ids.contains(&all[0]) && ids.contains(&fresh) && ids.contains(&other));
     assert!(!ids.contains(&all[1]) && !ids.contains(&all[2]) && ids.contains(&all[3]));
     let request = Request::tagged(all[1], 1, Command::put("x", "2"));
-    assert_eq!(log.submit(request), Answer::UnknownSession);
+    assert_eq!(log.submit(request), CommandResult::UnknownSession);
     let full = log.store.encode();
     assert_eq!(Store::decode(&full).unwrap(), log.store);
 }
@@ -173,24 +176,24 @@ fn replace_large_values(log: &mut Log, count: u64, detail: Detail) -> Vec<u64> {
     (0..count).map(replace).collect()
 }
 
-fn retry(log: &mut Log, session: u64) -> Answer {
+fn retry(log: &mut Log, session: u64) -> CommandResult {
     log.submit(Request::tagged(session, 1, Command::delete("x")))
 }
 
 #[test]
 fn total_cached_values_are_bounded() {
-    let fit = MAX_REMEMBERED_BYTES / MAX_VALUE_BYTES as u64;
+    let fit = MAX_SESSION_CACHE_BYTES / MAX_VALUE_BYTES as u64;
     let mut log = Log::default();
     let sessions = replace_large_values(&mut log, fit + 2, Detail::Value);
-    assert!((log.store.encode().len() as u64) < 3 * MAX_REMEMBERED_BYTES);
+    assert!((log.store.encode().len() as u64) < 3 * MAX_SESSION_CACHE_BYTES);
     for (at, session) in (0..).zip(&sessions) {
         let answer = retry(&mut log, *session);
         if at < 2 {
-            assert_eq!(answer, Answer::StaleSequence { last: 1 });
+            assert_eq!(answer, CommandResult::StaleSequence { last: 1 });
         } else {
             assert!(matches!(
                 answer,
-                Answer::Put {
+                CommandResult::Put {
                     previous: Some(_),
                     ..
                 }
@@ -213,7 +216,7 @@ fn result_without_value_is_never_evicted() {
     let small = replace_large_values(&mut log, 20, Detail::Revisions);
     replace_large_values(&mut log, 20, Detail::Value);
     for session in small {
-        let Answer::Put { previous, .. } = retry(&mut log, session) else {
+        let CommandResult::Put { previous, .. } = retry(&mut log, session) else {
             panic!("session {session} lost its cached result");
         };
         let previous = previous.expect("there was a value");
@@ -229,7 +232,7 @@ fn older_formats_evict_nothing() {
         let answer = retry(&mut log, session);
         assert!(matches!(
             answer,
-            Answer::Put {
+            CommandResult::Put {
                 previous: Some(_),
                 ..
             }

@@ -1,7 +1,7 @@
 //! Request format 5: settings and long values.
 
 use crate::{Log, bytes};
-use raftwerk_kv::{Answer, Command, MAX_VALUE_BYTES, Request, Store};
+use raftwerk_kv::{Command, CommandResult, MAX_VALUE_BYTES, Request, Store};
 
 #[test]
 fn settings_change_by_comparison_and_leave_the_revision_alone() {
@@ -15,7 +15,7 @@ fn settings_change_by_comparison_and_leave_the_revision_alone() {
         let current = None;
         assert_eq!(
             log.submit(request),
-            Answer::Compared {
+            CommandResult::Compared {
                 succeeded,
                 revision,
                 current
@@ -42,5 +42,8 @@ fn only_a_long_value_needs_the_new_formats() {
     let mut older = log.entries.pop().unwrap();
     older.truncate(older.len() - 4);
     older[0] = 4;
-    assert_eq!(log.append(Request::sealed(older)), Answer::Malformed);
+    assert_eq!(
+        log.append(Request::with_checksum(older)),
+        CommandResult::Malformed
+    );
 }

@@ -162,14 +162,14 @@ proptest! {
             } else {
                 replica = Store::decode(&leader.encode()).unwrap();
             }
-            watchers.note(&replica);
+            watchers.observe(&replica);
             for (reader, reads_stale_copy) in reads {
                 readers[reader].step(&mut watchers, if reads_stale_copy { &before } else { &replica }, limit);
             }
             for id in watchers.take_due() {
                 readers[id as usize].asleep = false;
             }
-            prop_assert_eq!(watchers.quiet(), readers.iter().filter(|reader| reader.asleep).count());
+            prop_assert_eq!(watchers.idle_count(), readers.iter().filter(|reader| reader.asleep).count());
             for reader in readers.iter().filter(|reader| reader.asleep) {
                 prop_assert!(reader.next_revision().is_none_or(|next| next > replica.revision()));
             }
@@ -198,7 +198,7 @@ fn compaction_cancels_slow_but_not_idle_watch() {
         (Command::put("b", "4"), Some(2)),
     ] {
         log.submit(command);
-        watchers.note(&log.store);
+        watchers.observe(&log.store);
         assert!(watchers.take_due().into_iter().eq(due));
     }
     watchers.resume(1, &mut slow);

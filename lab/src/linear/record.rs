@@ -5,8 +5,8 @@
 #[cfg(test)]
 use super::Observation;
 use super::{Action, Operation, Outcome, Response};
-use raftwerk_kv::Answer;
-use raftwerk_sim::{Ending, FinishedOperation, GroupView, Op, World};
+use raftwerk_kv::CommandResult;
+use raftwerk_sim::{FinishedOperation, GroupView, Op, OperationOutcome, World};
 
 /// The operations recorded so far.
 #[derive(Clone, Debug, Default)]
@@ -47,7 +47,7 @@ impl Recorder {
     /// Like [`history`](Self::history), for any group. Omits the reads that were redirected to another group.
     pub(crate) fn group_history(&self, world: GroupView) -> Vec<Operation> {
         let pending = (1..=world.setup().clients).filter_map(|client| {
-            let (op, called) = world.open_operation(client)?;
+            let (op, called) = world.pending_operation(client)?;
             Some(Operation {
                 client,
                 key: op.key().as_bytes().into(),
@@ -97,13 +97,13 @@ fn operation(client: u64, finished: &FinishedOperation) -> Option<Operation> {
         at: finished.ended,
         response,
     };
-    let outcome = match &finished.ending {
-        Ending::Unknown(_) => Outcome::Unknown,
-        Ending::Failed(_) => Outcome::Failed,
-        Ending::Read { item, .. } => completed(Response::read(item.as_ref())),
+    let outcome = match &finished.outcome {
+        OperationOutcome::Unknown(_) => Outcome::Unknown,
+        OperationOutcome::Failed(_) => Outcome::Failed,
+        OperationOutcome::Read { item, .. } => completed(Response::read(item.as_ref())),
         // An earlier attempt may have executed before the key migrated.
-        Ending::Written(Answer::Refused(_)) => Outcome::Unknown,
-        Ending::Written(result) => {
+        OperationOutcome::Written(CommandResult::Rejected(_)) => Outcome::Unknown,
+        OperationOutcome::Written(result) => {
             let response = Response::written(&action, result);
             completed(response.expect("a write must get a write response"))
         }

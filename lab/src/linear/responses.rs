@@ -1,7 +1,7 @@
 //! Converts simulator operations and store responses to the checker's types.
 
 use super::{Action, Expect, Observation, Payload, Record, Response};
-use raftwerk_kv::{Answer, Command, KeyValue, Request};
+use raftwerk_kv::{Command, CommandResult, KeyValue, Request};
 use raftwerk_sim::Op;
 use raftwerk_wire::client::ReadMode;
 
@@ -68,15 +68,15 @@ impl Response {
 
     /// Converts a write's response; `None` if its type does not match the action.
     #[must_use]
-    pub fn written(action: &Action, answer: &Answer) -> Option<Response> {
+    pub fn written(action: &Action, answer: &CommandResult) -> Option<Response> {
         let (succeeded, item, revision) = match (action, answer) {
-            (Action::Put(_), Answer::Put { revision, previous })
-            | (Action::Delete, Answer::Deleted { revision, previous }) => {
+            (Action::Put(_), CommandResult::Put { revision, previous })
+            | (Action::Delete, CommandResult::Deleted { revision, previous }) => {
                 (true, previous, *revision)
             }
             (
                 Action::CompareAndSet { .. },
-                Answer::Compared {
+                CommandResult::Compared {
                     succeeded,
                     revision,
                     current,

@@ -12,7 +12,7 @@ mod rows;
 use super::{Mutant, SAFETY_CHECKS};
 use crate::linear::{self, Limit, Recorder, Verdict};
 use raftwerk_sim::World;
-use raftwerk_sim::scenario::{Directive, File, Player};
+use raftwerk_sim::scenario::{Directive, Player, ScenarioFile};
 use rows::{ROWS, Row};
 use std::sync::Arc;
 
@@ -92,7 +92,7 @@ impl Lesson {
     #[must_use]
     pub fn play(&self, broken: bool) -> Run {
         let name = format!("{}.json", self.mutant.name);
-        let mut file = File::read(&name, self.scenario).expect("the scenario is valid");
+        let mut file = ScenarioFile::read(&name, self.scenario).expect("the scenario is valid");
         file.broken = file.broken.filter(|_| broken);
         let mut setup = file.setup().expect("the scenario's setup is valid");
         setup.only_safety = false;
@@ -102,7 +102,7 @@ impl Lesson {
         let stopped = play_to_end(&mut world, Player::new(Arc::new(file)), |world| {
             recorder.after_event(world);
             let known = failed.len();
-            let new = world.broken_checks().into_iter().skip(known);
+            let new = world.failed_checks().into_iter().skip(known);
             failed.extend(new.map(|check| (check, world.events())));
         });
         let verdict = linear::check(&recorder.history(&world), Limit::default());

@@ -5,13 +5,13 @@
 use super::{BACKUP_CLIENT, ledger::all_items};
 use crate::runner::{Context, Phase, Plugin, Source, Streams};
 use raftwerk_core::{Span, Time};
-use raftwerk_disk::backup::{Bad, Head, SavedRange, keep_owned_keys, least_revision};
+use raftwerk_disk::backup::{BackupError, BackupHeader, SavedRange, keep_owned_keys, min_revision};
 use raftwerk_disk::recover::plan::{SavedStore, Visitor};
 use raftwerk_kv::{KeyValue, Lease, Payload, Store};
-use raftwerk_node::backup::{Next, Rounds};
+use raftwerk_node::backup::{BackupRounds, RoundStep};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Ending, Op, Stream};
+use raftwerk_sim::{Op, OperationOutcome, Stream};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ranges::RangeMap;
 use std::collections::BTreeMap;
@@ -28,14 +28,14 @@ const MAX_KEPT: usize = 4;
 /// A backup file.
 #[derive(Clone)]
 pub struct Backup {
-    pub head: Head,
+    pub head: BackupHeader,
     pub store: Store,
     /// The ranges that the header lists.
     pub ranges: Vec<Backup>,
 }
 
 impl Backup {
-    pub fn new(head: Head, store: Store) -> Backup {
+    pub fn new(head: BackupHeader, store: Store) -> Backup {
         Backup {
             head,
             store,
@@ -53,7 +53,7 @@ impl SavedStore for Backup {
         self.store.leases().collect()
     }
 
-    fn scan(&self, visit: Visitor) -> Result<(), Bad> {
+    fn scan(&self, visit: Visitor) -> Result<(), BackupError> {
         SavedStore::scan(&self.store, visit)
     }
 }
@@ -64,13 +64,13 @@ pub struct Backups {
     rng: Stream,
 }
 
-/// A backup in progress. Each round reads every group, until `Rounds` finds a consistent cut.
+/// A backup in progress. Each round reads every group, until `BackupRounds` finds a consistent cut.
 struct Running {
     /// The coordinating node.
     node: u64,
     map: RangeMap,
-    rounds: Rounds,
-    next: Next,
+    rounds: BackupRounds,
+    next: RoundStep,
     /// When the next round starts.
     next_round_at: u64,
     deadline: u64,
@@ -109,7 +109,7 @@ impl Plugin for Backups {
         let succeeded = running.advance(&mut cx.cluster, BACKUP_CLIENT);
         let is_paused = succeeded.is_none() && cx.cluster.now() < running.paused_until;
         cx.cluster
-            .act(Event::Load(if is_paused { 0 } else { cx.load }))?;
+            .act(Event::Load(if is_paused { 0 } else { cx.load_rate }))?;
         match succeeded {
             None => self.running = Some(running),
             Some(false) => cx.count("backups.abandoned", 1),
@@ -135,12 +135,12 @@ impl Backups {
         let index = self.rng.below(cluster.nodes().count() as u64) as usize;
         let ((node, _), now) = (cluster.nodes().nth(index)?, cluster.now());
         let map = cluster.view_of(node).map.clone();
-        let rounds = Rounds::new(map.clone(), Span(MAX_PAUSE), Time(now + TIMEOUT));
+        let rounds = BackupRounds::new(map.clone(), Span(MAX_PAUSE), Time(now + TIMEOUT));
         let mut running = Running {
             node,
             map,
             rounds,
-            next: Next::FIRST,
+            next: RoundStep::FIRST,
             next_round_at: now,
             deadline: now + 2 * TIMEOUT,
             paused_until: 0,
@@ -149,7 +149,7 @@ impl Backups {
             ledger_states: Vec::new(),
             version: None,
         };
-        running.plan(now, Next::FIRST);
+        running.plan(now, RoundStep::FIRST);
         Some(running)
     }
 
@@ -161,20 +161,22 @@ impl Backups {
             keep_owned_keys(
                 store,
                 |_| running.rounds.keeps_staged(*group),
-                least_revision(&map, *group),
+                min_revision(&map, *group),
             );
         }
         check(&stores, &running.ledger_states)?;
         cx.count("backups.completed", 1);
-        cx.count("backups.during_migration", map.hand_over.is_some().into());
+        cx.count("backups.during_migration", map.migration.is_some().into());
         if cx.backups.len() == MAX_KEPT {
             cx.backups.remove(0);
         }
-        let mut backup = Backup::new(Head::default(), stores.remove(0).1);
+        let mut backup = Backup::new(BackupHeader::default(), stores.remove(0).1);
         for (range, (_, store)) in map.ranges.iter().zip(stores) {
             let saved = SavedRange::new(&map, range, store.revision(), store.keys() as u64);
             backup.head.ranges.push(saved);
-            backup.ranges.push(Backup::new(Head::default(), store));
+            backup
+                .ranges
+                .push(Backup::new(BackupHeader::default(), store));
         }
         cx.backups.push(backup);
         Ok(())
@@ -186,13 +188,13 @@ impl Running {
     /// succeeded.
     fn advance(&mut self, cluster: &mut Cluster, client: u64) -> Option<bool> {
         let now = cluster.now();
-        if self.next == Next::NoMoment || now > self.deadline {
+        if self.next == RoundStep::TimedOut || now > self.deadline {
             return Some(false);
         }
         if now < self.next_round_at {
             return None;
         }
-        if let Next::Round {
+        if let RoundStep::Round {
             hold: hold @ true, ..
         } = &mut self.next
         {
@@ -209,9 +211,9 @@ impl Running {
         let copies: Vec<_> = copies
             .filter_map(|read| Some((read.group, read.copy?)))
             .collect();
-        if self.next == Next::Confirm {
-            let confirmed = cluster.map_at(cluster.world(MAIN).read_at(client));
-            return Some(self.rounds.fits(confirmed));
+        if self.next == RoundStep::Confirm {
+            let confirmed = cluster.map_at(cluster.group(MAIN).read_at(client));
+            return Some(self.rounds.is_valid_for(confirmed));
         }
         let revisions = copies.iter().map(|(_, store)| store.revision()).collect();
         let next = self.rounds.after_round(Time(now), revisions);
@@ -221,9 +223,9 @@ impl Running {
     }
 
     /// Schedules the reads for the next round.
-    fn plan(&mut self, now: u64, next: Next) {
+    fn plan(&mut self, now: u64, next: RoundStep) {
         let mut groups = vec![MAIN];
-        if let Next::Round { pause, .. } = next {
+        if let RoundStep::Round { pause, .. } = next {
             groups.extend(self.map.ranges.iter().map(|range| range.group));
             self.next_round_at = now + pause.0;
         } else {
@@ -242,31 +244,31 @@ impl Running {
 impl Read {
     /// Retries until a leader responds.
     fn advance(&mut self, cluster: &mut Cluster, node: u64, client: u64) {
-        if self.copy.is_some() || !cluster.world(self.group).is_idle(client) {
+        if self.copy.is_some() || !cluster.group(self.group).is_idle(client) {
             return;
         }
         if self.is_sent {
             self.copy = self.served_store(cluster, client);
         }
         if self.copy.is_none() {
-            let leader = cluster.world(self.group).newest_leader().unwrap_or(1);
-            let (mode, replica) = if Rounds::read_path().is_none() {
+            let leader = cluster.group(self.group).newest_leader().unwrap_or(1);
+            let (mode, replica) = if BackupRounds::read_path().is_none() {
                 (ReadMode::Stale, node)
             } else {
                 (ReadMode::Leader, leader)
             };
             let key = "#backup".to_string();
-            self.is_sent = cluster.ask(self.group, client, replica, Op::Get { key, mode });
+            self.is_sent = cluster.send_request(self.group, client, replica, Op::Get { key, mode });
         }
     }
 
     /// The store of the replica that responded. It may have advanced since, but each intermediate
     /// state is also a valid result of a linearizable read.
     fn served_store(&self, cluster: &Cluster, client: u64) -> Option<Store> {
-        let world = cluster.world(self.group);
+        let world = cluster.group(self.group);
         let last = world.last_operation(client)?;
         let index = world.read_at(client);
-        let Ending::Read { .. } = last.ending else {
+        let OperationOutcome::Read { .. } = last.outcome else {
             return None;
         };
         let has_restarted = world.raft(last.node)?.view().applied().0 < index;

@@ -23,7 +23,7 @@ use checker::Checker;
 use host::{Flags, Host, Process};
 use raftwerk_core::{Message, NodeId};
 use raftwerk_node::Reply;
-use raftwerk_node::node::Options;
+use raftwerk_node::node::NodeConfig;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{HostAction, Platform, Stream, World};
 use raftwerk_wire::newer::LEVEL;
@@ -92,7 +92,7 @@ fn with_hosts(cx: &mut Context, work: impl FnOnce(&mut Hosts, &mut World)) -> Re
     });
     cx.cluster.set_machines(&occupied)?;
     for event in events {
-        cx.act(event);
+        cx.perform(event);
     }
     let (counters, violation) = cx.cluster.with_platform(|hosts: &mut Hosts, _| {
         (
@@ -224,7 +224,7 @@ impl Hosts {
             members.contains(NodeId(host.machine))
                 && world
                     .admission(host.machine)
-                    .is_some_and(|admission| admission.takes_part())
+                    .is_some_and(|admission| admission.is_participating())
         };
         self.connections.len() == count * (count - 1)
             && self.hosts.values().all(has_joined)
@@ -246,7 +246,7 @@ impl Hosts {
 }
 
 impl Platform for Hosts {
-    fn start_process(&mut self, world: &mut World, machine: u64, options: &mut Options) -> bool {
+    fn start_process(&mut self, world: &mut World, machine: u64, options: &mut NodeConfig) -> bool {
         if machine > self.last_machine {
             self.add(machine, Flags::Expect, LEVEL);
         }

@@ -5,11 +5,11 @@
 use super::ledger::awaits_keys;
 use crate::runner::{Context, Phase};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Store};
-use raftwerk_node::forward::{End, RetryWindow};
+use raftwerk_kv::{CommandResult, Store};
+use raftwerk_node::forward::{RequestError, RetryWindow};
 use raftwerk_node::node::MAIN;
-use raftwerk_node::node::{Call, Failure, LockStep};
-use raftwerk_node::{AppliedWrite, Reply, Request, Subject, WriteOutcome};
+use raftwerk_node::node::{AttemptError, Call, LockStep};
+use raftwerk_node::{AppliedWrite, ReadSubject, Reply, Request, WriteOutcome};
 use raftwerk_sim::{CallEvent, NodeEvent, Stream};
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ impl Clients {
     }
 
     /// The entries that were applied for the first time in this tick.
-    pub fn applied(&self) -> impl Iterator<Item = (&Observation, &[u8], &Answer)> {
+    pub fn applied(&self) -> impl Iterator<Item = (&Observation, &[u8], &CommandResult)> {
         self.observations
             .iter()
             .filter_map(|observation| match &observation.event {
@@ -104,7 +104,7 @@ impl Clients {
 impl Context {
     /// Whether workloads may start operations. Calls need replicas with the server's options.
     pub(super) fn is_under_load(&self) -> bool {
-        self.phase == Phase::Faults && self.cluster.world(MAIN).setup().as_server
+        self.phase == Phase::Faults && self.cluster.group(MAIN).setup().as_server
     }
 
     /// Prefixes for the workloads' keys. Without migrations, keys in `main` would block new ranges.
@@ -122,12 +122,12 @@ impl Context {
     }
 
     pub(super) fn leader(&self, group: u32) -> Option<Target> {
-        Some((group, self.cluster.world(group).newest_leader()?))
+        Some((group, self.cluster.group(group).newest_leader()?))
     }
 
     /// A random running replica, biased towards current and deposed leaders.
     pub(super) fn any_replica(&self, group: u32, rng: &mut Stream) -> Option<Target> {
-        let view = self.cluster.world(group);
+        let view = self.cluster.group(group);
         let running = (1..=view.setup().nodes).filter(|id| view.raft(*id).is_some());
         let replicas = Vec::from_iter(running.chain(view.leaders().map(|id| id.0)));
         Some((group, pick(rng, &replicas)?))
@@ -269,18 +269,18 @@ impl Context {
     }
 
     /// Completes a call that the node has failed, and counts the reason.
-    fn on_failure(&mut self, id: u64, result: &End<Box<Failure>>) {
+    fn on_failure(&mut self, id: u64, result: &RequestError<Box<AttemptError>>) {
         let (counter, response) = match result {
-            End::Failed(failure) if may_have_executed(failure) => {
+            RequestError::Failed(failure) if may_have_executed(failure) => {
                 ("calls.unknown", Response::Unknown)
             }
-            End::Failed(failure) if matches!(**failure, Failure::StaleSettings) => {
+            RequestError::Failed(failure) if matches!(**failure, AttemptError::StaleSettings) => {
                 ("calls.stale_settings", Response::NotExecuted)
             }
-            End::Failed(failure)
+            RequestError::Failed(failure)
                 if matches!(
                     **failure,
-                    Failure::Replied(Reply::Write(WriteOutcome::Unauthorized))
+                    AttemptError::Replied(Reply::Write(WriteOutcome::Unauthorized))
                 ) =>
             {
                 ("calls.unauthorized", Response::NotExecuted)
@@ -295,13 +295,15 @@ impl Context {
 }
 
 /// Whether the server reports this failure as "outcome unknown".
-fn may_have_executed(failure: &Failure) -> bool {
+fn may_have_executed(failure: &AttemptError) -> bool {
     match failure {
-        Failure::Replied(reply) => *reply == Reply::Write(WriteOutcome::Unknown),
-        Failure::Reported(problem) => problem.error_kind().may_have_executed(),
-        Failure::TimedOut | Failure::Silent | Failure::Replaced => true,
-        Failure::Stopped(has_started) => *has_started,
-        Failure::Retired | Failure::Outside | Failure::StaleSettings => false,
+        AttemptError::Replied(reply) => *reply == Reply::Write(WriteOutcome::Unknown),
+        AttemptError::Reported(problem) => problem.error_kind().may_have_executed(),
+        AttemptError::TimedOut | AttemptError::ForwardTimedOut | AttemptError::LeaderDeposed => {
+            true
+        }
+        AttemptError::Stopped(has_started) => *has_started,
+        AttemptError::Retired | AttemptError::NotAdmitted | AttemptError::StaleSettings => false,
     }
 }
 
@@ -311,8 +313,8 @@ pub fn write(request: impl Into<raftwerk_kv::Request>) -> Request {
 }
 
 /// A linearizable read at the leader, which uses its lease if that is enabled.
-pub fn leader_read(cx: &Context, subject: Subject) -> Request {
-    let path = match cx.cluster.world(MAIN).setup().switches.lease_reads {
+pub fn leader_read(cx: &Context, subject: ReadSubject) -> Request {
+    let path = match cx.cluster.group(MAIN).setup().switches.lease_reads {
         true => Some(ReadPath::Lease),
         false => Some(ReadPath::Leader),
     };
@@ -322,7 +324,7 @@ pub fn leader_read(cx: &Context, subject: Subject) -> Request {
 /// A linearizable read from the receiving replica's own store.
 pub fn local_read() -> Request {
     let path = Some(ReadPath::Follower);
-    let subject = Subject::Store;
+    let subject = ReadSubject::Store;
     Request::Read { path, subject }
 }
 

@@ -2,7 +2,7 @@
 
 use super::clients::{Response, write};
 use crate::runner::{Context, Phase, Plugin, Source, Streams};
-use raftwerk_kv::{Answer, Command, SessionTag, Store};
+use raftwerk_kv::{Command, CommandResult, SessionTag, Store};
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
@@ -43,7 +43,7 @@ impl Plugin for Regrants {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         let now = cx.cluster.now();
         if let Some((write, store)) = self.call.and_then(|call| applied(cx, call))
-            && matches!(write.answer, Answer::LeaseGranted { .. })
+            && matches!(write.result, CommandResult::LeaseGranted { .. })
         {
             cx.count("leases.regranted", 1);
             self.granted_index = Some(store.applied());
@@ -140,7 +140,7 @@ fn revocation(lease: i64) -> raftwerk_kv::Request {
 }
 
 fn leader_store(cx: &Context) -> Option<&Store> {
-    let main = cx.cluster.world(MAIN);
+    let main = cx.cluster.group(MAIN);
     main.store(main.newest_leader()?)
 }
 

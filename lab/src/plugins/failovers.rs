@@ -23,8 +23,8 @@ impl Plugin for Hints {
         }
         for group in cx.cluster.groups() {
             let sends_false_hints = self.0.below(64) == 0;
-            for replica in 1..=cx.cluster.world(group).setup().nodes {
-                let view = cx.cluster.world(group);
+            for replica in 1..=cx.cluster.group(group).setup().nodes {
+                let view = cx.cluster.group(group);
                 let leader = view.raft(replica).and_then(|raft| raft.view().leader());
                 let Some(leader) = leader.map(|id| id.0).filter(|id| *id != replica) else {
                     continue;
@@ -81,7 +81,7 @@ impl Plugin for Transfers {
 /// Crashes, pauses or isolates the leader of `main`. The `outages` plug-in repairs these faults.
 pub fn leader_faults(streams: &mut Streams) -> Schedule {
     fn leader(pick: &Picker) -> u64 {
-        pick.cluster.world(MAIN).newest_leader().unwrap_or(1)
+        pick.cluster.group(MAIN).newest_leader().unwrap_or(1)
     }
     let faults: [Choice; 3] = [
         (6, |pick| vec![Event::Crash(leader(pick))]),
@@ -96,7 +96,7 @@ pub fn clock_jumps(streams: &mut Streams) -> Schedule {
     let jump: Choice = (15, |pick| {
         let node = pick.node();
         let by = pick.rng.within(1_000, 1_000_000);
-        let is_safe = !pick.cluster.world(MAIN).setup().switches.lease_reads;
+        let is_safe = !pick.cluster.group(MAIN).setup().switches.lease_reads;
         Vec::from_iter(is_safe.then_some(Event::Machine(Action::JumpClock { node, by })))
     });
     Schedule::new(streams, Source::ClockJumps, &[jump], &[])

@@ -3,7 +3,7 @@
 use super::schedule::{Choice, Picker, Schedule};
 use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_node::node::MAIN;
-use raftwerk_sim::Action::{Clog, Cut, Restore, ResumeDisk, RunClock, StallDisk, Unclog};
+use raftwerk_sim::Action::{Clog, Cut, Restore, ResumeDisk, SetClockRate, StallDisk, Unclog};
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::{Action, Stream};
 
@@ -37,7 +37,7 @@ fn repairs(pick: &mut Picker) -> Vec<Event> {
 pub fn clock_drift(streams: &mut Streams) -> Schedule {
     let drift: Choice = (30, |pick| {
         let rate = 1_000_000 - DRIFT_PPM + 2 * DRIFT_PPM * pick.rng.below(2) as u32;
-        vec![Event::Machine(RunClock {
+        vec![Event::Machine(SetClockRate {
             node: pick.node(),
             rate,
         })]
@@ -94,10 +94,10 @@ impl Corruption {
             let node = pick.node();
             let before = pick.rng.below(8);
             let mut actions = vec![Event::Machine(match pick.rng.below(4) {
-                0 => Action::Rot { node, before },
+                0 => Action::CorruptRecord { node, before },
                 1 => Action::Misdirect { node, before },
                 2 => Action::LoseWrite(node),
-                _ => Action::RotSnapshot(node),
+                _ => Action::CorruptSnapshot(node),
             })];
             // A node reads its log only at startup.
             if pick.rng.below(2) == 0 {
@@ -111,7 +111,7 @@ impl Corruption {
 
 impl Plugin for Corruption {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let main = cx.cluster.world(MAIN);
+        let main = cx.cluster.group(MAIN);
         let rafts = cx.cluster.nodes().filter_map(|(id, _)| main.raft(id));
         let suspects = rafts.filter(|raft| raft.view().suspect().is_some()).count();
         cx.count("corruption.suspect_ticks", suspects as u64);

@@ -5,8 +5,8 @@
 
 use super::clients::{Response, pick, write};
 use crate::runner::{Context, Plugin, Source, Streams};
-use raftwerk_kv::{Answer, Command, Request};
-use raftwerk_node::forward::{ELECTION, Effect, RetryWindow};
+use raftwerk_kv::{Command, CommandResult, Request};
+use raftwerk_node::forward::{ELECTION_WAIT, Effect, RetryWindow};
 use raftwerk_node::node::Call;
 use raftwerk_sim::Stream;
 
@@ -22,7 +22,7 @@ struct Write {
     command: Command,
     effect: Effect,
     /// The result of each execution.
-    results: Vec<Answer>,
+    results: Vec<CommandResult>,
     is_rejected: bool,
 }
 
@@ -53,7 +53,7 @@ impl ForwardedWrites {
             );
             call.policy.effect = effect;
             self.writes.push(Write {
-                call: cx.send_call(replica, call, 2 * ELECTION.0)?,
+                call: cx.send_call(replica, call, 2 * ELECTION_WAIT.0)?,
                 command,
                 effect,
                 results: Vec::new(),
@@ -67,7 +67,7 @@ impl ForwardedWrites {
 impl Plugin for ForwardedWrites {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         for (_, entry, result) in cx.clients.applied() {
-            if !matches!(result, Answer::Refused(_))
+            if !matches!(result, CommandResult::Rejected(_))
                 && let Ok(request) = Request::decode(entry)
                 && let Some(write) = self
                     .writes
@@ -92,10 +92,10 @@ impl Write {
     fn check(&mut self, response: Option<Response>) -> Result<(), String> {
         match response {
             Some(Response::NotExecuted) => self.is_rejected = true,
-            Some(Response::Written(write, _)) => match &write.answer {
+            Some(Response::Written(write, _)) => match &write.result {
                 // The key is migrating. An earlier attempt of an idempotent write may still have
                 // executed.
-                Answer::Refused(_) => self.is_rejected = self.effect == Effect::Once,
+                CommandResult::Rejected(_) => self.is_rejected = self.effect == Effect::Once,
                 result if self.results.contains(result) => {}
                 result => {
                     return Err(format!(

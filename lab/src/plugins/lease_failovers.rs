@@ -12,7 +12,7 @@ use super::ledger::{Incarnation, LedgerChecker};
 use crate::runner::{Context, Plugin};
 use raftwerk_kv::Command;
 use raftwerk_node::node::MAIN;
-use raftwerk_node::{Request, Subject};
+use raftwerk_node::{ReadSubject, Request};
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Action, HEALING_TIME};
 
@@ -62,7 +62,7 @@ fn grant(cx: &mut Context, ttl: u64) -> Result<i64, String> {
 }
 
 fn renew(cx: &mut Context, lease: i64) -> Result<(), String> {
-    start_ttl(cx, lease, &leader_read(cx, Subject::Renewal(lease)))
+    start_ttl(cx, lease, &leader_read(cx, ReadSubject::Renewal(lease)))
 }
 
 /// Retries a grant or a renewal until it is acknowledged.
@@ -99,7 +99,7 @@ fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), String> {
 /// Restarts the leader, and asks its successor to transfer back at once. The successor must first pass on
 /// the remaining TTLs, which the restarted node no longer knows.
 fn check_transfer_after_election(cx: &mut Context) -> Result<(), String> {
-    let counts = |cx: &Context| cx.cluster.world(MAIN).counts();
+    let counts = |cx: &Context| cx.cluster.group(MAIN).counts();
     let before = counts(cx);
     // A node that started from a snapshot resets all TTLs, unless it has since applied a logged renewal.
     let other = grant(cx, TTL)?;
@@ -108,8 +108,8 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), String> {
     sleep(cx, 5 * TTL / 2)?;
     let node = leader(cx);
     let elections = counts(cx).elections;
-    cx.act(Event::Crash(node));
-    cx.act(Event::Start(node));
+    cx.perform(Event::Crash(node));
+    cx.perform(Event::Start(node));
     run_until(cx, |cx| counts(cx).elections > elections)?;
     if leader(cx) == node {
         return Ok(());
@@ -148,15 +148,15 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), String> {
     // Lets the followers apply the grants.
     sleep(cx, PAUSE)?;
     leases.retain(|lease| cx.ledger.leases.time_left(*lease) > TTL / 2);
-    cx.act(Event::Crash(leader(cx)));
+    cx.perform(Event::Crash(leader(cx)));
     for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
         cx.cluster
             .in_world(MAIN, |world| world.act(&Action::Isolate(node)).ok());
     }
     sleep(cx, TTL)?;
     cx.cluster.heal();
-    let committed = cx.cluster.world(MAIN).committed();
-    run_until(cx, |cx| cx.cluster.world(MAIN).committed() > committed)?;
+    let committed = cx.cluster.group(MAIN).committed();
+    run_until(cx, |cx| cx.cluster.group(MAIN).committed() > committed)?;
     sleep(cx, PAUSE)?;
     match leases
         .iter()
@@ -170,7 +170,7 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), String> {
 /// Transfers leadership to the next voter in ID order, optionally restarting that voter first.
 fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
     let node = leader(cx);
-    let voters = cx.cluster.world(MAIN).members().voters;
+    let voters = cx.cluster.group(MAIN).members().voters;
     let next = voters
         .iter()
         .find(|voter| voter.0 > node)
@@ -178,14 +178,14 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
         .0;
     // Restarting the only voter would lose the remaining TTLs.
     if restarts && next != node {
-        cx.act(Event::Crash(next));
-        cx.act(Event::Start(next));
+        cx.perform(Event::Crash(next));
+        cx.perform(Event::Start(next));
     }
     sleep(cx, PAUSE)?;
     let applied = cx.clients.stores[&MAIN].applied();
     run_until(cx, |cx| {
         cx.cluster
-            .world(MAIN)
+            .group(MAIN)
             .store(next)
             .is_some_and(|store| store.applied() >= applied)
     })?;
@@ -198,7 +198,7 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
 
 /// Whether the leader has reached `applied` and an entry of its own term. If not, it must delay the transfer.
 fn leader_knows_ttls(cx: &Context, applied: u64) -> bool {
-    cx.cluster.world(MAIN).raft(leader(cx)).is_some_and(|raft| {
+    cx.cluster.group(MAIN).raft(leader(cx)).is_some_and(|raft| {
         let view = raft.view();
         view.applied().0 >= applied && view.term_at(view.applied()) == Some(view.term())
     })

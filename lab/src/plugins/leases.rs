@@ -9,9 +9,9 @@ use super::clients::{Response, leader_read, pick, write};
 use super::ledger::Incarnation;
 use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_kv::{
-    Answer, Command, LeaseStep, Operation, Put, SharedLease, Store, StoreError, Transaction,
+    Command, CommandResult, LeaseStep, Operation, Put, SharedLease, Store, StoreError, Transaction,
 };
-use raftwerk_node::Subject;
+use raftwerk_node::ReadSubject;
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::Cluster;
@@ -133,7 +133,7 @@ impl Plugin for Leases {
                 .iter()
                 .map(|range| range.group)
                 .chain([MAIN]);
-            groups.map(|group| cluster.world(group)).all(|group| {
+            groups.map(|group| cluster.group(group)).all(|group| {
                 let store = group.newest_leader().and_then(|leader| group.store(leader));
                 store.is_some_and(|store| store.leases().next().is_none())
             })
@@ -159,7 +159,7 @@ impl Client {
         self.search = CopySearch::new(self.home);
         let leader = cx
             .cluster
-            .world(self.home)
+            .group(self.home)
             .leaders()
             .next()
             .map(|leader| leader.0);
@@ -217,9 +217,12 @@ impl Client {
             &Step::Grant { seconds } => (home, write(Command::GrantLease { lease, seconds })),
             Step::Attach(key) => (home, write(attach(key, cx.clients.next_id(), lease))),
             Step::Renew if self.search.found().is_empty() => {
-                (home, leader_read(cx, Subject::Renewal(lease)))
+                (home, leader_read(cx, ReadSubject::Renewal(lease)))
             }
-            Step::Renew | Step::Find => (self.search.due()?, leader_read(cx, Subject::Store)),
+            Step::Renew | Step::Find => (
+                self.search.next_group()?,
+                leader_read(cx, ReadSubject::Store),
+            ),
             Step::LogRenewal => (MAIN, write(shared(LeaseStep::Renew, self.search.lease()))),
             Step::Revoke(command, group) => (*group, write(command.clone())),
             Step::Revoked(_) => return None,
@@ -237,7 +240,7 @@ impl Client {
         self.call = None;
         match (self.plan.pop(), response) {
             (Some(Step::Revoked(_)), _) => self.check_revocation(cx)?,
-            (Some(step), Response::Written(write, _)) => self.on_write(cx, step, &write.answer)?,
+            (Some(step), Response::Written(write, _)) => self.on_write(cx, step, &write.result)?,
             (Some(step), Response::Read(store)) => self.on_search(cx, step, Some(&store))?,
             (Some(Step::Renew), _) if self.search.lease().is_some() => {
                 self.on_search(cx, Step::Renew, None)?
@@ -259,42 +262,55 @@ impl Client {
     }
 
     /// Checks the result of a write step.
-    fn on_write(&mut self, cx: &mut Context, step: Step, result: &Answer) -> Result<(), String> {
+    fn on_write(
+        &mut self,
+        cx: &mut Context,
+        step: Step,
+        result: &CommandResult,
+    ) -> Result<(), String> {
         match (step, result) {
-            (Step::Grant { .. }, Answer::LeaseGranted { lease, .. }) if *lease == self.lease => {
+            (Step::Grant { .. }, CommandResult::LeaseGranted { lease, .. })
+                if *lease == self.lease =>
+            {
                 self.has_lease = true;
                 cx.ledger
                     .leases
                     .renewed(*lease, self.sent_at, self.incarnation(cx))?;
             }
-            (Step::Attach(_), Answer::Refused(StoreError::NoSuchLease)) => {
+            (Step::Attach(_), CommandResult::Rejected(StoreError::NoSuchLease)) => {
                 self.check_not_found(cx)?
             }
             (
                 Step::LogRenewal,
-                Answer::Compared {
+                CommandResult::Compared {
                     succeeded: true, ..
                 },
             ) => self.check_renewal(cx)?,
-            (Step::LogRenewal, Answer::Compared { .. }) => {
+            (Step::LogRenewal, CommandResult::Compared { .. }) => {
                 self.has_lease = false;
                 cx.ledger.leases.ended(self.lease, self.incarnation(cx))?;
             }
             (
                 Step::Revoke(Command::RevokeLeases { .. }, _),
-                Answer::LeasesRevoked { count: 1, .. },
+                CommandResult::LeasesRevoked { count: 1, .. },
             ) => {
                 self.check_no_keys(cx, "a migrated key escapes a revocation")?;
             }
             // The API reports "not found". If the lease has expired, other copies may still be releasing it.
-            (Step::Revoke(Command::RevokeLeases { .. }, _), Answer::LeasesRevoked { .. }) => {
+            (
+                Step::Revoke(Command::RevokeLeases { .. }, _),
+                CommandResult::LeasesRevoked { .. },
+            ) => {
                 self.plan.retain(
                     |step| matches!(step, Step::Revoked(until) if cx.ledger.leases.now < *until),
                 );
             }
-            (Step::Attach(_), Answer::Transaction { .. })
-            | (Step::Revoke(..), Answer::LeasesRevoked { .. } | Answer::Compared { .. }) => {}
-            (_, Answer::Refused(_)) => self.plan.clear(),
+            (Step::Attach(_), CommandResult::Transaction { .. })
+            | (
+                Step::Revoke(..),
+                CommandResult::LeasesRevoked { .. } | CommandResult::Compared { .. },
+            ) => {}
+            (_, CommandResult::Rejected(_)) => self.plan.clear(),
             _ => return Err(format!("a call gets another call's response: {result:?}")),
         }
         Ok(())
@@ -310,7 +326,7 @@ impl Client {
         match store {
             Some(store) => self
                 .search
-                .hear(&self.map, store.lease(self.lease).as_ref()),
+                .on_response(&self.map, store.lease(self.lease).as_ref()),
             None => {
                 self.search.skip(&self.map);
                 // Sometimes abandon the lease, so that it ends while a range with a copy awaits
@@ -319,9 +335,9 @@ impl Client {
             }
         }
         match step {
-            _ if self.search.due().is_some() => self.plan.push(step),
+            _ if self.search.next_group().is_some() => self.plan.push(step),
             _ if self.search.found().is_empty() => self.check_not_found(cx)?,
-            Step::Find if self.search.meets_hand_over(&self.map) => {}
+            Step::Find if self.search.overlaps_migration(&self.map) => {}
             Step::Find => self.plan_revocation(cx),
             _ if self.search.lease().is_some() => self.plan.push(Step::LogRenewal),
             _ => self.check_renewal(cx)?,
@@ -335,14 +351,14 @@ impl Client {
 
     /// Whether a migration has started during the operation.
     fn has_raced_with_migration(&self, cx: &Context) -> bool {
-        cx.cluster.map().hand_overs != self.map.hand_overs
+        cx.cluster.map().migration_count != self.map.migration_count
     }
 
     /// Handles a "lease not found" result, which is a violation if the home group still has the lease.
     fn check_not_found(&mut self, cx: &mut Context) -> Result<(), String> {
         self.plan.clear();
         // A migration may be about to deliver the lease.
-        if self.map.hand_over.is_some() || self.has_raced_with_migration(cx) {
+        if self.map.migration.is_some() || self.has_raced_with_migration(cx) {
             self.has_lease = !cx.ledger.leases.has_ended(self.lease);
             return Ok(());
         }
@@ -372,7 +388,7 @@ impl Client {
                 .leases
                 .renewed(lease, self.sent_at, self.incarnation(cx));
         }
-        self.has_lease = search.meets_hand_over(&self.map) || self.has_raced_with_migration(cx);
+        self.has_lease = search.overlaps_migration(&self.map) || self.has_raced_with_migration(cx);
         if !self.has_lease && !predates_recovery && cx.ledger.leases.time_left(lease) > 0 {
             return Err(format!("lease {lease} has lost a copy: {search:?}"));
         }

@@ -75,7 +75,7 @@ impl Ledger {
     /// Checks new changes. A key can migrate within one tick, so the groups are merged by revision.
     pub fn follow(&mut self, cluster: &Cluster) -> Result<(), String> {
         self.processed.resize(cluster.groups().len(), 0);
-        let views = Vec::from_iter(cluster.groups().map(|group| cluster.world(group)));
+        let views = Vec::from_iter(cluster.groups().map(|group| cluster.group(group)));
         while let Some((group, change)) = cluster
             .groups()
             .filter_map(|group| {
@@ -94,7 +94,7 @@ impl Ledger {
             self.previous_map = map.clone();
         }
         let awaits_keys = |range: &KeyRange| awaits_keys(cluster, range);
-        if map.hand_over.is_none()
+        if map.migration.is_none()
             && map.generation > self.generation
             && !map.ranges.iter().any(awaits_keys)
         {
@@ -253,7 +253,7 @@ pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
 
 /// Reads a group's reference store at a revision.
 pub(super) fn items_at(cluster: &Cluster, group: u32, keys: &Keys, revision: u64) -> Vec<KeyValue> {
-    let view = cluster.world(group);
+    let view = cluster.group(group);
     let mut items = BTreeMap::new();
     for change in (0..).map_while(|index| {
         view.model_change(index)

@@ -106,7 +106,7 @@ mod tests {
         checker.finish(&mut cx).unwrap();
         let violation = cx
             .cluster
-            .world(MAIN)
+            .group(MAIN)
             .violation()
             .map(|violation| violation.detail.clone());
         (violation, cx.inconclusive)

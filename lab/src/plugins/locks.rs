@@ -10,8 +10,8 @@ use super::clients::{Response, write};
 use super::ledger::{Incarnation, items_at};
 use crate::runner::{Context, Plugin, Source, Streams};
 use handler::{Handler, Job, Outcome};
-use raftwerk_kv::{Answer, Command, KeyValue, Keys, Operation, Request};
-use raftwerk_node::locks::{KeyUpdate, Waiter, first_of, revision_of};
+use raftwerk_kv::{Command, CommandResult, KeyValue, Keys, Operation, Request};
+use raftwerk_node::locks::{KeyUpdate, Waiter, queue_head, revision_of};
 use raftwerk_sim::Stream;
 
 pub struct Locks {
@@ -92,7 +92,7 @@ impl Locks {
         let map = cx.cluster.map();
         let owner = map.group_of(&self.name);
         let groups = match map
-            .hand_over
+            .migration
             .as_ref()
             .map(|migration| [migration.source, migration.target])
         {
@@ -143,7 +143,7 @@ impl Locks {
         if let State::Granting { call, sent_at } = state {
             self.clients[index].state = match cx.clients.response(call) {
                 Some(Response::Written(write, _))
-                    if matches!(write.answer, Answer::LeaseGranted { .. }) =>
+                    if matches!(write.result, CommandResult::LeaseGranted { .. }) =>
                 {
                     cx.ledger.leases.renewed(
                         lease,
@@ -250,7 +250,7 @@ impl Locks {
                 revision,
                 token,
             } => {
-                let queue = items_at(&cx.cluster, group, &first_of(&self.name).keys, revision);
+                let queue = items_at(&cx.cluster, group, &queue_head(&self.name).keys, revision);
                 check_first(queue.iter(), client.lease)?;
                 let last = self.last_grant.0;
                 let grant = (token, client.lease);

@@ -64,7 +64,7 @@ impl Picker<'_> {
     /// Picks a removal, merge or split. During a migration, it mostly returns an abort or nothing.
     fn migration(&mut self) -> Option<RangeChange> {
         let map = self.cluster.map();
-        if map.hand_over.is_some() && self.rng.below(4) > 0 {
+        if map.migration.is_some() && self.rng.below(4) > 0 {
             return (self.rng.below(3) == 0).then_some(RangeChange::Abort {});
         }
         let index = self.rng.below(map.ranges.len().max(1) as u64) as usize;

@@ -10,16 +10,16 @@ use super::clients::{Response, TIMEOUT, pick, write};
 use super::users::{AccessHistory, is_allowed_by, is_granted};
 use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Command, Keys, Operation, Put, Store, Transaction};
+use raftwerk_kv::{Command, CommandResult, Keys, Operation, Put, Store, Transaction};
 use raftwerk_node::access::{
     Caller, Change, KnownSettings, LeaseGuard, Secret, ServedRead, enabling_revision,
 };
 use raftwerk_node::forward::{Executor, RetryWindow};
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
-use raftwerk_node::{Request, Subject};
+use raftwerk_node::{ReadSubject, Request};
 use raftwerk_sim::Stream;
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 use shared_leases::SharedLeases;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -229,7 +229,7 @@ impl Permissions {
     fn renew(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<()> {
         let renewal = Request::Read {
             path: Some(ReadPath::Leader),
-            subject: Subject::Renewal(lease),
+            subject: ReadSubject::Renewal(lease),
         };
         let call = self.send_as_bob(cx, group, lease, renewal)?;
         let pending = Pending::Renewal(lease, self.history.epoch());
@@ -253,8 +253,8 @@ impl Permissions {
         };
         let mut call = Call::new(group, request, RetryWindow::Short);
         call.guard = Some(Arc::new(guard));
-        call.policy.executor = Executor::LeaderHere;
-        let leaders = Vec::from_iter(cx.cluster.world(group).leaders());
+        call.policy.executor = Executor::LocalLeader;
+        let leaders = Vec::from_iter(cx.cluster.group(group).leaders());
         cx.send_call(pick(&mut self.rng, &leaders)?.0, call, TIMEOUT)
     }
 
@@ -299,7 +299,7 @@ impl Permissions {
                 };
                 self.last_disabled.clone().filter(has_range)
             }
-            _ => cx.cluster.world(MAIN).store(read.node).cloned(),
+            _ => cx.cluster.group(MAIN).store(read.node).cloned(),
         };
         let Some(main) = main else {
             return Ok(());
@@ -326,7 +326,7 @@ impl Permissions {
     fn check_read(&self, cx: &mut Context, read: Read, main: &Store) -> Result<(), String> {
         let access = Settings::of(main).access;
         let is_allowed = is_allowed_by(&access, |permissions| {
-            permissions.keys(Right::Read, &Keys::all())
+            permissions.keys(PermissionType::Read, &Keys::all())
         });
         let Read {
             node, group, epoch, ..
@@ -364,7 +364,7 @@ impl Permissions {
                 continue;
             }
             if let [lease, MARKER_LEASE] = raftwerk_kv::Request::revoked_leases(entry)[..]
-                && let (Answer::LeasesRevoked { count, .. }, Some(before)) =
+                && let (CommandResult::LeasesRevoked { count, .. }, Some(before)) =
                     (answer, &seen.previous)
             {
                 if let Some(key) = before.keys_of_lease(lease).next() {
@@ -396,6 +396,6 @@ fn leased_put(key: &str, value: String, lease: i64) -> Command {
 fn read_by(path: ReadPath) -> Request {
     Request::Read {
         path: Some(path),
-        subject: Subject::Store,
+        subject: ReadSubject::Store,
     }
 }

@@ -33,11 +33,12 @@ impl QuorumLoss {
         let range = ranges.get(rng.below(ranges.len().max(1) as u64) as usize)?;
         let mut lost: Vec<u64> = range.replicas.iter().map(|replica| replica.node).collect();
         // The smallest loss that breaks the quorum, and sometimes one more node.
-        let loss_size = range.target().len() - range.target().len() / 2 + rng.below(4) as usize / 3;
+        let loss_size = range.target_voters().len() - range.target_voters().len() / 2
+            + rng.below(4) as usize / 3;
         while lost.len() > loss_size {
             lost.remove(rng.below(lost.len() as u64) as usize);
         }
-        let voters = cluster.world(MAIN).members().voters;
+        let voters = cluster.group(MAIN).members().voters;
         let survivors = voters.iter().filter(|id| !lost.contains(&id.0)).count();
         if survivors <= voters.len() / 2 {
             return None;

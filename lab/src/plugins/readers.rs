@@ -7,8 +7,8 @@
 use crate::runner::{Context, Phase, Plugin, Source, Streams};
 use raftwerk_kv::{Keys, Store};
 use raftwerk_node::node::MAIN;
-use raftwerk_sim::ranges::{Cluster, OWN_CLIENTS};
-use raftwerk_sim::{Ending, Op, Stream};
+use raftwerk_sim::ranges::{Cluster, WRITER_CLIENTS};
+use raftwerk_sim::{Op, OperationOutcome, Stream};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ranges::DNS_PREFIX;
 use raftwerk_wire::view::NodeCondition;
@@ -47,7 +47,7 @@ pub struct Readers {
 
 impl Readers {
     /// The number of clients that every group needs: the cluster's own, followed by the readers.
-    pub const CLIENTS: u64 = OWN_CLIENTS + READERS as u64;
+    pub const CLIENTS: u64 = WRITER_CLIENTS + READERS as u64;
 
     /// Each read uses one of these modes, and must be linearizable.
     #[must_use]
@@ -100,7 +100,7 @@ impl Readers {
         };
         let route = cluster.route(node, &key);
         let group = route.group;
-        let replica = route.own.unwrap_or(route.leader);
+        let replica = route.local_replica.unwrap_or(route.leader);
         let owner = cluster.map().range_of(key.as_bytes());
         let written = cluster.receipt(&key).map_or(0, |receipt| receipt.revision);
         let read = Read {
@@ -161,7 +161,8 @@ impl Readers {
     fn send(&mut self, cluster: &mut Cluster, reader: usize, replica: u64, read: Read) {
         let key = read.key.clone();
         let mode = read.mode;
-        let is_sent = cluster.ask(read.group, client(reader), replica, Op::Get { key, mode });
+        let is_sent =
+            cluster.send_request(read.group, client(reader), replica, Op::Get { key, mode });
         self.pending[reader] = is_sent.then_some(read);
     }
 
@@ -172,13 +173,13 @@ impl Readers {
     /// Completes a reader's read if it has a response. A read that reached the wrong group is
     /// redirected.
     fn complete(&mut self, cluster: &mut Cluster, reader: usize) -> Result<(), String> {
-        let has_ended = |read: &mut Read| cluster.world(read.group).is_idle(client(reader));
+        let has_ended = |read: &mut Read| cluster.group(read.group).is_idle(client(reader));
         let Some(read) = self.pending[reader].take_if(has_ended) else {
             return Ok(());
         };
-        let world = cluster.world(read.group);
+        let world = cluster.group(read.group);
         let last = world.last_operation(client(reader));
-        let Some(Ending::Read { item, .. }) = last.map(|last| &last.ending) else {
+        let Some(OperationOutcome::Read { item, .. }) = last.map(|last| &last.outcome) else {
             return Ok(());
         };
         // As in the server, ownership is checked after the read, so the map and store are at least
@@ -193,7 +194,7 @@ impl Readers {
             self.redirected += 1;
             let (group, replica) = match cluster.map().range_of(key) {
                 Some(range) => (range.group, range.replicas[0].id),
-                None => (MAIN, cluster.world(MAIN).newest_leader().unwrap_or(1)),
+                None => (MAIN, cluster.group(MAIN).newest_leader().unwrap_or(1)),
             };
             self.send(cluster, reader, replica, Read { group, ..read });
             return Ok(());
@@ -209,7 +210,7 @@ impl Readers {
 
 impl Plugin for Readers {
     fn install(&mut self, cx: &mut Context) {
-        if !cx.cluster.world(MAIN).setup().switches.lease_reads {
+        if !cx.cluster.group(MAIN).setup().switches.lease_reads {
             self.modes.retain(|mode| *mode != ReadMode::Lease);
         }
     }
@@ -262,5 +263,5 @@ impl Read {
 }
 
 fn client(reader: usize) -> u64 {
-    OWN_CLIENTS + 1 + reader as u64
+    WRITER_CLIENTS + 1 + reader as u64
 }

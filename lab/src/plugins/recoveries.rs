@@ -9,7 +9,7 @@ use super::backups::Backup;
 use super::ledger::awaits_keys;
 use crate::runner::{Context, Phase, Plugin, Source, Streams};
 use driver::Content;
-use raftwerk_disk::recover::range::Data;
+use raftwerk_disk::recover::range::RecoverySource;
 use raftwerk_sim::Stream;
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
@@ -88,15 +88,20 @@ impl Recoveries {
             return;
         }
         let data = if state.awaits_keys {
-            state.file.clone().map_or(Data::Empty, Data::Backup)
+            state
+                .file
+                .clone()
+                .map_or(RecoverySource::Empty, RecoverySource::Backup)
         } else {
             let mut nodes = range.replicas.iter().map(|replica| replica.node);
             let has_survivor = nodes.any(|node| view.health(node).is_alive());
             let index = rng.below(cx.backups.len().max(1) as u64) as usize;
             match cx.backups.get(index) {
-                Some(backup) if !has_survivor || rng.below(3) == 0 => Data::Backup(backup.clone()),
-                _ if has_survivor => Data::Survivors,
-                _ => Data::Empty,
+                Some(backup) if !has_survivor || rng.below(3) == 0 => {
+                    RecoverySource::Backup(backup.clone())
+                }
+                _ if has_survivor => RecoverySource::Survivors,
+                _ => RecoverySource::Empty,
             }
         };
         *task = Some(driver::start(view.clone(), range.clone(), data, rng.bits()));
@@ -125,7 +130,7 @@ impl RangeState {
                 .unwrap_or_default();
             cx.ledger.recover(cluster, group, items);
             cx.recovered.push(group);
-            let migration = map.hand_over.as_ref();
+            let migration = map.migration.as_ref();
             let is_migrating = migration
                 .is_some_and(|migration| [migration.source, migration.target].contains(&group));
             cx.count("recoveries.during_migration", is_migrating.into());

@@ -19,7 +19,7 @@ impl Plugin for Revisions {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         let cluster = &cx.cluster;
         let map = cx.cluster.map();
-        if map.hand_over.is_some() || map.ranges.iter().any(|range| awaits_keys(cluster, range)) {
+        if map.migration.is_some() || map.ranges.iter().any(|range| awaits_keys(cluster, range)) {
             return Ok(());
         }
         if self.0.is_empty() {
@@ -41,7 +41,7 @@ impl Plugin for Revisions {
                     ));
                 }
             }
-            let world = cluster.world(group);
+            let world = cluster.group(group);
             let store = world.newest_leader().and_then(|leader| world.store(leader));
             *highest = store.map_or(0, Store::revision).max(*highest);
             if *highest >= REVISION_LIMIT {

@@ -29,7 +29,7 @@ impl Plugin for StrayWrites {
             1 | 2 => Op::Delete { key },
             _ => return Ok(()),
         };
-        let is_sent = cx.cluster.ask(group, STRAY_CLIENT, replica, op);
+        let is_sent = cx.cluster.send_request(group, STRAY_CLIENT, replica, op);
         cx.count("writes.out_of_bounds", is_sent.into());
         Ok(())
     }

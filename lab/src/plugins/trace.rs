@@ -46,7 +46,7 @@ pub struct Validator {
 impl Validator {
     /// Validates the selected group's new events. The world must be traced.
     pub fn observe(&mut self, world: &mut World) {
-        let Some(newest) = world.fresh_events().last() else {
+        let Some(newest) = world.last_step_events().last() else {
             return;
         };
         let last_seen = std::mem::replace(&mut self.last_event, newest.id);
@@ -62,13 +62,13 @@ impl Validator {
         let new = || start(&setup.initial_members()).with_quiet_period(setup.quiet_period());
         let machine = self.groups.entry(group).or_insert_with(new);
         let mut events = world
-            .fresh_events()
+            .last_step_events()
             .iter()
             .filter(|traced| traced.id > last_seen);
         let result = events.try_for_each(|traced| {
             let mut event = traced.event.clone();
             // A lease promise is measured by the node's own clock.
-            event.at = world.own_time(event.node.0, event.at);
+            event.at = world.local_time(event.node.0, event.at);
             machine.accept(&event).map(|()| {
                 if self.has_wal
                     && matches!(event.kind, Kind::Booted { .. })

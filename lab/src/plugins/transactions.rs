@@ -27,13 +27,13 @@ impl Plugin for Transactions {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         for client in TRANSACTION_CLIENTS {
             if cx.is_under_load()
-                && cx.cluster.world(MAIN).is_idle(client)
+                && cx.cluster.group(MAIN).is_idle(client)
                 && self.0.below(2) == 0
                 && let Some((_, node)) = cx.any_replica(MAIN, &mut self.0)
             {
                 let revision = cx
                     .cluster
-                    .world(MAIN)
+                    .group(MAIN)
                     .store(node)
                     .map_or(1, |store| store.revision());
                 let command = self.command(cx.seed, revision, cx.clients.next_id());

@@ -13,7 +13,7 @@ use raftwerk_node::node::Call;
 use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_sim::{Stream, World};
-use raftwerk_wire::access::{AccessError, Right};
+use raftwerk_wire::access::{AccessError, PermissionType};
 
 const USER: &str = "ada";
 const ROLE: &str = "shop";
@@ -136,11 +136,11 @@ impl Users {
         let (put, revision) = authorize(cx, node, number)?;
         let leader = pick(
             &mut self.rng,
-            &Vec::from_iter(cx.cluster.world(MAIN).leaders()),
+            &Vec::from_iter(cx.cluster.group(MAIN).leaders()),
         )?;
         let mut call = Call::new(MAIN, write(put), RetryWindow::Short);
         call.settings = Some(revision);
-        call.policy.executor = Executor::LeaderHere;
+        call.policy.executor = Executor::LocalLeader;
         cx.send_call(leader.0, call, TIMEOUT)
     }
 
@@ -154,7 +154,7 @@ impl Users {
         read: &Store,
     ) -> Result<(), String> {
         // A node that has restarted since has lost the request.
-        if cx.cluster.world(MAIN).store(node).map(Store::applied) < Some(read.applied()) {
+        if cx.cluster.group(MAIN).store(node).map(Store::applied) < Some(read.applied()) {
             return Ok(());
         }
         let epoch = self.writes[number];
@@ -211,7 +211,7 @@ fn grants() -> [Change; 7] {
     let everything = Permission {
         key: vec![0],
         end: vec![0],
-        right: Right::ReadWrite,
+        right: PermissionType::ReadWrite,
     };
     [
         Change::AddUser(ROOT.into(), None),
@@ -220,7 +220,7 @@ fn grants() -> [Change; 7] {
         Change::AddUser(USER.into(), None),
         Change::AddRole(ROLE.into()),
         Change::GrantRole(USER.into(), ROLE.into()),
-        Change::Permit(ROLE.into(), everything),
+        Change::GrantPermission(ROLE.into(), everything),
     ]
 }
 
@@ -229,7 +229,7 @@ fn revocations() -> [Change; 4] {
         Change::DeleteUser(USER.into()),
         Change::DeleteRole(ROLE.into()),
         Change::RevokeRole(USER.into(), ROLE.into()),
-        Change::Forbid(ROLE.into(), vec![0], vec![0]),
+        Change::RevokePermission(ROLE.into(), vec![0], vec![0]),
     ]
 }
 

@@ -18,7 +18,7 @@ mod space;
 use super::schedule::{Choice, Schedule};
 use crate::runner::{Context, Counters, Plugin, Source, Streams};
 use disk::{Disk, Failure};
-use raftwerk_node::node::Options;
+use raftwerk_node::node::NodeConfig;
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{HostAction, Platform, Stream, World};
@@ -83,7 +83,7 @@ impl Plugin for RealWal {
             .iter()
             .for_each(|(name, count)| cx.count(name, count));
         for (_, machine) in due {
-            cx.act(Event::Start(machine));
+            cx.perform(Event::Start(machine));
         }
         Ok(())
     }
@@ -98,7 +98,7 @@ impl Plugin for RealWal {
     /// Crashes every machine, to check that the files alone are enough to bring the cluster back.
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
         for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
-            cx.act(Event::Crash(machine));
+            cx.perform(Event::Crash(machine));
         }
         Ok(cx.cluster.finish()?)
     }
@@ -145,7 +145,7 @@ impl Disks {
 }
 
 impl Platform for Disks {
-    fn start_process(&mut self, world: &mut World, machine: u64, _: &mut Options) -> bool {
+    fn start_process(&mut self, world: &mut World, machine: u64, _: &mut NodeConfig) -> bool {
         let has_started = self.run(world, machine, Disk::open);
         self.counters
             .add("wal.failed_starts", (!has_started).into());

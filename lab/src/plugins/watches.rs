@@ -31,13 +31,13 @@ struct GroupWatches {
 
 impl Plugin for Watches {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        if !cx.cluster.world(MAIN).setup().as_server {
+        if !cx.cluster.group(MAIN).setup().as_server {
             return Ok(());
         }
         self.0.retain(|group, _| !cx.recovered.contains(group));
         for group in cx.cluster.groups() {
             let state = self.0.entry(group).or_insert_with(|| GroupWatches {
-                watchers: Watchers::new(cx.cluster.world(group).setup().seed),
+                watchers: Watchers::new(cx.cluster.group(group).setup().seed),
                 access: AccessHistory::default(),
                 last_contact: BTreeMap::new(),
                 isolated: BTreeSet::new(),

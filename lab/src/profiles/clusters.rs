@@ -18,7 +18,7 @@ static KEYS: [&str; 21] = [
 pub const FIRST_MOVE: &[OpeningStep] = &[
     |cluster| {
         cluster
-            .is_at_rest()
+            .is_idle()
             .then(|| vec![Event::add("z", "z", ""), Event::Load(500_000)])
     },
     |cluster| cluster.map().ranges.first().map(|_| vec![Event::Join]),
@@ -43,11 +43,7 @@ pub const FIRST_MIGRATION: &[OpeningStep] = &[
 /// Creates a busy range and an idle one, whose entries and vote must outlive their WAL segments.
 pub const IDLE_RANGE: &[OpeningStep] = &[
     |_| Some(vec![Event::add("z", "z", ""), Event::Load(1_000_000)]),
-    |cluster| {
-        cluster
-            .is_at_rest()
-            .then(|| vec![Event::add("p", "j", "n")])
-    },
+    |cluster| cluster.is_idle().then(|| vec![Event::add("p", "j", "n")]),
 ];
 
 /// Leaves most of the log to the workloads.
@@ -84,7 +80,7 @@ pub fn service(seed: u64) -> Setup {
     // so four voters, which placement reduces to three, need it. The server always enables it.
     setup.switches.check_quorum = classic.switches.check_quorum || setup.nodes == 4;
     // These settings outlast the fault phase, so they must allow a stable leader.
-    setup.network.strangers_per_million = 0;
+    setup.network.foreign_per_million = 0;
     setup.host = classic.host;
     setup.host.busy_max = classic.host.busy_max.min(5_000);
     setup.zones = Some(0);

@@ -200,7 +200,7 @@ fn reads(seed: u64) -> Setup {
     setup.nodes = nodes;
     setup.learners = 0;
     setup.autopilot = None;
-    setup.newcomers = 0;
+    setup.spares = 0;
     setup.clients = 6;
     setup.timing = Setup::playground(nodes, seed).timing;
     setup.workload = Workload {
@@ -220,10 +220,10 @@ fn reads(seed: u64) -> Setup {
     setup.faults = FaultPlan {
         pause_min: 10_000,
         pause_max: rng.between(30_000, 400_000),
-        lasts_min: 100_000,
-        lasts_max: rng.between(300_000, 1_500_000),
+        duration_min: 100_000,
+        duration_max: rng.between(300_000, 1_500_000),
         max_down: nodes / 2,
-        aim_per_million: 800_000,
+        target_leader_per_million: 800_000,
         freeze: rng.below(8) as u32,
         isolate: rng.below(8) as u32,
         partition: 1 + rng.below(8) as u32,
@@ -233,8 +233,8 @@ fn reads(seed: u64) -> Setup {
         pause_min: 10_000,
         pause_max: rng.between(20_000, 300_000),
         transfer: rng.below(2) as u32,
-        one: 0,
-        many: rng.below(3) as u32,
+        change_one: 0,
+        change_many: rng.below(3) as u32,
     };
     setup
 }
@@ -249,7 +249,7 @@ fn leases(seed: u64) -> Setup {
     setup.faults.crash = 1 + rng.below(8) as u32;
     setup.faults.time_out = rng.below(8) as u32;
     setup.faults.churn.transfer = 1 + rng.below(4) as u32;
-    setup.faults.churn.many = rng.below(3) as u32;
+    setup.faults.churn.change_many = rng.below(3) as u32;
     if rng.below(2) == 0 {
         drift(&mut setup, &mut rng);
     }

@@ -63,7 +63,7 @@ pub struct Context {
     /// The workloads' calls, polled by the `ledger` plug-in.
     pub(crate) clients: Clients,
     /// The rate of the last [`Event::Load`].
-    pub(crate) load: u32,
+    pub(crate) load_rate: u32,
     /// Why a checker could not decide.
     pub(crate) inconclusive: Option<String>,
     pub(super) skipped: Vec<(u64, Event)>,
@@ -83,7 +83,7 @@ impl Context {
             backups: Vec::new(),
             recovered: Vec::new(),
             clients: Clients::default(),
-            load: 0,
+            load_rate: 0,
             inconclusive: None,
             skipped: Vec::new(),
             plugins: Vec::new(),
@@ -109,25 +109,25 @@ impl Context {
     }
 
     /// Performs an action without recording it. Returns false if it is impossible or already in effect.
-    pub fn act(&mut self, action: Event) -> bool {
+    pub fn perform(&mut self, action: Event) -> bool {
         if self.is_redundant(&action) {
             return false;
         }
         let mut corrupts_member = false;
         match &action {
             Event::CutOff(nodes) => self.partition.clone_from(nodes),
-            Event::Load(rate) => self.load = *rate,
+            Event::Load(rate) => self.load_rate = *rate,
             Event::Start(node) if self.cluster.has_retired_replica(*node) => {
                 self.count("restarts.with_retired_replica", 1);
             }
             // Corruption applies to the modeled disk, not to the real WAL's files.
             Event::Machine(
-                Action::Rot { .. }
+                Action::CorruptRecord { .. }
                 | Action::Misdirect { .. }
                 | Action::LoseWrite(_)
-                | Action::RotSnapshot(_),
+                | Action::CorruptSnapshot(_),
             ) if self.has_plugin("wal") => return false,
-            Event::Machine(Action::Rot { node, .. } | Action::Misdirect { node, .. }) => {
+            Event::Machine(Action::CorruptRecord { node, .. } | Action::Misdirect { node, .. }) => {
                 corrupts_member = self.cluster.nodes().any(|(id, _)| id == *node);
             }
             _ => {}
@@ -144,7 +144,7 @@ impl Context {
         if succeeded && is_crash {
             let map = self.cluster.map();
             let is_moving = map.ranges.iter().any(|range| range.moving > 0);
-            self.count("crashes.during_migration", map.hand_over.is_some().into());
+            self.count("crashes.during_migration", map.migration.is_some().into());
             self.count("crashes.during_move", is_moving.into());
         }
         succeeded
@@ -200,7 +200,7 @@ impl Context {
     pub(super) fn count_totals(&mut self) {
         self.count("run.microseconds", self.cluster.now());
         for group in self.cluster.groups() {
-            let counts = self.cluster.world(group).counts();
+            let counts = self.cluster.group(group).counts();
             self.count("run.events", counts.events);
             self.count("raft.elections", counts.elections);
             self.count("raft.learner_campaigns", counts.learner_campaigns);
@@ -222,11 +222,11 @@ fn fault_class(action: &Event) -> Option<&'static str> {
         Event::Machine(Action::Cut { .. }) => "cut link",
         Event::Machine(Action::Clog { .. }) => "clogged link",
         Event::Machine(Action::StallDisk(_)) => "disk hangs",
-        Event::Machine(Action::RunClock { .. }) => "clock at another rate",
-        Event::Machine(Action::Rot { .. }) => "rotten record",
+        Event::Machine(Action::SetClockRate { .. }) => "clock at another rate",
+        Event::Machine(Action::CorruptRecord { .. }) => "rotten record",
         Event::Machine(Action::Misdirect { .. }) => "misdirected write",
         Event::Machine(Action::LoseWrite(_)) => "lost write",
-        Event::Machine(Action::RotSnapshot(_)) => "rotten snapshot",
+        Event::Machine(Action::CorruptSnapshot(_)) => "rotten snapshot",
         Event::Host(_, HostAction::FillDisk(_)) => "disk low on space",
         _ => return None,
     })

@@ -62,7 +62,11 @@ impl Outcome {
         if let Some(run) = &run {
             script.load(run);
         }
-        for (class, count) in cx.cluster.in_world(MAIN, |world| world.injected()).each() {
+        for (class, count) in cx
+            .cluster
+            .in_world(MAIN, |world| world.injected())
+            .by_class()
+        {
             cx.count(class, count);
         }
         let mut expected = script.expected.iter();
@@ -74,7 +78,7 @@ impl Outcome {
             hash: if has_panicked {
                 0
             } else {
-                cx.cluster.world(MAIN).hash()
+                cx.cluster.group(MAIN).hash()
             },
             counters: cx.counters,
             inconclusive: cx.inconclusive.or(missed),

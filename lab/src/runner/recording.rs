@@ -5,9 +5,9 @@
 
 use super::Script;
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
-use raftwerk_wire::past::{Caption, ClusterPast, FailedCheck, PastItem, VERSION};
+use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::ranges::RangeMap;
+use raftwerk_wire::recording::{Caption, ClusterRecording, FailedCheck, RecordingItem, VERSION};
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -21,7 +21,7 @@ impl Script {
     /// Replays the script, and records the group that its violation names, or else `main`.
     /// Returns `None` if no check fails.
     #[must_use]
-    pub fn recording(&self) -> Option<ClusterPast> {
+    pub fn recording(&self) -> Option<ClusterRecording> {
         let detail = self.run().failure()?;
         let group = named_group(&detail).unwrap_or(0);
         let steps = self.last_steps(group);
@@ -34,7 +34,7 @@ impl Script {
             let age = (steps.len() - 1 - index) as u64 * INTERVAL;
             let now = step.view.now;
             let states = step.items(&visible, index as u64 * INTERVAL).into_iter();
-            items.extend(states.map(|item| PastItem {
+            items.extend(states.map(|item| RecordingItem {
                 age: age + MARGIN,
                 item,
             }));
@@ -59,7 +59,7 @@ impl Script {
             });
             since = now;
         }
-        Some(ClusterPast {
+        Some(ClusterRecording {
             past: VERSION,
             cluster: "0".into(),
             taken: 0,
@@ -107,7 +107,7 @@ struct Step {
 impl Step {
     fn of(cluster: &Cluster, group: u32) -> Option<Step> {
         cluster.groups().contains(&group).then(|| Step {
-            view: cluster.world(group).view(cluster.now()),
+            view: cluster.group(group).view(cluster.now()),
             map: cluster.map().clone(),
         })
     }
@@ -133,7 +133,7 @@ impl Step {
     }
 
     /// What live nodes in this state would report at the playback time `clock`.
-    fn items(&self, visible: &BTreeSet<u64>, clock: u64) -> Vec<FromSupervisor> {
+    fn items(&self, visible: &BTreeSet<u64>, clock: u64) -> Vec<SupervisorEvent> {
         let mut items = Vec::new();
         let mut nodes = Vec::new();
         for card in self
@@ -156,7 +156,7 @@ impl Step {
                 ReportKind::View(Box::new(view))
             });
             for kind in view.into_iter().chain([ReportKind::Cuts { to }]) {
-                items.push(FromSupervisor::Node(Box::new(Report {
+                items.push(SupervisorEvent::Node(Box::new(Report {
                     node,
                     boot: 0,
                     number: 0,
@@ -173,7 +173,7 @@ impl Step {
         }
         items.insert(
             0,
-            FromSupervisor::Processes {
+            SupervisorEvent::Processes {
                 nodes,
                 chaos: false,
             },
@@ -217,7 +217,7 @@ fn placement(map: &RangeMap) -> String {
             range.group, range.name, range.from, range.to
         );
     }
-    if let Some(state) = &map.hand_over {
+    if let Some(state) = &map.migration {
         text += &format!(
             "migration from group {} to {}: {:?}",
             state.source, state.target, state.phase
@@ -257,7 +257,7 @@ mod tests {
             .unwrap()
             .item;
         assert!(
-            matches!(item, FromSupervisor::Processes { nodes, .. } if nodes[1].condition == NodeCondition::Crashed)
+            matches!(item, SupervisorEvent::Processes { nodes, .. } if nodes[1].condition == NodeCondition::Crashed)
         );
     }
 }

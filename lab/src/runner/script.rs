@@ -129,7 +129,7 @@ impl Script {
         self.setup = run.setup.clone();
         self.actions = faults
             .iter()
-            .map(|timed| (timed.at, Event::Machine(timed.what.clone())))
+            .map(|timed| (timed.at, Event::Machine(timed.action.clone())))
             .collect();
         self.heal_at = healing.first().map_or(run.until, |timed| timed.at);
         self.heals = !healing.is_empty();
@@ -144,7 +144,9 @@ impl Script {
         let actions = faults.chain(self.heals.then_some((self.heal_at, Action::StopFaults)));
         Run {
             setup: self.setup.clone(),
-            actions: actions.map(|(at, what)| TimedAction { at, what }).collect(),
+            actions: actions
+                .map(|(at, what)| TimedAction { at, action: what })
+                .collect(),
             until: self.heal_at,
             claim: None,
         }

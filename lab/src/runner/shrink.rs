@@ -15,7 +15,7 @@ const SIMPLIFICATIONS: [fn(&mut Setup); 15] = [
     |setup| setup.network.loss_per_million = 0,
     |setup| setup.network.duplicate_per_million = 0,
     |setup| setup.network.reorder_per_million = 0,
-    |setup| setup.network.strangers_per_million = 0,
+    |setup| setup.network.foreign_per_million = 0,
     |setup| setup.disk.keep_per_million = 0,
     |setup| setup.disk.reorder_per_million = 0,
     |setup| setup.host.busy_per_million = 0,
@@ -177,7 +177,7 @@ impl Search<'_> {
 /// Whether `action` ends `fault`.
 fn repairs(action: &Event, fault: &Event) -> bool {
     match (action, fault) {
-        (Event::Machine(action), Event::Machine(fault)) => action.ends(fault),
+        (Event::Machine(action), Event::Machine(fault)) => action.undoes(fault),
         (Event::Start(started), Event::Crash(node) | Event::Freeze(node)) => started == node,
         _ => false,
     }

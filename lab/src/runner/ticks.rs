@@ -28,7 +28,7 @@ impl Runner<'_> {
 
     fn start_machines(&mut self) {
         for node in self.nodes_down() {
-            self.cx.act(Event::Start(node));
+            self.cx.perform(Event::Start(node));
         }
     }
 
@@ -49,7 +49,7 @@ impl Runner<'_> {
         if !self.cx.is_redundant(&action) {
             // A rejected action is recorded too, because it may have consumed random numbers.
             self.script.actions.push(timed.clone());
-            if self.cx.act(action) {
+            if self.cx.perform(action) {
                 return;
             }
             self.cx.count("actions.rejected", 1);
@@ -120,7 +120,7 @@ impl Runner<'_> {
             plugin.stop(&mut self.cx);
         }
         // Bootstrap may need all initial members.
-        if self.cx.has_plugin("bootstrap") && self.cx.cluster.world(MAIN).newest_leader().is_none()
+        if self.cx.has_plugin("bootstrap") && self.cx.cluster.group(MAIN).newest_leader().is_none()
         {
             self.cx.count("liveness.skipped_during_bootstrap", 1);
             return Ok(());
@@ -147,7 +147,7 @@ impl Runner<'_> {
                 self.cx.count("liveness.majority_only", 1);
                 return Ok(());
             };
-            self.cx.act(Event::Write { node, key });
+            self.cx.perform(Event::Write { node, key });
         }
         // Another node may have stopped, or placement may have chosen one that it had not yet seen fail.
         if !self.cx.cluster.has_quorums_without(&self.nodes_down()) {
@@ -167,12 +167,12 @@ impl Runner<'_> {
             // Repeated, because a node that fails to leave the cluster stops.
             self.cx.cluster.heal();
             self.tick()?;
-            if self.cx.cluster.is_at_rest() && self.busy_plugin().is_none() {
+            if self.cx.cluster.is_idle() && self.busy_plugin().is_none() {
                 return Ok(());
             }
         }
         let view = self.cx.cluster.view();
-        match (&self.cx.cluster.map().hand_over, self.busy_plugin()) {
+        match (&self.cx.cluster.map().migration, self.busy_plugin()) {
             (Some(state), _) => Err(format!("a migration does not end: {state:?}: {view:?}")),
             (_, Some(name)) => Err(format!("`{name}` is still busy after healing: {view:?}")),
             // The final checks report what placement is waiting for.

@@ -43,7 +43,7 @@ fn run_for(world: &mut World, recorder: &mut Recorder, micros: u64) {
 /// Sends an operation to the leader, and runs until it completes.
 fn execute(world: &mut World, recorder: &mut Recorder, op: Op) {
     let node = world.newest_leader().expect("a leader is elected");
-    let request = Action::Ask {
+    let request = Action::Request {
         client: 1,
         node,
         op,
@@ -57,7 +57,7 @@ fn execute(world: &mut World, recorder: &mut Recorder, op: Op) {
 #[test]
 fn a_write_lost_by_lying_disks_is_detected() {
     let mut setup = Setup::playground(3, 11);
-    setup.disk.lies = 2;
+    setup.disk.volatile_syncs = 2;
     let mut world = World::new(&setup);
     let mut recorder = Recorder::default();
     run_for(&mut world, &mut recorder, 2_000_000);

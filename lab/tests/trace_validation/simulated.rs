@@ -17,7 +17,12 @@ pub fn trace(world: &mut World, events: u64) -> Vec<Event> {
 }
 
 fn collect_events(world: &World, trace: &mut Vec<Event>) {
-    trace.extend(world.fresh_events().iter().map(|fresh| fresh.event.clone()));
+    trace.extend(
+        world
+            .last_step_events()
+            .iter()
+            .map(|fresh| fresh.event.clone()),
+    );
 }
 
 /// The reference machine for a setup. Traces use simulation time, but quiet periods use local time,
@@ -114,7 +119,7 @@ fn quiet_periods_are_respected() {
 fn restart_without_synced_entries_is_rejected() {
     for nodes in [1, 3, 5] {
         let mut setup = Setup::playground(nodes, 11);
-        setup.disk.lies = 2;
+        setup.disk.volatile_syncs = 2;
         let mut world = World::traced(&setup);
         let mut trace = trace(&mut world, 400);
         let node = world.newest_leader().expect("a leader is elected");
@@ -128,14 +133,19 @@ fn restart_without_synced_entries_is_rejected() {
         };
         act(
             &mut world,
-            Action::Ask {
+            Action::Request {
                 client: 1,
                 node,
                 op,
             },
         );
         while !world.is_idle(1) && world.step() {
-            trace.extend(world.fresh_events().iter().map(|fresh| fresh.event.clone()));
+            trace.extend(
+                world
+                    .last_step_events()
+                    .iter()
+                    .map(|fresh| fresh.event.clone()),
+            );
         }
         world
             .act(&Action::Crash(node))

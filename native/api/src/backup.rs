@@ -4,20 +4,20 @@
 //! The node keeps serving meanwhile. At most [`BACKUPS`] run at a time, because each retains
 //! overwritten values until it ends. A client that stops reading is disconnected.
 
+mod consistent_cut;
 mod download;
-mod moment;
 pub mod pins;
 mod schedule;
 
 pub use download::{backup, serve};
-pub use schedule::{BackupSchedule, Backups, keep_schedule};
+pub use schedule::{BackupSchedule, Backups, run_schedule};
 
-use super::group::{Fence, Group};
+use super::group::{GroupHandle, RangeCheck};
 use crate::service::{Context, Operation};
 use bytes::Bytes;
 use raftwerk_channels::inbox;
 use raftwerk_channels::inbox::reply::QueryResult;
-use raftwerk_disk::backup::{Copy, Head, Source};
+use raftwerk_disk::backup::{BackupHeader, BackupSource, StoreBackup};
 use raftwerk_kv::{Keys, Payload, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
@@ -50,26 +50,31 @@ const CHUNK_BYTES: usize = 256 << 10;
 
 static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 
-/// The query for a [`Source`]. A `fresh` read proves that the log holds no further acknowledged write.
-fn source_query(fresh: bool) -> inbox::Query {
+/// The query for a [`BackupSource`]. A `fresh` read proves that the log holds no further acknowledged write.
+fn source_query(fresh: bool) -> inbox::ReadQuery {
     if fresh {
-        inbox::Query::All
+        inbox::ReadQuery::All
     } else {
-        inbox::Query::AllWithLog
+        inbox::ReadQuery::AllWithLog
     }
 }
 
 /// Unpacks the result of [`source_query`].
-fn source_from(result: QueryResult) -> Result<Source, ApiError> {
+fn source_from(result: QueryResult) -> Result<BackupSource, ApiError> {
     match result {
-        QueryResult::All(store) => Ok(Source::new(*store, Unapplied::default())),
-        QueryResult::AllWithLog(Some((store, unapplied))) => Ok(Source::new(*store, unapplied)),
-        _ => Err(ApiError::wrong_result()),
+        QueryResult::All(store) => Ok(BackupSource::new(*store, Unapplied::default())),
+        QueryResult::AllWithLog(Some((store, unapplied))) => {
+            Ok(BackupSource::new(*store, unapplied))
+        }
+        _ => Err(ApiError::unexpected_result()),
     }
 }
 
 /// Applies the uncommitted log tail to the copy, off the async runtime.
-async fn with_uncommitted(mut source: Source, is_main: bool) -> Result<Source, ApiError> {
+async fn with_uncommitted(
+    mut source: BackupSource,
+    is_main: bool,
+) -> Result<BackupSource, ApiError> {
     let applied = background::run(move || source.apply_log(is_main).map(|()| source));
     applied
         .await
@@ -85,11 +90,11 @@ async fn with_uncommitted(mut source: Source, is_main: bool) -> Result<Source, A
 
 /// Copies one group for an etcd snapshot. As in etcd, it works without a leader.
 pub struct Export {
-    pub fence: Fence,
+    pub fence: RangeCheck,
 }
 
 impl Operation for Export {
-    type Reply = Copy;
+    type Reply = StoreBackup;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.group;
@@ -101,7 +106,7 @@ impl Operation for Export {
                 source_query(fresh),
             )
             .await?;
-        group.check_fence(self.fence, &Keys::all())?;
+        group.check_range(self.fence, &Keys::all())?;
         copy(group, source_from(found.result)?, Payload::default()).await
     }
 }
@@ -125,10 +130,14 @@ pub(super) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError
 }
 
 /// Prepares a backup of the keys under `prefix`. Only a full backup includes the users.
-pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
+pub(super) async fn copy(
+    group: &GroupHandle,
+    source: BackupSource,
+    prefix: Payload,
+) -> Result<StoreBackup, ApiError> {
     let settings = group.node.settings();
     let number = group.number();
-    let mut head = head_of(group);
+    let mut head = base_header(group);
     if source.unapplied.last().is_some() {
         head.suspect = group.status().await?.suspect;
     }
@@ -138,9 +147,9 @@ pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Resu
 }
 
 /// The header fields common to all backups of a group.
-fn head_of(group: &Group) -> Head {
+fn base_header(group: &GroupHandle) -> BackupHeader {
     let range = group.range.as_ref().map(|range| range.name.clone());
-    Head {
+    BackupHeader {
         cluster: group.node.cluster.clone(),
         node: group.node.id,
         version: env!("CARGO_PKG_VERSION").to_string(),
@@ -151,18 +160,22 @@ fn head_of(group: &Group) -> Head {
         lead: group.node.settings().revision_lead.unwrap_or(0),
         protected: group.node.settings().access.enabled,
         range: range.unwrap_or_default(),
-        ..Head::default()
+        ..BackupHeader::default()
     }
 }
 
-async fn copy_with(head: Head, store: Store, prefix: Payload) -> Result<Copy, ApiError> {
+async fn copy_with(
+    head: BackupHeader,
+    store: Store,
+    prefix: Payload,
+) -> Result<StoreBackup, ApiError> {
     // A store that is being restored shows no keys, and its backup could overwrite the source file.
     if store.is_importing() {
         return Err(super::txn::rejected(StoreError::Importing));
     }
     let copy = background::run(move || {
         let access = prefix.is_empty().then(|| Settings::of(&store).access);
-        Copy::new(store, prefix, head, users(access.unwrap_or_default()))
+        StoreBackup::new(store, prefix, head, users(access.unwrap_or_default()))
     });
     copy.await.map_err(|_| ApiError::stopping())
 }

@@ -10,11 +10,11 @@ mod scan;
 pub use bodies::{BrowsePage, VersionPage};
 
 use super::forwarding;
-use super::group::{Group, Origin, Served};
-use super::groups::Groups;
-use super::kv::{limit_of, own_path};
+use super::group::{GroupHandle, RequestContext, Served};
+use super::groups::GroupRouter;
+use super::kv::{limit_of, local_read_path};
 use super::query::bytes;
-use super::{ApiCall, HttpResult, encoded_json};
+use super::{HttpCall, HttpResult, encoded_json};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::service::{Context, Operation};
 use axum::body::Body;
@@ -28,7 +28,7 @@ use raftwerk_net::budget::response;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Permissions;
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 use raftwerk_wire::problem::ErrorKind;
 use scan::{Listing, Show};
 use serde::{Deserialize, Serialize};
@@ -45,10 +45,10 @@ const MAX_CONCURRENT_RANGES: usize = 8;
 static PERMITS: Semaphore = Semaphore::const_new(MAX_SCANS);
 
 /// `GET /v1/browse?prefix=&show=&contains=&values=&limit=&next=&read=`.
-pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
-    let path = own_path(&query, "browsing")?;
+    let path = local_read_path(&query, "browsing")?;
     let bad = |message: &str| ApiError::new(ErrorKind::BadParameter, message);
     let contains = query.bytes("contains").unwrap_or_default();
     if contains.len() > MAX_KEY_BYTES {
@@ -86,8 +86,8 @@ struct Search {
 impl Search {
     async fn page(
         &self,
-        group: &Group,
-        origin: Origin<'_>,
+        group: &GroupHandle,
+        origin: RequestContext<'_>,
     ) -> Result<Served<BrowsePage>, ApiError> {
         let keys = group.visible(origin, Keys::prefix(&self.listing.prefix));
         page(
@@ -105,7 +105,7 @@ impl Search {
 
 impl Operation for Search {
     /// The page, and where it was read unless it is merged.
-    type Reply = (BrowsePage, Option<(Arc<Group>, Served<()>)>);
+    type Reply = (BrowsePage, Option<(Arc<GroupHandle>, Served<()>)>);
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.listing.prefix);
@@ -129,7 +129,7 @@ impl Operation for Search {
                 cx.check_parts(&keys, false, &names).await?;
             }
             let (name, page) = part?;
-            merged.join(name, page, self.listing.limit);
+            merged.merge(name, page, self.listing.limit);
         }
         cx.check_parts(&keys, self.path.is_some(), &names).await?;
         Ok((merged, None))
@@ -151,16 +151,16 @@ pub struct Browse {
 
 /// Reads one group's page, forwarding the request if this node has no replica.
 pub async fn page(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     request: Browse,
 ) -> Result<Served<BrowsePage>, ApiError> {
     if !group.has_store() {
         return group
-            .ask_elsewhere(
+            .run_remotely(
                 origin,
                 request.path,
-                &forwarding::Operation::Browse(request),
+                &forwarding::ForwardedOperation::Browse(request),
             )
             .await;
     }
@@ -174,7 +174,7 @@ pub async fn page(
         let mut readable = vec![keys.clone()];
         let mut restricted = false;
         group.node.authorize(origin.caller, |permissions| {
-            restricted = permissions.keys(Right::Read, &keys).is_err();
+            restricted = permissions.keys(PermissionType::Read, &keys).is_err();
             readable = permissions.readable(&keys);
             Ok(())
         })?;
@@ -187,14 +187,17 @@ pub async fn page(
 }
 
 /// `GET /v1/versions?key=&revision=&limit=&whole=&read=`.
-pub async fn versions(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn versions(
+    State(groups): State<Arc<GroupRouter>>,
+    request: Request<Body>,
+) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
-    let path = own_path(&query, "versions")?;
+    let path = local_read_path(&query, "versions")?;
     let key = query.bytes("key").unwrap_or_default();
     // Validating a delete checks only the key.
     let valid = Command::delete(key).validate();
-    valid.map_err(|error| super::kv::limit(&error))?;
+    valid.map_err(|error| super::kv::validation_error(&error))?;
     let versions_request = Versions {
         path,
         key: key.into(),
@@ -235,16 +238,16 @@ impl Operation for Versions {
 
 /// Reads a key's versions, forwarding the request if this node has no replica.
 pub async fn versions_of(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     request: Versions,
 ) -> Result<Served<VersionPage>, ApiError> {
     if !group.has_store() {
         return group
-            .ask_elsewhere(
+            .run_remotely(
                 origin,
                 request.path,
-                &forwarding::Operation::Versions(request),
+                &forwarding::ForwardedOperation::Versions(request),
             )
             .await;
     }
@@ -257,7 +260,7 @@ pub async fn versions_of(
     } = request;
     let size = |page: &VersionPage| bodies::json_bound(&page.items);
     scan_copy(group, origin, path, &Keys::One(key.clone()), size, || {
-        let may_read = |permissions: Permissions| permissions.key(Right::Read, &key);
+        let may_read = |permissions: Permissions| permissions.key(PermissionType::Read, &key);
         group.node.authorize(origin.caller, may_read)?;
         Ok(move |store: &Store| scan::versions(store, &key, from, limit, whole))
     })
@@ -267,8 +270,8 @@ pub async fn versions_of(
 /// Reads from a copy of the store. `prepare` runs once permissions and ranges are at least as new as
 /// the copy, and returns the function that builds the page.
 async fn scan_copy<T, W>(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     path: Option<ReadPath>,
     keys: &Keys,
     size: fn(&T) -> usize,

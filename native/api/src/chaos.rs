@@ -6,14 +6,14 @@
 
 use super::checks::proxy_headers;
 use super::console::Console;
-use super::group::Group;
-use super::{ApiCall, HttpResult, body};
-use crate::limits::{CHAOS_PASSED_ON, JSON_BODY_BYTES};
+use super::group::GroupHandle;
+use super::{HttpCall, HttpResult, body};
+use crate::limits::{CHAOS_FORWARD_TIMEOUT, JSON_BODY_BYTES};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, Request, Response, StatusCode};
 use hyper::body::Bytes;
-use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Problem;
@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 
 /// Injects one fault.
 pub async fn chaos(
-    State(main): State<Arc<Group>>,
+    State(main): State<Arc<GroupHandle>>,
     State(console): State<Arc<Console>>,
     request: Request<Body>,
 ) -> HttpResult {
@@ -33,9 +33,9 @@ pub async fn chaos(
         let message = "fault injection is disabled; start the node with --enable-chaos to allow it";
         return Err(ApiError::new(ErrorKind::ChaosDisabled, message));
     }
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
-    if call.parameters()?.widens("everywhere")? {
+    if call.parameters()?.strict_flag("everywhere")? {
         inject_everywhere(&main, &fault, &call).await?;
     } else {
         inject_locally(&main, &fault)?;
@@ -45,7 +45,7 @@ pub async fn chaos(
     Ok(response)
 }
 
-fn inject_locally(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
+fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
     let me = main.node.id;
     let links = &main.node.peers.links;
     match fault {
@@ -79,7 +79,7 @@ fn inject_locally(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
         Chaos::Heal {} => links.cut(BTreeSet::clear),
         Chaos::TimeOut { node } => {
             check_is_this_node(main, *node)?;
-            main.local().inbox.urgent(Urgent::TimeOut);
+            main.local().inbox.push_event(PriorityEvent::TimeOut);
         }
         Chaos::Crash { .. } | Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
             let message = "only `raftwerk play` can inject process faults";
@@ -90,7 +90,11 @@ fn inject_locally(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
 }
 
 /// Injects a fault into all nodes that it concerns.
-async fn inject_everywhere(main: &Group, fault: &Chaos, call: &ApiCall) -> Result<(), ApiError> {
+async fn inject_everywhere(
+    main: &GroupHandle,
+    fault: &Chaos,
+    call: &HttpCall,
+) -> Result<(), ApiError> {
     let only = match fault {
         Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
             check_nodes_exist(main, &[*from, *to])?;
@@ -134,7 +138,7 @@ async fn inject_everywhere(main: &Group, fault: &Chaos, call: &ApiCall) -> Resul
 }
 
 /// Only the sender can cut a link.
-fn check_link(main: &Group, from: u64, to: u64) -> Result<(), ApiError> {
+fn check_link(main: &GroupHandle, from: u64, to: u64) -> Result<(), ApiError> {
     check_nodes_exist(main, &[from, to])?;
     if from == to {
         let message = "a node has no link to itself. Nothing was done";
@@ -143,7 +147,7 @@ fn check_link(main: &Group, from: u64, to: u64) -> Result<(), ApiError> {
     check_is_this_node(main, from)
 }
 
-fn check_is_this_node(main: &Group, node: u64) -> Result<(), ApiError> {
+fn check_is_this_node(main: &GroupHandle, node: u64) -> Result<(), ApiError> {
     let me = main.node.id;
     if node == me {
         return Ok(());
@@ -155,7 +159,7 @@ fn check_is_this_node(main: &Group, node: u64) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorKind::WrongNode, message))
 }
 
-fn check_nodes_exist(main: &Group, ids: &[u64]) -> Result<(), ApiError> {
+fn check_nodes_exist(main: &GroupHandle, ids: &[u64]) -> Result<(), ApiError> {
     match ids.iter().find(|id| main.node.url(**id).is_none()) {
         Some(id) => Err(ApiError::new(
             ErrorKind::UnknownNode,
@@ -175,8 +179,8 @@ async fn forward_fault(
 ) -> Option<String> {
     let url = format!("{url}/v1/chaos");
     let limits = Limits {
-        connect: CHAOS_PASSED_ON,
-        total: CHAOS_PASSED_ON,
+        connect: CHAOS_FORWARD_TIMEOUT,
+        total: CHAOS_FORWARD_TIMEOUT,
         ..Limits::default()
     };
     let response = client

@@ -6,9 +6,9 @@
 //! A node that has not yet learned that authentication is enabled admits everybody, so reads are checked
 //! afterwards and the leader rejects anonymous writes.
 
-use super::group::{Group, Origin};
+use super::group::{GroupHandle, RequestContext};
 use super::local_node::LocalNode;
-use crate::login::{Credentials, Logins, supervisor};
+use crate::login::{Authenticator, Credentials, supervisor};
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
@@ -28,33 +28,37 @@ const DIAGNOSTIC_WAIT: Duration = Duration::from_millis(250);
 
 /// Whom a route or a method admits.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Need {
-    Anybody,
+pub(super) enum RequiredAccess {
+    Public,
     /// Its handler checks the keys.
     User,
     Root,
 }
 
-fn need(path: &str, remote: Option<&Remote>) -> Need {
+fn need(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     let Some(route) = path.strip_prefix("/v1/") else {
         // The page holds no secret, but a browser asks for a password only here, not for its stream.
         let is_page = matches!(path, "/" | "/index.html");
-        return if is_page { Need::User } else { Need::Anybody };
+        return if is_page {
+            RequiredAccess::User
+        } else {
+            RequiredAccess::Public
+        };
     };
     match route.split_once('/').unwrap_or((route, "")) {
         // `connection` keeps all but nodes away from `peer`.
-        ("tokens" | "openapi.json" | "peer", "") => Need::Anybody,
+        ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
         // Nodes find each other by it, and new ones get their ids. `figures` checks its caller itself.
         ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
-            Need::Anybody
+            RequiredAccess::Public
         }
-        ("cluster" | "browse" | "versions", "") => Need::User,
-        ("kv" | "txn" | "watch" | "leases" | "sessions", _) => Need::User,
-        _ => Need::Root,
+        ("cluster" | "browse" | "versions", "") => RequiredAccess::User,
+        ("kv" | "txn" | "watch" | "leases" | "sessions", _) => RequiredAccess::User,
+        _ => RequiredAccess::Root,
     }
 }
 
-/// A request extension: see [`Origin::unconfirmed`](crate::group::Origin::unconfirmed).
+/// A request extension: see [`RequestContext::unconfirmed_settings`](crate::group::RequestContext::unconfirmed_settings).
 #[derive(Clone, Copy)]
 pub(super) struct Unconfirmed(pub u64);
 
@@ -109,16 +113,16 @@ pub(super) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
 /// Finds out who has sent a request.
 pub(super) struct Users {
     node: Arc<LocalNode>,
-    main: Arc<Group>,
-    pub logins: Logins,
+    main: Arc<GroupHandle>,
+    pub logins: Authenticator,
 }
 
 impl Users {
-    pub fn new(main: &Arc<Group>, token_seconds: Option<u64>) -> Users {
+    pub fn new(main: &Arc<GroupHandle>, token_seconds: Option<u64>) -> Users {
         Users {
             node: Arc::clone(&main.node),
             main: Arc::clone(main),
-            logins: Logins::new(token_seconds),
+            logins: Authenticator::new(token_seconds),
         }
     }
 
@@ -130,14 +134,20 @@ impl Users {
         from: Option<IpAddr>,
     ) -> Result<String, AccessError> {
         let caller = self
-            .identify(Credentials::Password(user, password, from), Need::User)
+            .identify(
+                Credentials::Password(user, password, from),
+                RequiredAccess::User,
+            )
             .await?;
         self.logins.token(&self.node.settings().access, &caller)
     }
 
     /// Checks a request, adds its [`Caller`] as an extension, and replaces its credentials by a token:
     /// a certificate cannot be passed on, and a password should not.
-    pub(super) async fn admit(&self, request: Request<Body>) -> Result<Request<Body>, ApiError> {
+    pub(super) async fn authenticate(
+        &self,
+        request: Request<Body>,
+    ) -> Result<Request<Body>, ApiError> {
         let (mut request, body) = request.into_parts();
         let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
         let need = need(request.uri.path(), remote);
@@ -149,9 +159,9 @@ impl Users {
         {
             request.extensions.insert(caller);
             request.extensions.insert(Unconfirmed(revision));
-        } else if need != Need::Anybody {
+        } else if need != RequiredAccess::Public {
             match settings_path(&request) {
-                Some(path) => self.main.read_settings(Origin::NODE, path).await?,
+                Some(path) => self.main.read_settings(RequestContext::NODE, path).await?,
                 None => self.refresh_if_reachable(&request).await?,
             }
             let shown = credentials(request.uri.path(), &request.headers, remote);
@@ -165,7 +175,7 @@ impl Users {
                 return Ok(Request::from_parts(request, body));
             }
             let caller = self.identify(shown.clone(), need).await?;
-            if let Ok(token) = Logins::relay_token(&settings.access, &caller, &shown) {
+            if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &shown) {
                 let token = HeaderValue::try_from(token).expect("a token is plain text");
                 request.headers.insert(header::AUTHORIZATION, token);
             }
@@ -178,7 +188,11 @@ impl Users {
     async fn refresh_if_reachable(&self, request: &Parts) -> Result<(), ApiError> {
         let has_leader = self.main.leader.borrow().leader.is_some();
         if has_leader && !has_parameter(request, "read=stale") {
-            let _ = timeout(DIAGNOSTIC_WAIT, self.main.sync_settings(Origin::NODE)).await;
+            let _ = timeout(
+                DIAGNOSTIC_WAIT,
+                self.main.sync_settings(RequestContext::NODE),
+            )
+            .await;
         }
         self.main.refresh_settings(false).await
     }
@@ -200,13 +214,13 @@ impl Users {
     pub(super) async fn identify(
         &self,
         shown: Credentials,
-        need: Need,
+        need: RequiredAccess,
     ) -> Result<Caller, AccessError> {
         let caller = self
             .logins
             .identify(&self.node.settings().access, shown)
             .await?;
-        if need == Need::Root {
+        if need == RequiredAccess::Root {
             self.node
                 .authorize(&caller, |permissions| permissions.root())?;
         }

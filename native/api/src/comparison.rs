@@ -4,17 +4,17 @@
 
 mod results;
 
-pub use results::{OwnDivergences, own_problem, problems};
+pub use results::{LocalDivergences, local_problem, problems};
 
-use crate::forwarding::{Forwarder, Operation};
-use crate::group::{Group, Origin};
-use crate::groups::Groups;
+use crate::forwarding::{ForwardedOperation, Forwarder};
+use crate::group::{GroupHandle, RequestContext};
+use crate::groups::GroupRouter;
 use crate::health::local_groups;
 use crate::local_node::LocalNode;
 use crate::members::transfer_leadership;
 use crate::ranges::Ranges;
 use futures_util::future::join_all;
-use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_core::NodeId;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
@@ -74,7 +74,7 @@ pub struct Digest {
 }
 
 /// Serves a [`DigestRequest`].
-pub async fn digest(main: &Group, request: DigestRequest) -> Result<Digest, ApiError> {
+pub async fn digest(main: &GroupHandle, request: DigestRequest) -> Result<Digest, ApiError> {
     let unavailable = || {
         let detail = "this node has no such replica, or it is not at the requested log index";
         ApiError::new(ErrorKind::NotReady, detail)
@@ -91,7 +91,7 @@ pub async fn digest(main: &Group, request: DigestRequest) -> Result<Digest, ApiE
     };
     let (reply, captured) = oneshot::channel();
     let inbox = inbox.ok_or_else(unavailable)?;
-    inbox.urgent(Urgent::StoreAt(request.index, reply));
+    inbox.push_event(PriorityEvent::StoreAt(request.index, reply));
     let Ok(Ok(store)) = timeout(CAPTURE_TIMEOUT, captured).await else {
         return Err(unavailable());
     };
@@ -108,11 +108,11 @@ pub async fn digest(main: &Group, request: DigestRequest) -> Result<Digest, ApiE
 }
 
 /// Compares replicas periodically, and moves leadership away from diverged ones. Never returns.
-pub async fn run(groups: &Groups, ranges: &Ranges) {
+pub async fn run(groups: &GroupRouter, ranges: &Ranges) {
     tokio::join!(compare_periodically(groups), step_down(groups, ranges));
 }
 
-async fn compare_periodically(groups: &Groups) {
+async fn compare_periodically(groups: &GroupRouter) {
     let main = &*groups.main;
     let node = &*groups.node;
     let mut misses = Misses::default();
@@ -127,7 +127,7 @@ async fn compare_periodically(groups: &Groups) {
         };
         let mut findings = Vec::new();
         for group in local_groups(groups) {
-            if group.local().inbox.progress().leads() {
+            if group.local().inbox.progress().is_leader() {
                 findings.extend(round.compare(&group).await);
             }
         }
@@ -149,7 +149,7 @@ fn pause(hashing_time: Duration, is_reported: bool) -> Duration {
 }
 
 /// A diverged leader would serve wrong reads to every node's clients, and spread its data in snapshots.
-async fn step_down(groups: &Groups, ranges: &Ranges) {
+async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
     let node = &*groups.node;
     loop {
         sleep(STEP_DOWN_INTERVAL).await;
@@ -161,11 +161,15 @@ async fn step_down(groups: &Groups, ranges: &Ranges) {
             else {
                 continue;
             };
-            if !diverged_ids.contains(&group.local().id) || !group.local().inbox.progress().leads()
+            if !diverged_ids.contains(&group.local().id)
+                || !group.local().inbox.progress().is_leader()
             {
                 continue;
             }
-            let members = group.ask(Urgent::Members).await.unwrap_or_default();
+            let members = group
+                .query_event_loop(PriorityEvent::Members)
+                .await
+                .unwrap_or_default();
             let host = |id| node.peers.groups.node_of(group.number(), NodeId(id));
             let successor = members
                 .iter()
@@ -177,8 +181,12 @@ async fn step_down(groups: &Groups, ranges: &Ranges) {
             };
             let transferred = match group.range {
                 // This also updates the map, because placement would move the leadership back.
-                Some(_) => ranges.transfer(&group, Origin::NODE, Some(to)).await,
-                None => transfer_leadership(&group, Origin::NODE, Some(to)).await,
+                Some(_) => {
+                    ranges
+                        .transfer(&group, RequestContext::NODE, Some(to))
+                        .await
+                }
+                None => transfer_leadership(&group, RequestContext::NODE, Some(to)).await,
             };
             if let Err(err) = transferred {
                 let detail = &err.problem().detail;
@@ -192,7 +200,7 @@ async fn step_down(groups: &Groups, ranges: &Ranges) {
 
 /// One comparison of every group that this node leads.
 struct Round<'a> {
-    main: &'a Group,
+    main: &'a GroupHandle,
     forwarder: Forwarder,
     hashing_time: Duration,
     /// The group and node of each replica that did not return a digest.
@@ -201,10 +209,13 @@ struct Round<'a> {
 
 impl Round<'_> {
     /// Returns the problems that could not be recorded in the settings.
-    async fn compare(&mut self, group: &Group) -> Vec<HealthProblem> {
+    async fn compare(&mut self, group: &GroupHandle) -> Vec<HealthProblem> {
         let node = &*self.main.node;
         let number = group.number();
-        let members = group.ask(Urgent::Members).await.unwrap_or_default();
+        let members = group
+            .query_event_loop(PriorityEvent::Members)
+            .await
+            .unwrap_or_default();
         let digests = match &members[..] {
             [] => return Vec::new(),
             // The only replica is its own majority, whatever its digest is.
@@ -239,7 +250,11 @@ impl Round<'_> {
 
     /// Collects the replicas' digests at one log index. Returns the attempt with the most
     /// responses.
-    async fn collect(&mut self, group: &Group, members: &[GroupMember]) -> BTreeMap<u64, u64> {
+    async fn collect(
+        &mut self,
+        group: &GroupHandle,
+        members: &[GroupMember],
+    ) -> BTreeMap<u64, u64> {
         let main = self.main;
         let number = group.number();
         let node = &*main.node;
@@ -254,7 +269,7 @@ impl Round<'_> {
         }));
         let mut best = BTreeMap::new();
         for lead_time in LEAD_TIMES {
-            if replicas.len() < 2 || best.len() == replicas.len() || !progress.leads() {
+            if replicas.len() < 2 || best.len() == replicas.len() || !progress.is_leader() {
                 break;
             }
             let before = progress.commit();
@@ -270,8 +285,9 @@ impl Round<'_> {
                     index,
                 };
                 let remote = (host != node.id).then(|| {
-                    let envelope = main.envelope(Origin::NODE, Operation::Digest(request));
-                    self.forwarder.ask(host, envelope)
+                    let envelope =
+                        main.envelope(RequestContext::NODE, ForwardedOperation::Digest(request));
+                    self.forwarder.send_to_node(host, envelope)
                 });
                 async move {
                     let response = match remote {
@@ -292,7 +308,7 @@ impl Round<'_> {
                 );
             }
         }
-        if replicas.len() > 1 && progress.leads() {
+        if replicas.len() > 1 && progress.is_leader() {
             let missed = replicas.iter().filter(|(id, _)| !best.contains_key(id));
             self.missed.extend(missed.map(|(_, host)| (number, *host)));
         }

@@ -1,6 +1,6 @@
 //! The HTTP/2 channels over which watches, backups and etcd calls are proxied, one per peer.
 
-use crate::limits::{CONNECT, PROXY_WINDOW_BYTES};
+use crate::limits::{CONNECT_TIMEOUT, PROXY_WINDOW_BYTES};
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ impl ConnectionPool {
 
     /// The channel to `node`. Opening a new one also closes those to nodes that are no longer
     /// known.
-    pub fn to(&self, node: u64, is_known: impl Fn(u64) -> bool) -> Arc<Channel> {
+    pub fn channel(&self, node: u64, is_known: impl Fn(u64) -> bool) -> Arc<Channel> {
         let mut channels = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(&node) {
             return Arc::clone(channel);
@@ -30,8 +30,8 @@ impl ConnectionPool {
         channels.retain(|other, _| is_known(*other));
         let options = ChannelOptions {
             limits: Limits {
-                connect: CONNECT,
-                total: CONNECT,
+                connect: CONNECT_TIMEOUT,
+                total: CONNECT_TIMEOUT,
                 ..Limits::default()
             },
             window_bytes: PROXY_WINDOW_BYTES,

@@ -2,13 +2,13 @@
 
 use super::ApiOptions;
 use crate::checks::proxy_headers;
-use crate::group::Group;
-use crate::limits::{COLLECTED_BYTES, CONNECT};
+use crate::group::GroupHandle;
+use crate::limits::{COLLECTED_BYTES, CONNECT_TIMEOUT};
 use axum::http::{HeaderMap, Method, header};
 use futures_util::future::join_all;
 use raftwerk_net::background;
 use raftwerk_net::client::Limits;
-use raftwerk_net::open_files::Shares;
+use raftwerk_net::open_files::SocketLimits;
 use raftwerk_node::access::Caller;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,13 +26,13 @@ impl Console {
     pub fn new(options: &ApiOptions) -> Console {
         Console {
             chaos: options.enable_chaos,
-            relays: Arc::new(Semaphore::new(Shares::now().relays)),
+            relays: Arc::new(Semaphore::new(SocketLimits::current().relays)),
         }
     }
 }
 
 /// The headers that identify the caller of an admitted request to another node.
-pub fn credentials(group: &Group, caller: &Caller, request: &HeaderMap) -> HeaderMap {
+pub fn credentials(group: &GroupHandle, caller: &Caller, request: &HeaderMap) -> HeaderMap {
     match caller {
         Caller::Anonymous => HeaderMap::new(),
         Caller::User(..) => proxy_headers(request),
@@ -47,7 +47,7 @@ pub fn credentials(group: &Group, caller: &Caller, request: &HeaderMap) -> Heade
 /// Fetches `target` from all `nodes` concurrently, and decodes each response as soon as it arrives.
 /// A node that fails or exceeds `timeout` yields `None`.
 pub async fn collect<T: Send + 'static>(
-    main: &Group,
+    main: &GroupHandle,
     credentials: &HeaderMap,
     nodes: &[u64],
     target: &str,
@@ -55,7 +55,7 @@ pub async fn collect<T: Send + 'static>(
     decode: fn(&[u8]) -> Option<T>,
 ) -> Vec<Option<T>> {
     let limits = Limits {
-        connect: CONNECT,
+        connect: CONNECT_TIMEOUT,
         total: timeout,
         body: COLLECTED_BYTES,
     };

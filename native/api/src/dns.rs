@@ -36,7 +36,7 @@ use raftwerk_kv::Store;
 pub const DOMAIN: &str = "raftwerk.internal";
 
 /// The data that the DNS server reads from a node. Methods return `None` if it is unavailable.
-pub(crate) trait Source: Send + Sync + 'static {
+pub(crate) trait DnsSource: Send + Sync + 'static {
     /// A copy of the local store, which may be stale.
     fn local_store(&self) -> impl Future<Output = Option<Store>> + Send;
     /// The URLs of all members.

@@ -2,7 +2,7 @@
 //! serves any request.
 //!
 //! `methods` lists the supported methods. The messages are generated from `native/api/proto`. Every
-//! method reaches the store through [`Call`].
+//! method reaches the store through [`EtcdCall`].
 
 mod auth;
 mod cluster;
@@ -32,26 +32,26 @@ pub mod proto {
     include!("../proto/generated/proto.rs");
 }
 
-pub(super) use profile::{Profile, keep_member_list};
+pub(super) use profile::{Profile, maintain_member_list};
 
 use super::checks::Users;
-use super::group::{Group, Origin};
-use super::groups::{Groups, Scope};
+use super::group::{GroupHandle, RequestContext};
+use super::groups::{GroupRouter, Scope};
 use super::service::{
-    ChangeSettings, Client, CopyStore, Get, LargeWrite, Operation, ReadTransaction, Scan,
+    ChangeSettings, CopyStore, Get, LargeWrite, Operation, ReadTransaction, Requester, Scan,
     Subscribe, Subscription, Write, read_keys,
 };
 use super::{ApiOptions, NodeInfo};
-use crate::limits::{LEADERLESS, LOCK_CALLS};
+use crate::limits::{LEADERLESS_TIMEOUT, LOCK_CALLS};
 use crate::login::Credentials;
 use errors::RequestError;
 use proto::etcdserverpb as pb;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
-    Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Store, Transaction,
-    Watch, keys_of,
+    Command, CommandResult, Compacted, Detail, Keys, Limits, Range, RangeResult, Store,
+    Transaction, Watch, keys_of,
 };
-use raftwerk_net::grpc::{Head, Messages, Responses, Status};
+use raftwerk_net::grpc::{CallHeaders, Messages, Responses, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
@@ -71,7 +71,7 @@ const VERSION: &str = "3.5.24";
 
 /// State shared by all etcd API calls.
 pub(super) struct Etcd {
-    groups: Arc<Groups>,
+    groups: Arc<GroupRouter>,
     users: Arc<Users>,
     /// The cluster ID, folded to etcd's 64 bits.
     cluster_id: u64,
@@ -81,7 +81,7 @@ pub(super) struct Etcd {
     range_ports: Vec<(u16, String)>,
     /// The maximum concurrent calls per gRPC connection. As in etcd, the gateway counts as one
     /// connection.
-    pub most_streams: usize,
+    pub max_streams: usize,
     gateway_streams: Arc<Semaphore>,
     /// Request size limits. A whole request may be no larger than the largest value.
     pub limits: Limits,
@@ -92,7 +92,7 @@ pub(super) struct Etcd {
 
 impl Etcd {
     pub fn new(
-        groups: Arc<Groups>,
+        groups: Arc<GroupRouter>,
         users: Arc<Users>,
         options: &ApiOptions,
         info: &NodeInfo,
@@ -106,7 +106,7 @@ impl Etcd {
             cluster_id: (info.cluster.0 ^ (info.cluster.0 >> 64)) as u64,
             version: options.etcd_version.clone().unwrap_or(VERSION.into()),
             range_ports: options.etcd_range.clone(),
-            most_streams,
+            max_streams: most_streams,
             limits: options.bounds.request_limits(),
             gateway_streams: Arc::new(Semaphore::new(most_streams)),
             lock_calls: Arc::new(Semaphore::new(LOCK_CALLS as usize)),
@@ -116,7 +116,7 @@ impl Etcd {
 
     /// Gives lock calls that shutdown has cancelled a moment to remove their keys.
     pub(crate) async fn finish_lock_cleanups(&self) {
-        let _ = timeout(LEADERLESS, self.lock_calls.acquire_many(LOCK_CALLS)).await;
+        let _ = timeout(LEADERLESS_TIMEOUT, self.lock_calls.acquire_many(LOCK_CALLS)).await;
     }
 }
 
@@ -129,35 +129,35 @@ pub fn method_paths() -> impl Iterator<Item = &'static str> {
 /// Starts a gRPC call, and returns its response stream.
 pub(super) fn call(
     etcd: Arc<Etcd>,
-    head: Head,
+    head: CallHeaders,
     remote: &Arc<Remote>,
     requests: Messages,
 ) -> Responses {
-    let call = Call::new(etcd, head, Some(Arc::clone(remote)));
+    let call = EtcdCall::new(etcd, head, Some(Arc::clone(remote)));
     methods::run(call.at_port(remote.port), requests)
 }
 
 /// The context of one etcd API call.
 #[derive(Clone)]
-struct Call {
+struct EtcdCall {
     etcd: Arc<Etcd>,
     /// The group that the call sees as the whole store.
-    group: Arc<Group>,
-    head: Head,
+    group: Arc<GroupHandle>,
+    head: CallHeaders,
     /// The connection, whose client certificate may name a user.
     remote: Option<Arc<Remote>>,
     /// The call came through the JSON gateway, where etcd ignores the certificate's name.
     is_json: bool,
     caller: Caller,
-    /// See [`Origin::unconfirmed`].
+    /// See [`RequestContext::unconfirmed_settings`].
     unconfirmed: Option<u64>,
     /// The listener's port, if `--etcd-range` selected the range.
     range_port: Option<u16>,
 }
 
-impl Call {
-    fn new(etcd: Arc<Etcd>, head: Head, remote: Option<Arc<Remote>>) -> Call {
-        Call {
+impl EtcdCall {
+    fn new(etcd: Arc<Etcd>, head: CallHeaders, remote: Option<Arc<Remote>>) -> EtcdCall {
+        EtcdCall {
             group: Arc::clone(&etcd.groups.main),
             etcd,
             head,
@@ -194,10 +194,10 @@ impl Call {
     }
 
     /// Whether this node reports itself as a learner, which tells tools that it awaits their promotion.
-    fn at_learner(&self) -> bool {
+    fn reports_as_learner(&self) -> bool {
         !self.names_range()
             && self.group.local().inbox.progress().is_learner()
-            && !self.group.node.scales
+            && !self.group.node.autoscales
             && !self
                 .group
                 .node
@@ -221,7 +221,7 @@ impl Call {
     }
 
     /// Executes a command. A rejection by the store is an error.
-    async fn write(&self, command: Command) -> Result<Answer, RequestError> {
+    async fn write(&self, command: Command) -> Result<CommandResult, RequestError> {
         command
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
@@ -230,8 +230,8 @@ impl Call {
             Some(large) => self.submit(&large).await?.map_err(Status::from)?,
             None => self.submit(&write).await?,
         };
-        match applied.answer {
-            Answer::Refused(error) => Err(RequestError::Refused(error)),
+        match applied.result {
+            CommandResult::Rejected(error) => Err(RequestError::Rejected(error)),
             answer => Ok(answer),
         }
     }
@@ -294,8 +294,12 @@ impl Call {
     }
 
     /// Executes a transaction. A read-only one bypasses the log.
-    async fn transact(&self, transaction: Transaction, fresh: bool) -> Result<Answer, Status> {
-        if !transaction.only_reads() {
+    async fn transact(
+        &self,
+        transaction: Transaction,
+        fresh: bool,
+    ) -> Result<CommandResult, Status> {
+        if !transaction.is_read_only() {
             return Ok(self.write(Command::Transaction(transaction)).await?);
         }
         transaction
@@ -307,7 +311,7 @@ impl Call {
             .submit(&ReadTransaction { scan, transaction })
             .await??
         {
-            Answer::Refused(error) => Err(errors::rejected(error)),
+            CommandResult::Rejected(error) => Err(errors::rejected(error)),
             answer => Ok(answer),
         }
     }
@@ -348,24 +352,24 @@ impl Call {
         error.into()
     }
 
-    /// [`Call::error`] as a gRPC status.
+    /// [`EtcdCall::error`] as a gRPC status.
     fn status(&self, error: ApiError) -> Status {
         self.error(error).into()
     }
 }
 
-impl Client for Call {
-    fn origin(&self) -> Origin<'_> {
-        Origin {
+impl Requester for EtcdCall {
+    fn origin(&self) -> RequestContext<'_> {
+        RequestContext {
             caller: &self.caller,
-            unconfirmed: self.unconfirmed,
+            unconfirmed_settings: self.unconfirmed,
             deadline: self.head.deadline,
             retry_window: if self.head.needs_leader {
                 RetryWindow::WithLeader
             } else {
                 RetryWindow::Election
             },
-            ..Origin::NODE
+            ..RequestContext::NODE
         }
     }
 

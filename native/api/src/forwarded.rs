@@ -1,11 +1,13 @@
 //! Serves the requests that other nodes forward. They take the same path as local requests, except that
 //! they are never forwarded again.
 
-use super::backup::pins::take_step;
-use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
-use super::group::{Group, Origin, Served};
-use super::groups::Groups;
-use super::ranges::{middle, usage};
+use super::backup::pins::execute_step;
+use super::forwarding::{
+    self, ForwardedHead, ForwardedOperation, ForwardedRequest, ForwardedResponse,
+};
+use super::group::{GroupHandle, RequestContext, Served};
+use super::groups::GroupRouter;
+use super::ranges::{midpoint, usage};
 use super::{Api, browse, comparison, maintenance, members, older_versions};
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
 use crate::service::Lookup;
@@ -13,9 +15,9 @@ use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::call::Lane;
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, KeyValue, Lease, OperationAnswer, Range, RangeResult, Request};
+use raftwerk_kv::{CommandResult, KeyValue, Lease, OperationResult, Range, RangeResult, Request};
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::{BUDGET_SMALL, FORWARDED_REQUESTS};
 use raftwerk_net::problem::ApiError;
@@ -47,18 +49,18 @@ pub(super) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
             .buffer_unordered(FORWARDED_REQUESTS as usize)
             .right_stream()
     };
-    let replies = replies.chain(stream::iter([Reply::default()]));
+    let replies = replies.chain(stream::iter([ForwardedResponse::default()]));
     let mut batches = pin!(replies.ready_chunks(FORWARDED_BATCH));
     loop {
         forwarding::write(&mut writer, &forwarding::encode(batches.next().await?)).await?;
     }
 }
 
-async fn reply(groups: &Groups, request: ForwardedRequest) -> Reply {
+async fn reply(groups: &GroupRouter, request: ForwardedRequest) -> ForwardedResponse {
     let id = request.id;
     let error = match execute(groups, request).await {
-        Ok(reply) if reply.answer.len() < FORWARDED_REPLY_BYTES / 2 => {
-            return Reply { id, ..reply };
+        Ok(reply) if reply.result.len() < FORWARDED_REPLY_BYTES / 2 => {
+            return ForwardedResponse { id, ..reply };
         }
         Ok(_) => too_large(),
         Err(error) if error.kind() == ErrorKind::StaleSettings => {
@@ -66,35 +68,38 @@ async fn reply(groups: &Groups, request: ForwardedRequest) -> Reply {
         }
         Err(error) => error,
     };
-    Reply {
+    ForwardedResponse {
         id,
         problem: Some(error.json()),
-        ..Reply::default()
+        ..ForwardedResponse::default()
     }
 }
 
-async fn execute(groups: &Groups, request: ForwardedRequest) -> Result<Reply, ApiError> {
+async fn execute(
+    groups: &GroupRouter,
+    request: ForwardedRequest,
+) -> Result<ForwardedResponse, ApiError> {
     let group = match request.group {
         0 => groups.main.clone(),
         number => groups
             .with_replica(number)
             .ok_or_else(ApiError::not_leader)?,
     };
-    let origin = Origin {
+    let origin = RequestContext {
         forwarded: true,
-        unconfirmed: request.settings,
+        unconfirmed_settings: request.settings,
         skips_confirmation: true,
-        ..Origin::NODE
+        ..RequestContext::NODE
     };
     if !request.head.is_empty() {
         let (reply, part) =
             response::scope(Box::pin(perform(&groups.main, &group, origin, request))).await;
-        let mut reply = Reply {
+        let mut reply = ForwardedResponse {
             performed: true,
             ..reply?
         };
         if part.is_counted() {
-            reply.answer = part.hold(reply.answer);
+            reply.result = part.attach_to(reply.result);
         }
         return Ok(reply);
     }
@@ -114,14 +119,14 @@ async fn execute(groups: &Groups, request: ForwardedRequest) -> Result<Reply, Ap
 
 /// Returns a lease's TTL. Only release d4c2f89d sets `renew`, after checking permissions itself.
 async fn time_to_live(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     lease: i64,
     renew: bool,
-) -> Result<Reply, ApiError> {
+) -> Result<ForwardedResponse, ApiError> {
     let found = if renew {
         let found = group
-            .read(origin, Some(ReadPath::Leader), &Query::KeepAlive(lease))
+            .read(origin, Some(ReadPath::Leader), &ReadQuery::KeepAlive(lease))
             .await?;
         found.typed::<Option<Lease>>().map(|lease| {
             lease.map_or((None, false), |lease| {
@@ -130,22 +135,22 @@ async fn time_to_live(
         })
     } else {
         Lookup::time_to_live(lease)
-            .at(group, origin)
+            .run_in(group, origin)
             .await?
             .map(|ttl| (ttl.seconds, ttl.has_copies))
     };
     let (seconds, has_copies) = found.result;
-    Ok(Reply {
+    Ok(ForwardedResponse {
         seconds,
         has_copies,
         ..found.reply(Vec::new())
     })
 }
 
-pub(super) fn head_of<O: DeserializeOwned>(
-    main: &Group,
+pub(super) fn decode_head<O: DeserializeOwned>(
+    main: &GroupHandle,
     request: &ForwardedRequest,
-) -> Result<Head<O>, ApiError> {
+) -> Result<ForwardedHead<O>, ApiError> {
     serde_json::from_slice(&request.head).map_err(|err| {
         let node = main.node.id;
         let message =
@@ -155,26 +160,29 @@ pub(super) fn head_of<O: DeserializeOwned>(
 }
 
 /// Waits until the local settings are as new as the sender's, in which users may have changed.
-pub(super) async fn catch_up(main: &Group, sender_revision: Option<u64>) -> Result<(), ApiError> {
+pub(super) async fn catch_up(
+    main: &GroupHandle,
+    sender_revision: Option<u64>,
+) -> Result<(), ApiError> {
     let is_behind = match sender_revision {
         Some(revision) => revision > main.node.settings().revision,
-        None => main.node.local_settings.may_need_users(),
+        None => main.node.local_settings.may_require_auth(),
     };
     main.refresh_settings(is_behind).await
 }
 
 /// Executes an operation with the same checks as for a local client.
 async fn perform(
-    main: &Group,
-    group: &Group,
-    origin: Origin<'_>,
+    main: &GroupHandle,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     request: ForwardedRequest,
-) -> Result<Reply, ApiError> {
-    let head = head_of(main, &request)?;
+) -> Result<ForwardedResponse, ApiError> {
+    let head = decode_head(main, &request)?;
     catch_up(main, head.settings).await?;
-    let origin = Origin {
+    let origin = RequestContext {
         caller: &head.caller,
-        names_range: head.names_range,
+        has_explicit_range: head.names_range,
         ticket: head.ticket.as_ref(),
         ..origin
     };
@@ -183,58 +191,72 @@ async fn perform(
             .authorize(origin.caller, |permissions| permissions.root())
     };
     match head.operation {
-        Operation::Write { paged } => write(group, origin, &request.payload, paged).await,
-        Operation::Range { path, range, large } => read(group, origin, path, range, large).await,
-        Operation::KeepAlive(id) => {
-            lease(group, origin, Some(ReadPath::Leader), Query::KeepAlive(id)).await
+        ForwardedOperation::Write { paged } => write(group, origin, &request.payload, paged).await,
+        ForwardedOperation::Range { path, range, large } => {
+            read(group, origin, path, range, large).await
         }
-        Operation::LeaseToChange(id) => {
+        ForwardedOperation::KeepAlive(id) => {
             lease(
                 group,
                 origin,
                 Some(ReadPath::Leader),
-                Query::LeaseToChange(id),
+                ReadQuery::KeepAlive(id),
             )
             .await
         }
-        Operation::StaleLease(id) => lease(group, origin, None, Query::LeaseToChange(id)).await,
-        Operation::Lease(id) => lease_with_keys(group, origin, id).await,
-        Operation::LeasesAfter(after) => json(Lookup::leases(after).at(group, origin).await?).await,
-        Operation::Browse(query) => json(browse::page(group, origin, query).await?).await,
-        Operation::Versions(query) => json(browse::versions_of(group, origin, query).await?).await,
-        Operation::Change(requested) => {
+        ForwardedOperation::LeaseToChange(id) => {
+            lease(
+                group,
+                origin,
+                Some(ReadPath::Leader),
+                ReadQuery::LeaseToChange(id),
+            )
+            .await
+        }
+        ForwardedOperation::StaleLease(id) => {
+            lease(group, origin, None, ReadQuery::LeaseToChange(id)).await
+        }
+        ForwardedOperation::Lease(id) => lease_with_keys(group, origin, id).await,
+        ForwardedOperation::LeasesAfter(after) => {
+            json(Lookup::leases(after).run_in(group, origin).await?).await
+        }
+        ForwardedOperation::Browse(query) => json(browse::page(group, origin, query).await?).await,
+        ForwardedOperation::Versions(query) => {
+            json(browse::versions_of(group, origin, query).await?).await
+        }
+        ForwardedOperation::Change(requested) => {
             check_root()?;
             json(members::make_change(main, origin, &requested).await?).await
         }
-        Operation::Backup(id, step) => {
+        ForwardedOperation::Backup(id, step) => {
             check_root()?;
-            let answer = take_step(group, origin, id, step).await?;
-            Ok(Reply {
-                answer,
-                ..Reply::default()
+            let answer = execute_step(group, origin, id, step).await?;
+            Ok(ForwardedResponse {
+                result: answer,
+                ..ForwardedResponse::default()
             })
         }
-        Operation::Digest(request) => {
+        ForwardedOperation::Digest(request) => {
             check_root()?;
             let digest = comparison::digest(main, request).await?;
-            Ok(Reply {
-                answer: serde_json::to_vec(&digest).expect("only numbers").into(),
-                ..Reply::default()
+            Ok(ForwardedResponse {
+                result: serde_json::to_vec(&digest).expect("only numbers").into(),
+                ..ForwardedResponse::default()
             })
         }
-        Operation::Middle(keys) => {
+        ForwardedOperation::Middle(keys) => {
             check_root()?;
-            json(middle(group, origin, keys).await?).await
+            json(midpoint(group, origin, keys).await?).await
         }
-        Operation::Usage(parts) => {
+        ForwardedOperation::Usage(parts) => {
             check_root()?;
             json(usage(group, origin, parts).await?).await
         }
-        Operation::CompactionSteps(revision) => {
+        ForwardedOperation::CompactionSteps(revision) => {
             check_root()?;
             json(maintenance::compaction_steps(group, origin, revision).await?).await
         }
-        Operation::Transfer(to) => {
+        ForwardedOperation::Transfer(to) => {
             check_root()?;
             json(members::transfer_leadership(group, origin, to).await?).await
         }
@@ -254,45 +276,50 @@ fn too_large() -> ApiError {
 }
 
 /// The sender has reserved memory for a large response, which also bounds how many exist here.
-fn written(applied: &AppliedWrite) -> Result<Reply, ApiError> {
-    if applied.answer.value_bytes() >= FORWARDED_REPLY_BYTES as u64 / 2 {
+fn written(applied: &AppliedWrite) -> Result<ForwardedResponse, ApiError> {
+    if applied.result.value_bytes() >= FORWARDED_REPLY_BYTES as u64 / 2 {
         return Err(too_large());
     }
-    Ok(Reply {
-        answer: applied.answer.encode().into(),
+    Ok(ForwardedResponse {
+        result: applied.result.encode().into(),
         term: applied.term,
         index: applied.index,
-        ..Reply::default()
+        ..ForwardedResponse::default()
     })
 }
 
 async fn write(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     request: &[u8],
     paged: bool,
-) -> Result<Reply, ApiError> {
+) -> Result<ForwardedResponse, ApiError> {
     let command = decode(request)?.command;
     group.check_command(origin.caller, &command)?;
     let write = group.write_command(origin, &command, request.into(), Lane::Small);
     let mut applied = write.await?;
     if paged {
         let max_bytes =
-            crate::txn::page_bytes(truncate_reads(&mut applied.answer, LIST_BYTES)).await;
-        truncate_reads(&mut applied.answer, max_bytes);
+            crate::txn::page_bytes(truncate_reads(&mut applied.result, LIST_BYTES)).await;
+        truncate_reads(&mut applied.result, max_bytes);
     }
     written(&applied)
 }
 
 async fn read(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     path: Option<ReadPath>,
     range: Range,
     large: bool,
-) -> Result<Reply, ApiError> {
-    let (found, served) = Lookup::page(path, range).at(group, origin).await?.split();
-    let mut answer = found.map_or_else(Answer::Refused, |found| result_of(found, served.revision));
+) -> Result<ForwardedResponse, ApiError> {
+    let (found, served) = Lookup::page(path, range)
+        .run_in(group, origin)
+        .await?
+        .split();
+    let mut answer = found.map_or_else(CommandResult::Rejected, |found| {
+        result_of(found, served.revision)
+    });
     if !large && truncate_reads(&mut answer, LIST_BYTES) > BUDGET_SMALL {
         let message = "the response requires the large-message connection";
         return Err(ApiError::new(ErrorKind::AnswerTooLarge, message));
@@ -301,26 +328,29 @@ async fn read(
 }
 
 /// Wraps a range result in a transaction result, which is the form that the store can encode.
-fn result_of(found: RangeResult, revision: u64) -> Answer {
-    Answer::Transaction {
+fn result_of(found: RangeResult, revision: u64) -> CommandResult {
+    CommandResult::Transaction {
         succeeded: true,
         revision,
-        answers: vec![OperationAnswer::Range { revision, found }],
+        answers: vec![OperationResult::Range { revision, found }],
     }
 }
 
 /// Encodes a store result, truncated to about `max_bytes`.
-async fn encoded(mut served: Served<Answer>, max_bytes: usize) -> Result<Reply, ApiError> {
+async fn encoded(
+    mut served: Served<CommandResult>,
+    max_bytes: usize,
+) -> Result<ForwardedResponse, ApiError> {
     response::reserve(truncate_reads(&mut served.result, max_bytes)).await?;
     Ok(served.reply(served.result.encode()))
 }
 
 async fn lease(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     path: Option<ReadPath>,
-    query: Query,
-) -> Result<Reply, ApiError> {
+    query: ReadQuery,
+) -> Result<ForwardedResponse, ApiError> {
     json(
         group
             .read_checked(origin, path, query)
@@ -330,8 +360,12 @@ async fn lease(
     .await
 }
 
-async fn lease_with_keys(group: &Group, origin: Origin<'_>, id: i64) -> Result<Reply, ApiError> {
-    let (state, served) = Lookup::lease(id).at(group, origin).await?.split();
+async fn lease_with_keys(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    id: i64,
+) -> Result<ForwardedResponse, ApiError> {
+    let (state, served) = Lookup::lease(id).run_in(group, origin).await?.split();
     let Some(state) = state else {
         return Ok(served.reply(Vec::new()));
     };
@@ -346,7 +380,7 @@ async fn lease_with_keys(group: &Group, origin: Origin<'_>, id: i64) -> Result<R
         },
         served.revision,
     );
-    Ok(Reply {
+    Ok(ForwardedResponse {
         seconds: Some(state.seconds_left),
         granted_seconds: state.lease.seconds,
         ..encoded(served.with(answer), usize::MAX).await?
@@ -354,7 +388,7 @@ async fn lease_with_keys(group: &Group, origin: Origin<'_>, id: i64) -> Result<R
 }
 
 /// The reply with a result in JSON.
-async fn json<T: Serialize>(served: Served<T>) -> Result<Reply, ApiError> {
+async fn json<T: Serialize>(served: Served<T>) -> Result<ForwardedResponse, ApiError> {
     let text = serde_json::to_vec(&served.result).expect("all map keys are strings");
     // A membership change has been executed by now, so it can no longer be rejected.
     response::wait(text.len()).await;
@@ -362,24 +396,24 @@ async fn json<T: Serialize>(served: Served<T>) -> Result<Reply, ApiError> {
 }
 
 /// Truncates a transaction's reads to about `max_bytes`. Returns the remaining size.
-fn truncate_reads(answer: &mut Answer, max_bytes: usize) -> usize {
-    fn truncate_all(answers: &mut [OperationAnswer], bytes: &mut usize, max_bytes: usize) {
+fn truncate_reads(answer: &mut CommandResult, max_bytes: usize) -> usize {
+    fn truncate_all(answers: &mut [OperationResult], bytes: &mut usize, max_bytes: usize) {
         for answer in answers {
             match answer {
-                OperationAnswer::Range { found, .. } => {
+                OperationResult::Range { found, .. } => {
                     let fit = count_fitting(&found.items, bytes, max_bytes);
                     found.more |= fit < found.items.len();
                     found.items.truncate(fit);
                 }
-                OperationAnswer::Transaction { answers, .. } => {
+                OperationResult::Transaction { answers, .. } => {
                     truncate_all(answers, bytes, max_bytes)
                 }
-                OperationAnswer::Put { .. } | OperationAnswer::Deleted { .. } => {}
+                OperationResult::Put { .. } | OperationResult::Deleted { .. } => {}
             }
         }
     }
     let mut bytes = 0;
-    if let Answer::Transaction { answers, .. } = answer {
+    if let CommandResult::Transaction { answers, .. } = answer {
         truncate_all(answers, &mut bytes, max_bytes);
     }
     bytes

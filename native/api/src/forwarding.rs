@@ -9,22 +9,22 @@ mod connection;
 mod messages;
 
 pub(crate) use codec::{encode, messages, write};
-pub(crate) use messages::{Head, Operation};
-pub(crate) use raftwerk_channels::forwarding::{ForwardedRequest, Reply, StreamStep};
+pub(crate) use messages::{ForwardedHead, ForwardedOperation};
+pub(crate) use raftwerk_channels::forwarding::{ForwardedRequest, ForwardedResponse, StreamStep};
 
-use crate::group::{Kind, stale_settings, too_old};
+use crate::group::{RequestKind, stale_settings, too_old};
 use bytes::Bytes;
-use connection::{Queued, Recipient, Waiter};
+use connection::{PendingForward, Queued, Recipient};
 use prost::Message;
 use raftwerk_channels::call::{Envelope, Lane};
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_core::Refusal;
-use raftwerk_kv::{Answer, LEASE_LOG_VERSION};
+use raftwerk_kv::{CommandResult, LEASE_LOG_VERSION};
 use raftwerk_net::background;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::admission::MIN_PEER_LEVEL;
-use raftwerk_node::forward::Outcome;
+use raftwerk_node::forward::AttemptOutcome;
 use raftwerk_node::node::{Attempt, MAIN};
 use raftwerk_node::{AppliedWrite, Request};
 use raftwerk_peers::Peers;
@@ -75,8 +75,8 @@ impl Forwarder {
             request,
             ..
         } = attempt;
-        let waiter = Waiter {
-            kind: Kind::of(&request),
+        let waiter = PendingForward {
+            kind: RequestKind::of(&request),
             envelope: envelope.unwrap_or_else(|| Arc::downgrade(&self.default_envelope)),
             recipient: Recipient::Node(Arc::clone(&self.inbox), id, node),
         };
@@ -87,12 +87,12 @@ impl Forwarder {
         let mut message = envelope.message_for(group);
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
         if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
-            return waiter.fail(Outcome::Rejected, &stale_settings());
+            return waiter.fail(AttemptOutcome::Rejected, &stale_settings());
         }
         if let Request::Write(command) = request {
             // An older leader would report an unknown request format as corruption.
             if !supports(raftwerk_kv::Request::version_of(&command)) {
-                return waiter.fail(Outcome::Unready, &too_old(node));
+                return waiter.fail(AttemptOutcome::Unready, &too_old(node));
             }
             if command.len() > BUDGET_SMALL {
                 lane = Lane::LargeWrites;
@@ -106,21 +106,24 @@ impl Forwarder {
         }
         // The peer would close the connection. The margin is for the ID.
         if message.encoded_len() + 32 > MAX_FRAME_BYTES {
-            return waiter.fail(Outcome::Rejected, &crate::group::error(Refusal::TooLarge));
+            return waiter.fail(
+                AttemptOutcome::Rejected,
+                &crate::group::rejection_error(Refusal::TooLarge),
+            );
         }
         self.send(node, lane, (message, waiter));
     }
 
     /// Sends a request that concerns one node instead of a group. It has no retries and no timeout.
-    pub(crate) fn ask(
+    pub(crate) fn send_to_node(
         &mut self,
         node: u64,
         envelope: Envelope,
     ) -> impl Future<Output = Result<Bytes, ApiError>> + use<> {
         let envelope = Arc::new(envelope);
         let (reply, result) = oneshot::channel();
-        let waiter = Waiter {
-            kind: Kind::Read,
+        let waiter = PendingForward {
+            kind: RequestKind::Read,
             envelope: Arc::downgrade(&envelope),
             recipient: Recipient::Task(reply),
         };
@@ -131,7 +134,7 @@ impl Forwarder {
             let result = result.await.map_err(|_| ApiError::stopping())?;
             Ok(result
                 .map_err(|failure| ApiError::from_problem(failure.1))?
-                .answer)
+                .result)
         }
     }
 
@@ -167,9 +170,10 @@ impl Forwarder {
 ///
 /// # Errors
 /// It is malformed, so the outcome is unknown.
-pub fn applied_write(leader: u64, reply: &Reply) -> Result<AppliedWrite, ApiError> {
+pub fn applied_write(leader: u64, reply: &ForwardedResponse) -> Result<AppliedWrite, ApiError> {
     Ok(AppliedWrite {
-        answer: Answer::decode(&reply.answer).map_err(|_| Kind::Write.unreadable())?,
+        result: CommandResult::decode(&reply.result)
+            .map_err(|_| RequestKind::Write.unreadable())?,
         term: reply.term,
         index: reply.index,
         leader,

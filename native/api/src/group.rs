@@ -26,18 +26,18 @@ mod siblings;
 mod status;
 mod writes;
 
-pub use errors::{Kind, error, stale_settings, too_old};
-pub use keys::Fence;
-pub use origin::{Origin, Served};
+pub use errors::{RequestKind, rejection_error, stale_settings, too_old};
+pub use keys::RangeCheck;
+pub use origin::{RequestContext, Served};
 pub use reads::Located;
 pub use results::FromResult;
-pub use settings::{before_write, settings_too_large};
-pub use status::silent;
+pub use settings::{pre_write_error, settings_too_large};
+pub use status::unresponsive;
 
 use super::local_node::LocalNode;
 use crate::limits::WRITES_BYTES;
 use raftwerk_channels::inbox::Inbox;
-use raftwerk_channels::leadership::Leaderships;
+use raftwerk_channels::leadership::LeadershipReceiver;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_kv::Keys;
@@ -51,14 +51,14 @@ use std::sync::atomic::AtomicU64;
 use tokio::sync::{Mutex, watch};
 
 /// A handle for one Raft group.
-pub(super) struct Group {
+pub(super) struct GroupHandle {
     pub node: Arc<LocalNode>,
     /// The group's range, or `None` for `main`.
     pub range: Option<RangeScope>,
     /// Its leader, as far as this node knows.
-    pub leader: Leaderships,
+    pub leader: LeadershipReceiver,
     /// The local replica. If there is none, every request is forwarded.
-    replica: Option<Replica>,
+    replica: Option<ReplicaHandle>,
     /// The log index of the last forwarded write that this node has acknowledged.
     acknowledged: AtomicU64,
     /// Limits large writes from this node's clients. Their timeouts start once they are admitted.
@@ -78,24 +78,28 @@ pub struct RangeScope {
     /// The token secret when the range was last notified that authentication is enabled. Enabling
     /// it again generates a new secret, and so requires a new notice.
     announced: Mutex<Option<Secret>>,
-    main: Arc<Group>,
+    main: Arc<GroupHandle>,
 }
 
 /// The replica of a group on this node.
-pub struct Replica {
+pub struct ReplicaHandle {
     /// The replica's ID within its group.
     pub id: u64,
     pub inbox: Arc<Inbox>,
     pub observer: Arc<Observer>,
     pub metrics: Arc<Metrics>,
     /// Closes when the replica leaves this node. `None` for `main`, which never does.
-    pub ended: Option<watch::Receiver<()>>,
+    pub stopped: Option<watch::Receiver<()>>,
 }
 
-impl Group {
+impl GroupHandle {
     /// The group `main`.
-    pub fn of_main(node: Arc<LocalNode>, leader: Leaderships, replica: Replica) -> Group {
-        Group {
+    pub fn for_main(
+        node: Arc<LocalNode>,
+        leader: LeadershipReceiver,
+        replica: ReplicaHandle,
+    ) -> GroupHandle {
+        GroupHandle {
             node,
             range: None,
             leader,
@@ -106,8 +110,12 @@ impl Group {
     }
 
     /// The group of a range.
-    pub fn of_range(main: &Arc<Group>, range: &KeyRange, replica: Option<&LocalReplica>) -> Group {
-        Group {
+    pub fn for_range(
+        main: &Arc<GroupHandle>,
+        range: &KeyRange,
+        replica: Option<&LocalReplica>,
+    ) -> GroupHandle {
+        GroupHandle {
             node: Arc::clone(&main.node),
             range: Some(RangeScope {
                 name: range.name.clone(),
@@ -120,12 +128,12 @@ impl Group {
                 main: Arc::clone(main),
             }),
             leader: main.node.peers.groups.get(range.group).leader.subscribe(),
-            replica: replica.map(|local| Replica {
+            replica: replica.map(|local| ReplicaHandle {
                 id: local.id,
                 inbox: Arc::clone(&local.inbox),
                 observer: Arc::clone(&local.observer),
                 metrics: Arc::clone(&local.metrics),
-                ended: Some(local.ended.clone()),
+                stopped: Some(local.stopped.clone()),
             }),
             acknowledged: AtomicU64::new(0),
             large_writes: Budget::new(WRITES_BYTES),
@@ -148,7 +156,7 @@ impl Group {
     }
 
     /// Whether this node believes that it leads the group.
-    pub fn leads(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         self.leader.borrow().leader == Some(self.node.id)
     }
 
@@ -161,7 +169,7 @@ impl Group {
     ///
     /// # Panics
     /// Unless it [has one](Group::has_store), as `main` always does.
-    pub fn local(&self) -> &Replica {
+    pub fn local(&self) -> &ReplicaHandle {
         self.replica
             .as_ref()
             .expect("a group without a replica forwards its requests")
@@ -170,7 +178,11 @@ impl Group {
     /// Waits until client connections must close, or the local replica stops.
     pub async fn closed(&self) {
         let closing = reached(self.node.phases.clone(), ShutdownPhase::Closing);
-        let Some(mut ended) = self.replica.as_ref().and_then(|local| local.ended.clone()) else {
+        let Some(mut ended) = self
+            .replica
+            .as_ref()
+            .and_then(|local| local.stopped.clone())
+        else {
             return closing.await;
         };
         tokio::select! {
@@ -180,7 +192,7 @@ impl Group {
     }
 
     /// The group `main`, which stores the settings.
-    fn main(&self) -> &Group {
+    fn main(&self) -> &GroupHandle {
         self.range.as_ref().map_or(self, |range| &range.main)
     }
 }

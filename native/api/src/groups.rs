@@ -2,9 +2,9 @@
 //!
 //! With an outdated range map the request fails with `old_map`, and `service` routes it again.
 
-use super::group::{Group, Origin};
+use super::group::{GroupHandle, RequestContext};
 use super::local_node::LocalNode;
-use crate::ApiCall;
+use crate::HttpCall;
 use crate::checks::Users;
 use crate::service::Context;
 use axum::http::{HeaderMap, HeaderValue};
@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub const HEADER_ROUTED: &str = "raftwerk-routed";
 
 /// Marks a request as routed to `range` by a node.
-pub fn address(headers: &mut HeaderMap, range: &str) {
+pub fn set_routed_range(headers: &mut HeaderMap, range: &str) {
     headers.insert(
         HEADER_RANGE,
         HeaderValue::from_str(range).expect("range names are valid header values"),
@@ -39,7 +39,7 @@ pub fn old_map() -> ApiError {
 }
 
 /// 409: a request that needs one revision touches two ranges.
-pub fn across(first: &str, second: &str) -> ApiError {
+pub fn across_ranges(first: &str, second: &str) -> ApiError {
     let message = format!(
         "the request spans the ranges {first} and {second}, which have independent revisions. \
          Nothing was done; send a separate request for the keys of each range, or merge the \
@@ -55,10 +55,10 @@ pub(super) enum Scope<'a> {
     ByKeys,
     Named(&'a [u8]),
     /// An etcd call stays in the group that it started in.
-    Group(&'a Arc<Group>),
+    Group(&'a Arc<GroupHandle>),
 }
 
-impl ApiCall {
+impl HttpCall {
     /// Whether the request names a range.
     pub fn names_range(&self) -> bool {
         self.headers.contains_key(HEADER_RANGE)
@@ -74,25 +74,25 @@ impl ApiCall {
     }
 
     /// A copy of the request, routed to one range.
-    pub fn part(&self, range: &str) -> ApiCall {
+    pub fn part(&self, range: &str) -> HttpCall {
         let mut part = self.clone();
-        address(&mut part.headers, range);
+        set_routed_range(&mut part.headers, range);
         part
     }
 }
 
 /// Handles for all Raft groups, whether or not they have a local replica.
-pub(super) struct Groups {
+pub(super) struct GroupRouter {
     pub node: Arc<LocalNode>,
-    pub main: Arc<Group>,
+    pub main: Arc<GroupHandle>,
     pub users: Arc<Users>,
     /// Cached handles, keyed by group number and whether they use a local replica.
-    ranges: Mutex<BTreeMap<(u32, bool), Arc<Group>>>,
+    ranges: Mutex<BTreeMap<(u32, bool), Arc<GroupHandle>>>,
 }
 
-impl Groups {
-    pub fn new(main: Arc<Group>, users: Arc<Users>) -> Groups {
-        Groups {
+impl GroupRouter {
+    pub fn new(main: Arc<GroupHandle>, users: Arc<Users>) -> GroupRouter {
+        GroupRouter {
             node: Arc::clone(&main.node),
             main,
             users,
@@ -102,7 +102,7 @@ impl Groups {
 
     /// The handle for a range. A replica that is being added or removed may lag far behind, so it
     /// serves only requests that other nodes forwarded to it.
-    pub fn of_range(&self, range: &KeyRange, forwarded: bool) -> Arc<Group> {
+    pub fn for_range(&self, range: &KeyRange, forwarded: bool) -> Arc<GroupHandle> {
         let is_serving = range.serving_on(self.node.id).is_some();
         let replica = self
             .node
@@ -121,7 +121,11 @@ impl Groups {
         {
             return Arc::clone(cached);
         }
-        let created = Arc::new(Group::of_range(&self.main, range, replica.as_deref()));
+        let created = Arc::new(GroupHandle::for_range(
+            &self.main,
+            range,
+            replica.as_deref(),
+        ));
         let settings = self.node.settings();
         cache.retain(|(group, _), _| !settings.ranges.is_retired(*group));
         cache.insert(key, Arc::clone(&created));
@@ -129,13 +133,13 @@ impl Groups {
     }
 
     /// The group of a range, if it has a replica on this node.
-    pub fn with_replica(&self, number: u32) -> Option<Arc<Group>> {
-        let group = self.of_range(self.node.settings().ranges.group(number)?, true);
+    pub fn with_replica(&self, number: u32) -> Option<Arc<GroupHandle>> {
+        let group = self.for_range(self.node.settings().ranges.group(number)?, true);
         group.has_store().then_some(group)
     }
 
     /// The group with this name.
-    pub async fn named(&self, name: &[u8], forwarded: bool) -> Result<Arc<Group>, ApiError> {
+    pub async fn named(&self, name: &[u8], forwarded: bool) -> Result<Arc<GroupHandle>, ApiError> {
         let name = String::from_utf8_lossy(name);
         if name == MAIN {
             return Ok(Arc::clone(&self.main));
@@ -148,7 +152,7 @@ impl Groups {
             .settings()
             .ranges
             .named(&name)
-            .map(|range| self.of_range(range, forwarded));
+            .map(|range| self.for_range(range, forwarded));
         group.ok_or_else(|| {
             let message = format!("there is no range {name:?}; `raftwerk range list` shows them");
             ApiError::new(ErrorKind::NoSuchRange, message)
@@ -156,7 +160,7 @@ impl Groups {
     }
 
     /// The group that an HTTP request selects, or else `main`.
-    pub async fn selected(&self, call: &ApiCall) -> Result<Arc<Group>, ApiError> {
+    pub async fn selected(&self, call: &HttpCall) -> Result<Arc<GroupHandle>, ApiError> {
         let name = call
             .headers
             .get(HEADER_RANGE)
@@ -169,7 +173,7 @@ impl Groups {
         &self,
         forwarded: bool,
         keys: &dyn Fn() -> Vec<Keys>,
-    ) -> Result<Arc<Group>, ApiError> {
+    ) -> Result<Arc<GroupHandle>, ApiError> {
         let settings = self.node.settings();
         let map = &settings.ranges;
         let keys = if map.ranges.is_empty() {
@@ -180,14 +184,14 @@ impl Groups {
         match map.route(&keys) {
             Ok(None) => Ok(Arc::clone(&self.main)),
             _ if forwarded => Err(old_map()),
-            Ok(Some(range)) => Ok(self.of_range(range, false)),
-            Err((first, second)) => Err(across(first, second)),
+            Ok(Some(range)) => Ok(self.for_range(range, false)),
+            Err((first, second)) => Err(across_ranges(first, second)),
         }
     }
 
     /// The group with this number in `map`, or `main` if there is none.
-    pub fn numbered(&self, map: &RangeMap, number: u32) -> Arc<Group> {
-        let range = map.group(number).map(|range| self.of_range(range, false));
+    pub fn numbered(&self, map: &RangeMap, number: u32) -> Arc<GroupHandle> {
+        let range = map.group(number).map(|range| self.for_range(range, false));
         range.unwrap_or_else(|| Arc::clone(&self.main))
     }
 }
@@ -195,11 +199,11 @@ impl Groups {
 /// For operations that may span groups.
 impl Context<'_> {
     fn is_selected(&self) -> bool {
-        self.origin.names_range || self.group.range.is_some()
+        self.origin.has_explicit_range || self.group.range.is_some()
     }
 
     /// The selected group, or else the one that owns all of these keys.
-    pub fn single(&self, keys: &Keys) -> Result<Arc<Group>, ApiError> {
+    pub fn single(&self, keys: &Keys) -> Result<Arc<GroupHandle>, ApiError> {
         if self.is_selected() {
             return Ok(Arc::clone(self.group));
         }
@@ -208,13 +212,16 @@ impl Context<'_> {
     }
 
     /// One of the [`Context::parts`], and the origin for reading its share of the keys.
-    pub async fn part(&self, name: &str) -> Result<(Arc<Group>, Origin<'_>), ApiError> {
+    pub async fn part(
+        &self,
+        name: &str,
+    ) -> Result<(Arc<GroupHandle>, RequestContext<'_>), ApiError> {
         let group = self.groups.named(name.as_bytes(), false).await?;
         let names_range = group.range.is_none();
         Ok((
             group,
-            Origin {
-                names_range,
+            RequestContext {
+                has_explicit_range: names_range,
                 ..self.origin
             },
         ))

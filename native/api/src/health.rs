@@ -8,8 +8,8 @@ pub use startup::Startup;
 
 use crate::comparison;
 use crate::dns::DNS_RECORD_INVALID;
-use crate::group::Group;
-use crate::groups::Groups;
+use crate::group::GroupHandle;
+use crate::groups::GroupRouter;
 use crate::local_node::LocalNode;
 use crate::ranges::{leaderless_ranges, range_advice};
 use crate::tasks::{self, TASK_FAILED};
@@ -57,22 +57,22 @@ const KIND_GAUGES: [(&str, &str); 6] = [
 ];
 
 /// The complete status of this node, including its problems.
-pub async fn status(main: &Group) -> Result<Status, ApiError> {
+pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
     let mut status = main.status().await?;
-    status.outside = main
+    status.exclusion = main
         .node
         .peers
-        .disks
-        .outside()
+        .records
+        .not_admitted()
         .map(|reason| reason.to_string());
     status.disk_full = main.local().inbox.progress().is_disk_full();
     status.memory_full = main.node.is_memory_full();
-    status.unguarded = main.node.unguarded();
+    status.insecure_warning = main.node.exposure_warning();
     let tls = main.node.peers.client.certificates();
     status.expiring = tls.map(Tls::expiring).unwrap_or_default();
     status.leaderless_ranges = leaderless_ranges(&main.node);
     status.range_advice = range_advice(&main.node);
-    status.used_ids = main.node.peers.roster.used().0;
+    status.used_ids = main.node.peers.roster.used_ids().0;
     let levels = status.members.iter().map(|member| member.level);
     let known = levels.filter(|level| *level > 0);
     status.level = known.min().unwrap_or(LEVEL);
@@ -83,7 +83,7 @@ pub async fn status(main: &Group) -> Result<Status, ApiError> {
         .filter(|member| cuts.contains(&member.id))
     {
         member.connected = false;
-        member.trouble = Some("the link was cut through /v1/chaos".to_string());
+        member.last_error = Some("the link was cut through /v1/chaos".to_string());
     }
     let mut problems = status.all_problems();
     problems.extend(detect(main));
@@ -96,7 +96,7 @@ pub async fn status(main: &Group) -> Result<Status, ApiError> {
 }
 
 /// The groups that have a replica on this node.
-pub fn local_groups(groups: &Groups) -> Vec<Arc<Group>> {
+pub fn local_groups(groups: &GroupRouter) -> Vec<Arc<GroupHandle>> {
     let settings = groups.node.settings();
     let ranges = settings.ranges.groups();
     let ranges = ranges.filter_map(|range| groups.with_replica(range.group));
@@ -106,7 +106,7 @@ pub fn local_groups(groups: &Groups) -> Vec<Arc<Group>> {
         .collect()
 }
 
-fn name_of(group: &Group) -> &str {
+fn name_of(group: &GroupHandle) -> &str {
     group.range.as_ref().map_or(MAIN, |range| &range.name)
 }
 
@@ -138,7 +138,8 @@ fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
         .iter()
         .map(|[first, last]| last.saturating_sub(*first).saturating_add(1));
     let ids_ever_used = used.fold(0, u64::saturating_add);
-    let had_three = ids_ever_used >= 3 || status.members.len().max(status.founders.len()) >= 3;
+    let had_three =
+        ids_ever_used >= 3 || status.members.len().max(status.initial_members.len()) >= 3;
     // Only an operator leaves a cluster with a single member, or starts it that way.
     if (1..3).contains(&voters) && status.members.len() > 1 && had_three {
         let count = if voters == 1 {
@@ -150,7 +151,7 @@ fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
         let remedy = "Promote a learner with `raftwerk member promote`, or add a node first.";
         return vec![Degraded.problem(KIND, &message, remedy)];
     }
-    let view = node.machine.view();
+    let view = node.handle.view();
     let small = view.map.ranges.iter().filter(|range| {
         let report = view.report(range.group);
         voters >= REPLICAS && report.is_some_and(|report| report.voters.len() < REPLICAS)
@@ -162,7 +163,7 @@ fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
 }
 
 /// The problems that no other field of the status implies.
-fn detect(main: &Group) -> Vec<HealthProblem> {
+fn detect(main: &GroupHandle) -> Vec<HealthProblem> {
     let node = &main.node;
     let settings = main.node.settings();
     let mut problems = Vec::from_iter(settings.alarms.iter().map(alarm_problem));
@@ -232,7 +233,7 @@ fn alarm_problem((node, alarm): &(u64, Alarm)) -> HealthProblem {
 
 fn store_problem(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProblem> {
     // A follower may not have applied the end of the restore yet.
-    let problem = if store.is_restoring() && store.leads() {
+    let problem = if store.is_restoring() && store.is_leader() {
         HealthProblem::unfinished_restore(name)
     } else if node.quota_bytes.is_some_and(|quota| store.bytes() >= quota) {
         Critical.problem(
@@ -248,7 +249,7 @@ fn store_problem(node: &LocalNode, name: &str, store: &Progress) -> Option<Healt
 
 /// The readiness conditions that follow a successful barrier. A full or restoring cluster must stay
 /// reachable through its load balancer, because the remedy is a client request.
-pub async fn check_ready(main: &Group) -> Result<(), ApiError> {
+pub async fn check_ready(main: &GroupHandle) -> Result<(), ApiError> {
     let node = &*main.node;
     let settings = node.settings();
     if let Some(alarm) = settings
@@ -268,7 +269,7 @@ pub async fn check_ready(main: &Group) -> Result<(), ApiError> {
     if !startup.are_replicas_ready(Instant::now(), node.id, map, &node.reports()) {
         return not_ready("this node's range replicas have not caught up; try another node".into());
     }
-    if node.scales
+    if node.autoscales
         && let Some(voter) = startup.voter_to_replace(node.id, &main.status().await?.members)
     {
         return not_ready(format!(
@@ -281,7 +282,8 @@ pub async fn check_ready(main: &Group) -> Result<(), ApiError> {
 /// A diverged replica or a stalled disk on this node. Load balancers must send clients elsewhere.
 pub fn hardware_problem(node: &LocalNode) -> Option<HealthProblem> {
     let mut findings = node.findings().into_iter();
-    comparison::own_problem(node).or_else(|| findings.find(|problem| problem.kind == DISK_STALLED))
+    comparison::local_problem(node)
+        .or_else(|| findings.find(|problem| problem.kind == DISK_STALLED))
 }
 
 /// Problem counts from the last check, so that a scrape never waits for the event loop.
@@ -327,12 +329,12 @@ pub fn gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
 }
 
 /// Runs the periodic checks. Never returns.
-pub async fn monitor(groups: &Groups) {
+pub async fn monitor(groups: &GroupRouter) {
     tokio::join!(lag::run(groups, &groups.node.data), publish(&groups.main));
 }
 
 /// Updates the gauges, and logs each problem when it appears and when it is resolved.
-async fn publish(main: &Group) {
+async fn publish(main: &GroupHandle) {
     loop {
         sleep(CHECK_INTERVAL).await;
         let problems = match status(main).await {

@@ -8,21 +8,21 @@ mod merged;
 
 pub use list::list;
 
-use super::group::{Fence, Served};
-use super::groups::Groups;
-use super::query::{self, Query, bytes};
+use super::group::{RangeCheck, Served};
+use super::groups::GroupRouter;
+use super::query::{self, QueryParams, bytes};
 use super::service::{Get, Write};
 use super::sessions::session_of;
 use super::txn::rejected;
-use super::{ApiCall, HttpResult, json, stamped};
+use super::{HttpCall, HttpResult, json, with_revision_headers};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
-    Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
-    MAX_VALUE_BYTES, Payload, Put, Range, SessionTag,
+    Command, CommandError, CommandResult as Stored, Detail, Expect, KeyValue, Keys,
+    MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES, Payload, Put, Range, SessionTag,
 };
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -35,11 +35,11 @@ use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// `GET /v1/kv/{key}`.
-pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn get(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let key = checked_key(&call)?;
     let query = call.parameters()?;
-    let path = path_of(&query)?;
+    let path = read_path(&query)?;
     let range = Range {
         revision: query.number("revision")?.unwrap_or(0),
         ..Range::of(Keys::One(key))
@@ -50,7 +50,7 @@ pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> H
             &Get {
                 path,
                 range,
-                fence: Fence::None,
+                fence: RangeCheck::None,
             },
         )
         .await?;
@@ -72,8 +72,8 @@ pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> H
     response
         .headers_mut()
         .insert(header::CONTENT_TYPE, content_type);
-    let response = stamped(response, found.node, found.term, item.mod_revision);
-    group.with_range(Ok(conditions::tagged(
+    let response = with_revision_headers(response, found.node, found.term, item.mod_revision);
+    group.with_range(Ok(conditions::with_etag(
         &call.headers,
         with_age(response, age),
     )))
@@ -89,8 +89,8 @@ pub async fn no_key() -> ApiError {
 }
 
 /// `PUT /v1/kv/{key}`.
-pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, MAX_VALUE_BYTES).await?;
+pub async fn put(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, MAX_VALUE_BYTES).await?;
     let key = checked_key(&call)?;
     let query = write_query(&call)?;
     let value: Payload = Payload::from(&call.body[..]);
@@ -119,8 +119,8 @@ pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> H
 }
 
 /// `DELETE /v1/kv/{key}`.
-pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn delete(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let key = checked_key(&call)?;
     let query = write_query(&call)?;
     let command = match query.expect {
@@ -135,8 +135,15 @@ pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -
 }
 
 /// Executes a put or delete, and builds its HTTP response. `prev` requests the previous value.
-async fn execute_write(groups: &Groups, call: ApiCall, command: Command, prev: bool) -> HttpResult {
-    command.validate().map_err(|error| limit(&error))?;
+async fn execute_write(
+    groups: &GroupRouter,
+    call: HttpCall,
+    command: Command,
+    prev: bool,
+) -> HttpResult {
+    command
+        .validate()
+        .map_err(|error| validation_error(&error))?;
     // For a conditional delete: whether success means that a key was removed.
     let removed = match &command {
         Command::CompareAndSet {
@@ -157,16 +164,16 @@ async fn execute_write(groups: &Groups, call: ApiCall, command: Command, prev: b
         request: raftwerk_kv::Request { session, command },
         detail,
         paged: false,
-        response_bytes: if prev { MAX_LONG_VALUE_BYTES } else { 0 },
+        response_bytes: if prev { MAX_LARGE_VALUE_BYTES } else { 0 },
     };
     let (group, applied) = groups.request(&call, &write).await?;
     let AppliedWrite {
-        answer,
+        result: answer,
         term,
         leader,
         ..
     } = applied;
-    let (revision, previous, deleted) = match leased::plain(answer) {
+    let (revision, previous, deleted) = match leased::to_put_result(answer) {
         Stored::Put { revision, previous } => (revision, previous, None),
         Stored::Deleted { revision, previous } => {
             let deleted = Some(previous.is_some());
@@ -190,8 +197,8 @@ async fn execute_write(groups: &Groups, call: ApiCall, command: Command, prev: b
                        session cache";
             return Err(ApiError::new(ErrorKind::StaleSequence, message));
         }
-        Stored::Refused(error) => return Err(rejected(error)),
-        other => return Err(of_session(&other)),
+        Stored::Rejected(error) => return Err(rejected(error)),
+        other => return Err(session_error(&other)),
     };
     let previous = previous.filter(|_| prev).as_ref().map(item);
     let written = WriteResult {
@@ -199,7 +206,7 @@ async fn execute_write(groups: &Groups, call: ApiCall, command: Command, prev: b
         previous,
         deleted,
     };
-    group.with_range(Ok(stamped(
+    group.with_range(Ok(with_revision_headers(
         json(StatusCode::OK, &written),
         leader,
         term,
@@ -228,7 +235,7 @@ fn precondition_error(current: Option<&KeyValue>) -> ApiError {
 }
 
 /// The API error for a session failure.
-pub(super) fn of_session(answer: &Stored) -> ApiError {
+pub(super) fn session_error(answer: &Stored) -> ApiError {
     match answer {
         Stored::UnknownSession => ApiError::new(
             ErrorKind::UnknownSession,
@@ -288,7 +295,7 @@ struct WriteQuery {
     lease: Option<Option<i64>>,
 }
 
-fn write_query(call: &ApiCall) -> Result<WriteQuery, ApiError> {
+fn write_query(call: &HttpCall) -> Result<WriteQuery, ApiError> {
     let query = call.parameters()?;
     let bad = |message| Err(ApiError::new(ErrorKind::BadParameter, message));
     let lease = query.text("lease")?.map(leased::parameter).transpose()?;
@@ -316,7 +323,10 @@ fn write_query(call: &ApiCall) -> Result<WriteQuery, ApiError> {
 }
 
 /// Parses `read` for a request that is always served locally. `request_name` is used in the error.
-pub fn own_path(query: &Query, request_name: &str) -> Result<Option<ReadPath>, ApiError> {
+pub fn local_read_path(
+    query: &QueryParams,
+    request_name: &str,
+) -> Result<Option<ReadPath>, ApiError> {
     Ok(match query.text("read")? {
         None | Some("follower") => Some(ReadPath::Follower),
         Some("quorum") => Some(ReadPath::Quorum),
@@ -331,7 +341,7 @@ pub fn own_path(query: &Query, request_name: &str) -> Result<Option<ReadPath>, A
     })
 }
 
-fn path_of(query: &Query) -> Result<Option<ReadPath>, ApiError> {
+fn read_path(query: &QueryParams) -> Result<Option<ReadPath>, ApiError> {
     match query.text("read")? {
         None => Ok(Some(ReadPath::Leader)),
         Some(name) => match ReadMode::parse(name) {
@@ -345,7 +355,7 @@ fn path_of(query: &Query) -> Result<Option<ReadPath>, ApiError> {
 }
 
 /// Parses a list's `limit` parameter.
-pub(super) fn limit_of(query: &Query) -> Result<usize, ApiError> {
+pub(super) fn limit_of(query: &QueryParams) -> Result<usize, ApiError> {
     match query.number("limit")? {
         None => Ok(LIST_DEFAULT),
         Some(0) => Err(ApiError::new(
@@ -356,17 +366,17 @@ pub(super) fn limit_of(query: &Query) -> Result<usize, ApiError> {
     }
 }
 
-fn checked_key(call: &ApiCall) -> Result<Payload, ApiError> {
+fn checked_key(call: &HttpCall) -> Result<Payload, ApiError> {
     let key = query::key(call.path())?;
     // Validating a delete checks only the key.
     Command::delete(&key)
         .validate()
-        .map_err(|error| limit(&error))?;
+        .map_err(|error| validation_error(&error))?;
     Ok(key.into())
 }
 
 /// The error for a command that breaks a limit.
-pub(super) fn limit(error: &CommandError) -> ApiError {
+pub(super) fn validation_error(error: &CommandError) -> ApiError {
     match error {
         CommandError::EmptyKey | CommandError::KeyTooLong { .. } => {
             ApiError::new(ErrorKind::BadKey, error.to_string())
@@ -385,8 +395,8 @@ pub(super) fn limit(error: &CommandError) -> ApiError {
 pub(super) fn item(kv: &KeyValue) -> Item {
     let key = bytes::key_text(&kv.key);
     let value = String::from_utf8_lossy(&kv.value);
-    let key_base64 = bytes::unless_text(&kv.key, &key);
-    let value_base64 = bytes::unless_text(&kv.value, &value);
+    let key_base64 = bytes::base64_if_lossy(&kv.key, &key);
+    let value_base64 = bytes::base64_if_lossy(&kv.value, &value);
     Item {
         lossy: key_base64.is_some() || value_base64.is_some(),
         key: key.into_owned(),
@@ -402,7 +412,7 @@ pub(super) fn item(kv: &KeyValue) -> Item {
 
 /// The leading items that fit in `left`, the unused part of [`LIST_BYTES`]. An empty page always
 /// takes one item.
-pub(super) fn fitting(found: &[KeyValue], left: &mut usize) -> Vec<Item> {
+pub(super) fn take_fitting(found: &[KeyValue], left: &mut usize) -> Vec<Item> {
     let items = found.iter().map(item);
     items
         .take_while(|item| fits(json_length(item), left))
@@ -463,7 +473,7 @@ fn error_response(node: u64, error: ApiError, term: u64) -> Response<Body> {
 impl<T> Served<T> {
     /// Adds the headers that say where and when this was read.
     pub fn stamp(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
-        let response = stamped(response, self.node, self.term, self.revision);
+        let response = with_revision_headers(response, self.node, self.term, self.revision);
         with_age(response, self.age_ms.filter(|_| path.is_none()))
     }
 }

@@ -10,13 +10,13 @@
 //!
 //! Each function fails with `old_map` if a migration interferes. The caller may then retry.
 
-use super::group::{Group, Origin, Served, before_write};
-use super::groups::{Groups, old_map};
+use super::group::{GroupHandle, RequestContext, Served, pre_write_error};
+use super::groups::{GroupRouter, old_map};
 use super::leases::random_id;
 use raftwerk_channels::call::Lane;
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::{Payload, ReadPath};
-use raftwerk_kv::{Answer, Command, Lease, LeaseStep, Request, SharedLease};
+use raftwerk_kv::{Command, CommandResult, Lease, LeaseStep, Request, SharedLease};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, LeaseTicket, TicketStep, leases_of};
@@ -48,18 +48,18 @@ pub struct Revoked {
     pub revision: u64,
 }
 
-impl Groups {
+impl GroupRouter {
     /// Checks permissions for the keys that the leases of a write have in other groups. Returns the ticket
     /// for the write, if it needs one.
     pub async fn check_copies(
         &self,
-        group: &Group,
+        group: &GroupHandle,
         caller: &Caller,
         command: &Command,
     ) -> Result<Option<Box<LeaseTicket>>, ApiError> {
         let leases = leases_of(command);
         if leases.is_empty()
-            || !self.node.local_settings.may_need_users()
+            || !self.node.local_settings.may_require_auth()
             || self.was_never_sharded()
         {
             return Ok(None);
@@ -74,35 +74,39 @@ impl Groups {
         }
         // Even without a reservation, the ticket fails the write if a migration shares a lease first.
         let term = first_term.unwrap_or_default();
-        Ok(Some(Box::new(ticket.at(TicketStep::Attach { term }))))
+        Ok(Some(Box::new(
+            ticket.with_step(TicketStep::Attach { term }),
+        )))
     }
 
     /// Reserves a shared lease in `group`, and checks the other groups. Returns the reservation's term.
     async fn prepare_attachment(
         &self,
-        group: &Group,
+        group: &GroupHandle,
         ticket: &LeaseTicket,
         id: i64,
     ) -> Result<u64, ApiError> {
         let is_root = self.node.is_root(&ticket.user);
         if !is_root {
             // A user who is denied must not cancel the reservations of others.
-            let query = Query::LeaseToChange(id);
+            let query = ReadQuery::LeaseToChange(id);
             self.search(group, as_user(&ticket.user), query, SearchScope::All)
                 .await?;
         }
-        let reserved = take_step(group, &ticket.at(TicketStep::Reserve), id).await?;
+        let reserved = take_step(group, &ticket.with_step(TicketStep::Reserve), id).await?;
         if !is_root {
             self.check_all_copies(group, ticket, id).await?;
         }
-        take_step(&self.main, &ticket.at(TicketStep::Check), id).await?;
+        take_step(&self.main, &ticket.with_step(TicketStep::Check), id).await?;
         let main = self.main.store(true).await?;
         if let Some(lease) = reserved.result.and_then(|lease| lease.shared())
             && main.lease_log().is_some_and(|log| log.has_ended(lease))
         {
             // The write then finds no lease, instead of adding a key that is about to be deleted.
             let release = shared_entry(LeaseStep::Release, lease);
-            let released = group.write_despite_alarms(Origin::NODE, release).await;
+            let released = group
+                .write_despite_alarms(RequestContext::NODE, release)
+                .await;
             released.map_err(|_| group.with_advice(ApiError::no_leader()))?;
         }
         Ok(reserved.term)
@@ -111,22 +115,22 @@ impl Groups {
     /// Runs the ticket's `Check` step at the leader of each copy.
     async fn check_all_copies(
         &self,
-        group: &Group,
+        group: &GroupHandle,
         ticket: &LeaseTicket,
         id: i64,
     ) -> Result<(CopySearch, RangeMap), ApiError> {
-        let origin = Origin {
-            ticket: Some(&ticket.at(TicketStep::Check)),
+        let origin = RequestContext {
+            ticket: Some(&ticket.with_step(TicketStep::Check)),
             ..as_user(&ticket.user)
         };
-        let query = Query::LeaseToChange(id);
+        let query = ReadQuery::LeaseToChange(id);
         let (search, map) = self.search(group, origin, query, SearchScope::All).await?;
         // A migration may have moved keys to a group that was already checked, or made another copy.
         self.main.refresh_settings(true).await?;
         let progress = |map: &RangeMap| {
             (
-                map.hand_overs,
-                map.hand_over.as_ref().map(|state| state.phase),
+                map.migration_count,
+                map.migration.as_ref().map(|state| state.phase),
             )
         };
         if progress(&self.node.settings().ranges) != progress(&map) {
@@ -136,11 +140,11 @@ impl Groups {
     }
 
     /// The group that renews or revokes a lease of `group`. If that is unavailable, any copy will do.
-    pub async fn serving_lease(&self, group: &Arc<Group>, lease: i64) -> Arc<Group> {
-        let query = Query::LeaseToChange(lease);
+    pub async fn serving_lease(&self, group: &Arc<GroupHandle>, lease: i64) -> Arc<GroupHandle> {
+        let query = ReadQuery::LeaseToChange(lease);
         if self.is_leaderless(group)
             && let Ok((search, map)) =
-                Box::pin(self.search(group, Origin::NODE, query, RENEWAL_SCOPE)).await
+                Box::pin(self.search(group, RequestContext::NODE, query, RENEWAL_SCOPE)).await
             && let Some(other) = search.found().first()
         {
             return self.numbered(&map, *other);
@@ -150,7 +154,7 @@ impl Groups {
 
     /// Whether a renewal has to check other groups before it restarts the TTL. To save ordinary leases a
     /// round trip, this trusts a local replica that knows of no copies.
-    pub async fn may_lack_copy(&self, group: &Group, id: i64) -> Result<bool, ApiError> {
+    pub async fn may_lack_copy(&self, group: &GroupHandle, id: i64) -> Result<bool, ApiError> {
         if self.was_never_sharded() {
             return Ok(false);
         }
@@ -166,11 +170,11 @@ impl Groups {
     /// Renews a shared lease. Returns false if it has ended or lost a copy.
     pub async fn renew_copies(
         &self,
-        group: &Group,
+        group: &GroupHandle,
         caller: &Caller,
         id: i64,
     ) -> Result<bool, ApiError> {
-        let query = Query::LeaseToChange(id);
+        let query = ReadQuery::LeaseToChange(id);
         let (mut search, mut map) = self
             .search(group, as_user(caller), query, RENEWAL_SCOPE)
             .await?;
@@ -179,7 +183,12 @@ impl Groups {
         // A copy whose expiry `main` rejected during an upgrade revokes itself, and the lease log cannot
         // stop that. So the first renewal also restarts the copies, which fails if one is being revoked.
         if !search.has_gap() && !Box::pin(self.is_logged(lease)).await {
-            let renewal = self.search(group, Origin::NODE, Query::KeepAlive(id), RENEWAL_SCOPE);
+            let renewal = self.search(
+                group,
+                RequestContext::NODE,
+                ReadQuery::KeepAlive(id),
+                RENEWAL_SCOPE,
+            );
             (search, map) = Box::pin(renewal).await?;
         }
         if !search.has_gap() {
@@ -191,11 +200,11 @@ impl Groups {
                         .search(
                             group,
                             as_user(caller),
-                            Query::KeepAlive(id),
+                            ReadQuery::KeepAlive(id),
                             SearchScope::All,
                         )
                         .await?;
-                    if search.is_early(&map) {
+                    if search.awaits_activation(&map) {
                         return Err(old_map());
                     }
                     if !search.has_gap() {
@@ -207,8 +216,8 @@ impl Groups {
         if search.has_gap() {
             // A copy is gone, unless a migration only makes it seem so.
             self.main.refresh_settings(true).await?;
-            if search.meets_hand_over(&map)
-                || self.node.settings().ranges.hand_overs != map.hand_overs
+            if search.overlaps_migration(&map)
+                || self.node.settings().ranges.migration_count != map.migration_count
             {
                 return Err(old_map());
             }
@@ -217,15 +226,15 @@ impl Groups {
                 return Ok(false);
             }
         }
-        Box::pin(self.revoke_copies(group, Origin::NODE.caller, id)).await?;
+        Box::pin(self.revoke_copies(group, RequestContext::NODE.caller, id)).await?;
         Ok(false)
     }
 
     /// Revokes a lease, shared or not. Returns `None` if it does not exist.
     pub async fn revoke_lease(
         &self,
-        group: &Group,
-        origin: Origin<'_>,
+        group: &GroupHandle,
+        origin: RequestContext<'_>,
         id: i64,
     ) -> Result<Option<Revoked>, ApiError> {
         if self.has_copies(group, id).await? {
@@ -239,16 +248,16 @@ impl Groups {
     /// then deletes the copies. Returns `None` if the lease had already ended.
     async fn revoke_copies(
         &self,
-        group: &Group,
+        group: &GroupHandle,
         caller: &Caller,
         id: i64,
     ) -> Result<Option<Revoked>, ApiError> {
         let find = |scope| async move {
             let (search, map) = self
-                .search(group, as_user(caller), Query::LeaseToChange(id), scope)
+                .search(group, as_user(caller), ReadQuery::LeaseToChange(id), scope)
                 .await?;
             // Sealed keys could not be deleted before the response.
-            if search.meets_hand_over(&map) {
+            if search.overlaps_migration(&map) {
                 return Err(old_map());
             }
             Ok((search, map))
@@ -270,10 +279,11 @@ impl Groups {
             let ticket = new_ticket(caller);
             let term = take_step(&self.main, &ticket, id).await?.term;
             (search, map) = Box::pin(self.check_all_copies(group, &ticket, id)).await?;
-            if search.lease() != Some(lease) || search.meets_hand_over(&map) {
+            if search.lease() != Some(lease) || search.overlaps_migration(&map) {
                 return Err(old_map());
             }
-            Box::pin(self.log_revocation(&ticket.at(TicketStep::Revoke { term }), lease)).await?
+            Box::pin(self.log_revocation(&ticket.with_step(TicketStep::Revoke { term }), lease))
+                .await?
         };
         if let Some(was_alive) = was_alive {
             let revoked = self.delete_ended_copies(&search, &map, entry).await?;
@@ -294,7 +304,9 @@ impl Groups {
         let mut last = Err(old_map());
         for number in search.found().iter().rev() {
             let group = self.numbered(map, *number);
-            last = match Box::pin(group.write_despite_alarms(Origin::NODE, entry.clone())).await {
+            last = match Box::pin(group.write_despite_alarms(RequestContext::NODE, entry.clone()))
+                .await
+            {
                 Ok(applied) => outcome(&applied),
                 // The group deletes its copy when it next reads the lease log.
                 Err(_) => Err(ApiError::new(ErrorKind::OutcomeUnknown, KEYS_REMAIN)),
@@ -329,8 +341,8 @@ impl Groups {
             // A migration may have made another copy, whose keys nobody has checked.
             self.main.refresh_settings(true).await?;
             let settings = self.node.settings();
-            if search.meets_hand_over(&settings.ranges)
-                || settings.ranges.hand_overs != map.hand_overs
+            if search.overlaps_migration(&settings.ranges)
+                || settings.ranges.migration_count != map.migration_count
             {
                 return Err(old_map());
             }
@@ -342,7 +354,7 @@ impl Groups {
 
     async fn release_copy(
         &self,
-        group: &Group,
+        group: &GroupHandle,
         caller: &Caller,
         lease: SharedLease,
     ) -> Result<(bool, Revoked), ApiError> {
@@ -350,10 +362,10 @@ impl Groups {
         let leader = group.leader.borrow().leader;
         let level = leader.and_then(|leader| self.node.peers.levels.of(leader));
         let origin = match level {
-            Some(..LEASE_GUARD_LEVEL) => Origin::NODE,
-            _ => Origin {
+            Some(..LEASE_GUARD_LEVEL) => RequestContext::NODE,
+            _ => RequestContext {
                 caller,
-                ..Origin::NODE
+                ..RequestContext::NODE
             },
         };
         let release = Command::SharedLeases {
@@ -371,18 +383,18 @@ impl Groups {
     /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
     async fn log(&self, step: LeaseStep, lease: SharedLease) -> Result<Option<bool>, ApiError> {
         let entry = shared_entry(step, lease);
-        log_result(Box::pin(self.main.write_despite_alarms(Origin::NODE, entry)).await)
+        log_result(Box::pin(self.main.write_despite_alarms(RequestContext::NODE, entry)).await)
     }
 
-    /// Like [`Groups::log`], if the ticket's reservation still holds.
+    /// Like [`GroupRouter::log`], if the ticket's reservation still holds.
     async fn log_revocation(
         &self,
         ticket: &LeaseTicket,
         lease: SharedLease,
     ) -> Result<Option<bool>, ApiError> {
-        let origin = Origin {
+        let origin = RequestContext {
             ticket: Some(ticket),
-            ..Origin::NODE
+            ..RequestContext::NODE
         };
         let command = Command::SharedLeases {
             step: LeaseStep::Revoke,
@@ -400,26 +412,29 @@ impl Groups {
         main.is_some_and(|main| main.lease_log().is_some_and(|log| log.contains(lease)))
     }
 
-    async fn has_copies(&self, group: &Group, lease: i64) -> Result<bool, ApiError> {
+    async fn has_copies(&self, group: &GroupHandle, lease: i64) -> Result<bool, ApiError> {
         // Only a restore can have brought a shared lease here, so the leader need not be asked.
         if self.was_never_sharded() {
             let store = self.main.store_now().await;
             return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
         }
-        Ok(group.lease_time(Origin::NODE, lease).await?.has_copies)
+        Ok(group
+            .lease_time(RequestContext::NODE, lease)
+            .await?
+            .has_copies)
     }
 
     /// Sends a query to each group that has a copy, where the caller's permissions are checked.
     async fn search(
         &self,
-        first: &Group,
-        origin: Origin<'_>,
-        query: Query,
+        first: &GroupHandle,
+        origin: RequestContext<'_>,
+        query: ReadQuery,
         scope: SearchScope,
     ) -> Result<(CopySearch, RangeMap), ApiError> {
         self.main.refresh_settings(true).await?;
         let map = self.node.settings().ranges.clone();
-        let origin = Origin {
+        let origin = RequestContext {
             skips_confirmation: true,
             ..origin
         };
@@ -427,7 +442,7 @@ impl Groups {
         let is_root = self.node.is_root(origin.caller);
         let scope = if is_root { scope } else { SearchScope::All };
         let mut search = CopySearch::new(first.number());
-        while let Some(number) = search.due() {
+        while let Some(number) = search.next_group() {
             if map.is_retired(number) {
                 return Err(old_map());
             }
@@ -442,10 +457,12 @@ impl Groups {
                         !found.as_ref().is_err_and(|err| err.kind().status() >= 500)
                     })
                 }
-                _ => Some(read().await.map_err(before_write)),
+                _ => Some(read().await.map_err(pre_write_error)),
             };
             match found {
-                Some(found) => search.hear(&map, found?.typed::<Option<Lease>>().result.as_ref()),
+                Some(found) => {
+                    search.on_response(&map, found?.typed::<Option<Lease>>().result.as_ref())
+                }
                 None => search.skip(&map),
             }
         }
@@ -453,20 +470,20 @@ impl Groups {
     }
 
     /// Whether a group is a range whose leader has not reported recently.
-    pub fn is_leaderless(&self, group: &Group) -> bool {
-        group.range.is_some() && self.node.machine.view().report(group.number()).is_none()
+    pub fn is_leaderless(&self, group: &GroupHandle) -> bool {
+        group.range.is_some() && self.node.handle.view().report(group.number()).is_none()
     }
 
     fn was_never_sharded(&self) -> bool {
         let map = &self.node.settings().ranges;
-        map.ranges.is_empty() && map.hand_overs == 0
+        map.ranges.is_empty() && map.migration_count == 0
     }
 }
 
-fn as_user(caller: &Caller) -> Origin<'_> {
-    Origin {
+fn as_user(caller: &Caller) -> RequestContext<'_> {
+    RequestContext {
         caller,
-        ..Origin::NODE
+        ..RequestContext::NODE
     }
 }
 
@@ -480,22 +497,22 @@ fn new_ticket(user: &Caller) -> LeaseTicket {
 
 /// Takes a ticket's step without checking any key. In `main`, the ID may belong to an unrelated lease.
 async fn take_step(
-    group: &Group,
+    group: &GroupHandle,
     ticket: &LeaseTicket,
     id: i64,
 ) -> Result<Served<Option<Lease>>, ApiError> {
-    let origin = Origin {
+    let origin = RequestContext {
         ticket: Some(ticket),
-        ..Origin::NODE
+        ..RequestContext::NODE
     };
-    let read = group.read_checked(origin, Some(ReadPath::Leader), Query::LeaseToChange(id));
-    Ok(Box::pin(read).await.map_err(before_write)?.typed())
+    let read = group.read_checked(origin, Some(ReadPath::Leader), ReadQuery::LeaseToChange(id));
+    Ok(Box::pin(read).await.map_err(pre_write_error)?.typed())
 }
 
 fn log_result(applied: Result<AppliedWrite, ApiError>) -> Result<Option<bool>, ApiError> {
-    match applied.map(|applied| applied.answer) {
-        Ok(Answer::Compared { succeeded, .. }) => Ok(Some(succeeded)),
-        Ok(_) => Err(ApiError::wrong_result()),
+    match applied.map(|applied| applied.result) {
+        Ok(CommandResult::Compared { succeeded, .. }) => Ok(Some(succeeded)),
+        Ok(_) => Err(ApiError::unexpected_result()),
         Err(error) if error.kind() == ErrorKind::TooOld => Ok(None),
         Err(error) => Err(error),
     }
@@ -515,8 +532,8 @@ fn revocation(lease: i64) -> Command {
 
 /// Writes a command that deletes a lease, if the caller may write its keys.
 async fn write(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     command: &Command,
 ) -> Result<(bool, Revoked), ApiError> {
     let entry = Request::from(command.clone()).encode().into();
@@ -535,8 +552,8 @@ fn partly_revoked(cause: &ApiError) -> ApiError {
 
 /// The result of a revocation, and whether the group had the lease.
 fn outcome(applied: &AppliedWrite) -> Result<(bool, Revoked), ApiError> {
-    let Answer::LeasesRevoked { count, revision } = applied.answer else {
-        return Err(ApiError::wrong_result());
+    let CommandResult::LeasesRevoked { count, revision } = applied.result else {
+        return Err(ApiError::unexpected_result());
     };
     let leader = applied.leader;
     Ok((count > 0, Revoked { leader, revision }))

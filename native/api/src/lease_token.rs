@@ -4,10 +4,10 @@
 //! A store cannot tell a lease from a later one with the same ID. So only the grant of a random ID, which never
 //! recurs, returns a token that can read or delete anything. The user's current permissions always apply, too.
 
-use crate::ApiCall;
-use crate::group::Fence;
-use crate::groups::Groups;
-use crate::query::{self, Query};
+use crate::HttpCall;
+use crate::group::RangeCheck;
+use crate::groups::GroupRouter;
+use crate::query::{self, QueryParams};
 use crate::service::Get;
 use crate::txn::rejected;
 use axum::http::{Method, Uri};
@@ -49,7 +49,7 @@ impl LeaseToken {
             (LeaseToken::Renewal(_), Some(_)) => false,
             (LeaseToken::Holder(_), None) => is_lease || (method != Method::PUT && is_contender()),
             (LeaseToken::Holder(_), Some(query)) => {
-                path == "/v1/kv" && Query::parse(query, &["prefix", "limit", "next"]).is_ok()
+                path == "/v1/kv" && QueryParams::parse(query, &["prefix", "limit", "next"]).is_ok()
             }
         }
     }
@@ -57,8 +57,8 @@ impl LeaseToken {
     /// Checks that `prefix` is the queue of a lock or election in which the lease has a key.
     pub async fn check_queue(
         self,
-        groups: &Groups,
-        call: &ApiCall,
+        groups: &GroupRouter,
+        call: &HttpCall,
         prefix: &[u8],
     ) -> Result<(), ApiError> {
         let lease = self.lease();
@@ -67,7 +67,7 @@ impl LeaseToken {
             let get = Get {
                 path: Some(ReadPath::Leader),
                 range: Range::of(Keys::One([prefix, name.as_bytes()].concat().into())),
-                fence: Fence::None,
+                fence: RangeCheck::None,
             };
             let (_, found) = groups.request(call, &get).await?;
             let items = found.result.map_err(rejected)?.items;

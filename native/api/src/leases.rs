@@ -1,16 +1,16 @@
 //! `/v1/leases`: grants, inspects, renews and revokes leases. A key is deleted when its lease ends.
 
-use super::groups::{Groups, Scope};
-use super::kv::{fitting, limit, of_session};
-use super::service::{Client, Lookup, RenewLease, RevokeLease, Write};
+use super::groups::{GroupRouter, Scope};
+use super::kv::{session_error, take_fitting, validation_error};
+use super::service::{Lookup, RenewLease, Requester, RevokeLease, Write};
 use super::txn::rejected;
-use super::{ApiCall, HttpResult, json, no_content, stamped};
+use super::{HttpCall, HttpResult, json, no_content, with_revision_headers};
 use crate::lease_token::LeaseToken;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode};
-use raftwerk_kv::{Answer as Stored, Command, Detail};
+use raftwerk_kv::{Command, CommandResult as Stored, Detail};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_LEASE_TOKEN;
 use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
@@ -19,8 +19,8 @@ use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
 
 /// `POST /v1/leases`.
-pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
         let message = format!("invalid lease request: {error}. Example: {{\"seconds\":30}}");
         ApiError::new(ErrorKind::BadLease, message)
@@ -40,35 +40,37 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
         LeaseToken::Renewal
     };
     let command = Command::GrantLease { lease, seconds };
-    command.validate().map_err(|error| limit(&error))?;
+    command
+        .validate()
+        .map_err(|error| validation_error(&error))?;
     let write = Write::new(command, Detail::Unbounded);
     let (group, applied) = groups.request(&call, &write).await?;
-    match applied.answer {
+    match applied.result {
         Stored::LeaseGranted { lease, revision } => {
             let time = LeaseTime { lease, seconds };
             let response = with_token(&groups, &call, StatusCode::CREATED, time, scope(lease));
-            group.with_range(Ok(stamped(
+            group.with_range(Ok(with_revision_headers(
                 response,
                 applied.leader,
                 applied.term,
                 revision,
             )))
         }
-        Stored::Refused(error) => Err(rejected(error)),
-        other => Err(of_session(&other)),
+        Stored::Rejected(error) => Err(rejected(error)),
+        other => Err(session_error(&other)),
     }
 }
 
 /// `POST /v1/leases/{id}`: renews a lease.
-pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn renew(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let lease = id(&call)?;
     let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
     let seconds = found.result.ok_or_else(unknown_lease)?.seconds;
     let scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
     let time = LeaseTime { lease, seconds };
     let response = with_token(&groups, &call, StatusCode::OK, time, scope);
-    group.with_range(Ok(stamped(
+    group.with_range(Ok(with_revision_headers(
         response,
         found.node,
         found.term,
@@ -77,14 +79,14 @@ pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 }
 
 /// `GET /v1/leases/{id}`.
-pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let lookup = Lookup::lease(id(&call)?);
     let (group, found) = groups.request(&call, &lookup).await?;
     let state = found.result.ok_or_else(unknown_lease)?;
     let first = &state.items[..state.items.len().min(LIST_MAX)];
 
-    let items = fitting(first, &mut { LIST_BYTES });
+    let items = take_fitting(first, &mut { LIST_BYTES });
     let details = LeaseDetails {
         lease: state.lease.id,
         seconds: state.seconds_left,
@@ -93,7 +95,7 @@ pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
         items,
     };
     let response = json(StatusCode::OK, &details);
-    group.with_range(Ok(stamped(
+    group.with_range(Ok(with_revision_headers(
         response,
         found.node,
         found.term,
@@ -102,14 +104,14 @@ pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 }
 
 /// `GET /v1/leases?after=`.
-pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let after = query.text("after")?.map(parse).transpose()?;
     let lookup = Lookup::leases(after);
     let (group, found) = groups.request(&call, &lookup).await?;
     let response = json(StatusCode::OK, &found.result);
-    group.with_range(Ok(stamped(
+    group.with_range(Ok(with_revision_headers(
         response,
         found.node,
         found.term,
@@ -118,8 +120,8 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 }
 
 /// `DELETE /v1/leases/{id}`.
-pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn revoke(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let revoke = RevokeLease(id(&call)?);
     let (group, revoked) = groups.request(&call, &revoke).await?;
     group.with_range(Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)))
@@ -127,8 +129,8 @@ pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -
 
 /// The response for a lease's holder, with a token that outlasts a change of its password.
 fn with_token(
-    groups: &Groups,
-    call: &ApiCall,
+    groups: &GroupRouter,
+    call: &HttpCall,
     status: StatusCode,
     lease: LeaseTime,
     scope: LeaseToken,
@@ -146,7 +148,7 @@ fn with_token(
     response
 }
 
-fn id(call: &ApiCall) -> Result<i64, ApiError> {
+fn id(call: &HttpCall) -> Result<i64, ApiError> {
     parse(call.path().rsplit('/').next().unwrap_or_default())
 }
 

@@ -31,13 +31,12 @@
 //! are rejected (`raftwerk_net::guard`). New routes under `/v1/` require root by default (`checks`).
 //! Parameters, headers and bodies that `openapi` does not list are rejected (`validation`).
 
-pub mod accepted;
 mod backup;
 mod body;
 mod browse;
 mod chaos;
 mod checks;
-mod chosen;
+mod chunks;
 mod comparison;
 mod connection_pool;
 mod console;
@@ -45,14 +44,14 @@ mod cors;
 mod decoding;
 pub mod dns;
 pub mod etcd;
-mod figures;
+mod event_cache;
 mod forwarded;
 pub mod forwarding;
 mod group;
 mod groups;
 mod health;
+pub mod history;
 mod kv;
-mod layer;
 mod lease_copies;
 mod lease_token;
 mod leases;
@@ -62,26 +61,27 @@ pub mod login;
 mod maintenance;
 mod members;
 mod memory_alarm;
+mod middleware;
+mod node_selection;
 mod observe;
 mod older_versions;
 mod openapi;
 pub mod options;
-pub mod past;
-mod pieces;
 pub mod poll;
 pub mod query;
 mod ranges;
-mod recent;
 pub mod relay;
 mod restore;
 mod service;
 mod sessions;
 mod sign_in;
+mod stats;
 mod status;
 pub mod subscriber;
 mod tasks;
 mod txn;
 mod users;
+pub mod validation;
 mod watch;
 pub mod websocket;
 
@@ -107,24 +107,24 @@ use axum::routing::{MethodRouter, any, delete, get, post};
 use checks::Users;
 use console::Console;
 use etcd::Etcd;
-use figures::Sampler;
 use futures_util::future::BoxFuture;
-use group::{Group, Replica};
-use groups::Groups;
+use group::{GroupHandle, ReplicaHandle};
+use groups::GroupRouter;
 use hyper::upgrade::OnUpgrade;
-use layer::Front;
 use local_node::LocalNode;
-use raftwerk_channels::figures::Activity;
+use middleware::HttpState;
 use raftwerk_channels::inbox::Inbox;
-use raftwerk_channels::leadership::Leaderships;
+use raftwerk_channels::leadership::LeadershipReceiver;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
+use raftwerk_channels::stats::Activity;
 use ranges::Ranges;
+use stats::Sampler;
 
 use raftwerk_net::budget::response;
-use raftwerk_net::grpc::{Head, Messages, Responses};
+use raftwerk_net::grpc::{CallHeaders, Messages, Responses};
 use raftwerk_net::listener;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases, reached};
@@ -139,7 +139,7 @@ use tasks::supervise;
 use websocket::Upgrade;
 
 /// The API's connections to the rest of the node.
-pub struct Shared {
+pub struct NodeChannels {
     /// The event loop's input queue.
     pub inbox: Arc<Inbox>,
     /// The peer connections.
@@ -155,16 +155,16 @@ pub struct Shared {
     /// Request and fsync latencies for the console's next sample.
     pub activity: Arc<Activity>,
     /// The leader, as the event loop reports it.
-    pub leader: Leaderships,
+    pub leader: LeadershipReceiver,
     /// The current shutdown phase.
     pub phases: ShutdownPhases,
 }
 
 /// The components that serve a node's clients. A handler extracts the ones it needs as its `State`.
 pub struct Api {
-    groups: Arc<Groups>,
+    groups: Arc<GroupRouter>,
     users: Arc<Users>,
-    front: Arc<Front>,
+    front: Arc<HttpState>,
     etcd: Arc<Etcd>,
     console: Arc<Console>,
     ranges: Arc<Ranges>,
@@ -187,10 +187,10 @@ macro_rules! parts {
 }
 
 parts! {
-    Groups = groups;
-    Group = groups.main;
+    GroupRouter = groups;
+    GroupHandle = groups.main;
     Users = users;
-    Front = front;
+    HttpState = front;
     Etcd = etcd;
     Console = console;
     Ranges = ranges;
@@ -202,7 +202,7 @@ type HttpResult = Result<Response<Body>, ApiError>;
 /// The documented routes. Tests require a new one in `openapi` and in `native/tests/cluster/users/routes.rs`.
 fn table() -> Vec<(&'static str, MethodRouter<RouterState>)> {
     let key = get(kv::get).put(kv::put).delete(kv::delete);
-    let lease = get(leases::show).post(leases::keep).delete(leases::revoke);
+    let lease = get(leases::show).post(leases::renew).delete(leases::revoke);
     let members = get(members::list).post(members::change);
     vec![
         ("/v1/kv", get(kv::list)),
@@ -232,8 +232,8 @@ fn table() -> Vec<(&'static str, MethodRouter<RouterState>)> {
         ("/v1/ranges", get(ranges::list).post(ranges::change)),
         ("/v1/ranges/plan", post(ranges::preview)),
         ("/v1/observe", get(observe::observe)),
-        ("/v1/past", get(past::past)),
-        ("/v1/figures", get(figures::figures)),
+        ("/v1/past", get(history::past)),
+        ("/v1/figures", get(stats::figures)),
         ("/v1/chaos", post(chaos::chaos)),
         ("/v1/peer", get(peer)),
         ("/v1/openapi.json", get(openapi::get)),
@@ -254,7 +254,7 @@ pub fn paths() -> Vec<&'static str> {
 fn undocumented() -> Vec<(&'static str, MethodRouter<RouterState>)> {
     vec![
         ("/v1/cluster/ids", post(members::ids::reserve)),
-        (figures::BETWEEN_NODES, get(figures::part)),
+        (stats::PEER_STATS_PATH, get(stats::part)),
         ("/v3/{*method}", any(etcd::gateway::serve)),
         ("/v3beta/{*method}", any(etcd::gateway::serve)),
         ("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve)),
@@ -276,9 +276,9 @@ pub fn all_paths() -> Vec<&'static str> {
 impl Api {
     /// Creates the API components.
     #[must_use]
-    pub fn new(options: &ApiOptions, info: NodeInfo, shared: Shared) -> Api {
+    pub fn new(options: &ApiOptions, info: NodeInfo, shared: NodeChannels) -> Api {
         let node = Arc::new(LocalNode::new(options, &info, &shared));
-        let Shared {
+        let NodeChannels {
             inbox,
             observer,
             metrics,
@@ -286,16 +286,16 @@ impl Api {
             ..
         } = shared;
         let profile = etcd::Profile::new(options, &info);
-        let replica = Replica {
+        let replica = ReplicaHandle {
             id: node.id,
             inbox,
             observer,
             metrics,
-            ended: None,
+            stopped: None,
         };
-        let main = Arc::new(Group::of_main(node, leader, replica));
+        let main = Arc::new(GroupHandle::for_main(node, leader, replica));
         let users = Arc::new(Users::new(&main, options.token_seconds));
-        let groups = Arc::new(Groups::new(Arc::clone(&main), Arc::clone(&users)));
+        let groups = Arc::new(GroupRouter::new(Arc::clone(&main), Arc::clone(&users)));
         Api {
             etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), options, &info)),
             console: Arc::new(Console::new(options)),
@@ -305,7 +305,7 @@ impl Api {
                 users.clone(),
                 info.data.clone(),
             )),
-            front: Arc::new(Front::new(&main, users.clone(), options, info)),
+            front: Arc::new(HttpState::new(&main, users.clone(), options, info)),
             groups,
             users,
             profile,
@@ -323,10 +323,10 @@ impl Api {
         let phases = main.node.phases.clone();
         tokio::select! {
             () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
-            () = supervise("member list", etcd::keep_member_list(main, &self.profile)) => {}
-            () = supervise("statistics", self.sampler.keep_figures()) => {}
-            () = supervise("backup", backup::keep_schedule(&self.groups)) => {}
-            () = supervise("memory limit", memory_alarm::keep(&self.groups)) => {}
+            () = supervise("member list", etcd::maintain_member_list(main, &self.profile)) => {}
+            () = supervise("statistics", self.sampler.run()) => {}
+            () = supervise("backup", backup::run_schedule(&self.groups)) => {}
+            () = supervise("memory limit", memory_alarm::run(&self.groups)) => {}
             () = supervise("health", health::monitor(&self.groups)) => {}
             () = supervise("replica comparison", comparison::run(&self.groups, &self.ranges)) => {}
             () = supervise("DNS", dns::serve(main, dns)) => {}
@@ -348,22 +348,27 @@ impl Api {
             .method_not_allowed_fallback(wrong_method)
             .layer(axum::middleware::from_fn_with_state(
                 Arc::clone(&server.front),
-                layer::layer,
+                middleware::handle,
             ))
             .with_state(RouterState(server))
     }
 }
 
 impl listener::Protocols for Api {
-    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Responses {
+    fn call(
+        self: Arc<Self>,
+        head: CallHeaders,
+        remote: &Arc<Remote>,
+        requests: Messages,
+    ) -> Responses {
         etcd::call(Arc::clone(&self.etcd), head, remote, requests)
     }
 
-    fn most_calls(&self) -> usize {
-        self.etcd.most_streams
+    fn max_calls(&self) -> usize {
+        self.etcd.max_streams
     }
 
-    fn most_message_bytes(&self) -> usize {
+    fn max_message_bytes(&self) -> usize {
         self.etcd.limits.value_bytes + limits::GRPC_EXCESS_BYTES
     }
 
@@ -374,9 +379,9 @@ impl listener::Protocols for Api {
 
 /// An HTTP request whose body has been read.
 #[derive(Clone)]
-struct ApiCall {
+struct HttpCall {
     caller: Caller,
-    /// See [`group::Origin::unconfirmed`].
+    /// See [`group::RequestContext::unconfirmed_settings`].
     unconfirmed: Option<u64>,
     /// Set if the request was authenticated by a lease token.
     lease_token: Option<lease_token::LeaseToken>,
@@ -388,9 +393,9 @@ struct ApiCall {
     body: Bytes,
 }
 
-impl ApiCall {
+impl HttpCall {
     /// Reads the whole body.
-    async fn read(request: Request<Body>, limit: usize) -> Result<ApiCall, ApiError> {
+    async fn read(request: Request<Body>, limit: usize) -> Result<HttpCall, ApiError> {
         let (mut parts, body) = request.into_parts();
         let body = raftwerk_net::request_body::read_limited(body, limit).await?;
         let target = parts
@@ -398,7 +403,7 @@ impl ApiCall {
             .path_and_query()
             .map_or("/", |target| target.as_str())
             .to_string();
-        Ok(ApiCall {
+        Ok(HttpCall {
             caller: parts.extensions.remove().unwrap_or_default(),
             lease_token: parts.extensions.remove(),
             remote: parts.extensions.remove(),
@@ -418,8 +423,8 @@ impl ApiCall {
     }
 
     /// The query parameters. The middleware has already rejected unknown ones.
-    fn parameters(&self) -> Result<query::Query, ApiError> {
-        query::Query::read(self.query())
+    fn parameters(&self) -> Result<query::QueryParams, ApiError> {
+        query::QueryParams::read(self.query())
     }
 
     fn path(&self) -> &str {
@@ -438,13 +443,17 @@ impl ApiCall {
         self.headers.contains_key(HEADER_FORWARDED)
     }
 
-    fn reads(&self) -> bool {
+    fn is_read(&self) -> bool {
         matches!(self.method, Method::GET | Method::HEAD)
     }
 }
 
 /// `GET /v1/peer`: accepts a WebSocket connection from another node.
-async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgrade) -> HttpResult {
+async fn peer(
+    State(main): State<Arc<GroupHandle>>,
+    headers: HeaderMap,
+    upgrade: Upgrade,
+) -> HttpResult {
     if headers.contains_key(header::ORIGIN) {
         let message = "this route is for other nodes, not for browsers";
         return Err(ApiError::new(ErrorKind::ForeignOrigin, message));
@@ -458,7 +467,7 @@ async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgra
     let mut response = upgrade.on_upgrade(async move |socket| {
         tokio::select! {
             () = raftwerk_peers::accept::serve(&main.node.peers, headers, socket) => {}
-            () = reached(main.node.phases.clone(), ShutdownPhase::Over) => {}
+            () = reached(main.node.phases.clone(), ShutdownPhase::Stopped) => {}
         }
     });
     peers.levels.add_to(response.headers_mut());
@@ -466,7 +475,7 @@ async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgra
 }
 
 /// Serves the web UI for paths without a route, or returns 404.
-async fn fallback_route(State(front): State<Arc<Front>>, request: Request<Body>) -> HttpResult {
+async fn fallback_route(State(front): State<Arc<HttpState>>, request: Request<Body>) -> HttpResult {
     let path = request.uri().path();
     let page = match front.page {
         Some(page) if !path.starts_with("/v1/") => page(path, request.headers()),
@@ -532,7 +541,12 @@ fn no_content(leader: u64) -> Response<Body> {
 }
 
 /// Adds the node, term and revision headers.
-fn stamped(mut response: Response<Body>, node: u64, term: u64, revision: u64) -> Response<Body> {
+fn with_revision_headers(
+    mut response: Response<Body>,
+    node: u64,
+    term: u64,
+    revision: u64,
+) -> Response<Body> {
     for (name, value) in [
         (HEADER_NODE, node),
         (HEADER_TERM, term),

@@ -7,50 +7,50 @@ use std::time::Duration;
 pub const PEER_READ_BYTES: usize = 16 << 10;
 
 /// The interval between resident memory measurements.
-pub(crate) const MEMORY_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The interval between reads of the cgroup's memory limit.
-pub(crate) const MEMORY_LIMIT_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const MEMORY_LIMIT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A subscriber that does not accept a write within this time is disconnected.
-pub(crate) const OBSERVE_WRITE: Duration = Duration::from_secs(5);
+pub(crate) const OBSERVE_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interval between batches, in microseconds.
-pub(crate) const OBSERVE_BATCH_PAUSE: u64 = 200_000;
+pub(crate) const OBSERVE_BATCH_INTERVAL: u64 = 200_000;
 
 /// The sampling window in microseconds. Batches include one routine item of each kind per window.
-pub(crate) const OBSERVE_PULSE: u64 = 1_000_000;
+pub(crate) const OBSERVE_SAMPLE_WINDOW: u64 = 1_000_000;
 
 /// Items per kind and window for events that are neither routine nor essential, such as votes.
 pub(crate) const OBSERVE_DETAILS: usize = 8;
 
 /// Routine items are dropped while this many items are queued. At four times as many, only
 /// essential events and node states are added.
-pub(crate) const OBSERVE_WAITING: usize = 512;
+pub(crate) const OBSERVE_QUEUED_ITEMS: usize = 512;
 
 /// A subscriber is disconnected if its pending batch exceeds this size.
 pub(crate) const OBSERVE_BATCH_BYTES: usize = 4 << 20;
 
 /// Concurrent requests for the whole cluster's recording.
-pub(crate) const PASTS: usize = 4;
+pub(crate) const HISTORY_REQUESTS: usize = 4;
 
 /// The timeout for collecting one node's event history.
-pub(crate) const PAST_WAIT: Duration = Duration::from_secs(2);
+pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Longest frame accepted from a subscriber; subscribers have nothing to send.
 pub(crate) const OBSERVE_INCOMING_BYTES: usize = 4_096;
 
 /// The timeout for forwarding a fault to another node.
-pub(crate) const CHAOS_PASSED_ON: Duration = Duration::from_secs(2);
+pub(crate) const CHAOS_FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum size of an item relayed from another node's observe stream.
 pub const OBSERVE_ITEM_BYTES: usize = 4 << 20;
 
-/// See [`forward::REQUEST`].
-pub const REQUEST: Duration = Duration::from_micros(forward::REQUEST.0);
+/// See [`forward::REQUEST_TIMEOUT`].
+pub const REQUEST_TIMEOUT: Duration = Duration::from_micros(forward::REQUEST_TIMEOUT.0);
 
-/// See [`forward::FORWARD`].
-pub(crate) const FORWARD: Duration = Duration::from_micros(forward::FORWARD.0);
+/// See [`forward::FORWARD_TIMEOUT`].
+pub(crate) const FORWARD_TIMEOUT: Duration = Duration::from_micros(forward::FORWARD_TIMEOUT.0);
 
 /// Bytes of keys and values per migration entry, unless one key is larger.
 pub const MIGRATION_CHUNK_BYTES: u64 = 2 << 20;
@@ -58,11 +58,11 @@ pub const MIGRATION_CHUNK_BYTES: u64 = 2 << 20;
 /// See [`forward::RETRY_DELAY`].
 pub(crate) const RETRY_DELAY: Duration = Duration::from_micros(forward::RETRY_DELAY.0);
 
-/// See [`forward::LEADERLESS`].
-pub const LEADERLESS: Duration = Duration::from_micros(forward::LEADERLESS.0);
+/// See [`forward::LEADERLESS_TIMEOUT`].
+pub const LEADERLESS_TIMEOUT: Duration = Duration::from_micros(forward::LEADERLESS_TIMEOUT.0);
 
 /// See [`forward::GRACE`].
-pub const GRACE: Duration = Duration::from_micros(forward::GRACE.0);
+pub const GRACE: Duration = Duration::from_micros(forward::DEPOSED_LEADER_GRACE.0);
 
 /// Bytes of large writes in flight per group and node. Further ones wait. Small writes queue behind
 /// these in the log, but a lower limit would hurt throughput on high-latency links.
@@ -77,7 +77,7 @@ pub(crate) const FORWARDED_QUEUE_WAIT: Duration =
 pub(crate) const EXECUTED_WAIT: Duration = Duration::from_secs(1);
 
 /// The timeout for connecting to another node.
-pub(crate) const CONNECT: Duration = Duration::from_secs(1);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum number of forwarded requests, or replies, per socket write.
 pub(crate) const FORWARDED_BATCH: usize = 256;
@@ -89,28 +89,28 @@ pub(crate) const FORWARDED_REPLY_BYTES: usize = 512 << 20;
 pub(crate) const PROXY_WINDOW_BYTES: u32 = 64 << 10;
 
 /// The timeout for collecting one node's statistics.
-pub(crate) const FIGURES_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const STATS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Concurrent requests for the whole cluster's statistics.
-pub(crate) const FIGURES_REQUESTS: usize = 16;
+pub(crate) const STATS_REQUESTS: usize = 16;
 
 /// Concurrent requests from peers for this node's statistics.
-pub(crate) const FIGURES_PARTS: usize = 64;
+pub(crate) const STATS_PEER_REQUESTS: usize = 64;
 
 /// The maximum size of the statistics or recording collected from one node.
 pub(crate) const COLLECTED_BYTES: usize = 16 << 20;
 
 /// How long `/healthz` waits for the event loop.
-pub(crate) const HEALTH: Duration = Duration::from_secs(1);
+pub(crate) const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long `/readyz` waits for its read. Many probes time out after one second.
-pub(crate) const READY: Duration = Duration::from_millis(800);
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Concurrent client requests. Further ones wait.
 pub(crate) const HTTP_REQUESTS: usize = 1_024;
 
 /// Concurrent client requests per connection.
-pub(crate) const HTTP_REQUESTS_OF_CONNECTION: usize = HTTP_REQUESTS / 4;
+pub(crate) const HTTP_REQUESTS_PER_CONNECTION: usize = HTTP_REQUESTS / 4;
 
 /// Concurrent etcd API calls, including streams.
 pub(crate) const ETCD_CALLS: usize = 65_536;
@@ -160,7 +160,7 @@ pub const JSON_BODY_BYTES: usize = 64 << 10;
 pub const TXN_BYTES: usize = 3 << 20;
 
 /// The maximum size of a restore chunk. The largest key and value fit together.
-pub(crate) const RESTORE_BYTES: usize = raftwerk_kv::Limits::HIGHEST.value_bytes + (512 << 10);
+pub(crate) const RESTORE_BYTES: usize = raftwerk_kv::Limits::MAX.value_bytes + (512 << 10);
 
 /// The default page size of a list.
 pub(crate) const LIST_DEFAULT: usize = 100;

@@ -1,21 +1,21 @@
 //! The node-wide state that the API shares across all Raft groups.
 
 use super::connection_pool::ConnectionPool;
-use super::{ApiOptions, NodeInfo, Shared};
+use super::{ApiOptions, NodeChannels, NodeInfo};
 use crate::backup::Backups;
 use crate::backup::pins::Pins;
-use crate::comparison::OwnDivergences;
+use crate::comparison::LocalDivergences;
 use crate::health::Startup;
-use raftwerk_channels::figures::Activity;
 use raftwerk_channels::memory::memory_limit;
 use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::settings::LocalSettings;
+use raftwerk_channels::stats::Activity;
 use raftwerk_core::Span;
 use raftwerk_net::client::channel::Channel;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhases;
 use raftwerk_node::access::{Caller, Permissions};
-use raftwerk_node::admission::Outside;
+use raftwerk_node::admission::Exclusion;
 use raftwerk_node::settings::Settings;
 use raftwerk_peers::Peers;
 use raftwerk_wire::access::AccessError;
@@ -43,7 +43,7 @@ pub struct LocalNode {
     /// The settings of the cluster, as far as this node knows them.
     pub local_settings: Arc<LocalSettings>,
     /// A handle to the `Node` state machine in the event loop.
-    pub machine: Arc<NodeHandle>,
+    pub handle: Arc<NodeHandle>,
     /// Request statistics since the last metrics sample.
     pub activity: Arc<Activity>,
     pub phases: ShutdownPhases,
@@ -55,13 +55,13 @@ pub struct LocalNode {
     /// `--data`.
     pub data: PathBuf,
     /// `--expect` is given, so the cluster adds and removes members by itself.
-    pub scales: bool,
+    pub autoscales: bool,
     /// How long a confirmation of the range map lasts.
     pub confirmed_for: Span,
     /// The readiness conditions that apply only after a start.
     pub startup: Startup,
     /// The comparisons that this node's replicas have failed.
-    pub own_divergences: OwnDivergences,
+    pub local_divergences: LocalDivergences,
     pub quota_bytes: Option<u64>,
     /// `--memory-bytes`.
     pub memory_bytes: Option<u64>,
@@ -69,12 +69,12 @@ pub struct LocalNode {
     pub memory_limit: watch::Sender<Option<u64>>,
     pub memory_full: AtomicBool,
     /// The warning for a node that other machines can reach, with authentication disabled and enabled.
-    unguarded: [Option<String>; 2],
+    exposure_warning: [Option<String>; 2],
     pool: ConnectionPool,
 }
 
 impl LocalNode {
-    pub fn new(options: &ApiOptions, info: &NodeInfo, shared: &Shared) -> LocalNode {
+    pub fn new(options: &ApiOptions, info: &NodeInfo, shared: &NodeChannels) -> LocalNode {
         LocalNode {
             id: info.id,
             cluster: info.cluster.to_string(),
@@ -90,21 +90,21 @@ impl LocalNode {
             problems: watch::Sender::default(),
             findings: watch::Sender::default(),
             data: info.data.clone(),
-            scales: info.scales,
+            autoscales: info.autoscales,
             confirmed_for: info.confirmed_for,
             startup: Startup::default(),
-            own_divergences: OwnDivergences::default(),
+            local_divergences: LocalDivergences::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
             quota_bytes: options.bounds.quota(),
             memory_bytes: options.bounds.memory_bytes,
             memory_limit: watch::Sender::new(memory_limit(options.bounds.memory_bytes)),
             memory_full: AtomicBool::new(false),
-            unguarded: info.unguarded.clone(),
+            exposure_warning: info.exposure_warnings.clone(),
             pool: ConnectionPool::new(shared.peers.client.clone()),
             own_url: info.own_url.clone(),
             peers: Arc::clone(&shared.peers),
             local_settings: Arc::clone(&shared.settings),
-            machine: Arc::clone(&shared.node),
+            handle: Arc::clone(&shared.node),
             activity: Arc::clone(&shared.activity),
             phases: shared.phases.clone(),
         }
@@ -161,11 +161,12 @@ impl LocalNode {
 
     /// The channel over which streams are proxied to a node.
     pub fn channel_to(&self, node: u64) -> Arc<Channel> {
-        self.pool.to(node, |other| self.address(other).is_some())
+        self.pool
+            .channel(node, |other| self.address(other).is_some())
     }
 
     /// Adds the URLs of the members, and whether they are connected.
-    pub fn fill_in(&self, members: &mut [MemberStatus]) {
+    pub fn add_peer_status(&self, members: &mut [MemberStatus]) {
         for member in members {
             member.url = self.url(member.id).unwrap_or_default();
             member.level = self.peers.levels.of(member.id).unwrap_or_default();
@@ -175,24 +176,24 @@ impl LocalNode {
                 self.peers.state(member.id)
             };
             member.connected = connected;
-            member.trouble = member.trouble.take().or(error);
+            member.last_error = member.last_error.take().or(error);
         }
     }
 
     /// A warning if other machines can reach this node and it lacks TLS or authentication.
-    pub fn unguarded(&self) -> Option<String> {
-        self.unguarded[usize::from(self.settings().access.enabled)].clone()
+    pub fn exposure_warning(&self) -> Option<String> {
+        self.exposure_warning[usize::from(self.settings().access.enabled)].clone()
     }
 
     /// Checks that this node is admitted to its cluster.
     ///
     /// # Errors
     /// The reason that it is not. A forwarded request gets 421 instead, so its sender tries another node.
-    pub fn takes_part(&self, forwarded: bool) -> Result<(), ApiError> {
-        match self.peers.disks.outside() {
+    pub fn check_admitted(&self, forwarded: bool) -> Result<(), ApiError> {
+        match self.peers.records.not_admitted() {
             None => Ok(()),
             Some(_) if forwarded => Err(ApiError::not_leader()),
-            Some(reason) => Err(outside_error(&reason)),
+            Some(reason) => Err(not_admitted_error(&reason)),
         }
     }
 
@@ -204,7 +205,7 @@ impl LocalNode {
 
     /// The recent reports from range leaders.
     pub fn reports(&self) -> Vec<LeaderReport> {
-        self.machine.view().reports.clone()
+        self.handle.view().reports.clone()
     }
 
     /// Checks a caller's current permissions.
@@ -213,7 +214,7 @@ impl LocalNode {
         caller: &Caller,
         check: impl FnOnce(Permissions) -> Result<(), AccessError>,
     ) -> Result<(), AccessError> {
-        if !self.local_settings.may_need_users() {
+        if !self.local_settings.may_require_auth() {
             return Ok(());
         }
         check(self.settings().access.permissions(caller)?)
@@ -227,13 +228,13 @@ impl LocalNode {
 
     /// Returns when a caller has lost the role `root`.
     pub async fn no_longer_root(&self, caller: &Caller) {
-        let mut changes = self.local_settings.changes();
+        let mut changes = self.local_settings.subscribe();
         while self.is_root(caller) && changes.changed().await.is_ok() {}
     }
 }
 
 /// The error for a request to a node that is not admitted to its cluster.
-pub(crate) fn outside_error(reason: &Outside) -> ApiError {
+pub(crate) fn not_admitted_error(reason: &Exclusion) -> ApiError {
     ApiError::new(
         reason.kind(),
         format!("{reason}. Nothing was done; try another node"),

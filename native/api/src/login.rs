@@ -109,7 +109,7 @@ impl Credentials {
 }
 
 /// One node's authentication caches.
-pub(crate) struct Logins {
+pub(crate) struct Authenticator {
     /// The token lifetime.
     pub seconds: u64,
     /// Maps accepted credentials, combined with the signing secret, to their user and cache expiry.
@@ -119,11 +119,11 @@ pub(crate) struct Logins {
     wrong: Mutex<HashSet<(String, u64)>>,
 }
 
-impl Logins {
+impl Authenticator {
     /// Creates empty caches. `seconds` is the token lifetime.
     #[must_use]
-    pub fn new(seconds: Option<u64>) -> Logins {
-        Logins {
+    pub fn new(seconds: Option<u64>) -> Authenticator {
+        Authenticator {
             seconds: seconds.unwrap_or(TOKEN_SECONDS),
             recent: Mutex::default(),
             wrong: Mutex::default(),
@@ -211,14 +211,14 @@ impl Logins {
     /// it, just as it would reject the client's own credentials.
     ///
     /// # Errors
-    /// As for [`Logins::token`].
+    /// As for [`Authenticator::token`].
     pub(crate) fn relay_token(
         access: &Access,
         caller: &Caller,
         credentials: &Credentials,
     ) -> Result<String, AccessError> {
         if credentials.survive_password_change(access) {
-            return Logins::proxy_token(access, caller);
+            return Authenticator::proxy_token(access, caller);
         }
         token(access, caller, period_end(), Purpose::Login)
     }
@@ -226,7 +226,7 @@ impl Logins {
     /// A token with which this node continues a user's running work at another node.
     ///
     /// # Errors
-    /// As for [`Logins::token`].
+    /// As for [`Authenticator::token`].
     pub(crate) fn proxy_token(access: &Access, caller: &Caller) -> Result<String, AccessError> {
         token(
             access,

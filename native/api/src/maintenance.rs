@@ -1,16 +1,16 @@
 //! `/v1/compact` and `/v1/alarms`: what an operator needs to recover from a full store.
 
 use crate::forwarding;
-use crate::group::{Group, Origin, Served};
-use crate::groups::Groups;
+use crate::group::{GroupHandle, RequestContext, Served};
+use crate::groups::GroupRouter;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::{ChangeSettings, Context, Operation};
-use crate::{ApiCall, HttpResult, json, txn};
+use crate::{HttpCall, HttpResult, json, txn};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_channels::call::Lane;
-use raftwerk_kv::{Answer as Stored, COMPACTION_STEP, Command, Store, StoreError};
+use raftwerk_kv::{COMPACTION_STEP, Command, CommandResult as Stored, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::client::health::{ActiveAlarm, AlarmList, Compaction};
@@ -18,8 +18,8 @@ use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// `POST /v1/compact?revision=`.
-pub async fn compact(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn compact(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let requested = call.parameters()?.number("revision")?;
     let (group, compacted) = groups.request(&call, &Compact(requested)).await?;
     group.with_range(Ok(json(StatusCode::OK, &Compaction { compacted })))
@@ -53,24 +53,28 @@ impl Operation for Compact {
     }
 }
 
-async fn compact_to(group: &Group, origin: Origin<'_>, revision: u64) -> Result<(), ApiError> {
+async fn compact_to(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    revision: u64,
+) -> Result<(), ApiError> {
     let command = raftwerk_kv::Request::from(Command::Compact { revision }).encode();
     match group
         .write(origin, command.into(), Lane::Small)
         .await?
-        .answer
+        .result
     {
         // Automatic compaction may have got there first.
-        Stored::Compacted { .. } | Stored::Refused(StoreError::Compacted { .. }) => Ok(()),
-        Stored::Refused(error) => Err(txn::rejected(error)),
-        _ => Err(ApiError::wrong_result()),
+        Stored::Compacted { .. } | Stored::Rejected(StoreError::Compacted { .. }) => Ok(()),
+        Stored::Rejected(error) => Err(txn::rejected(error)),
+        _ => Err(ApiError::unexpected_result()),
     }
 }
 
 /// All revisions at which to compact, ending with the requested or the current one.
 pub async fn compaction_steps(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     requested: Option<u64>,
 ) -> Result<Served<Vec<u64>>, ApiError> {
     let divide = move |store: &Store| {
@@ -80,7 +84,7 @@ pub async fn compaction_steps(
     group
         .compute(
             origin,
-            &forwarding::Operation::CompactionSteps(requested),
+            &forwarding::ForwardedOperation::CompactionSteps(requested),
             divide,
         )
         .await
@@ -102,10 +106,10 @@ pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
 }
 
 /// `GET /v1/alarms` lists the active alarms, and `DELETE /v1/alarms?alarm=` also disarms one type.
-pub async fn alarms(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn alarms(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let disarmed = match call.parameters()?.text("alarm")? {
-        _ if call.reads() => None,
+        _ if call.is_read() => None,
         None | Some("NOSPACE") => Some(Alarm::NoSpace),
         Some("CORRUPT") => Some(Alarm::Corrupt),
         Some(_) => {

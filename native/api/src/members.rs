@@ -1,31 +1,31 @@
 //! `/v1/cluster/members` and `/v1/cluster/transfer`: membership changes and leadership transfer.
 //!
 //! Changes go to the leader, which rejects any that would lose quorum unless forced
-//! (`raftwerk_node::members::outlook`). A new node joins as a learner. Requests are idempotent.
+//! (`raftwerk_node::members::safety`). A new node joins as a learner. Requests are idempotent.
 
 pub mod ids;
 
+mod errors;
 mod urls;
-mod words;
 
+pub use errors::rejection_error;
 pub use urls::Reservations;
-pub use words::objection;
 
 use super::forwarding;
-use super::group::{Group, Origin, Served};
-use super::groups::Groups;
+use super::group::{GroupHandle, RequestContext, Served};
+use super::groups::GroupRouter;
 use super::ranges::{Ranges, check_removal, successor};
-use super::{ApiCall, HttpResult, body, json, stamped};
+use super::{HttpCall, HttpResult, body, json, with_revision_headers};
 use crate::limits::{JSON_BODY_BYTES, MAX_NODE_ID};
 use crate::service::{Context, Operation};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
-use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, Outcome};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::{AdminEnd, AdminRequest};
+use raftwerk_node::{AdminRequest, AdminResult};
 use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberList, TransferTo, Transferred};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeView;
@@ -33,14 +33,14 @@ use serde::Serialize;
 use std::sync::Arc;
 
 /// `GET /v1/cluster/members`: the members as this node knows them.
-pub async fn list(State(main): State<Arc<Group>>) -> HttpResult {
+pub async fn list(State(main): State<Arc<GroupHandle>>) -> HttpResult {
     let status = main.status_with_members().await?;
     let list = MemberList {
         leader: status.leader,
         members: status.members,
     };
     let response = json(StatusCode::OK, &list);
-    Ok(stamped(
+    Ok(with_revision_headers(
         response,
         main.node.id,
         status.term,
@@ -49,8 +49,8 @@ pub async fn list(State(main): State<Arc<Group>>) -> HttpResult {
 }
 
 /// `POST /v1/cluster/members`.
-pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn change(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let requested: ChangeRequest = body::read(&call.body).map_err(|error| {
         let examples = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
         ApiError::new(ErrorKind::BadChange,
@@ -61,15 +61,15 @@ pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -
 }
 
 /// `DELETE /v1/cluster/members/{id}`, also with `?force=true`.
-pub async fn remove(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn remove(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let Some(id) = call.id() else {
         return Err(ApiError::new(
             ErrorKind::BadNode,
             "a node ID must be a number",
         ));
     };
-    let force = call.parameters()?.widens("force")?;
+    let force = call.parameters()?.strict_flag("force")?;
     let change = MemberChange::Remove { id };
     Ok(respond(
         groups
@@ -92,16 +92,16 @@ impl Operation for ChangeRequest {
 }
 
 fn respond<T: Serialize>(done: Served<T>) -> Response<Body> {
-    stamped(json(StatusCode::OK, &done.result), done.node, done.term, 0)
+    with_revision_headers(json(StatusCode::OK, &done.result), done.node, done.term, 0)
 }
 
 /// `POST /v1/cluster/transfer`: with `{"to":2}`, or with `{}` to let the leader choose.
 pub async fn transfer(
-    State(groups): State<Arc<Groups>>,
+    State(groups): State<Arc<GroupRouter>>,
     State(ranges): State<Arc<Ranges>>,
     request: Request<Body>,
 ) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let text: &[u8] = if call.body.is_empty() {
         b"{}"
     } else {
@@ -133,8 +133,8 @@ impl Operation for Transfer<'_> {
 /// Transfers leadership. Returns the new leader's node ID, and the term in which the transfer was
 /// requested. `to` is a node ID, not a replica ID.
 pub async fn transfer_leadership(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     to: Option<u64>,
 ) -> Result<Served<Transferred>, ApiError> {
     let member = if group.range.is_some() {
@@ -143,17 +143,17 @@ pub async fn transfer_leadership(
         check_transfer(group, to).await?;
         to
     };
-    let describe = |group: &Group, end: AdminEnd| match end.outcome {
+    let describe = |group: &GroupHandle, end: AdminResult| match end.outcome {
         Outcome::HandedOver(to) => Ok(Transferred {
             leader: group.node.peers.groups.node_of(group.number(), to),
         }),
-        outcome => Err(words::not_transferred(outcome)),
+        outcome => Err(errors::not_transferred(outcome)),
     };
     group
         .administer(
             origin,
             AdminRequest::Transfer(member),
-            &forwarding::Operation::Transfer(to),
+            &forwarding::ForwardedOperation::Transfer(to),
             describe,
         )
         .await
@@ -161,8 +161,8 @@ pub async fn transfer_leadership(
 
 /// Validates and applies a membership change. Returns the new members, with the change's term.
 pub async fn make_change(
-    main: &Group,
-    origin: Origin<'_>,
+    main: &GroupHandle,
+    origin: RequestContext<'_>,
     requested: &ChangeRequest,
 ) -> Result<Served<MemberList>, ApiError> {
     check_ids(&requested.change)?;
@@ -185,25 +185,25 @@ pub async fn make_change(
 
 /// Sends a checked change to the leader.
 async fn submit(
-    main: &Group,
-    origin: Origin<'_>,
+    main: &GroupHandle,
+    origin: RequestContext<'_>,
     requested: &ChangeRequest,
 ) -> Result<Served<MemberList>, ApiError> {
-    let describe = |main: &Group, end: AdminEnd| match end.outcome {
+    let describe = |main: &GroupHandle, end: AdminResult| match end.outcome {
         Outcome::Committed(_) => Ok(member_list(main, &end.members)),
-        outcome => Err(words::not_changed(outcome)),
+        outcome => Err(errors::not_changed(outcome)),
     };
     main.administer(
         origin,
         AdminRequest::Change(requested.change.clone()),
-        &forwarding::Operation::Change(requested.clone()),
+        &forwarding::ForwardedOperation::Change(requested.clone()),
         describe,
     )
     .await
 }
 
 /// On the leader, checks that `to` is a voter or, without a target, that another voter exists.
-async fn check_transfer(main: &Group, to: Option<u64>) -> Result<(), ApiError> {
+async fn check_transfer(main: &GroupHandle, to: Option<u64>) -> Result<(), ApiError> {
     let Some(leader) = leader_view(main).await else {
         return Ok(());
     };
@@ -227,8 +227,8 @@ async fn check_transfer(main: &Group, to: Option<u64>) -> Result<(), ApiError> {
 }
 
 /// This node's Raft state, if it is the leader.
-async fn leader_view(main: &Group) -> Option<Box<NodeView>> {
-    let view = main.ask(Urgent::View).await?;
+async fn leader_view(main: &GroupHandle) -> Option<Box<NodeView>> {
+    let view = main.query_event_loop(PriorityEvent::View).await?;
     (view.role == Role::Leader).then_some(view)
 }
 
@@ -248,9 +248,9 @@ fn check_ids(change: &MemberChange) -> Result<(), ApiError> {
 }
 
 /// The members as the API returns them.
-fn member_list(main: &Group, members: &Members) -> MemberList {
+fn member_list(main: &GroupHandle, members: &Members) -> MemberList {
     let mut list = raftwerk_channels::members::list(members);
-    main.node.fill_in(&mut list);
+    main.node.add_peer_status(&mut list);
     let leader = main.leader.borrow().leader;
     MemberList {
         leader,

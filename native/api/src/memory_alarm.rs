@@ -1,16 +1,16 @@
 //! Measures this node's memory ([`raftwerk_channels::memory`]), compacts its replicas to fit, and
 //! raises its [`MemoryAlarm`] if that is not enough.
 
-use crate::group::Group;
-use crate::groups::Groups;
+use crate::group::GroupHandle;
+use crate::groups::GroupRouter;
 use crate::health::MEMORY_HIGH;
-use crate::limits::{MEMORY_LIMIT_PAUSE, MEMORY_PAUSE};
+use crate::limits::{MEMORY_CHECK_INTERVAL, MEMORY_LIMIT_INTERVAL};
 use raftwerk_channels::memory::{HIGH_PERCENT, MemoryGauge, memory_limit, resident_memory};
 use raftwerk_channels::node::NodeInput;
 use raftwerk_kv::{COMPACTION_STEP, Command};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::MemoryUsage;
-use raftwerk_node::alarms::{Change, MemoryAlarm};
+use raftwerk_node::alarms::{AlarmChange, MemoryAlarm};
 use raftwerk_node::settings::Alarm;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::ranges::MAIN;
@@ -24,7 +24,7 @@ use tracing::{info, warn};
 const UNMEASURED_GRACE: Duration = Duration::from_secs(3);
 
 /// Runs the memory monitor. Never returns.
-pub async fn keep(groups: &Groups) {
+pub async fn run(groups: &GroupRouter) {
     let main = &groups.main;
     let (report, usage) = watch::channel(None);
     // Separate loops, so that waiting for a leader never delays the measurements.
@@ -36,17 +36,17 @@ pub async fn keep(groups: &Groups) {
 }
 
 /// Samples memory usage, and publishes it to the node, the compaction loop and the health report.
-async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
+async fn measure(main: &GroupHandle, report: watch::Sender<Option<MemoryUsage>>) {
     let node = &main.node;
     let mut gauge = node.memory_limit.borrow().map(MemoryGauge::new);
     let mut limit_read = Instant::now();
     let mut measured = Instant::now();
-    let mut ticks = interval(MEMORY_PAUSE);
+    let mut ticks = interval(MEMORY_CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let mut limit = *node.memory_limit.borrow();
-        if limit_read.elapsed() >= MEMORY_LIMIT_PAUSE {
+        if limit_read.elapsed() >= MEMORY_LIMIT_INTERVAL {
             limit_read = Instant::now();
             if let Some(new) = memory_limit(node.memory_bytes).filter(|new| Some(*new) != limit) {
                 info!("the memory limit is now {} MiB", new >> 20);
@@ -77,7 +77,7 @@ async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
             usage.history += range.inbox.progress().history_bytes();
             usage.replicas += 1;
         }
-        node.machine.send(NodeInput::Memory(usage));
+        node.handle.send(NodeInput::Memory(usage));
         report.send_replace(Some(usage));
         let is_full = gauge.update(resident, data);
         match (node.memory_full.swap(is_full, Relaxed), is_full) {
@@ -110,7 +110,10 @@ fn unmeasured() -> HealthProblem {
 }
 
 /// A leader sizes the history by its own memory, so a follower that has less must request compactions.
-async fn compact_as_follower(groups: &Groups, mut usage: watch::Receiver<Option<MemoryUsage>>) {
+async fn compact_as_follower(
+    groups: &GroupRouter,
+    mut usage: watch::Receiver<Option<MemoryUsage>>,
+) {
     while usage.changed().await.is_ok() {
         // This is twice the leader's limit, so similar nodes leave the work to the leader.
         let Some(usage) = usage
@@ -128,7 +131,7 @@ async fn compact_as_follower(groups: &Groups, mut usage: watch::Receiver<Option<
     }
 }
 
-async fn compact(groups: &Groups, name: &str, usage: MemoryUsage) -> Result<(), ApiError> {
+async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result<(), ApiError> {
     let group = groups.named(name.as_bytes(), false).await?;
     let leader = group.leader.borrow().leader;
     if !group.has_store() || leader.is_none_or(|id| id == groups.node.id) {
@@ -148,19 +151,22 @@ async fn compact(groups: &Groups, name: &str, usage: MemoryUsage) -> Result<(), 
 }
 
 /// Raises or disarms this node's NOSPACE alarm to match its memory state.
-async fn sync_alarm(main: &Group) {
+async fn sync_alarm(main: &GroupHandle) {
     let node = &main.node;
     let mut alarm = MemoryAlarm::default();
     loop {
-        sleep(MEMORY_PAUSE).await;
+        sleep(MEMORY_CHECK_INTERVAL).await;
         // A failure is retried in the next round.
         let _ = disarm_for_removed(main).await;
         let is_raised = node.settings().alarms.contains(&(node.id, Alarm::NoSpace));
-        let Some(change) = alarm.due(node.is_memory_full(), is_raised) else {
+        let Some(change) = alarm.next_action(node.is_memory_full(), is_raised) else {
             continue;
         };
-        let is_done = main.set_no_space(change == Change::Raise).await.is_ok();
-        if is_done && change == Change::Disarm {
+        let is_done = main
+            .set_no_space(change == AlarmChange::Raise)
+            .await
+            .is_ok();
+        if is_done && change == AlarmChange::Disarm {
             alarm.disarmed();
         }
     }
@@ -168,16 +174,16 @@ async fn sync_alarm(main: &Group) {
 
 /// A removed member cannot disarm its own NOSPACE alarm, so the leader does. If the cause was the quota,
 /// the next write raises the alarm again.
-async fn disarm_for_removed(main: &Group) -> Result<(), ApiError> {
+async fn disarm_for_removed(main: &GroupHandle) -> Result<(), ApiError> {
     let roster = &main.node.peers.roster;
     let is_orphaned = |(id, alarm): &(u64, Alarm)| {
         *alarm == Alarm::NoSpace
-            && roster.used().contains(*id)
+            && roster.used_ids().contains(*id)
             && roster
                 .members()
                 .is_some_and(|members| !members.contains(id))
     };
-    if !main.local().inbox.progress().leads()
+    if !main.local().inbox.progress().is_leader()
         || !main.node.settings().alarms.iter().any(is_orphaned)
     {
         return Ok(());

@@ -9,17 +9,17 @@
 
 use super::HttpResult;
 use super::console::{Console, credentials};
-use super::group::Group;
-use super::groups::Groups;
-use super::query::Query;
+use super::group::GroupHandle;
+use super::groups::GroupRouter;
+use super::query::QueryParams;
 use super::relay::{Position, relay};
-use super::subscriber::{Class, End, Subscriber, reason};
-use super::websocket::{self, GOING, TOO_SLOW, TRY_AGAIN, Upgrade, hang_up};
+use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
+use super::websocket::{self, GOING_AWAY, TOO_SLOW, TRY_AGAIN, Upgrade, close_socket};
 use crate::limits::OBSERVE_INCOMING_BYTES;
 use axum::extract::{Extension, RawQuery, State};
 use axum::http::HeaderMap;
-use raftwerk_channels::inbox::Urgent;
-use raftwerk_channels::observe::{After, Observer};
+use raftwerk_channels::inbox::PriorityEvent;
+use raftwerk_channels::observe::{ItemsAfter, Observer};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::observe::{Report, ReportKind};
@@ -32,7 +32,7 @@ const PROTOCOL: u32 = 3;
 
 /// Opens the stream.
 pub async fn observe(
-    State(groups): State<Arc<Groups>>,
+    State(groups): State<Arc<GroupRouter>>,
     State(console): State<Arc<Console>>,
     RawQuery(query): RawQuery,
     caller: Option<Extension<Caller>>,
@@ -44,7 +44,7 @@ pub async fn observe(
         .read_buffer_size(OBSERVE_INCOMING_BYTES)
         .max_message_size(OBSERVE_INCOMING_BYTES)
         .max_frame_size(OBSERVE_INCOMING_BYTES);
-    let query = Query::parse(
+    let query = QueryParams::parse(
         query.as_deref().unwrap_or(""),
         &["after", "boot", "node", "range"],
     )?;
@@ -73,30 +73,30 @@ pub async fn observe(
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let result = tokio::select! {
             result = stream(&group, &console, Subscriber::new(&mut socket), after) => result,
-            () = group.node.no_longer_root(&caller) => Err(reason(GOING, "the root role is required")),
-            () = group.closed() => Err(reason(GOING, "the node is stopping")),
+            () = group.node.no_longer_root(&caller) => Err(close_reason(GOING_AWAY, "the root role is required")),
+            () = group.closed() => Err(close_reason(GOING_AWAY, "the node is stopping")),
         };
-        hang_up(&mut socket, result.err().flatten()).await;
+        close_socket(&mut socket, result.err().flatten()).await;
     }))
 }
 
 /// Sends the opening items, and then every new item and view until the subscriber disconnects.
 async fn stream(
-    group: &Group,
+    group: &GroupHandle,
     console: &Console,
     mut subscriber: Subscriber<'_>,
     after: Option<u64>,
-) -> Result<(), End> {
+) -> Result<(), CloseReason> {
     let observer = &group.local().observer;
     let Some(mut subscription) = observer.subscribe() else {
-        return Err(reason(TRY_AGAIN, "too many subscribers"));
+        return Err(close_reason(TRY_AGAIN, "too many subscribers"));
     };
     // Fix the position before taking the view, so that anything the view misses follows as an item.
     let mut position = after.unwrap_or_else(|| observer.newest());
     for kind in opening(group, console).await {
         feed(&mut subscriber, &observer.report(0, kind)).await?;
     }
-    if let After::Gap { from, to: last } = observer.after(position) {
+    if let ItemsAfter::Gap { from, to: last } = observer.after(position) {
         let gap = ReportKind::Gap { from, to: last };
         feed(&mut subscriber, &observer.report(0, gap)).await?;
         position = last;
@@ -119,11 +119,11 @@ async fn stream(
 }
 
 /// The node that hosts `member` or, without one, any node with a replica of the group.
-fn observed_node(group: &Group, member: Option<u64>) -> Result<u64, ApiError> {
+fn observed_node(group: &GroupHandle, member: Option<u64>) -> Result<u64, ApiError> {
     let settings = group.node.settings();
     let node = match (member, settings.ranges.group(group.number())) {
         (None, _) if group.has_store() => Some(group.node.id),
-        (None, _) => group.holder(false).ok(),
+        (None, _) => group.replica_host(false).ok(),
         (Some(replica), Some(range)) => range.node_of(replica),
         (node, None) => node,
     };
@@ -133,7 +133,7 @@ fn observed_node(group: &Group, member: Option<u64>) -> Result<u64, ApiError> {
 }
 
 /// The members of the group, each with the URL of its node.
-fn observed_members(group: &Group) -> Vec<(u64, String)> {
+fn observed_members(group: &GroupHandle) -> Vec<(u64, String)> {
     let settings = group.node.settings();
     let Some(range) = settings.ranges.group(group.number()) else {
         return group.node.known_nodes();
@@ -146,24 +146,24 @@ fn observed_members(group: &Group) -> Vec<(u64, String)> {
 }
 
 /// The items that open a stream: the hello, the full state, and the cut links.
-pub(super) async fn opening(group: &Group, console: &Console) -> Vec<ReportKind> {
+pub(super) async fn opening(group: &GroupHandle, console: &Console) -> Vec<ReportKind> {
     let mut kinds = vec![ReportKind::Hello {
         protocol: PROTOCOL,
         cluster: group.node.cluster.clone(),
         members: observed_members(group),
         chaos: console.chaos && group.range.is_none(),
-        unguarded: group.node.unguarded().unwrap_or_default(),
+        unguarded: group.node.exposure_warning().unwrap_or_default(),
     }];
 
     // If the event loop is busy or stopping, skip the view. Later views follow on the stream.
-    if let Some(view) = group.ask(Urgent::View).await {
+    if let Some(view) = group.query_event_loop(PriorityEvent::View).await {
         kinds.push(ReportKind::View(view));
     }
     let mut to = group.node.peers.links.cuts();
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
         to = to
             .iter()
-            .filter_map(|node| Some(range.on(*node)?.id))
+            .filter_map(|node| Some(range.replica_on(*node)?.id))
             .collect();
     }
     kinds.push(ReportKind::Cuts { to });
@@ -175,11 +175,11 @@ async fn send_after(
     subscriber: &mut Subscriber<'_>,
     observer: &Observer,
     mut position: u64,
-) -> Result<u64, End> {
+) -> Result<u64, CloseReason> {
     loop {
-        let After::Items(items) = observer.after(position) else {
+        let ItemsAfter::Items(items) = observer.after(position) else {
             let message = "too slow: items were lost; reconnect with ?after= and ?boot=";
-            return Err(reason(TOO_SLOW, message));
+            return Err(close_reason(TOO_SLOW, message));
         };
         for item in &items {
             feed(subscriber, item).await?;
@@ -192,7 +192,7 @@ async fn send_after(
     }
 }
 
-async fn feed(subscriber: &mut Subscriber<'_>, report: &Report) -> Result<(), End> {
+async fn feed(subscriber: &mut Subscriber<'_>, report: &Report) -> Result<(), CloseReason> {
     let text = || serde_json::to_string(report).unwrap_or_default().into();
     subscriber
         .feed(|| (Class::of(report), report.clock), text)

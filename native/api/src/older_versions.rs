@@ -5,9 +5,9 @@ mod streams;
 
 pub use streams::replies;
 
-use crate::forwarded::{catch_up, head_of};
-use crate::forwarding::{ForwardedRequest, Head};
-use crate::{Api, ApiCall, backup, etcd, watch};
+use crate::forwarded::{catch_up, decode_head};
+use crate::forwarding::{ForwardedHead, ForwardedRequest};
+use crate::{Api, HttpCall, backup, etcd, watch};
 use axum::body::{Body, Bytes};
 use axum::http::{Method, Response};
 use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
@@ -43,13 +43,13 @@ struct Get {
 
 impl Handlers for Api {
     fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened {
-        let head = head_of::<StreamOperation>(&self.groups.main, &request);
+        let head = decode_head::<StreamOperation>(&self.groups.main, &request);
         let has_events =
             matches!(&head, Ok(head) if matches!(head.operation, StreamOperation::Watch(_)));
         let groups = Arc::clone(&self.groups);
         let etcd = Arc::clone(&self.etcd);
         let opened = async move {
-            let Head {
+            let ForwardedHead {
                 caller,
                 operation,
                 settings,
@@ -86,8 +86,8 @@ impl Handlers for Api {
 }
 
 impl LegacyEtcdCall {
-    fn head(self) -> grpc::Head {
-        grpc::Head {
+    fn head(self) -> grpc::CallHeaders {
+        grpc::CallHeaders {
             deadline: self
                 .timeout
                 .and_then(|left| deadline::parse(left.as_bytes())),
@@ -101,10 +101,10 @@ impl LegacyEtcdCall {
 }
 
 impl Get {
-    fn call(self, caller: Caller) -> ApiCall {
+    fn call(self, caller: Caller) -> HttpCall {
         let header =
             |(name, value): (String, String)| Some((name.parse().ok()?, value.parse().ok()?));
-        ApiCall {
+        HttpCall {
             caller,
             unconfirmed: None,
             lease_token: None,

@@ -9,7 +9,7 @@
 mod descriptions;
 
 use super::browse::{BrowsePage, VersionPage};
-use super::layer::Front;
+use super::middleware::HttpState;
 use crate::limits::MAX_NODE_ID;
 use Form::{
     Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
@@ -25,11 +25,11 @@ use raftwerk_wire::client::{
     ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
     Transferred, WriteResult,
 };
-use raftwerk_wire::figures::Figures;
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
+use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::observe::Chaos;
-use raftwerk_wire::past::ClusterPast;
 use raftwerk_wire::ranges::{RangeChange, RangePlan, RangesView};
+use raftwerk_wire::recording::ClusterRecording;
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use raftwerk_wire::watch::{EVENT_STREAM, WatchUpdate};
 use serde_json::{Value, json};
@@ -60,11 +60,11 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
     AlarmList,
     Chaos,
     Compaction,
-    Figures,
+    ClusterMetrics,
     LeaseDetails,
     LeaseList,
     LeaseTime,
-    ClusterPast,
+    ClusterRecording,
     ListPage,
     Login,
     MemberChange,
@@ -402,7 +402,7 @@ const OPERATIONS: &[Operation] = &[
 ];
 
 /// Answers with the description.
-pub async fn get(State(front): State<Arc<Front>>) -> Response<Body> {
+pub async fn get(State(front): State<Arc<HttpState>>) -> Response<Body> {
     super::json(StatusCode::OK, &document(front.lease_reads))
 }
 
@@ -516,7 +516,7 @@ fn described(operation: &'static Operation) -> Value {
             },
         },
     });
-    if let Some(text) = descriptions::of(method, path) {
+    if let Some(text) = descriptions::for_route(method, path) {
         described["description"] = json!(text);
     }
     if let Some(form) = body {

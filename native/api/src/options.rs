@@ -3,7 +3,7 @@
 mod bounds;
 pub mod units;
 
-pub use bounds::BoundOptions;
+pub use bounds::LimitOptions;
 
 use crate::BackupSchedule;
 use axum::http::HeaderMap;
@@ -62,7 +62,7 @@ pub struct ApiOptions {
     pub token_seconds: Option<u64>,
     /// Resource limits.
     #[command(flatten)]
-    pub bounds: BoundOptions,
+    pub bounds: LimitOptions,
 }
 
 impl ApiOptions {
@@ -88,13 +88,13 @@ pub struct NodeInfo {
     /// The host names that browsers may use for this node.
     pub guard: Guard,
     /// The warning for a node that other machines can reach, with authentication disabled and enabled.
-    pub unguarded: [Option<String>; 2],
+    pub exposure_warnings: [Option<String>; 2],
     /// The embedded web UI, served for paths outside `/v1/`.
     pub page: Option<PageFn>,
     /// The client URLs in etcd's member list. Empty: `own_url`.
     pub client_urls: Vec<String>,
     /// Whether `--expect` is set, so that the cluster manages its own membership.
-    pub scales: bool,
+    pub autoscales: bool,
     /// How long a confirmation of the range map lasts.
     pub confirmed_for: Span,
 }

@@ -1,7 +1,7 @@
 //! `/poll`: serves a demo web app for lectures from `native/api/poll`, and renders its QR code. The
 //! app uses only the public API.
 
-use crate::query::Query;
+use crate::query::QueryParams;
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::http::header;
@@ -62,7 +62,7 @@ fn file(kind: &str, text: impl IntoResponse) -> Response {
 
 /// `GET /poll/code.svg?text=`.
 async fn code(RawQuery(query): RawQuery) -> Result<Response, ApiError> {
-    let query = Query::parse(query.as_deref().unwrap_or_default(), &["text"])?;
+    let query = QueryParams::parse(query.as_deref().unwrap_or_default(), &["text"])?;
     let text = query.bytes("text").filter(|text| text.len() <= LINK_BYTES);
     let Some(Ok(code)) = text.map(|text| QrCode::encode_binary(text, QrCodeEcc::Low)) else {
         let message = format!("text is required and must be at most {LINK_BYTES} bytes");

@@ -14,20 +14,20 @@ const MAX_PARAMETERS: usize = 16;
 
 /// Parameters of one request.
 #[derive(Debug)]
-pub struct Query {
+pub struct QueryParams {
     parameters: Vec<(String, Vec<u8>)>,
     /// The parameters given as `name=`, with an empty value.
     blank: Vec<String>,
 }
 
-impl Query {
+impl QueryParams {
     /// Parses a query string that may contain only `names`. `node`, which selects the serving node,
     /// is always allowed.
     ///
     /// # Errors
     /// A parameter is unknown, repeated or malformed.
-    pub fn parse(query: &str, names: &[&str]) -> Result<Query, ApiError> {
-        let query = Query::read(query)?;
+    pub fn parse(query: &str, names: &[&str]) -> Result<QueryParams, ApiError> {
+        let query = QueryParams::read(query)?;
         let mut given = query.parameters.iter().map(|(name, _)| name.as_str());
         let Some(name) = given.find(|name| *name != "node" && !names.contains(name)) else {
             return Ok(query);
@@ -44,7 +44,7 @@ impl Query {
     }
 
     /// Parses a query string whose names have already been validated.
-    pub(super) fn read(query: &str) -> Result<Query, ApiError> {
+    pub(super) fn read(query: &str) -> Result<QueryParams, ApiError> {
         let mut parameters: Vec<(String, Vec<u8>)> = Vec::new();
         let mut blank = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
@@ -65,7 +65,7 @@ impl Query {
             }
             parameters.push((name.to_string(), value));
         }
-        Ok(Query { parameters, blank })
+        Ok(QueryParams { parameters, blank })
     }
 
     /// The bytes of a parameter.
@@ -122,12 +122,12 @@ impl Query {
         }
     }
 
-    /// A flag that makes a request more dangerous. Unlike [`Query::flag`], it rejects `?force=`,
+    /// A flag that makes a request more dangerous. Unlike [`QueryParams::flag`], it rejects `?force=`,
     /// which is what a script sends when its variable is empty.
     ///
     /// # Errors
     /// It is neither true nor false.
-    pub(crate) fn widens(&self, name: &str) -> Result<bool, ApiError> {
+    pub(crate) fn strict_flag(&self, name: &str) -> Result<bool, ApiError> {
         if self.blank.iter().any(|blank| blank == name) {
             let message = format!("{name} must be true or false. Nothing was done");
             return Err(ApiError::new(ErrorKind::BadParameter, message));
@@ -181,14 +181,15 @@ mod tests {
 
     #[test]
     fn parameters_are_checked() {
-        let query = Query::parse("a=1&b&c=x+y%21&node=3", &["a", "b", "c"]).expect("a valid query");
+        let query =
+            QueryParams::parse("a=1&b&c=x+y%21&node=3", &["a", "b", "c"]).expect("a valid query");
         assert_eq!(query.number("a").ok(), Some(Some(1)));
         assert_eq!(query.flag("b").ok(), Some(true));
         assert_eq!(query.bytes("c"), Some(b"x y!".as_slice()));
         assert_eq!(query.number("d").ok(), Some(None));
         assert!(query.number("c").is_err() && query.flag("c").is_err());
         for bad in ["z=1", "a=1&a=2", "a=%f"] {
-            assert!(Query::parse(bad, &["a"]).is_err(), "{bad}");
+            assert!(QueryParams::parse(bad, &["a"]).is_err(), "{bad}");
         }
     }
 
@@ -200,7 +201,7 @@ mod tests {
 
         #[test]
         fn parsing_never_panics(text in "\\PC{0,40}") {
-            let _ = Query::parse(&text, &["a"]);
+            let _ = QueryParams::parse(&text, &["a"]);
             let _ = key(&format!("/v1/kv/{text}"));
         }
     }

@@ -1,18 +1,18 @@
 //! `/v1/ranges`: reads and changes the range map. The rules are in `raftwerk_wire::ranges`.
 
 mod handle;
-mod middle;
 mod plan;
+mod split_point;
 mod transfer;
 
 pub use handle::Ranges;
-pub(crate) use middle::middle;
 pub(crate) use plan::usage;
+pub(crate) use split_point::midpoint;
 pub(crate) use transfer::successor;
 
 use super::local_node::LocalNode;
-use super::{ApiCall, HttpResult, body, json};
-use crate::limits::{JSON_BODY_BYTES, REQUEST};
+use super::{HttpCall, HttpResult, body, json};
+use crate::limits::{JSON_BODY_BYTES, REQUEST_TIMEOUT};
 use crate::service::{Context, Operation};
 use axum::body::Body;
 use axum::extract::State;
@@ -29,7 +29,7 @@ pub async fn list(State(ranges): State<Arc<Ranges>>) -> HttpResult {
     Ok(json(StatusCode::OK, &ranges.view().await?))
 }
 
-fn parse(call: &ApiCall) -> Result<RangeChange, ApiError> {
+fn parse(call: &HttpCall) -> Result<RangeChange, ApiError> {
     let change = body::read(&call.body).map_err(|error| {
         let example = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
         ApiError::new(
@@ -54,7 +54,7 @@ async fn prepare(ranges: &Ranges, mut change: RangeChange) -> Result<RangeChange
         ..
     } = &mut change
     {
-        *at = Some(middle::border(&ranges.groups, name, new).await?);
+        *at = Some(split_point::split_key(&ranges.groups, name, new).await?);
     }
     // Consecutive adds must not be rejected because the previous one is still finishing.
     if matches!(change, RangeChange::Add { .. }) {
@@ -65,7 +65,7 @@ async fn prepare(ranges: &Ranges, mut change: RangeChange) -> Result<RangeChange
 
 /// `POST /v1/ranges/plan`.
 pub async fn preview(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let (_, plan) = ranges
         .groups
         .request(&call, &PlanChange(&ranges, parse(&call)?))
@@ -92,7 +92,7 @@ impl Operation for PlanChange<'_> {
 
 /// `POST /v1/ranges`.
 pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let (_, view) = ranges
         .groups
         .request(&call, &ChangeRanges(&ranges, parse(&call)?))
@@ -130,8 +130,8 @@ impl Operation for ChangeRanges<'_> {
         {
             let mut leaders = ranges.node.peers.groups.get(range.group).leader.subscribe();
             let _ = tokio::time::timeout(
-                REQUEST / 2,
-                raftwerk_channels::leadership::any(&mut leaders),
+                REQUEST_TIMEOUT / 2,
+                raftwerk_channels::leadership::wait_for_leader(&mut leaders),
             )
             .await;
         }
@@ -149,12 +149,12 @@ pub fn check_removal(node: &LocalNode, requested: &ChangeRequest) -> Result<(), 
     let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = requested.change else {
         return Ok(());
     };
-    if requested.force || node.settings().ranges.held_by(id).next().is_none() {
+    if requested.force || node.settings().ranges.groups_on(id).next().is_none() {
         return Ok(());
     }
     // A range that has lost its majority cannot be drained.
-    let view = node.machine.view();
-    let advice = view.map.held_by(id).find_map(|range| view.advice(range));
+    let view = node.handle.view();
+    let advice = view.map.groups_on(id).find_map(|range| view.advice(range));
     let remedy = advice.unwrap_or_else(|| format!("run `raftwerk drain {id}` first"));
     let message = format!("node {id} still hosts range replicas. Nothing was changed; {remedy}");
     Err(ApiError::new(ErrorKind::NotPossible, message))
@@ -171,7 +171,7 @@ pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
 
 /// Remedies for the ranges that are unavailable.
 pub fn range_advice(node: &LocalNode) -> Vec<String> {
-    let view = node.machine.view();
+    let view = node.handle.view();
     view.map
         .groups()
         .filter_map(|range| view.advice(range))
@@ -180,7 +180,7 @@ pub fn range_advice(node: &LocalNode) -> Vec<String> {
 
 /// The node that leads a range, or 0 if no leader has reported recently.
 pub fn leader_of(node: &LocalNode, range: &KeyRange) -> u64 {
-    let has_reported = node.machine.view().report(range.group).is_some();
+    let has_reported = node.handle.view().report(range.group).is_some();
     let leader = node.peers.groups.get(range.group).leader.borrow().leader;
     leader.filter(|_| has_reported).unwrap_or(0)
 }

@@ -9,15 +9,15 @@
 
 use super::HttpResult;
 use super::console::Console;
-use super::group::Group;
-use super::subscriber::{Class, End, Subscriber, reason};
-use super::websocket::{GOING, hang_up};
-use crate::limits::{HEALTH, OBSERVE_ITEM_BYTES, PEER_READ_BYTES, REQUEST};
+use super::group::GroupHandle;
+use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
+use super::websocket::{GOING_AWAY, close_socket};
+use crate::limits::{HEALTH_TIMEOUT, OBSERVE_ITEM_BYTES, PEER_READ_BYTES, REQUEST_TIMEOUT};
 use axum::extract::ws::{WebSocket, WebSocketUpgrade};
 use axum::http::HeaderMap;
 use futures_util::{FutureExt, StreamExt};
 use raftwerk_channels::clock;
-use raftwerk_net::client::connect::Patience;
+use raftwerk_net::client::connect::ConnectTimeouts;
 use raftwerk_net::client::{Client, Stream};
 use raftwerk_net::problem::ApiError;
 use raftwerk_peers::limits::PEER_CONNECT;
@@ -50,7 +50,7 @@ impl Position {
 
 /// Opens another node's stream and relays it to the client.
 pub(super) async fn relay(
-    group: Arc<Group>,
+    group: Arc<GroupHandle>,
     console: &Console,
     node: u64,
     position: Position,
@@ -65,16 +65,16 @@ pub(super) async fn relay(
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let _permit = permit;
         let end = tokio::select! {
-            end = pass_on(&mut upstream, &mut socket) => end,
-            () = group.closed() => reason(GOING, "the node is stopping"),
+            end = relay_messages(&mut upstream, &mut socket) => end,
+            () = group.closed() => close_reason(GOING_AWAY, "the node is stopping"),
         };
-        let _ = timeout(HEALTH, upstream.close(None)).await;
-        hang_up(&mut socket, end).await;
+        let _ = timeout(HEALTH_TIMEOUT, upstream.close(None)).await;
+        close_socket(&mut socket, end).await;
     }))
 }
 
 async fn dial(
-    group: &Group,
+    group: &GroupHandle,
     node: u64,
     position: Position,
     credentials: HeaderMap,
@@ -94,7 +94,7 @@ async fn dial(
     };
     let mut query = Vec::from_iter(position.query());
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
-        let replica = range.on(node).map_or(0, |replica| replica.id);
+        let replica = range.replica_on(node).map_or(0, |replica| replica.id);
         query.push(format!("range={}&node={replica}", range.name));
     }
     let opened = subscribe(
@@ -141,8 +141,8 @@ pub async fn subscribe(
         .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(Some(OBSERVE_ITEM_BYTES))
         .max_frame_size(Some(OBSERVE_ITEM_BYTES));
-    let timeouts = Patience {
-        name: REQUEST,
+    let timeouts = ConnectTimeouts {
+        dns: REQUEST_TIMEOUT,
         connect: PEER_CONNECT,
     };
     let stream = client
@@ -162,14 +162,14 @@ pub async fn subscribe(
 }
 
 /// Relays messages until either side disconnects. Returns the other node's close reason, if any.
-pub async fn pass_on(upstream: &mut Upstream, socket: &mut WebSocket) -> End {
+pub async fn relay_messages(upstream: &mut Upstream, socket: &mut WebSocket) -> CloseReason {
     copy(upstream, Subscriber::new(socket))
         .await
         .err()
         .flatten()
 }
 
-async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result<(), End> {
+async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result<(), CloseReason> {
     let mut upstream = pin!(upstream.peekable());
     let mut clock_offset = ClockOffset::default();
     loop {
@@ -188,7 +188,7 @@ async fn copy(upstream: &mut Upstream, mut subscriber: Subscriber<'_>) -> Result
                 Some(Ok(Message::Close(Some(close)))) => {
                     return Err(Some((close.code.into(), close.reason.as_str().into())));
                 }
-                _ => return Err(reason(GOING, "the other node's stream ended")),
+                _ => return Err(close_reason(GOING_AWAY, "the other node's stream ended")),
             },
             result = subscriber.listen() => result?,
         }

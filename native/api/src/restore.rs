@@ -6,19 +6,19 @@
 
 mod ranges;
 
-use super::group::{Group, Origin, Served};
-use super::groups::{Groups, Scope};
-use super::query::Query;
+use super::group::{GroupHandle, RequestContext, Served};
+use super::groups::{GroupRouter, Scope};
+use super::query::QueryParams;
 use super::ranges::Ranges;
-use super::{ApiCall, HttpResult, no_content, stamped};
+use super::{HttpCall, HttpResult, no_content, with_revision_headers};
 use crate::limits::RESTORE_BYTES;
 use crate::login::secrets::random_secret;
 use crate::service::{Context, CopyStore, Internal, Operation};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::Request;
-use raftwerk_disk::backup::{Bad, Preamble, Reader, RevisionClock};
-use raftwerk_kv::{Answer as Stored, Command, ImportStep, KeyValue};
+use raftwerk_disk::backup::{BackupError, Preamble, Reader, RevisionClock};
+use raftwerk_kv::{Command, CommandResult as Stored, ImportStep, KeyValue};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Caller};
 use raftwerk_wire::client::HEADER_RESTORE;
@@ -31,11 +31,11 @@ pub const HEADER_REVISION_LEAD: &str = "raftwerk-revision-lead";
 
 /// `POST /v1/restore?do=&id=&keys=&revision=&hand_over=`.
 pub async fn restore(
-    State(groups): State<Arc<Groups>>,
+    State(groups): State<Arc<GroupRouter>>,
     State(map): State<Arc<Ranges>>,
     request: Request<Body>,
 ) -> HttpResult {
-    let call = ApiCall::read(request, RESTORE_BYTES).await?;
+    let call = HttpCall::read(request, RESTORE_BYTES).await?;
     let query = call.parameters()?;
 
     if query.text("do")? == Some("recover") {
@@ -74,7 +74,12 @@ pub async fn restore(
             .headers_mut()
             .insert(HEADER_REVISION_LEAD, lead.into());
     }
-    Ok(stamped(response, done.node, done.term, done.revision))
+    Ok(with_revision_headers(
+        response,
+        done.node,
+        done.term,
+        done.revision,
+    ))
 }
 
 /// One step of a restore.
@@ -100,16 +105,16 @@ impl Operation for Import<'_> {
         let lead = match *step {
             ImportStep::Finish { revision, .. } => {
                 let now = RevisionClock::covering(revision).now();
-                revision.saturating_sub(now).max(preamble.head.lead)
+                revision.saturating_sub(now).max(preamble.header.lead)
             }
             _ => 0,
         };
         match (&group.range, step) {
             (None, ImportStep::Begin) => {
-                ranges::prepare(groups, self.map, &preamble.head.ranges).await?
+                ranges::prepare(groups, self.map, &preamble.header.ranges).await?
             }
             (Some(_), ImportStep::Begin) => {
-                ranges::prepare_one(groups, group, self.hand_over).await?;
+                ranges::prepare_range(groups, group, self.hand_over).await?;
             }
             (None, ImportStep::Finish { .. }) => {
                 if let Some(users) = users_of(preamble).map_err(bad_chunk)? {
@@ -117,9 +122,9 @@ impl Operation for Import<'_> {
                     groups.announce_authentication().await;
                     // With the backup's users active, the caller's credentials may no longer be
                     // valid.
-                    origin = Origin::NODE;
+                    origin = RequestContext::NODE;
                 }
-                ranges::finish(groups, self.id, &preamble.head.ranges).await?;
+                ranges::finish(groups, self.id, &preamble.header.ranges).await?;
             }
             (None, ImportStep::Abort) => ranges::abort(groups).await?,
             (Some(_), ImportStep::Abort) if ranges::count_keys(group).await?.is_none() => {
@@ -136,7 +141,7 @@ impl Operation for Import<'_> {
 }
 
 /// Records how far a finished restore is ahead of the clock, so that later ones continue above it.
-async fn record_lead(main: &Group, lead: u64) -> Result<(), ApiError> {
+async fn record_lead(main: &GroupHandle, lead: u64) -> Result<(), ApiError> {
     let recorded = main.change_settings(|settings| {
         settings.revision_lead = settings.revision_lead.max(Some(lead));
         Ok::<_, ApiError>(())
@@ -154,9 +159,13 @@ fn entry(id: u64, step: ImportStep) -> Result<Vec<u8>, ApiError> {
     Ok(entry)
 }
 
-async fn propose(group: &Group, origin: Origin<'_>, entry: &[u8]) -> Result<Served<()>, ApiError> {
+async fn propose(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    entry: &[u8],
+) -> Result<Served<()>, ApiError> {
     let applied = group.write_despite_alarms(origin, entry.into()).await?;
-    match applied.answer {
+    match applied.result {
         Stored::Imported { revision, .. } => Ok(Served {
             result: (),
             node: applied.leader,
@@ -164,13 +173,13 @@ async fn propose(group: &Group, origin: Origin<'_>, entry: &[u8]) -> Result<Serv
             revision,
             age_ms: None,
         }),
-        Stored::Refused(error) => Err(super::txn::rejected(error)),
-        _ => Err(ApiError::wrong_result()),
+        Stored::Rejected(error) => Err(super::txn::rejected(error)),
+        _ => Err(ApiError::unexpected_result()),
     }
 }
 
 /// Parses the requested step, and the users and ranges that accompany it.
-fn step(query: &Query, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> {
+fn step(query: &QueryParams, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> {
     match query.text("do")? {
         Some("begin") if body.is_empty() => Ok((ImportStep::Begin, Preamble::default())),
         Some("begin") => Ok((ImportStep::Begin, read_chunk(body).map_err(bad_chunk)?.0)),
@@ -192,7 +201,7 @@ fn step(query: &Query, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> 
     }
 }
 
-fn required(query: &Query, name: &str, min: u64) -> Result<u64, ApiError> {
+fn required(query: &QueryParams, name: &str, min: u64) -> Result<u64, ApiError> {
     let number = query.number(name)?.filter(|number| *number >= min);
     number.ok_or_else(|| {
         let message = format!(
@@ -203,7 +212,7 @@ fn required(query: &Query, name: &str, min: u64) -> Result<u64, ApiError> {
     })
 }
 
-fn read_chunk(body: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
+fn read_chunk(body: &[u8]) -> Result<(Preamble, Vec<KeyValue>), BackupError> {
     let mut reader = Reader::open(body)?;
     let mut items = Vec::new();
     while let Some(item) = reader.next_key()? {
@@ -221,18 +230,18 @@ fn bad_chunk(cause: impl Display) -> ApiError {
 ///
 /// # Errors
 /// They cannot be read.
-pub fn users_of(backup: &Preamble) -> Result<Option<Access>, Bad> {
+pub fn users_of(backup: &Preamble) -> Result<Option<Access>, BackupError> {
     if backup.users.is_empty() {
         return Ok(None);
     }
     let users = serde_json::from_slice(&backup.users);
-    users.map_err(|_| Bad::Damaged("the users cannot be read"))
+    users.map_err(|_| BackupError::Corrupt("the users cannot be read"))
 }
 
 /// Activates the backup's users just before `finish` makes its keys visible, so that the keys are
 /// never unprotected. A cluster with authentication enabled keeps it enabled.
 async fn adopt_users(
-    main: &Group,
+    main: &GroupHandle,
     caller: &Caller,
     mut users: Access,
     finish: &[u8],
@@ -244,8 +253,8 @@ async fn adopt_users(
         // The step was repeated.
         Stored::Imported { .. } => return Ok(()),
         // Fail now: a chunk still in flight could otherwise let `finish` succeed without the users.
-        Stored::Refused(error) => return Err(super::txn::rejected(error)),
-        _ => return Err(ApiError::wrong_result()),
+        Stored::Rejected(error) => return Err(super::txn::rejected(error)),
+        _ => return Err(ApiError::unexpected_result()),
     }
     users.secret = random_secret();
     main.change_settings(|settings| {

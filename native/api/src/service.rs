@@ -1,13 +1,13 @@
 //! The service under the HTTP and etcd APIs.
 //!
 //! A handler parses its request into an [`Operation`], submits it, and encodes the typed reply. Every
-//! operation passes through [`Groups::submit`], which selects the group, keeps the caller's identity
+//! operation passes through [`GroupRouter::submit`], which selects the group, keeps the caller's identity
 //! current and reserves memory for the response. The node finds the leader, retries, and decides when
 //! and how often a request is rerouted.
 //!
 //! Permissions must be current, but confirming them with a quorum read would double the cost of a
 //! request. So a key-value request first runs with the local settings and carries their revision
-//! ([`Origin::unconfirmed`]), which it confirms as it runs ([`Confirmation`]). Only if that fails, or access
+//! ([`RequestContext::unconfirmed_settings`]), which it confirms as it runs ([`Confirmation`]). Only if that fails, or access
 //! is denied, does the service update the settings, authenticate the caller again and repeat it.
 
 mod cost;
@@ -21,16 +21,16 @@ mod write;
 
 pub use cost::{KEY_BYTES, TooExpensive};
 pub use leases::{LeaseIds, LeaseKeys, RenewLease, RevokeLease};
-pub(crate) use operation::{Client, Confirmation, Context, Internal, Operation};
+pub(crate) use operation::{Confirmation, Context, Internal, Operation, Requester};
 pub use read::{CopyStore, Get, Lookup, Scan, count_keys, read_keys};
 pub use settings::{ChangeAccess, ChangeSettings, ReadAccess};
 pub use transaction::{LargeWrite, ReadTransaction};
 pub use watch::{Subscribe, Subscription, WatchError};
 pub use write::Write;
 
-use crate::checks::Need;
-use crate::group::{Group, Origin, stale_settings};
-use crate::groups::{Groups, Scope};
+use crate::checks::RequiredAccess;
+use crate::group::{GroupHandle, RequestContext, stale_settings};
+use crate::groups::{GroupRouter, Scope};
 use operation::AnyOperation;
 use raftwerk_channels::clock;
 use raftwerk_channels::node::{self, NodeInput};
@@ -45,13 +45,13 @@ use raftwerk_wire::problem::ErrorKind::{
 use std::sync::Arc;
 use tokio::time::Instant;
 
-impl Groups {
+impl GroupRouter {
     /// Executes an operation for a client, within its deadline. Returns the group that served it.
     async fn submit(
         &self,
-        client: &dyn Client,
+        client: &dyn Requester,
         operation: &mut dyn AnyOperation,
-    ) -> Result<Arc<Group>, ApiError> {
+    ) -> Result<Arc<GroupHandle>, ApiError> {
         let mut reauthenticated = None;
         let mut rerouting = None;
         let confirmation = operation.confirmation();
@@ -67,11 +67,11 @@ impl Groups {
             // Users are stored in `main`, so a range's log proves nothing about them.
             let is_main = group.range.is_none();
             if reauthenticated.is_some() || (confirmation == Confirmation::Never && is_main) {
-                origin.unconfirmed = None;
+                origin.unconfirmed_settings = None;
             }
             let self_confirms = confirmation == Confirmation::ByRead
                 || (confirmation == Confirmation::ByCommit && is_main);
-            let result = match origin.unconfirmed {
+            let result = match origin.unconfirmed_settings {
                 Some(_) if !self_confirms => Err(stale_settings()),
                 _ => {
                     operation
@@ -88,7 +88,9 @@ impl Groups {
                 Err(error) => error,
             };
             match error.kind() {
-                Denied | Unauthenticated | StaleSettings if origin.unconfirmed.is_some() => {
+                Denied | Unauthenticated | StaleSettings
+                    if origin.unconfirmed_settings.is_some() =>
+                {
                     reauthenticated = Some(Box::pin(self.reauthenticate(client)).await?);
                 }
                 // The caller's permissions have changed during the request.
@@ -99,9 +101,12 @@ impl Groups {
                 // An earlier operation of the same request, such as the first page of a stream, may have
                 // updated the settings. A stale read must not wait for a leader, so the local ones decide.
                 Unauthenticated
-                    if reauthenticated.is_none() && client.origin().unconfirmed.is_some() =>
+                    if reauthenticated.is_none()
+                        && client.origin().unconfirmed_settings.is_some() =>
                 {
-                    let caller = self.users.identify(client.credentials(), Need::User);
+                    let caller = self
+                        .users
+                        .identify(client.credentials(), RequiredAccess::User);
                     reauthenticated = Some(Box::pin(caller).await?);
                 }
                 OldMap | NotLeader if !origin.forwarded => {
@@ -114,19 +119,19 @@ impl Groups {
 
     /// Identifies a client by up-to-date settings. Its password or certificate may now map to a
     /// different identity.
-    async fn reauthenticate(&self, client: &dyn Client) -> Result<Caller, ApiError> {
+    async fn reauthenticate(&self, client: &dyn Requester) -> Result<Caller, ApiError> {
         self.main.sync_settings(client.origin()).await?;
         Ok(self
             .users
-            .identify(client.credentials(), Need::User)
+            .identify(client.credentials(), RequiredAccess::User)
             .await?)
     }
 }
 
 /// Waits in the node until another attempt may succeed, or returns the final error.
 async fn reroute(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     last: Option<Rerouting>,
     error: ApiError,
 ) -> Result<Rerouting, ApiError> {
@@ -137,11 +142,11 @@ async fn reroute(
     if error.kind() == NotLeader {
         last = last.after_unreachable();
     }
-    let wait = |reply| NodeInput::Reroute(last, node::Caller::Rerouting(reply));
+    let wait = |reply| NodeInput::Reroute(last, node::ReplyChannel::Rerouting(reply));
     group
         .node
-        .machine
-        .ask(wait)
+        .handle
+        .request(wait)
         .await
         .flatten()
         .ok_or_else(|| match error.kind() {

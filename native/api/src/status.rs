@@ -1,15 +1,15 @@
 //! `/v1/cluster`, `/healthz`, `/readyz` and `/metrics`: node status for operators and probes.
 
 use super::etcd::Etcd;
-use super::group::{Group, silent};
+use super::group::{GroupHandle, unresponsive};
 use super::ranges::{range_gauges, range_metrics};
-use super::{ApiCall, HttpResult, health, json};
-use crate::limits::{JSON_BODY_BYTES, READY};
-use crate::service::Client;
+use super::{HttpCall, HttpResult, health, json};
+use crate::limits::{JSON_BODY_BYTES, READY_TIMEOUT};
+use crate::service::Requester;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
-use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::metrics::Scrape;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
@@ -18,28 +18,30 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 /// `GET /v1/cluster`.
-pub async fn cluster(State(main): State<Arc<Group>>) -> HttpResult {
+pub async fn cluster(State(main): State<Arc<GroupHandle>>) -> HttpResult {
     let status = health::status(&main).await?;
     Ok(json(StatusCode::OK, &status))
 }
 
 /// `GET /healthz`: 200 if the event loop responds and the node has not failed.
-pub async fn healthz(State(main): State<Arc<Group>>) -> HttpResult {
-    main.ask(Urgent::Ping).await.ok_or_else(silent)?;
+pub async fn healthz(State(main): State<Arc<GroupHandle>>) -> HttpResult {
+    main.query_event_loop(PriorityEvent::Ping)
+        .await
+        .ok_or_else(unresponsive)?;
     Ok(text("ok\n".to_string()))
 }
 
 /// `GET /readyz`: 200 if this node can serve a linearizable read from its own store, which means
 /// that its leader has a quorum and it has caught up.
-pub async fn readyz(State(main): State<Arc<Group>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn readyz(State(main): State<Arc<GroupHandle>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     if *main.node.phases.borrow() > ShutdownPhase::Serving {
         return Err(ApiError::stopping());
     }
     let read = main.barrier(call.origin());
     let message = "this node cannot reach a leader with a quorum, or has not caught up; try \
                another node";
-    timeout(READY, read)
+    timeout(READY_TIMEOUT, read)
         .await
         .map_err(|_| ApiError::new(ErrorKind::NotReady, message))??;
     health::check_ready(&main).await?;
@@ -48,7 +50,7 @@ pub async fn readyz(State(main): State<Arc<Group>>, request: Request<Body>) -> H
 
 /// `GET /metrics`.
 pub async fn metrics(
-    State(main): State<Arc<Group>>,
+    State(main): State<Arc<GroupHandle>>,
     State(etcd): State<Arc<Etcd>>,
 ) -> Response<Body> {
     let mut gauges = range_gauges(&main.node);

@@ -7,7 +7,7 @@
 mod batch;
 
 use super::websocket::TOO_SLOW;
-use crate::limits::OBSERVE_WRITE;
+use crate::limits::OBSERVE_WRITE_TIMEOUT;
 use axum::extract::ws::{Message, Utf8Bytes, WebSocket};
 use batch::Batch;
 pub use batch::Class;
@@ -17,11 +17,11 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// The close code and reason that end a stream, or `None` if the subscriber has disconnected.
-pub type End = Option<(u16, Utf8Bytes)>;
+pub type CloseReason = Option<(u16, Utf8Bytes)>;
 
 /// Creates a close reason.
 #[must_use]
-pub fn reason(code: u16, text: &'static str) -> End {
+pub fn close_reason(code: u16, text: &'static str) -> CloseReason {
     Some((code, Utf8Bytes::from_static(text)))
 }
 
@@ -47,13 +47,13 @@ impl<'a> Subscriber<'a> {
         &mut self,
         label: impl FnOnce() -> (Class, u64),
         text: impl FnOnce() -> Utf8Bytes,
-    ) -> Result<(), End> {
+    ) -> Result<(), CloseReason> {
         let Some(batch) = &mut self.batch else {
             return write(self.socket.feed(Message::Text(text()))).await;
         };
         batch.add(clock::now().0, label(), text);
         if batch.is_overfull() {
-            return Err(reason(
+            return Err(close_reason(
                 TOO_SLOW,
                 "too slow: the send buffer is full; reconnect",
             ));
@@ -62,11 +62,11 @@ impl<'a> Subscriber<'a> {
     }
 
     /// Flushes the socket, first sending the batch if it is due.
-    pub async fn flush(&mut self) -> Result<(), End> {
+    pub async fn flush(&mut self) -> Result<(), CloseReason> {
         let now = clock::now().0;
         if let Some(batch) = &mut self.batch {
             if batch.is_abandoned(now) {
-                return Err(reason(TOO_SLOW, "too slow: no batch was requested"));
+                return Err(close_reason(TOO_SLOW, "too slow: no batch was requested"));
             }
             if let Some(text) = batch.take(now) {
                 write(self.socket.feed(Message::Text(text.into()))).await?;
@@ -76,7 +76,7 @@ impl<'a> Subscriber<'a> {
     }
 
     /// Waits until the subscriber sends a message or a batch is due. This is cancel safe.
-    pub async fn listen(&mut self) -> Result<(), End> {
+    pub async fn listen(&mut self) -> Result<(), CloseReason> {
         let due = self.batch.as_ref().and_then(Batch::due);
         let wait = due.unwrap_or(0).saturating_sub(clock::now().0);
         let message = tokio::select! {
@@ -86,7 +86,7 @@ impl<'a> Subscriber<'a> {
         match message {
             Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(None),
             Some(Ok(Message::Text(text))) if text.as_str() == "next" => {
-                self.batch.get_or_insert_default().ask(clock::now().0);
+                self.batch.get_or_insert_default().request(clock::now().0);
             }
             // The library answers pings.
             Some(Ok(_)) => {}
@@ -95,9 +95,9 @@ impl<'a> Subscriber<'a> {
     }
 }
 
-async fn write(write: impl Future<Output = Result<(), axum::Error>>) -> Result<(), End> {
-    match timeout(OBSERVE_WRITE, write).await {
+async fn write(write: impl Future<Output = Result<(), axum::Error>>) -> Result<(), CloseReason> {
+    match timeout(OBSERVE_WRITE_TIMEOUT, write).await {
         Ok(written) => written.map_err(|_| None),
-        Err(_) => Err(reason(TOO_SLOW, "too slow: timed out sending events")),
+        Err(_) => Err(close_reason(TOO_SLOW, "too slow: timed out sending events")),
     }
 }

@@ -4,12 +4,12 @@
 //! [`LIST_BYTES`], keys are omitted and `more` is true. The same happens without response memory,
 //! because by then the transaction has been executed.
 
-use super::groups::Groups;
-use super::kv::{fitting, json_bound, limit, of_session};
+use super::groups::GroupRouter;
+use super::kv::{json_bound, session_error, take_fitting, validation_error};
 use super::query::bytes;
 use super::service::Write;
 use super::sessions::session_of;
-use super::{ApiCall, HttpResult, body, json, stamped};
+use super::{HttpCall, HttpResult, body, json, with_revision_headers};
 use crate::decoding;
 use crate::etcd::Etcd;
 use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
@@ -17,8 +17,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_kv::{
-    Answer as Stored, Command, Compare, Detail, KeyValue, Keys, Limits, MAX_KEY_BYTES, Operation,
-    OperationAnswer, Payload, Put, Range, Relation, StoreError, Target, Transaction,
+    Command, CommandResult as Stored, Compare, Detail, KeyValue, Keys, Limits, MAX_KEY_BYTES,
+    Operation, OperationResult, Payload, Put, Range, Relation, StoreError, Target, Transaction,
 };
 use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
@@ -29,12 +29,12 @@ use tokio::time::timeout;
 
 /// `POST /v1/txn`.
 pub async fn txn(
-    State(groups): State<Arc<Groups>>,
+    State(groups): State<Arc<GroupRouter>>,
     State(etcd): State<Arc<Etcd>>,
     request: Request<Body>,
 ) -> HttpResult {
     let limits = limits(etcd.limits.value_bytes);
-    let call = ApiCall::read(request, TXN_BYTES.max(2 * limits.value_bytes)).await?;
+    let call = HttpCall::read(request, TXN_BYTES.max(2 * limits.value_bytes)).await?;
     let text = call.body.clone();
     let txn = decoding::decode(text.len(), move || body::object::<Txn>(&text)).await;
     let txn = txn.map_err(|_| ApiError::stopping())?.map_err(|error| {
@@ -48,7 +48,7 @@ pub async fn txn(
     let command = Command::Transaction(transaction(txn)?);
     command
         .validate_within(limits)
-        .map_err(|error| limit(&error))?;
+        .map_err(|error| validation_error(&error))?;
     let session = session_of(&groups.node, &call)?;
     let keys = match &command {
         Command::Transaction(transaction) => keys_read(transaction),
@@ -67,7 +67,7 @@ pub async fn txn(
         response_bytes,
     };
     let (group, applied) = groups.request(&call, &write).await?;
-    match applied.answer {
+    match applied.result {
         Stored::Transaction {
             succeeded,
             revision,
@@ -81,23 +81,23 @@ pub async fn txn(
                 results,
             };
             let response = json(StatusCode::OK, &result);
-            group.with_range(Ok(stamped(
+            group.with_range(Ok(with_revision_headers(
                 response,
                 applied.leader,
                 applied.term,
                 revision,
             )))
         }
-        Stored::Refused(error) => Err(rejected(error)),
-        other => Err(of_session(&other)),
+        Stored::Rejected(error) => Err(rejected(error)),
+        other => Err(session_error(&other)),
     }
 }
 
 /// `restore` must be able to write any value that the etcd API accepts, with its key repeated in a condition.
 fn limits(max_request_bytes: usize) -> Limits {
-    let mut limits = Limits::USUAL;
+    let mut limits = Limits::DEFAULT;
     if max_request_bytes > limits.value_bytes {
-        limits.value_bytes = Limits::HIGHEST
+        limits.value_bytes = Limits::MAX
             .value_bytes
             .min(max_request_bytes + 2 * MAX_KEY_BYTES);
     }
@@ -148,7 +148,7 @@ pub(super) fn rejected(error: StoreError) -> ApiError {
             ApiError::new(ErrorKind::WrongRange, message)
         }
         StoreError::NoSuchKey
-        | StoreError::NoSuchHandOver
+        | StoreError::NoSuchMigration
         | StoreError::NoSuchLease
         | StoreError::LeaseExists
         | StoreError::NoSuchImport
@@ -177,7 +177,7 @@ fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
                    was done; omit one of them";
         return Err(ApiError::new(ErrorKind::BadTxn, message));
     }
-    let bytes = bytes::exact(text, base64).map(Payload::from);
+    let bytes = bytes::decode_field(text, base64).map(Payload::from);
     bytes.ok_or_else(|| {
         ApiError::new(
             ErrorKind::BadTxn,
@@ -287,28 +287,28 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
 }
 
 /// An upper bound for the keys and values in JSON.
-fn bound(answers: &[OperationAnswer]) -> usize {
-    let bound = |answer: &OperationAnswer| match answer {
-        OperationAnswer::Range { found, .. } => json_bound(&found.items),
-        OperationAnswer::Transaction { answers, .. } => bound(answers),
-        OperationAnswer::Put { .. } | OperationAnswer::Deleted { .. } => 0,
+fn bound(answers: &[OperationResult]) -> usize {
+    let bound = |answer: &OperationResult| match answer {
+        OperationResult::Range { found, .. } => json_bound(&found.items),
+        OperationResult::Transaction { answers, .. } => bound(answers),
+        OperationResult::Put { .. } | OperationResult::Deleted { .. } => 0,
     };
     answers.iter().map(bound).sum()
 }
 
 /// The JSON results. `left` is the remaining response size for keys and values.
-fn results(answers: &[OperationAnswer], left: &mut usize) -> Vec<StepResult> {
-    let result = |answer: &OperationAnswer| match answer {
-        OperationAnswer::Put { .. } => StepResult::Put,
-        OperationAnswer::Deleted { count, .. } => StepResult::Delete { deleted: *count },
-        OperationAnswer::Range { found, .. } => {
-            let items = fitting(&found.items, left);
+fn results(answers: &[OperationResult], left: &mut usize) -> Vec<StepResult> {
+    let result = |answer: &OperationResult| match answer {
+        OperationResult::Put { .. } => StepResult::Put,
+        OperationResult::Deleted { count, .. } => StepResult::Delete { deleted: *count },
+        OperationResult::Range { found, .. } => {
+            let items = take_fitting(&found.items, left);
             StepResult::Read {
                 more: found.more || items.len() < found.items.len(),
                 items,
             }
         }
-        OperationAnswer::Transaction { succeeded, answers } => StepResult::Txn {
+        OperationResult::Transaction { succeeded, answers } => StepResult::Txn {
             succeeded: *succeeded,
             results: results(answers, left),
         },

@@ -1,10 +1,10 @@
 //! `/v1/tokens` and `/v1/access`: log in, and manage users and roles.
 
 use super::checks::Users;
-use super::groups::Groups;
+use super::groups::GroupRouter;
 use super::query::bytes::key_text;
 use super::service::{ChangeAccess, ReadAccess};
-use super::{ApiCall, HttpResult, json};
+use super::{HttpCall, HttpResult, json};
 use crate::limits::JSON_BODY_BYTES;
 use crate::login::hash_password;
 use crate::login::secrets::random_secret;
@@ -24,12 +24,12 @@ use std::sync::Arc;
 /// `POST /v1/tokens`.
 pub async fn token(
     State(users): State<Arc<Users>>,
-    State(groups): State<Arc<Groups>>,
+    State(groups): State<Arc<GroupRouter>>,
     request: Request<Body>,
 ) -> HttpResult {
     let remote = request.extensions().get::<Arc<Remote>>();
     let from = remote.map(|remote| remote.address.ip());
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
     groups.main.refresh_settings(true).await?;
     let token = users.log_in(user, password, from).await?;
@@ -40,8 +40,8 @@ pub async fn token(
 }
 
 /// `GET /v1/access`.
-pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let (_, settings) = groups.request(&call, &ReadAccess).await?;
     Ok(json(StatusCode::OK, &listing(&settings.access)))
 }
@@ -65,8 +65,8 @@ fn listing(access: &Access) -> AccessList {
 }
 
 /// `POST /v1/access`.
-pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn change(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
         // An empty password or key is what a script sends when its variable is unset.
         AccessChange::AddUser {
@@ -107,11 +107,11 @@ pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -
             ..
         } => {
             let (key, end) = interval(key, prefix);
-            Change::Permit(role, Permission { key, end, right })
+            Change::GrantPermission(role, Permission { key, end, right })
         }
         AccessChange::Forbid { role, key, prefix } => {
             let (key, end) = interval(key, prefix);
-            Change::Forbid(role, key, end)
+            Change::RevokePermission(role, key, end)
         }
     };
     groups.request(&call, &ChangeAccess(change)).await?.1?;
@@ -128,7 +128,7 @@ fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
     }
 }
 
-fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, ApiError> {
+fn parse<T: DeserializeOwned>(call: &HttpCall, example: &str) -> Result<T, ApiError> {
     super::body::object(&call.body).map_err(|error| {
         ApiError::new(
             ErrorKind::BadChange,

@@ -8,13 +8,13 @@ mod merged;
 mod source;
 mod stream;
 
-use super::groups::{Groups, HEADER_ROUTED};
-use super::kv::{limit, own_path};
-use super::query::Query;
-use super::{ApiCall, HttpResult, stamped};
-use crate::group::Fence;
+use super::groups::{GroupRouter, HEADER_ROUTED};
+use super::kv::{local_read_path, validation_error};
+use super::query::QueryParams;
+use super::{HttpCall, HttpResult, with_revision_headers};
+use crate::group::RangeCheck;
 use crate::limits::JSON_BODY_BYTES;
-use crate::service::{Client, Context, Operation, Subscribe};
+use crate::service::{Context, Operation, Requester, Subscribe};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, header};
@@ -28,15 +28,15 @@ use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
 
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
-pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    serve(&groups, &ApiCall::read(request, JSON_BODY_BYTES).await?).await
+pub async fn watch(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    serve(&groups, &HttpCall::read(request, JSON_BODY_BYTES).await?).await
 }
 
 /// Serves a watch request whose body has been read.
-pub async fn serve(groups: &Arc<Groups>, call: &ApiCall) -> HttpResult {
+pub async fn serve(groups: &Arc<GroupRouter>, call: &HttpCall) -> HttpResult {
     let query = call.parameters()?;
     let keys = parse_watch(&query, 0)?.keys;
-    let fresh = own_path(&query, "a watch")?.is_some();
+    let fresh = local_read_path(&query, "a watch")?.is_some();
     let (_, opened) = groups
         .request(
             call,
@@ -60,7 +60,7 @@ pub async fn serve(groups: &Arc<Groups>, call: &ApiCall) -> HttpResult {
             response
                 .headers_mut()
                 .insert(header::CONTENT_TYPE, content_type);
-            stamped(response, groups.node.id, term, revision)
+            with_revision_headers(response, groups.node.id, term, revision)
         }
     };
     // An event is charged once, for all of its watchers.
@@ -70,8 +70,8 @@ pub async fn serve(groups: &Arc<Groups>, call: &ApiCall) -> HttpResult {
 
 /// Subscribes in every group that has some of the keys, locally or through a proxy.
 struct OpenStream<'a> {
-    groups: &'a Arc<Groups>,
-    call: &'a ApiCall,
+    groups: &'a Arc<GroupRouter>,
+    call: &'a HttpCall,
     keys: Keys,
     fresh: bool,
 }
@@ -95,7 +95,7 @@ impl Operation for OpenStream<'_> {
         if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
             groups.main.refresh_settings(true).await?;
             cx.check_parts(keys, false, &[]).await?;
-            if groups.node.settings().ranges.hand_overs > 0 && !call.names_range() {
+            if groups.node.settings().ranges.migration_count > 0 && !call.names_range() {
                 return Err(range_is_gone());
             }
         }
@@ -120,7 +120,7 @@ enum Opened {
 }
 
 /// Opens the watch of the range that the request names, or else of `main`.
-async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
+async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError> {
     let group = groups.selected(call).await?;
     if !group.has_store() {
         let response = group.proxy_get(call).await?;
@@ -132,15 +132,15 @@ async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
     let query = call.parameters()?;
     let keys = parse_watch(&query, 0)?.keys;
     let origin = call.origin();
-    let path = own_path(&query, "a watch")?;
+    let path = local_read_path(&query, "a watch")?;
     let after = after(call, &query)?;
     let follow = follows(&query)?;
     let mut watch = parse_watch(&query, after.unwrap_or(0))?;
     watch.keys = group.visible(origin, keys);
     let fence = if call.names_range() {
-        Fence::None
+        RangeCheck::None
     } else {
-        Fence::Reroute
+        RangeCheck::Reroute
     };
     let subscribe = Subscribe {
         path,
@@ -170,7 +170,7 @@ async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
 }
 
 /// The revision after which the watch starts, or `None` for the current revision.
-fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, ApiError> {
+fn after(call: &HttpCall, query: &QueryParams) -> Result<Option<u64>, ApiError> {
     let after = query.number("from")?.and_then(|from| from.checked_sub(1));
     // The header wins, since a browser that reconnects adds it to the same URL.
     let Some(last) = call.headers.get(HEADER_LAST_EVENT) else {
@@ -182,13 +182,17 @@ fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, ApiError> {
         .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, message))
 }
 
-fn follows(query: &Query) -> Result<bool, ApiError> {
+fn follows(query: &QueryParams) -> Result<bool, ApiError> {
     Ok(query.bytes("follow").is_none() || query.flag("follow")?)
 }
 
 /// Builds the watch from the query parameters.
-fn parse_watch(query: &Query, after: u64) -> Result<Watch, ApiError> {
-    let check = |key| Command::delete(key).validate().map_err(|err| limit(&err));
+fn parse_watch(query: &QueryParams, after: u64) -> Result<Watch, ApiError> {
+    let check = |key| {
+        Command::delete(key)
+            .validate()
+            .map_err(|err| validation_error(&err))
+    };
     let keys = match (query.bytes("key"), query.bytes("prefix")) {
         (Some(key), None) => check(key).map(|()| Keys::One(key.into()))?,
         (None, Some([])) => Keys::all(),

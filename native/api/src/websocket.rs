@@ -1,6 +1,6 @@
 //! Helpers for opening and closing the API's WebSockets.
 
-use crate::limits::HEALTH;
+use crate::limits::HEALTH_TIMEOUT;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade};
 use raftwerk_net::problem::ApiError;
@@ -8,7 +8,7 @@ use raftwerk_wire::problem::ErrorKind;
 use tokio::time::timeout;
 
 /// Close code: the server is stopping.
-pub(crate) const GOING: u16 = 1_001;
+pub(crate) const GOING_AWAY: u16 = 1_001;
 /// Close code: try again later.
 pub const TRY_AGAIN: u16 = 1_013;
 /// Close code: the client is reading too slowly.
@@ -28,15 +28,15 @@ pub fn open(upgrade: Upgrade) -> Result<WebSocketUpgrade, ApiError> {
 /// Closes a WebSocket: sends the reason, if there is one, and waits for the peer's Close frame. The
 /// library replies to a received Close only while the socket is being read (RFC 6455, section
 /// 5.5.1).
-pub async fn hang_up(socket: &mut WebSocket, end: Option<(u16, impl Into<Utf8Bytes>)>) {
+pub async fn close_socket(socket: &mut WebSocket, end: Option<(u16, impl Into<Utf8Bytes>)>) {
     if let Some((code, reason)) = end {
         let close = CloseFrame {
             code,
             reason: reason.into(),
         };
-        let _ = timeout(HEALTH, socket.send(Message::Close(Some(close)))).await;
+        let _ = timeout(HEALTH_TIMEOUT, socket.send(Message::Close(Some(close)))).await;
     }
-    let _ = timeout(HEALTH, async {
+    let _ = timeout(HEALTH_TIMEOUT, async {
         while let Some(Ok(_)) = socket.recv().await {}
     })
     .await;

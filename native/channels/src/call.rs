@@ -1,12 +1,12 @@
 //! A request while the event loop owns it. Its handler is woken once, with the final result.
 
-use crate::forwarding::{ForwardedRequest, Reply};
-use crate::inbox::Query;
+use crate::forwarding::{ForwardedRequest, ForwardedResponse};
+use crate::inbox::ReadQuery;
 use crate::inbox::reply::ReadResult;
 use bytes::Bytes;
 use raftwerk_net::budget::Reservation;
-use raftwerk_node::forward::{End, Outcome};
-use raftwerk_node::node::{Call, Failure};
+use raftwerk_node::forward::{AttemptOutcome, RequestError};
+use raftwerk_node::node::{AttemptError, Call};
 use raftwerk_node::{AdminOutcome, AppliedWrite};
 use raftwerk_wire::client::Problem;
 use std::sync::Weak;
@@ -26,7 +26,7 @@ pub struct Submission {
 #[derive(Debug)]
 pub struct PendingCall {
     /// What a read looks up in the local store.
-    pub query: Query,
+    pub query: ReadQuery,
     /// How to forward the request. The handler owns it, so a cancelled request is not sent.
     pub envelope: Weak<Envelope>,
     /// A large write's reservation, held until the node drops the write.
@@ -38,7 +38,7 @@ pub struct PendingCall {
 impl PendingCall {
     /// Moves a read of keys to [`Lane::LargeReads`]. Returns whether it should be resent.
     pub fn use_large_lane(&self) -> bool {
-        matches!(self.query, Query::Range(_))
+        matches!(self.query, ReadQuery::Range(_))
             && self
                 .envelope
                 .upgrade()
@@ -52,7 +52,7 @@ impl Submission {
     pub fn new(call: Call) -> (Submission, oneshot::Receiver<CallResult>) {
         let (reply, result) = oneshot::channel();
         let pending = Box::new(PendingCall {
-            query: Query::Barrier,
+            query: ReadQuery::Barrier,
             envelope: Weak::new(),
             memory: Reservation::default(),
             reply,
@@ -69,7 +69,7 @@ impl Submission {
 }
 
 /// The final result of a request.
-pub type CallResult = Result<Completion, End<Box<Failure>>>;
+pub type CallResult = Result<Completion, RequestError<Box<AttemptError>>>;
 
 /// A successful result.
 #[derive(Debug)]
@@ -82,11 +82,11 @@ pub enum Completion {
     Admin(AdminOutcome),
     /// The node with this ID executed the request. The response may be large, so the handler
     /// decodes it.
-    Forwarded(u64, Box<Reply>),
+    Forwarded(u64, Box<ForwardedResponse>),
 }
 
 /// The result of one forwarded attempt.
-pub type ForwardResult = Result<Box<Reply>, Box<(Outcome, Problem)>>;
+pub type ForwardResult = Result<Box<ForwardedResponse>, Box<(AttemptOutcome, Problem)>>;
 
 /// The wire form of a request.
 #[derive(Default)]

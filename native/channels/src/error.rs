@@ -1,7 +1,7 @@
 //! The error of a node that did not start, or had to stop.
 
 use raftwerk_disk::identity::{DataError, RandomError};
-use raftwerk_wire::newer::Newer;
+use raftwerk_wire::newer::NewerVersionError;
 use std::fmt;
 
 /// Why a node failed to start, or stopped unexpectedly.
@@ -12,7 +12,7 @@ pub enum NodeError {
     /// The data directory cannot be used, or belongs to another node.
     Data(String),
     /// A newer version wrote something that this version cannot read and must not skip.
-    Newer(Newer),
+    Newer(NewerVersionError),
     /// The node cannot listen on its address.
     Listen(String),
     /// The disk failed while the node was running. Everything it acknowledged is safe.

@@ -39,7 +39,7 @@ pub struct ForwardedRequest {
     pub stream: u64,
     /// For [`StreamStep::Next`]: the maximum size of the reply.
     #[prost(uint32, tag = "11")]
-    pub most_bytes: u32,
+    pub max_bytes: u32,
     /// The settings revision that authorized the request. The leader rejects it unless that revision is
     /// current. Requires feature level 7.
     #[prost(uint64, optional, tag = "12")]
@@ -61,8 +61,8 @@ pub enum StreamStep {
 
 /// The response to a forwarded request.
 #[derive(Clone, PartialEq, Message)]
-pub struct Reply {
-    /// The request's ID, or [`Reply::STOPPING`]. 0 closes the connection, and means that requests
+pub struct ForwardedResponse {
+    /// The request's ID, or [`ForwardedResponse::STOPPING`]. 0 closes the connection, and means that requests
     /// still without a reply were not executed.
     #[prost(uint64, tag = "1")]
     pub id: u64,
@@ -71,7 +71,7 @@ pub struct Reply {
     pub problem: Option<String>,
     /// An encoded store result, or JSON.
     #[prost(bytes = "bytes", tag = "3")]
-    pub answer: Bytes,
+    pub result: Bytes,
     /// The term of the write's entry, or of the read.
     #[prost(uint64, tag = "4")]
     pub term: u64,
@@ -104,7 +104,7 @@ pub struct Reply {
     pub grpc_code: Option<u32>,
 }
 
-impl Reply {
+impl ForwardedResponse {
     /// The ID by which a node announces that it is draining its streams and accepts no new ones.
     pub const STOPPING: u64 = u64::MAX;
 }

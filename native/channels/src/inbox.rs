@@ -8,16 +8,16 @@ pub mod reply;
 
 use crate::call::{ForwardResult, Submission};
 use crate::limits::{
-    INBOX_MESSAGE_BYTES, INBOX_MESSAGES, INBOX_QUESTIONS, INBOX_REQUEST_BYTES, INBOX_REQUESTS,
+    INBOX_MESSAGE_BYTES, INBOX_MESSAGES, INBOX_QUERIES, INBOX_REQUEST_BYTES, INBOX_REQUESTS,
     REQUESTS_PER_ITERATION,
 };
 use crate::node::NodeInput;
 use crate::progress::Progress;
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Streamed};
 use raftwerk_disk::flusher::DiskReport;
-use raftwerk_disk::snapshots::Report;
+use raftwerk_disk::snapshots::SnapshotEvent;
 use raftwerk_kv::Keys;
-use raftwerk_node::Subject;
+use raftwerk_node::ReadSubject;
 use raftwerk_node::comparison::GroupMember;
 use raftwerk_node::node::AttemptId;
 use raftwerk_wire::frame::Frame;
@@ -29,7 +29,7 @@ use tokio::sync::{Notify, oneshot};
 
 /// Input from peers, the disk and the node itself, which is handled before client requests.
 #[derive(Debug)]
-pub enum Urgent {
+pub enum PriorityEvent {
     /// A Raft message from a peer.
     Message(Box<Frame>),
     /// A report from the WAL thread.
@@ -44,11 +44,11 @@ pub enum Urgent {
     /// A peer's process has probably stopped.
     PeerStopped(NodeId),
     /// A report from the snapshot thread.
-    Snapshot(Report),
+    Snapshot(SnapshotEvent),
     /// The snapshot thread needs a copy of the store.
     Store(std::sync::mpsc::Sender<raftwerk_kv::Store>),
     /// A copy of the store has executed a large command on another thread, with this result.
-    Executed(Box<(raftwerk_kv::Store, raftwerk_kv::Answer)>),
+    Executed(Box<(raftwerk_kv::Store, raftwerk_kv::CommandResult)>),
     /// A snapshot transfer to a peer finished or failed.
     Streamed {
         /// The peer.
@@ -58,7 +58,7 @@ pub enum Urgent {
         /// The transfer's outcome.
         outcome: Streamed,
         /// The local snapshot file is unreadable.
-        damaged: bool,
+        corrupt: bool,
     },
     /// A health check. Only a healthy node replies.
     Ping(oneshot::Sender<()>),
@@ -82,25 +82,25 @@ pub enum Urgent {
     Stop,
 }
 
-impl Urgent {
+impl PriorityEvent {
     /// Whether this is a query from a client, probe or peer. Only the inbox limits their number.
     fn is_query(&self) -> bool {
         matches!(
             self,
-            Urgent::Ping(_)
-                | Urgent::View(_)
-                | Urgent::Status(_)
-                | Urgent::Members(_)
-                | Urgent::StoreAt(..)
-                | Urgent::TimeOut
-                | Urgent::Node(NodeInput::RefreshView(_) | NodeInput::Reports(..))
+            PriorityEvent::Ping(_)
+                | PriorityEvent::View(_)
+                | PriorityEvent::Status(_)
+                | PriorityEvent::Members(_)
+                | PriorityEvent::StoreAt(..)
+                | PriorityEvent::TimeOut
+                | PriorityEvent::Node(NodeInput::RefreshView(_) | NodeInput::Reports(..))
         )
     }
 }
 
 /// What a read looks up in the store.
 #[derive(Clone, Debug)]
-pub enum Query {
+pub enum ReadQuery {
     /// Nothing: the read only waits until the replica is up to date.
     Barrier,
     /// Keys at any revision that is not compacted. An interval at a past revision returns a copy of
@@ -129,14 +129,16 @@ pub enum Query {
     AllWithLog,
 }
 
-impl Query {
+impl ReadQuery {
     /// Classifies the query for the replica, which treats lease reads differently from key reads.
     #[must_use]
-    pub fn subject(&self) -> Subject {
+    pub fn subject(&self) -> ReadSubject {
         match self {
-            Query::KeepAlive(lease) => Subject::Renewal(*lease),
-            Query::Lease(_) | Query::LeaseTime(_) | Query::LeasesAfter(_) => Subject::LeaseTimes,
-            _ => Subject::Store,
+            ReadQuery::KeepAlive(lease) => ReadSubject::Renewal(*lease),
+            ReadQuery::Lease(_) | ReadQuery::LeaseTime(_) | ReadQuery::LeasesAfter(_) => {
+                ReadSubject::LeaseTtls
+            }
+            _ => ReadSubject::Store,
         }
     }
 
@@ -144,8 +146,8 @@ impl Query {
     #[must_use]
     pub fn keys(&self) -> Option<Keys> {
         match self {
-            Query::Range(range) => Some(range.keys.clone()),
-            Query::Watch { watch, .. } => Some(watch.keys.clone()),
+            ReadQuery::Range(range) => Some(range.keys.clone()),
+            ReadQuery::Watch { watch, .. } => Some(watch.keys.clone()),
             _ => None,
         }
     }
@@ -172,7 +174,7 @@ pub struct Inbox {
 
 #[derive(Debug, Default)]
 struct Queues {
-    urgent: VecDeque<Urgent>,
+    urgent: VecDeque<PriorityEvent>,
     messages: usize,
     message_bytes: u64,
     queries: usize,
@@ -186,7 +188,7 @@ struct Queues {
 #[derive(Debug, Default)]
 pub struct Batch {
     /// All pending priority events.
-    pub urgent: VecDeque<Urgent>,
+    pub events: VecDeque<PriorityEvent>,
     /// Up to `REQUESTS_PER_ITERATION` client requests.
     pub requests: VecDeque<Submission>,
 }
@@ -210,7 +212,7 @@ impl Inbox {
     ///
     /// # Errors
     /// The queue is full. The message is dropped, as a network might drop it.
-    pub fn message(&self, frame: Box<Frame>) -> Result<(), Full> {
+    pub fn push_message(&self, frame: Box<Frame>) -> Result<(), Full> {
         let bytes = message_bytes(&frame.message);
         let mut queues = self.lock();
         let full =
@@ -220,7 +222,7 @@ impl Inbox {
         }
         queues.messages += 1;
         queues.message_bytes += bytes;
-        queues.urgent.push_back(Urgent::Message(frame));
+        queues.urgent.push_back(PriorityEvent::Message(frame));
         drop(queues);
         self.wake_loop();
         Ok(())
@@ -229,10 +231,10 @@ impl Inbox {
     /// Enqueues a priority event. Disk and connection events are bounded by the writes in flight
     /// and the number of peers. A query beyond the limit is dropped, which closes its reply
     /// channel.
-    pub fn urgent(&self, event: Urgent) {
+    pub fn push_event(&self, event: PriorityEvent) {
         let mut queues = self.lock();
         let is_query = event.is_query();
-        if queues.closed || (is_query && queues.queries >= INBOX_QUESTIONS) {
+        if queues.closed || (is_query && queues.queries >= INBOX_QUERIES) {
             return;
         }
         queues.queries += usize::from(is_query);
@@ -324,7 +326,10 @@ impl Inbox {
         self.has_input.store(!queues.requests.is_empty(), SeqCst);
         drop(queues);
         self.drained.notify_one();
-        Batch { urgent, requests }
+        Batch {
+            events: urgent,
+            requests,
+        }
     }
 
     /// Drops queued input, and rejects all further input.
@@ -391,15 +396,15 @@ mod tests {
             assert_eq!(inbox.request(submission(0)), Ok(()));
         }
         assert_eq!(inbox.request(submission(0)), Err(Full));
-        for _ in 0..2 * INBOX_QUESTIONS {
-            inbox.urgent(Urgent::TimeOut);
+        for _ in 0..2 * INBOX_QUERIES {
+            inbox.push_event(PriorityEvent::TimeOut);
         }
         let disk = DiskReport::Synced(raftwerk_core::WriteSeq(1));
-        inbox.urgent(Urgent::Disk(disk));
+        inbox.push_event(PriorityEvent::Disk(disk));
         let batch = inbox.take();
         assert_eq!(
-            (batch.urgent.len(), batch.requests.len()),
-            (INBOX_QUESTIONS + 1, REQUESTS_PER_ITERATION)
+            (batch.events.len(), batch.requests.len()),
+            (INBOX_QUERIES + 1, REQUESTS_PER_ITERATION)
         );
         assert_eq!(inbox.request(submission(0)), Ok(()));
         let mut left = INBOX_REQUESTS - REQUESTS_PER_ITERATION + 1;

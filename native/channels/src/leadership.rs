@@ -4,19 +4,22 @@ pub use raftwerk_node::forward::Leadership;
 use tokio::sync::watch;
 
 /// Receives leadership changes.
-pub type Leaderships = watch::Receiver<Leadership>;
+pub type LeadershipReceiver = watch::Receiver<Leadership>;
 
 /// Waits until a leader of a term after `term` is known. Never returns if the event loop has ended.
-pub async fn after(updates: &mut Leaderships, term: u64) -> Leadership {
+pub async fn wait_for_leader_after(updates: &mut LeadershipReceiver, term: u64) -> Leadership {
     wait(updates, |known| known.is_after(term)).await
 }
 
 /// Waits until any leader is known. Never returns if the event loop has ended.
-pub async fn any(updates: &mut Leaderships) -> Leadership {
+pub async fn wait_for_leader(updates: &mut LeadershipReceiver) -> Leadership {
     wait(updates, |known| known.leader.is_some()).await
 }
 
-async fn wait(updates: &mut Leaderships, predicate: impl FnMut(&Leadership) -> bool) -> Leadership {
+async fn wait(
+    updates: &mut LeadershipReceiver,
+    predicate: impl FnMut(&Leadership) -> bool,
+) -> Leadership {
     let found = updates.wait_for(predicate).await.map(|known| *known);
     match found {
         Ok(known) => known,
@@ -37,14 +40,21 @@ mod tests {
         let brief = Duration::from_millis(1);
         for not_yet in [known(3, Some(1)), known(3, None), known(4, None)] {
             sender.send_replace(not_yet);
-            let waited = timeout(brief, after(&mut updates, 3)).await;
+            let waited = timeout(brief, wait_for_leader_after(&mut updates, 3)).await;
             assert!(waited.is_err(), "{not_yet:?}");
         }
-        assert!(timeout(brief, any(&mut updates)).await.is_err());
+        assert!(timeout(brief, wait_for_leader(&mut updates)).await.is_err());
         sender.send_replace(known(4, Some(2)));
-        assert_eq!(any(&mut updates).await, known(4, Some(2)));
-        assert_eq!(after(&mut updates, 3).await, known(4, Some(2)));
+        assert_eq!(wait_for_leader(&mut updates).await, known(4, Some(2)));
+        assert_eq!(
+            wait_for_leader_after(&mut updates, 3).await,
+            known(4, Some(2))
+        );
         drop(sender);
-        assert!(timeout(brief, after(&mut updates, 4)).await.is_err());
+        assert!(
+            timeout(brief, wait_for_leader_after(&mut updates, 4))
+                .await
+                .is_err()
+        );
     }
 }

@@ -21,8 +21,8 @@
 pub mod call;
 pub mod clock;
 pub mod error;
-pub mod figures;
 pub mod forwarding;
+pub mod history;
 pub mod inbox;
 pub mod leadership;
 pub mod limits;
@@ -31,7 +31,7 @@ pub mod memory;
 pub mod metrics;
 pub mod node;
 pub mod observe;
-pub mod past;
 pub mod progress;
 pub mod settings;
+pub mod stats;
 pub mod watches;

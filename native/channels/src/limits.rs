@@ -16,13 +16,13 @@ pub(crate) const INBOX_REQUEST_BYTES: u64 = 32 << 20;
 
 /// Questions of probes and pages (state, health) that wait for the loop; further ones get the same
 /// error as from a node that does not respond.
-pub(crate) const INBOX_QUESTIONS: usize = 1_024;
+pub(crate) const INBOX_QUERIES: usize = 1_024;
 
 /// Client requests per loop iteration, which bounds the delay for peer messages (trap C9).
 pub(crate) const REQUESTS_PER_ITERATION: usize = 512;
 
 /// Items of the observe stream that are kept for subscribers that reconnect.
-pub(crate) const OBSERVE_KEPT: usize = 16_384;
+pub(crate) const OBSERVE_RETAINED_ITEMS: usize = 16_384;
 
 /// Subscribers of the observe stream.
 pub const OBSERVE_SUBSCRIBERS: usize = 32;
@@ -35,10 +35,10 @@ pub(crate) const OBSERVE_BATCH: usize = 256;
 pub(crate) const OBSERVE_LINGER: Duration = Duration::from_secs(10);
 
 /// A node keeps what happened for this long (microseconds), for pages that are opened later.
-pub const PAST_TIME: u64 = 600_000_000;
+pub const HISTORY_WINDOW: u64 = 600_000_000;
 
 /// Bytes of that in memory, about.
-pub const PAST_BYTES: usize = 4 << 20;
+pub const EVENT_HISTORY_BYTES: usize = 4 << 20;
 
 /// Memory for one node's messages and routine events, which replays need.
 pub(crate) const TRACE_BYTES: usize = 2 << 20;

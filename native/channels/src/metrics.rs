@@ -5,18 +5,18 @@
 
 mod durations;
 mod etcd;
-mod tally;
+mod labeled;
 mod text;
 
 pub use durations::Durations;
 pub use etcd::CallCounts;
 pub use text::{RangeScrape, Scrape};
 
+use labeled::Labeled;
 use prometheus_client::metrics::counter::Counter;
 use raftwerk_core::Body;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
-use tally::Tally;
 
 type Gauge = prometheus_client::metrics::gauge::Gauge<u64, AtomicU64>;
 
@@ -99,13 +99,13 @@ pub struct Metrics {
     /// Proposals accepted into the log.
     pub proposals: Counter,
     /// Rejected proposals and reads.
-    pub refused: Counter,
+    pub rejected: Counter,
     /// Rejected proposals.
     pub failed_proposals: Counter,
     /// Round-trip times of peer pings.
     pub round_trips: Durations,
     /// AppendEntries and writes rejected for a checksum mismatch.
-    pub damaged: Counter,
+    pub corrupt: Counter,
     /// Reads served.
     pub reads: Counter,
     /// Elections and pre-elections started.
@@ -115,7 +115,7 @@ pub struct Metrics {
     /// 1 while the node is recovering lost log entries.
     pub suspect: Gauge,
     /// 1 while the disk is full and the reserve is in use.
-    pub low: Gauge,
+    pub disk_low: Gauge,
     /// Peers with an open connection.
     pub connected: Gauge,
     /// Requests forwarded to the leader.
@@ -127,35 +127,35 @@ pub struct Metrics {
     /// Last index inside the newest snapshot.
     pub snapshot: Gauge,
     /// Snapshots written.
-    pub taken: Counter,
+    pub snapshots_taken: Counter,
     /// Snapshots that could not be written.
-    pub not_taken: Counter,
+    pub snapshots_failed: Counter,
     /// Snapshots installed from a leader.
-    pub installed: Counter,
+    pub snapshots_installed: Counter,
     /// Voters and learners.
     pub members: Gauge,
     /// Internal reads that the console hides: its own, and range map confirmations.
     pub console_reads: Counter,
     /// Terms whose leader this node has seen.
-    pub leaders: Counter,
+    pub leader_changes: Counter,
     /// Replica comparisons completed as the leader.
     pub comparisons: Counter,
     puts: Counter,
     deletes: Counter,
     writes: Counter,
     sync_seconds: Durations,
-    http: Tally<u16>,
+    http: Labeled<u16>,
 }
 
 impl Metrics {
     /// Records an fsync that made `writes` writes durable.
-    pub fn synced(&self, took: Duration, writes: usize) {
+    pub fn record_sync(&self, took: Duration, writes: usize) {
         self.sync_seconds.add(took);
         self.writes.inc_by(writes as u64);
     }
 
     /// Counts one HTTP response.
-    pub fn answered(&self, status: u16) {
+    pub fn record_response(&self, status: u16) {
         self.http.count(status);
     }
 }

@@ -1,7 +1,7 @@
 //! Node-wide requests from handlers and peers, and the node's published view of the cluster.
 
 use crate::call::PendingCall;
-use crate::inbox::{Inbox, Urgent};
+use crate::inbox::{Inbox, PriorityEvent};
 use raftwerk_core::Time;
 use raftwerk_node::node::{ChangeError, LockStep, Rerouting};
 use raftwerk_wire::ranges::RangesView;
@@ -9,11 +9,11 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 
 /// An input for the node.
-pub type NodeInput = raftwerk_node::node::Input<Caller>;
+pub type NodeInput = raftwerk_node::node::Input<ReplyChannel>;
 
 /// A task that is waiting for the node, and the channel that wakes it.
 #[derive(Debug)]
-pub enum Caller {
+pub enum ReplyChannel {
     /// Waits for a request's result.
     Call(Box<PendingCall>),
     /// Waits for a range change.
@@ -26,14 +26,14 @@ pub enum Caller {
     Done(oneshot::Sender<()>),
 }
 
-impl raftwerk_node::node::Caller for Caller {
-    fn is_gone(&self, _: Time) -> bool {
+impl raftwerk_node::node::Caller for ReplyChannel {
+    fn is_abandoned(&self, _: Time) -> bool {
         match self {
-            Caller::Call(pending) => pending.reply.is_closed(),
-            Caller::Ranges(reply) => reply.is_closed(),
-            Caller::Rerouting(reply) => reply.is_closed(),
-            Caller::Lock(handler) => handler.steps.is_closed(),
-            Caller::Done(reply) => reply.is_closed(),
+            ReplyChannel::Call(pending) => pending.reply.is_closed(),
+            ReplyChannel::Ranges(reply) => reply.is_closed(),
+            ReplyChannel::Rerouting(reply) => reply.is_closed(),
+            ReplyChannel::Lock(handler) => handler.steps.is_closed(),
+            ReplyChannel::Done(reply) => reply.is_closed(),
         }
     }
 }
@@ -61,12 +61,15 @@ pub struct NodeHandle {
 impl NodeHandle {
     /// Sends an input to the node.
     pub fn send(&self, input: NodeInput) {
-        self.inbox.urgent(Urgent::Node(input));
+        self.inbox.push_event(PriorityEvent::Node(input));
     }
 
     /// Sends an input and waits for the reply. Returns `None` if the node has stopped or is
     /// overloaded.
-    pub async fn ask<T>(&self, input: impl FnOnce(oneshot::Sender<T>) -> NodeInput) -> Option<T> {
+    pub async fn request<T>(
+        &self,
+        input: impl FnOnce(oneshot::Sender<T>) -> NodeInput,
+    ) -> Option<T> {
         let (reply, result) = oneshot::channel();
         self.send(input(reply));
         result.await.ok()

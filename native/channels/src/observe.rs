@@ -10,12 +10,12 @@
 //! (see `past`).
 
 use crate::clock;
-use crate::limits::{OBSERVE_BATCH, OBSERVE_KEPT, OBSERVE_LINGER, OBSERVE_SUBSCRIBERS};
+use crate::history::EventHistory;
+use crate::limits::{OBSERVE_BATCH, OBSERVE_LINGER, OBSERVE_RETAINED_ITEMS, OBSERVE_SUBSCRIBERS};
 use crate::metrics::Metrics;
-use crate::past::Past;
 use raftwerk_core::Time;
-use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
-use raftwerk_wire::past::Window;
+use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
+use raftwerk_wire::recording::Window;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,7 +26,7 @@ pub struct Observer {
     node: u64,
     boot: u64,
     ring: Mutex<Ring>,
-    past: Mutex<Past>,
+    past: Mutex<EventHistory>,
     keeps_past: bool,
     /// Number of the newest item, announced once per turn.
     head: watch::Sender<u64>,
@@ -45,7 +45,7 @@ struct Ring {
 
 /// The items that follow a number.
 #[derive(Debug, PartialEq)]
-pub enum After {
+pub enum ItemsAfter {
     /// These follow directly; empty when there is nothing new.
     Items(Vec<Arc<Report>>),
     /// The first of these is not the next one: those before it are no longer kept.
@@ -89,7 +89,7 @@ impl Observer {
 
     /// Keeps nothing for those who come later: a node may have many ranges.
     #[must_use]
-    pub fn without_past(self) -> Observer {
+    pub fn without_history(self) -> Observer {
         Observer {
             keeps_past: false,
             ..self
@@ -104,7 +104,7 @@ impl Observer {
 
     /// Whether there are subscribers, or were a moment ago.
     #[must_use]
-    pub fn wanted(&self, now: Time) -> bool {
+    pub fn is_observed(&self, now: Time) -> bool {
         if self.subscribers.load(SeqCst) > 0 {
             return true;
         }
@@ -124,7 +124,7 @@ impl Observer {
         self.append(kind).number
     }
 
-    /// Does both [`Observer::push`] and [`Observer::keep`].
+    /// Does both [`Observer::push`] and [`Observer::record`].
     pub fn push_and_keep(&self, kind: impl FnOnce(u64) -> ReportKind) {
         self.keep_report(&self.append(kind));
     }
@@ -135,14 +135,14 @@ impl Observer {
         let number = ring.newest;
         let item = Arc::new(self.report(number, kind(number)));
         ring.items.push_back(Arc::clone(&item));
-        if ring.items.len() > OBSERVE_KEPT {
+        if ring.items.len() > OBSERVE_RETAINED_ITEMS {
             ring.items.pop_front();
         }
         item
     }
 
     /// Keeps a report for those who come later, if it is worth it.
-    pub fn keep(&self, kind: ReportKind) {
+    pub fn record(&self, kind: ReportKind) {
         self.keep_report(&self.report(0, kind));
     }
 
@@ -160,13 +160,13 @@ impl Observer {
 
     /// What was kept in the last minutes, in no order, with its age in microseconds.
     #[must_use]
-    pub fn kept(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<FromSupervisor>)> {
+    pub fn history(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<SupervisorEvent>)> {
         self.past().select(now, window)
     }
 
     /// Adds an item and announces it, if anybody watches: for those outside the loop.
     pub fn push_now(&self, kind: ReportKind) {
-        if self.wanted(clock::now()) {
+        if self.is_observed(clock::now()) {
             self.push(|_| kind);
             self.announce();
         }
@@ -204,21 +204,21 @@ impl Observer {
 
     /// Items after a number, at most [`OBSERVE_BATCH`].
     #[must_use]
-    pub fn after(&self, number: u64) -> After {
+    pub fn after(&self, number: u64) -> ItemsAfter {
         let ring = self.ring();
         let kept = ring.items.len() as u64;
         let first = ring.newest - kept + 1;
         if number >= ring.newest {
-            return After::Items(Vec::new());
+            return ItemsAfter::Items(Vec::new());
         }
         if number + 1 < first {
-            return After::Gap {
+            return ItemsAfter::Gap {
                 from: number + 1,
                 to: first - 1,
             };
         }
         let skip = usize::try_from(number + 1 - first).unwrap_or(usize::MAX);
-        After::Items(
+        ItemsAfter::Items(
             ring.items
                 .iter()
                 .skip(skip)
@@ -247,7 +247,7 @@ impl Observer {
         self.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn past(&self) -> MutexGuard<'_, Past> {
+    fn past(&self) -> MutexGuard<'_, EventHistory> {
         self.past.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -272,43 +272,43 @@ mod tests {
     #[test]
     fn the_ring_is_bounded_and_gaps_are_told() {
         let observer = Arc::new(Observer::new(1, 9, Arc::default()));
-        assert_eq!(observer.after(0), After::Items(Vec::new()));
-        let kept = OBSERVE_KEPT as u64;
+        assert_eq!(observer.after(0), ItemsAfter::Items(Vec::new()));
+        let kept = OBSERVE_RETAINED_ITEMS as u64;
         for n in 1..=kept + 10 {
             assert_eq!(observer.push(kind), n);
         }
-        assert_eq!(observer.after(0), After::Gap { from: 1, to: 10 });
-        let After::Items(items) = observer.after(10) else {
+        assert_eq!(observer.after(0), ItemsAfter::Gap { from: 1, to: 10 });
+        let ItemsAfter::Items(items) = observer.after(10) else {
             panic!("they are kept")
         };
         assert_eq!(
             (items.len(), items[0].number, items[0].boot),
             (OBSERVE_BATCH, 11, 9)
         );
-        let After::Items(items) = observer.after(kept + 9) else {
+        let ItemsAfter::Items(items) = observer.after(kept + 9) else {
             panic!("they are kept")
         };
         assert_eq!((items.len(), items[0].number), (1, kept + 10));
-        assert_eq!(observer.after(kept + 10), After::Items(Vec::new()));
-        assert_eq!(observer.after(u64::MAX), After::Items(Vec::new()));
+        assert_eq!(observer.after(kept + 10), ItemsAfter::Items(Vec::new()));
+        assert_eq!(observer.after(u64::MAX), ItemsAfter::Items(Vec::new()));
     }
 
     #[test]
     fn it_is_wanted_while_somebody_watches_and_a_little_longer() {
         let observer = Arc::new(Observer::new(1, 9, Arc::default()));
-        assert!(!observer.wanted(clock::now()));
+        assert!(!observer.is_observed(clock::now()));
         let subscriptions: Vec<_> = (0..OBSERVE_SUBSCRIBERS)
             .map(|_| observer.subscribe().expect("room"))
             .collect();
         assert!(observer.subscribe().is_none());
-        assert!(observer.wanted(clock::now()));
+        assert!(observer.is_observed(clock::now()));
         drop(subscriptions);
         assert!(observer.subscribe().is_some());
         let now = clock::now();
         observer.push(kind);
-        assert!(observer.wanted(now));
-        assert!(matches!(observer.after(0), After::Items(items) if items.len() == 1));
-        assert!(!observer.wanted(now + raftwerk_core::Span(11_000_000)));
-        assert_eq!(observer.after(0), After::Gap { from: 1, to: 1 });
+        assert!(observer.is_observed(now));
+        assert!(matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1));
+        assert!(!observer.is_observed(now + raftwerk_core::Span(11_000_000)));
+        assert_eq!(observer.after(0), ItemsAfter::Gap { from: 1, to: 1 });
     }
 }

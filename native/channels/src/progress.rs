@@ -7,7 +7,7 @@ use crate::watches::Watches;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Raft, WriteSeq};
 use raftwerk_kv::Store;
-use raftwerk_net::open_files::Shares;
+use raftwerk_net::open_files::SocketLimits;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
@@ -25,8 +25,8 @@ pub struct Progress {
     history_bytes: AtomicU64,
     restoring: AtomicBool,
     has_seen_leader: AtomicBool,
-    leads: AtomicBool,
-    campaigns: AtomicBool,
+    is_leader: AtomicBool,
+    is_campaigning: AtomicBool,
     learner: AtomicBool,
     suspect: AtomicBool,
     disk_full: AtomicBool,
@@ -53,8 +53,8 @@ impl Progress {
         self.keys.store(store.keys() as u64, Relaxed);
         self.bytes.store(store.bytes(), Relaxed);
         self.history_bytes.store(store.history_bytes(), Relaxed);
-        self.leads.store(view.role() == Role::Leader, Relaxed);
-        self.campaigns.store(campaigns, Relaxed);
+        self.is_leader.store(view.role() == Role::Leader, Relaxed);
+        self.is_campaigning.store(campaigns, Relaxed);
         self.learner.store(learner, Relaxed);
     }
 
@@ -134,13 +134,13 @@ impl Progress {
     }
 
     /// Whether this node is the leader.
-    pub fn leads(&self) -> bool {
-        self.leads.load(Relaxed)
+    pub fn is_leader(&self) -> bool {
+        self.is_leader.load(Relaxed)
     }
 
     /// Whether the replica is a candidate or pre-candidate.
-    pub fn campaigns(&self) -> bool {
-        self.campaigns.load(Relaxed)
+    pub fn is_campaigning(&self) -> bool {
+        self.is_campaigning.load(Relaxed)
     }
 
     /// Whether the replica is a learner.
@@ -156,6 +156,6 @@ impl Progress {
     /// The open watches of the group's store.
     pub fn watches(&self) -> &Watches {
         self.watches
-            .get_or_init(|| Watches::new(Shares::now().watches()))
+            .get_or_init(|| Watches::new(SocketLimits::current().watches()))
     }
 }

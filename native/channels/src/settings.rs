@@ -40,15 +40,15 @@ impl LocalSettings {
 
     /// Subscribes to changes of the settings.
     #[must_use]
-    pub fn changes(&self) -> watch::Receiver<Arc<Settings>> {
+    pub fn subscribe(&self) -> watch::Receiver<Arc<Settings>> {
         self.applied.subscribe()
     }
 
     /// Whether authentication is enabled in these or newer settings. While it is disabled, requests
     /// check nothing else.
     #[must_use]
-    pub fn may_need_users(&self) -> bool {
-        self.known().may_need_users()
+    pub fn may_require_auth(&self) -> bool {
+        self.known().may_require_auth()
     }
 
     /// The inputs of the node's decision whether a read has to consult `main`.
@@ -83,7 +83,7 @@ impl LocalSettings {
     }
 
     /// Notes that `main` has confirmed the map.
-    pub fn note_confirmed(&self, until: Time) {
+    pub fn set_confirmed_until(&self, until: Time) {
         self.confirmed_until.store(until.0, SeqCst);
         let count_down = |due: u64| due.checked_sub(1);
         let _ = self
@@ -92,30 +92,30 @@ impl LocalSettings {
     }
 
     /// Notes that a range is installing a snapshot, which omits any [`Settings::authentication_notice`].
-    pub fn note_range_snapshot(&self) {
+    pub fn on_range_snapshot(&self) {
         // The next confirmation may have been requested before the snapshot was taken.
         self.confirmations_due.store(2, SeqCst);
     }
 
     /// Records that authentication is enabled at a revision.
-    pub fn note_guarded(&self, revision: u64) {
+    pub fn on_guarded(&self, revision: u64) {
         self.auth_enabled_revision.fetch_max(revision, SeqCst);
     }
 
     /// Scans log entries of any group, which may not be applied until long after a restart.
-    pub fn note_logged(&self, entries: &[Entry]) {
+    pub fn on_entries_written(&self, entries: &[Entry]) {
         for entry in entries {
             if let EntryBody::Command(request) = &entry.body {
-                self.note_command(request);
+                self.on_command(request);
             }
         }
     }
 
     /// Notes a command that may enable authentication, or report that to a range
     /// ([`Settings::authentication_notice`]).
-    pub fn note_command(&self, request: &[u8]) {
+    pub fn on_command(&self, request: &[u8]) {
         if let Some(revision) = enabling_revision(request) {
-            self.note_guarded(revision);
+            self.on_guarded(revision);
         }
     }
 
@@ -125,7 +125,7 @@ impl LocalSettings {
             return;
         }
         if settings.access.enabled {
-            self.note_guarded(settings.revision);
+            self.on_guarded(settings.revision);
             let before = self.get();
             if !before.access.enabled || before.access.secret != settings.access.secret {
                 self.enabled_at.store(clock::now().0, SeqCst);

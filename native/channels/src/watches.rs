@@ -141,9 +141,9 @@ mod tests {
     fn put(watches: &Watches, store: &mut Store, key: &str) {
         let index = store.applied() + 1;
         let entry = Request::from(Command::put(key, "")).encode();
-        watches.lock().prepare(store, index, &entry);
+        watches.lock().before_apply(store, index, &entry);
         store.apply(index, 0, &entry);
-        watches.lock().note(store);
+        watches.lock().after_apply(store);
         watches.publish(store);
     }
 

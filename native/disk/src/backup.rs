@@ -36,15 +36,15 @@ mod tests;
 mod write;
 
 pub use chunks::import_chunks;
-pub use partial::{Partial, SaveError};
+pub use partial::{PartialBackup, SaveError};
 pub use revisions::{LOST_REVISIONS, RevisionClock};
-pub use source::{ApplyLogError, Source, keep_owned_keys, least_revision};
-pub use write::{Copy, Writer};
+pub use source::{ApplyLogError, BackupSource, keep_owned_keys, min_revision};
+pub use write::{StoreBackup, Writer};
 // For `tests/decoders`, which makes corrupt backups with a valid checksum.
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};
 
-use raftwerk_kv::{Copies, KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
+use raftwerk_kv::{Copies, KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, Payload};
 use raftwerk_wire::ranges::{KeyRange, MAX_RANGES, RangeMap};
 use serde::{Deserialize, Serialize};
 use std::io::{self, Read, Seek};
@@ -76,8 +76,8 @@ const TRAILER_BYTES: usize = 33;
 
 /// Among stale backups of a group's surviving replicas, returns the one with the most up-to-date
 /// log. A deposed leader may have more keys and a higher revision, yet lack acknowledged writes.
-pub fn best_survivor<T>(saved: &[(Head, T)]) -> Option<&(Head, T)> {
-    let last = |(head, _): &&(Head, T)| (head.last_term, head.last_index);
+pub fn best_survivor<T>(saved: &[(BackupHeader, T)]) -> Option<&(BackupHeader, T)> {
+    let last = |(head, _): &&(BackupHeader, T)| (head.last_term, head.last_index);
     saved.iter().max_by_key(last)
 }
 
@@ -85,7 +85,7 @@ pub fn best_survivor<T>(saved: &[(Head, T)]) -> Option<&(Head, T)> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Preamble {
     /// The header.
-    pub head: Head,
+    pub header: BackupHeader,
     /// The JSON of `raftwerk_node::access::Access`; empty if there are no users and roles.
     pub users: Vec<u8>,
     /// The leases, in order of their IDs.
@@ -105,7 +105,7 @@ impl Preamble {
 /// The header of a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Head {
+pub struct BackupHeader {
     /// The cluster ID in hexadecimal.
     pub cluster: String,
     /// The node that created the backup.
@@ -152,10 +152,10 @@ pub struct Head {
     pub ranges: Vec<SavedRange>,
 }
 
-impl Head {
+impl BackupHeader {
     /// The total number of keys, including those of ranges.
     #[must_use]
-    pub fn all_keys(&self) -> u64 {
+    pub fn total_keys(&self) -> u64 {
         let keys = self.ranges.iter().map(|range| range.keys);
         keys.fold(self.keys, u64::saturating_add)
     }
@@ -205,7 +205,7 @@ impl SavedRange {
 
     /// Whether a range of a cluster has the same name and bounds.
     #[must_use]
-    pub fn is(&self, range: &KeyRange) -> bool {
+    pub fn matches(&self, range: &KeyRange) -> bool {
         (&self.name, &self.from, &self.to) == (&range.name, &range.from, &range.to)
     }
 }
@@ -216,25 +216,25 @@ fn is_zero(number: &u64) -> bool {
 
 /// The encoded size of a key and its value.
 #[must_use]
-pub fn bytes(item: &KeyValue) -> u64 {
+pub fn record_size(item: &KeyValue) -> u64 {
     (RECORD_BYTES + item.key.len() + item.value.len()) as u64
 }
 
 /// Why a file cannot be used as a backup. Messages are meant to follow the file's name.
 #[derive(Debug, thiserror::Error)]
-pub enum Bad {
+pub enum BackupError {
     /// Reading failed.
     #[error("it cannot be read: {0}")]
     Io(io::Error),
     /// The file does not start with the magic bytes.
     #[error("it is not a Raftwerk backup or an etcd snapshot")]
-    Foreign,
+    BadMagic,
     /// The file is empty.
     #[error("it is empty, so it is not a Raftwerk backup")]
     Empty,
     /// The file is compressed. Holds the command that decompresses it.
     #[error("it is compressed; decompress it first: `{0} FILE | raftwerk restore -`")]
-    Packed(&'static str),
+    Compressed(&'static str),
     /// A newer version wrote the file.
     #[error(
         "it was written by a newer version of raftwerk (format {format}; this version \
@@ -246,35 +246,35 @@ pub enum Bad {
     },
     /// The file is truncated.
     #[error("it is incomplete: the end of the backup is missing")]
-    Short,
+    Truncated,
     /// The content is corrupt.
     #[error("it is damaged: {0}")]
-    Damaged(&'static str),
+    Corrupt(&'static str),
     /// The file is intact, but cannot be restored for this reason.
     #[error("{0}")]
-    Unfit(String),
+    Incompatible(String),
 }
 
-impl Bad {
+impl BackupError {
     /// Checks a file's magic bytes, and recognizes common compression formats.
-    pub fn check_start(start: &[u8]) -> Result<(), Bad> {
+    pub fn check_magic(start: &[u8]) -> Result<(), BackupError> {
         match start {
             _ if start.starts_with(&MAGIC) => Ok(()),
-            [] => Err(Bad::Empty),
-            [0x1f, 0x8b, ..] => Err(Bad::Packed("zcat")),
-            [0x28, 0xb5, 0x2f, 0xfd, ..] => Err(Bad::Packed("zstdcat")),
-            [0xfd, b'7', b'z', b'X', b'Z', ..] => Err(Bad::Packed("xzcat")),
-            [b'P', b'K', 3, 4, ..] => Err(Bad::Packed("unzip -p")),
-            _ => Err(Bad::Foreign),
+            [] => Err(BackupError::Empty),
+            [0x1f, 0x8b, ..] => Err(BackupError::Compressed("zcat")),
+            [0x28, 0xb5, 0x2f, 0xfd, ..] => Err(BackupError::Compressed("zstdcat")),
+            [0xfd, b'7', b'z', b'X', b'Z', ..] => Err(BackupError::Compressed("xzcat")),
+            [b'P', b'K', 3, 4, ..] => Err(BackupError::Compressed("unzip -p")),
+            _ => Err(BackupError::BadMagic),
         }
     }
 }
 
-impl From<io::Error> for Bad {
-    fn from(error: io::Error) -> Bad {
+impl From<io::Error> for BackupError {
+    fn from(error: io::Error) -> BackupError {
         match error.kind() {
-            io::ErrorKind::UnexpectedEof => Bad::Short,
-            _ => Bad::Io(error),
+            io::ErrorKind::UnexpectedEof => BackupError::Truncated,
+            _ => BackupError::Io(error),
         }
     }
 }
@@ -305,23 +305,23 @@ impl<R: Read> Reader<R> {
     ///
     /// # Errors
     /// The input is not a valid backup.
-    pub fn open(mut input: R) -> Result<Reader<R>, Bad> {
+    pub fn open(mut input: R) -> Result<Reader<R>, BackupError> {
         let mut prefix = Vec::new();
         input
             .by_ref()
             .take(PREFIX_BYTES as u64)
             .read_to_end(&mut prefix)?;
-        Bad::check_start(&prefix)?;
+        BackupError::check_magic(&prefix)?;
         if prefix.len() < PREFIX_BYTES {
-            return Err(Bad::Short);
+            return Err(BackupError::Truncated);
         }
         let format = u16::from_le_bytes([prefix[8], prefix[9]]);
         if format > FORMAT {
-            return Err(Bad::Newer { format });
+            return Err(BackupError::Newer { format });
         }
         let length = read_u32(&prefix[10..]);
         if format == 0 || length > MAX_HEAD_BYTES {
-            return Err(Bad::Damaged("the header is invalid"));
+            return Err(BackupError::Corrupt("the header is invalid"));
         }
         let mut reader = Reader {
             preamble: Preamble::default(),
@@ -333,11 +333,11 @@ impl<R: Read> Reader<R> {
             remaining_ranges: Vec::new().into_iter(),
         };
         let head = serde_json::from_slice(&reader.bytes(length)?);
-        reader.preamble.head = head.map_err(|_| Bad::Damaged("the header is invalid"))?;
-        if reader.preamble.head.ranges.len() > MAX_RANGES {
-            return Err(Bad::Damaged("the header has too many ranges"));
+        reader.preamble.header = head.map_err(|_| BackupError::Corrupt("the header is invalid"))?;
+        if reader.preamble.header.ranges.len() > MAX_RANGES {
+            return Err(BackupError::Corrupt("the header has too many ranges"));
         }
-        reader.remaining_ranges = reader.preamble.head.ranges.clone().into_iter();
+        reader.remaining_ranges = reader.preamble.header.ranges.clone().into_iter();
         if format > 1 {
             reader.read_users_and_leases()?;
         }
@@ -349,29 +349,31 @@ impl<R: Read> Reader<R> {
     ///
     /// # Errors
     /// The store is missing, or does not match the first header.
-    pub fn next_store(mut self) -> Result<Option<Reader<R>>, Bad> {
+    pub fn next_store(mut self) -> Result<Option<Reader<R>>, BackupError> {
         let Some(listed) = self.remaining_ranges.next() else {
             return Ok(None);
         };
         let mut next = Reader::open(self.input).map_err(|err| match err {
-            Bad::Empty => Bad::Short,
-            Bad::Foreign | Bad::Packed(_) => Bad::Damaged("a range header is invalid"),
+            BackupError::Empty => BackupError::Truncated,
+            BackupError::BadMagic | BackupError::Compressed(_) => {
+                BackupError::Corrupt("a range header is invalid")
+            }
             other => other,
         })?;
-        let head = &next.preamble.head;
+        let head = &next.preamble.header;
         if (&head.range, head.revision, head.keys) != (&listed.name, listed.revision, listed.keys)
             || !head.ranges.is_empty()
         {
-            return Err(Bad::Damaged("a range does not match the header"));
+            return Err(BackupError::Corrupt("a range does not match the header"));
         }
         next.remaining_ranges = self.remaining_ranges;
         Ok(Some(next))
     }
 
-    fn read_users_and_leases(&mut self) -> Result<(), Bad> {
+    fn read_users_and_leases(&mut self) -> Result<(), BackupError> {
         let length = read_u32(&self.take::<4>()?);
-        if length > MAX_LONG_VALUE_BYTES {
-            return Err(Bad::Damaged("the user data has an invalid length"));
+        if length > MAX_LARGE_VALUE_BYTES {
+            return Err(BackupError::Corrupt("the user data has an invalid length"));
         }
         self.preamble.users = self.bytes(length)?;
         for _ in 0..u64::from_le_bytes(self.take()?) {
@@ -382,15 +384,15 @@ impl<R: Read> Reader<R> {
                 lease.copies = Some(self.copies()?.into());
             }
             let leases = &mut self.preamble.leases;
-            if !lease.is_possible() || leases.last().is_some_and(|last| last.id >= id) {
-                return Err(Bad::Damaged("a lease is invalid, or out of order"));
+            if !lease.is_valid() || leases.last().is_some_and(|last| last.id >= id) {
+                return Err(BackupError::Corrupt("a lease is invalid, or out of order"));
             }
             leases.push(lease);
         }
         Ok(())
     }
 
-    fn copies(&mut self) -> Result<Copies, Bad> {
+    fn copies(&mut self) -> Result<Copies, BackupError> {
         let mark = u64::from_le_bytes(self.take()?);
         let mut anchors = Vec::new();
         for _ in 0..read_u32(&self.take::<4>()?) {
@@ -404,15 +406,15 @@ impl<R: Read> Reader<R> {
     ///
     /// # Errors
     /// The backup is corrupt or truncated. Keys that were returned earlier may be corrupt too.
-    pub fn next_key(&mut self) -> Result<Option<KeyValue>, Bad> {
+    pub fn next_key(&mut self) -> Result<Option<KeyValue>, BackupError> {
         match self.take()? {
             [1] => self.record().map(Some),
             [0] => self.end().map(|()| None),
-            _ => Err(Bad::Damaged("a record has an unknown type")),
+            _ => Err(BackupError::Corrupt("a record has an unknown type")),
         }
     }
 
-    fn record(&mut self) -> Result<KeyValue, Bad> {
+    fn record(&mut self) -> Result<KeyValue, BackupError> {
         let fixed: [u8; 32] = self.take()?;
         let lease = match self.format {
             1 => 0,
@@ -420,13 +422,13 @@ impl<R: Read> Reader<R> {
         };
         let key_len = read_u32(&fixed[24..]);
         let value_len = read_u32(&fixed[28..]);
-        if key_len == 0 || key_len > MAX_KEY_BYTES || value_len > Limits::HIGHEST.value_bytes {
-            return Err(Bad::Damaged("a record has an invalid length"));
+        if key_len == 0 || key_len > MAX_KEY_BYTES || value_len > Limits::MAX.value_bytes {
+            return Err(BackupError::Corrupt("a record has an invalid length"));
         }
         let key = self.bytes(key_len)?;
         let value = self.bytes(value_len)?;
         if self.last_key[..] >= key[..] {
-            return Err(Bad::Damaged("the keys are out of order"));
+            return Err(BackupError::Corrupt("the keys are out of order"));
         }
         self.keys_read += 1;
         self.last_key = key.into();
@@ -442,35 +444,37 @@ impl<R: Read> Reader<R> {
     }
 
     /// Verifies the checksum and key count after a store's end marker.
-    fn end(&mut self) -> Result<(), Bad> {
+    fn end(&mut self) -> Result<(), BackupError> {
         let mut stored_checksum = [0; TRAILER_BYTES - 1];
         self.input.read_exact(&mut stored_checksum)?;
         if self.hasher.clone().finalize()[..] != stored_checksum {
-            return Err(Bad::Damaged("the checksum does not match"));
+            return Err(BackupError::Corrupt("the checksum does not match"));
         }
-        if self.keys_read != self.preamble.head.keys {
-            return Err(Bad::Damaged("the number of keys does not match the header"));
+        if self.keys_read != self.preamble.header.keys {
+            return Err(BackupError::Corrupt(
+                "the number of keys does not match the header",
+            ));
         }
         if self.remaining_ranges.len() == 0 && self.input.read(&mut [0])? > 0 {
-            return Err(Bad::Damaged("unexpected trailing data"));
+            return Err(BackupError::Corrupt("unexpected trailing data"));
         }
         Ok(())
     }
 
     /// Reads `length` bytes. The buffer grows as they arrive, so a corrupt length cannot exhaust
     /// memory.
-    fn bytes(&mut self, length: usize) -> Result<Vec<u8>, Bad> {
+    fn bytes(&mut self, length: usize) -> Result<Vec<u8>, BackupError> {
         let mut bytes = Vec::new();
         let mut limited = self.input.by_ref().take(length as u64);
         limited.read_to_end(&mut bytes)?;
         if bytes.len() < length {
-            return Err(Bad::Short);
+            return Err(BackupError::Truncated);
         }
         self.hasher.update(&bytes);
         Ok(bytes)
     }
 
-    fn take<const N: usize>(&mut self) -> Result<[u8; N], Bad> {
+    fn take<const N: usize>(&mut self) -> Result<[u8; N], BackupError> {
         let mut bytes = [0; N];
         self.input.read_exact(&mut bytes)?;
         self.hasher.update(bytes);

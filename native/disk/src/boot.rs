@@ -6,10 +6,10 @@
 
 mod others;
 
-pub use others::Others;
+pub use others::OtherNodes;
 
-use crate::snapshots::boot::{self, Damaged, Lookup};
-use crate::snapshots::folder::Folder;
+use crate::snapshots::boot::{self, CorruptSnapshot, Lookup};
+use crate::snapshots::directory::SnapshotDir;
 use crate::wal::{Files, Repair, State, WalError};
 use raftwerk_core::{Condition, Durable, Index, LogId};
 use raftwerk_kv::Store;
@@ -20,15 +20,15 @@ pub const NO_OTHER_VOTER: &str = "The node refuses to start: there is no other v
                                   the data from";
 
 /// A group's state at startup.
-pub struct Loaded {
+pub struct LoadedGroup {
     /// The persistent state for the Raft core.
     pub durable: Durable,
     /// The state machine from the snapshot.
     pub store: Store,
     /// Whether this node is the only voter, so that no other node could restore lost data.
-    pub alone: bool,
+    pub is_sole_voter: bool,
     /// A message for each corruption that was found and repaired.
-    pub notes: Vec<String>,
+    pub repairs: Vec<String>,
 }
 
 /// Why a group cannot start.
@@ -49,7 +49,7 @@ pub enum BootError {
      intact copy",
     describe_lost_snapshots(.0)
 )]
-    SnapshotLost(Vec<Damaged>),
+    SnapshotLost(Vec<CorruptSnapshot>),
     /// A command in the log is corrupt, and there is no other voter.
     #[error(
         "entry {0} failed its checksum: it was damaged in this host's memory or on the way to \
@@ -63,25 +63,25 @@ pub enum BootError {
 /// must forward its argument to [`crate::wal::Wal::repair`].
 pub fn load<F: Files>(
     mut log: State,
-    snapshot_dir: &Folder<F>,
-    others: &Others,
+    snapshot_dir: &SnapshotDir<F>,
+    others: &OtherNodes,
     mut repair: impl FnMut(Repair) -> Result<State, WalError>,
-) -> Result<Loaded, BootError> {
+) -> Result<LoadedGroup, BootError> {
     let (found, corrupt) = boot::find(snapshot_dir, &log)?;
     let (snapshot, store) = match found {
-        Lookup::Nothing => (None, Store::new()),
+        Lookup::NotNeeded => (None, Store::new()),
         Lookup::Snapshot(meta, store) => {
-            if log.end() < meta.last.index {
+            if log.last_index() < meta.last.index {
                 log = repair(Repair::Restart(meta.last))?;
             }
             (Some(*meta), *store)
         }
-        Lookup::Foreign(reason) => return Err(BootError::IncompatibleSnapshot(reason)),
+        Lookup::Incompatible(reason) => return Err(BootError::IncompatibleSnapshot(reason)),
         Lookup::Lost if others.cannot_restore(&log.entries, Index(0), None) => {
             return Err(BootError::SnapshotLost(corrupt));
         }
         Lookup::Lost => {
-            log = repair(Repair::LoseAll)?;
+            log = repair(Repair::DiscardAll)?;
             (None, Store::new())
         }
     };
@@ -95,19 +95,21 @@ pub fn load<F: Files>(
     // snapshot covers it. Otherwise the log is treated as lost from that entry on.
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
     let is_needed = |id: &LogId| id.index > covered;
-    if let Some(id) = entries::damaged(log.entries.iter().filter(|entry| is_needed(&entry.id))) {
+    if let Some(id) =
+        entries::first_corrupt(log.entries.iter().filter(|entry| is_needed(&entry.id)))
+    {
         if others.cannot_restore(&log.entries, id.index, snapshot.as_ref()) {
             return Err(BootError::CorruptEntry(id));
         }
-        log = repair(Repair::LoseFrom(id.index))?;
+        log = repair(Repair::DiscardFrom(id.index))?;
         notes.push(truncation_message(id));
     }
     let kept = log.entries.partition_point(|entry| !is_needed(&entry.id));
-    if entries::damaged(&log.entries[..kept]).is_some() {
+    if entries::first_corrupt(&log.entries[..kept]).is_some() {
         log.compact_to(covered);
     }
-    Ok(Loaded {
-        alone: others.is_sole_voter(&log.entries, snapshot.as_ref()),
+    Ok(LoadedGroup {
+        is_sole_voter: others.is_sole_voter(&log.entries, snapshot.as_ref()),
         durable: Durable {
             hard_state: log.hard_state,
             snapshot,
@@ -115,15 +117,15 @@ pub fn load<F: Files>(
             condition: log.suspicion.map_or(Condition::Clean, Condition::Suspect),
         },
         store,
-        notes,
+        repairs: notes,
     })
 }
 
-fn describe_lost_snapshots(corrupt: &[Damaged]) -> String {
+fn describe_lost_snapshots(corrupt: &[CorruptSnapshot]) -> String {
     if corrupt.is_empty() {
         return "the snapshot before the log is missing".to_string();
     }
-    let reasons: Vec<String> = corrupt.iter().map(Damaged::to_string).collect();
+    let reasons: Vec<String> = corrupt.iter().map(CorruptSnapshot::to_string).collect();
     reasons.join("; ")
 }
 

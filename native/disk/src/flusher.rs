@@ -21,15 +21,15 @@ pub enum DiskReport {
     /// All writes up to this sequence number are durable.
     Synced(WriteSeq),
     /// Whether the disk is full and the reserve is in use.
-    Low(bool),
+    LowSpace(bool),
     /// This group's entries pin too many old segments, so it should take a snapshot.
-    InTheWay,
+    SnapshotNeeded,
     /// A write failed. It is unknown which of the pending writes are durable.
     Failed {
         /// The highest sequence number that was attempted.
         seq: WriteSeq,
         /// The error message.
-        why: String,
+        error: String,
     },
 }
 
@@ -38,7 +38,7 @@ pub trait LogQueue: Send {
     /// Queues a write. It is dropped if the WAL has already reported a failure.
     fn write(&self, write: Write);
     /// Records that a suspect group has recovered all its lost entries.
-    fn forget_suspicion(&self);
+    fn clear_suspicion(&self);
 }
 
 /// Work for the WAL thread, which runs jobs in order.
@@ -161,7 +161,7 @@ impl<F: Files> Flusher<F> {
             let _ = reply.send(result);
             outcome
         })));
-        response.recv().unwrap_or(Err(WalError::Ended))
+        response.recv().unwrap_or(Err(WalError::Closed))
     }
 }
 
@@ -187,10 +187,10 @@ impl<F: Files> LogQueue for GroupQueue<F> {
         self.thread.send(Job::Write(self.group, write));
     }
 
-    fn forget_suspicion(&self) {
+    fn clear_suspicion(&self) {
         let group = self.group;
         self.thread.send(Job::Call(Box::new(move |wal| {
-            Ok(wal.forget_suspicion(group)?)
+            Ok(wal.clear_suspicion(group)?)
         })));
     }
 }
@@ -218,7 +218,7 @@ struct Worker<F: Files> {
 
 impl<F: Files> Worker<F> {
     fn run(mut self, queue_: &Receiver<Job<F>>) {
-        self.wal.keep_reserve(self.reserve);
+        self.wal.ensure_reserve(self.reserve);
         while let Some(first) = self.wait(queue_) {
             if let Err(FatalError(why)) =
                 self.run_jobs(std::iter::once(first).chain(queue_.try_iter()))
@@ -229,7 +229,7 @@ impl<F: Files> Worker<F> {
                 {
                     let seq = *last_seq;
                     let why = why.clone();
-                    report(DiskReport::Failed { seq, why });
+                    report(DiskReport::Failed { seq, error: why });
                 }
                 return;
             }
@@ -248,7 +248,7 @@ impl<F: Files> Worker<F> {
                     self.groups.remove(&group);
                     if let Some(hooks) = hooks {
                         if self.is_low_on_space {
-                            (hooks.report)(DiskReport::Low(true));
+                            (hooks.report)(DiskReport::LowSpace(true));
                         }
                         self.groups.insert(group, hooks);
                         self.wal.evict(group);
@@ -307,7 +307,7 @@ impl<F: Files> Worker<F> {
         self.ask_for_snapshot();
         while self.is_low_on_space {
             if self.last_reserve_attempt.elapsed() >= RESERVE_PAUSE {
-                self.wal.keep_reserve(self.reserve);
+                self.wal.ensure_reserve(self.reserve);
                 self.last_reserve_attempt = Instant::now();
                 self.report_space();
             }
@@ -331,15 +331,15 @@ impl<F: Files> Worker<F> {
         if std::mem::replace(&mut self.asked_for_snapshot, group) != group
             && let Some(group) = group
         {
-            (self.groups[&group].report)(DiskReport::InTheWay);
+            (self.groups[&group].report)(DiskReport::SnapshotNeeded);
         }
     }
 
     fn report_space(&mut self) {
-        let is_low_on_space = self.wal.is_low();
+        let is_low_on_space = self.wal.is_low_on_space();
         if std::mem::replace(&mut self.is_low_on_space, is_low_on_space) != is_low_on_space {
             for hooks in self.groups.values() {
-                (hooks.report)(DiskReport::Low(is_low_on_space));
+                (hooks.report)(DiskReport::LowSpace(is_low_on_space));
             }
         }
     }

@@ -29,11 +29,11 @@ pub mod location;
 pub mod private;
 mod small_file;
 
-pub use small_file::{MAX_FILE_BYTES, read_small, replace};
+pub use small_file::{MAX_FILE_BYTES, read_json, write_json};
 
 use crate::wal::MAIN;
 use raftwerk_core::{ClusterId, Membership};
-use raftwerk_wire::newer::{LEVEL, Newer};
+use raftwerk_wire::newer::{LEVEL, NewerVersionError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -69,7 +69,7 @@ pub enum DataError {
     Unusable(String),
     /// A newer version wrote it.
     #[error("{0}")]
-    Newer(Newer),
+    Newer(NewerVersionError),
 }
 
 /// The operating system's random number generator failed.
@@ -90,7 +90,7 @@ pub struct Identity {
     pub disk: String,
     /// The IDs of the cluster's initial members.
     #[serde(rename = "founders")]
-    pub founders: Vec<u64>,
+    pub initial_members: Vec<u64>,
 }
 
 /// The addresses of peers, by ID.
@@ -119,7 +119,7 @@ impl Identity {
 pub struct DataDir {
     path: PathBuf,
     /// A warning about the directory's permissions, for the caller to log.
-    pub note: Option<String>,
+    pub permission_warning: Option<String>,
     lock: File,
 }
 
@@ -132,7 +132,7 @@ impl DataDir {
         let failed = |what: &str, error: io::Error| {
             DataError::Unusable(format!("{what} {}: {error}", path.display()))
         };
-        let note = private::directory(path)
+        let note = private::ensure_private_dir(path)
             .map_err(|error| failed("cannot create the data directory", error))?;
         let lock = OpenOptions::new()
             .create(true)
@@ -143,7 +143,7 @@ impl DataDir {
         match lock.try_lock() {
             Ok(()) => Ok(DataDir {
                 path: path.to_path_buf(),
-                note,
+                permission_warning: note,
                 lock,
             }),
             Err(std::fs::TryLockError::WouldBlock) => Err(DataError::Unusable(format!(
@@ -195,12 +195,12 @@ impl DataDir {
             let given = given.node.to_string();
             return differs("node", &found, "--id", &given);
         }
-        if found.founders != given.founders {
+        if found.initial_members != given.initial_members {
             return Err(DataError::Unusable(format!(
                 "{path} was created with the initial members {:?}, but --initial-cluster lists \
                  {:?}. The initial members cannot be changed: correct the flag, or choose another \
                  directory with --data",
-                found.founders, given.founders
+                found.initial_members, given.initial_members
             )));
         }
         Ok(())
@@ -226,7 +226,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file exists but cannot be read or parsed.
-    pub fn forgot(&self) -> Result<Vec<u64>, DataError> {
+    pub fn data_loss_reports(&self) -> Result<Vec<u64>, DataError> {
         Ok(self.read(DATA_LOSS_FILE)?.unwrap_or_default())
     }
 
@@ -265,7 +265,7 @@ impl DataDir {
             format: to,
             ..identity.clone()
         };
-        replace(&self.path, "identity.json", &raised)?;
+        write_json(&self.path, "identity.json", &raised)?;
         *identity = raised;
         Ok(true)
     }
@@ -280,12 +280,12 @@ impl DataDir {
                 advice(name)
             ))
         };
-        read_small(&path).map_err(unusable)
+        read_json(&path).map_err(unusable)
     }
 
     /// Replaces a small file, atomically and durably.
     pub fn write<T: Serialize>(&self, name: &str, value: &T) -> Result<(), DataError> {
-        replace(&self.path, name, value).map_err(|error| {
+        write_json(&self.path, name, value).map_err(|error| {
             DataError::Unusable(format!(
                 "cannot write {name} in {}: {error}",
                 self.path.display()
@@ -296,7 +296,7 @@ impl DataDir {
 
 /// The path of a group's snapshot directory, relative to the data directory.
 #[must_use]
-pub fn snapshots_folder(group: u32) -> String {
+pub fn snapshot_dir_name(group: u32) -> String {
     match group {
         MAIN => "snapshots".to_string(),
         _ => format!("{RANGES}/snapshots-{group}"),
@@ -306,7 +306,7 @@ pub fn snapshots_folder(group: u32) -> String {
 /// The cluster ID in a group's messages and snapshots. It differs per group, so that data from
 /// another group is rejected like data from another cluster.
 #[must_use]
-pub fn cluster_of(cluster: ClusterId, group: u32) -> ClusterId {
+pub fn group_cluster_id(cluster: ClusterId, group: u32) -> ClusterId {
     ClusterId(cluster.0 ^ u128::from(group))
 }
 
@@ -323,15 +323,18 @@ fn advice(name: &str) -> &'static str {
 }
 
 /// Checks that this version supports the directory's layout, ignoring the rest of `identity.json`.
-pub fn check_layout(path: &Path) -> Result<(), Newer> {
+pub fn check_layout(path: &Path) -> Result<(), NewerVersionError> {
     #[derive(Deserialize)]
     struct Layout {
         format: u32,
     }
-    match read_small::<Layout>(&path.join("identity.json")) {
+    match read_json::<Layout>(&path.join("identity.json")) {
         Ok(Some(found)) if found.format > NEWEST => {
             let what = format!("the data directory {}", path.display());
-            Err(Newer::new(what, format!("layout {}", found.format)))
+            Err(NewerVersionError::new(
+                what,
+                format!("layout {}", found.format),
+            ))
         }
         // Other errors are reported when the whole file is read.
         _ => Ok(()),
@@ -340,7 +343,7 @@ pub fn check_layout(path: &Path) -> Result<(), Newer> {
 
 /// Generates a random ID. It is never 0, which means "unknown", and has 53 bits so that JSON
 /// represents it exactly.
-pub fn new_id() -> Result<u64, RandomError> {
+pub fn generate_id() -> Result<u64, RandomError> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(RandomError)?;
     Ok((u64::from_le_bytes(bytes) >> 11) | 1)
@@ -358,7 +361,7 @@ mod tests {
             cluster,
             node: 2,
             disk,
-            founders: vec![1, 2, 3],
+            initial_members: vec![1, 2, 3],
         }
     }
 
@@ -405,7 +408,7 @@ mod tests {
         );
         assert!(
             mismatch_message(Identity {
-                founders: vec![2],
+                initial_members: vec![2],
                 ..identity()
             })
             .contains("initial members")

@@ -6,20 +6,20 @@
 
 mod ranges;
 
-pub use ranges::{Replica, Shared};
+pub use ranges::{Replica, SharedWal};
 
-use crate::identity::{Addresses, Identity, check_layout, read_small};
-use crate::older_versions::{self, note::NOTE};
+use crate::identity::{Addresses, Identity, check_layout, read_json};
+use crate::older_versions::{self, suspect_file::SUSPECT_FILE};
 use crate::snapshots::boot;
-use crate::snapshots::folder::Folder;
+use crate::snapshots::directory::SnapshotDir;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
 use crate::wal::{Files, State, TornTail, WalError};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, NodeId, SnapshotMeta};
 use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
-use raftwerk_wire::newer::Newer;
+use raftwerk_wire::newer::NewerVersionError;
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::record::Opening;
+use raftwerk_wire::record::FileIdentity;
 use raftwerk_wire::view::EntryView;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -33,7 +33,7 @@ use std::path::{Path, PathBuf};
 const LOST_SNAPSHOT_OUTCOME: &str = "The next start discards the log and marks the node as suspect; if there is \
                        no other voter, the node refuses to start";
 
-/// Why a directory cannot be inspected at all. Corruption is reported in [`Inspected`] instead.
+/// Why a directory cannot be inspected at all. Corruption is reported in [`Inspection`] instead.
 #[derive(Debug, thiserror::Error)]
 pub enum InspectError {
     /// The path is not a directory.
@@ -50,7 +50,7 @@ pub enum InspectError {
     NotADataDirectory(PathBuf),
     /// The directory has a newer version's layout.
     #[error("{0}")]
-    Newer(Newer),
+    Newer(NewerVersionError),
     /// The lock file cannot be opened or tested.
     #[error("cannot lock {}: {}", .0.display(), .1)]
     Lock(PathBuf, io::Error),
@@ -64,7 +64,7 @@ pub enum InspectError {
 
 /// The content of a data directory.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Inspected {
+pub struct Inspection {
     /// Whether a running node holds the directory's lock.
     pub in_use: bool,
     /// The owning node, or `None` if `identity.json` is missing or unreadable.
@@ -78,7 +78,7 @@ pub struct Inspected {
     /// The log of `main`.
     pub log: Log,
     /// The other groups in the log, if the node has had a replica of a range.
-    pub shared: Option<Shared>,
+    pub shared: Option<SharedWal>,
     /// The usable snapshots of `main`, newest first.
     pub snapshots: Vec<Snapshot>,
     /// The newest recorded membership.
@@ -90,7 +90,7 @@ pub struct Inspected {
     /// A description of data from a newer version, which would keep this version from starting.
     pub newer: Option<String>,
     /// All corruption that was found.
-    pub damage: Vec<Damage>,
+    pub damage: Vec<CorruptionReport>,
     /// The names of corrupt files that earlier repairs have saved.
     pub kept: Vec<String>,
     /// The requested log entries.
@@ -146,7 +146,7 @@ pub struct MembersRecord {
 
 /// One instance of corruption.
 #[derive(Clone, Debug, Serialize)]
-pub struct Damage {
+pub struct CorruptionReport {
     /// The file, with the position in it if that is known.
     pub place: String,
     /// What is wrong, and how a starting node would handle it.
@@ -157,7 +157,7 @@ pub struct Damage {
 pub fn inspect(
     path: &Path,
     requested: Option<RangeInclusive<u64>>,
-) -> Result<Inspected, InspectError> {
+) -> Result<Inspection, InspectError> {
     if !path.is_dir() {
         return Err(InspectError::NotADirectory(path.into()));
     }
@@ -166,7 +166,7 @@ pub fn inspect(
         return Err(InspectError::NotADataDirectory(path.into()));
     }
     check_layout(path).map_err(InspectError::Newer)?;
-    let mut report = Inspected::default();
+    let mut report = Inspection::default();
     let lock = lock(path).map_err(|err| InspectError::Lock(path.into(), err))?;
     report.in_use = matches!(lock, Lock::Taken);
     report.read_small_files(path);
@@ -179,7 +179,7 @@ pub fn inspect(
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
     let after_snapshot = log.main().entries.iter();
     let after_snapshot = after_snapshot.filter(|entry| entry.id.index > covered);
-    report.newer = entries::newer(after_snapshot).map(|newer| newer.to_string());
+    report.newer = entries::first_from_newer_version(after_snapshot).map(|newer| newer.to_string());
     report.members = newest_membership(log.main(), snapshot.as_ref(), recorded.as_ref());
     if let Some(requested) = requested {
         report.show_entries(&log, &requested);
@@ -209,16 +209,16 @@ fn lock(path: &Path) -> io::Result<Lock> {
     }
 }
 
-impl Inspected {
+impl Inspection {
     fn report_corruption(&mut self, place: impl Into<String>, what: impl Into<String>) {
         let place = place.into();
         let what = what.into();
-        self.damage.push(Damage { place, what });
+        self.damage.push(CorruptionReport { place, what });
     }
 
     /// Reads a JSON file, and reports corruption if it exists but is invalid.
     fn read<T: DeserializeOwned>(&mut self, path: &Path, name: &str) -> Option<T> {
-        read_small(&path.join(name)).unwrap_or_else(|err| {
+        read_json(&path.join(name)).unwrap_or_else(|err| {
             self.report_corruption(name, format!("cannot be used: {err}"));
             None
         })
@@ -247,7 +247,8 @@ impl Inspected {
         let hard_state = log.main().hard_state;
         let Some(found) = &self.identity else {
             // A bootstrap that crashed between writing the first entry and the identity is resumed.
-            let has_run = state.end().0 > 1 || hard_state.term.0 > 1 || hard_state.vote.is_some();
+            let has_run =
+                state.last_index().0 > 1 || hard_state.term.0 > 1 || hard_state.vote.is_some();
             if has_run && !path.join("identity.json").exists() {
                 let reason = "is missing, although there is a log: the node refuses to start";
                 self.report_corruption("identity.json", reason);
@@ -274,7 +275,7 @@ impl Inspected {
     /// Reads the log, and lists the ranges in it.
     fn read_log(&mut self, path: &Path) -> Result<LogContent, InspectError> {
         let failed = |dir: &str, error: WalError| InspectError::Wal(path.join(dir), error);
-        if older_versions::ranges::is_due(path) {
+        if older_versions::ranges::needs_conversion(path) {
             let dir = older_versions::ranges::NESTED;
             let nested =
                 older_versions::ranges::inspect(path).map_err(|error| failed(dir, error))?;
@@ -336,10 +337,10 @@ impl Inspected {
     fn summarize_log(&mut self, log: &LogContent) {
         let state = log.main();
         if let Some(reason) = &log.suspect_file_error {
-            self.report_corruption(format!("log/{NOTE}"), reason.to_string());
+            self.report_corruption(format!("log/{SUSPECT_FILE}"), reason.to_string());
         }
         for entry in &state.entries {
-            if let Some(id) = entries::damaged([entry]) {
+            if let Some(id) = entries::first_corrupt([entry]) {
                 let place = format!("log, entry {id}");
                 self.report_corruption(place, "its command is damaged: checksum mismatch");
             }
@@ -347,7 +348,7 @@ impl Inspected {
         let last = state.entries.last();
         self.log = Log {
             first: state.base.0 + 1,
-            last: state.end().0,
+            last: state.last_index().0,
             last_term: last.map_or(0, |entry| entry.id.term.0),
             records: log.records,
             files: log.files.clone(),
@@ -395,7 +396,7 @@ impl Inspected {
         log: &State,
     ) -> Result<(Vec<Snapshot>, Option<SnapshotMeta>), InspectError> {
         let failed = |error| InspectError::Snapshots(path.join(subdir), error);
-        let dir = Folder::new(ReadOnly(path.join(subdir)), cluster);
+        let dir = SnapshotDir::new(ReadOnly(path.join(subdir)), cluster);
         let mut usable = Vec::new();
         let mut newest = None::<SnapshotMeta>;
         for (name, last) in dir.candidates(log.installed).map_err(failed)? {
@@ -427,7 +428,7 @@ impl Inspected {
 }
 
 /// Whether a log belongs to the node that the identity names.
-fn owns(identity: &Identity, log: &Opening) -> bool {
+fn owns(identity: &Identity, log: &FileIdentity) -> bool {
     identity.node == log.node.0 && identity.cluster_id() == Some(log.cluster)
 }
 

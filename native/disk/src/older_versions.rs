@@ -8,6 +8,6 @@
 //!
 //! Both releases reject a WAL with a format 3 segment, and leave it unchanged.
 
-pub mod note;
 pub mod ranges;
 pub mod records;
+pub mod suspect_file;

@@ -23,7 +23,7 @@ pub mod switch;
 mod tests;
 
 use crate::backup::RevisionClock;
-use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
+use crate::identity::{Addresses, DataDir, FORMAT, Identity, generate_id};
 use crate::identity::{DataError, RandomError};
 use crate::older_versions;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
@@ -31,7 +31,7 @@ use crate::wal::{DirFiles, MAIN, Sizes, Wal, WalError};
 use raftwerk_core::{ClusterId, Index, LogId, Members, NodeId};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
-use raftwerk_wire::record::{self, Opening, Replica};
+use raftwerk_wire::record::{self, FileIdentity, Replica};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
@@ -122,7 +122,7 @@ pub struct Survivor {
     /// Whether the node knew that it had been removed.
     pub removed: bool,
     /// The time since the WAL was last written.
-    pub silent: Option<Duration>,
+    pub last_write_age: Option<Duration>,
     /// A description of corruption in the WAL, which may affect every group.
     corruption: Option<String>,
 }
@@ -140,7 +140,7 @@ impl Survivor {
         let identity = dir
             .identity()?
             .ok_or_else(|| RecoverError::NotADataDirectory(path.into()))?;
-        if older_versions::ranges::is_due(path) {
+        if older_versions::ranges::needs_conversion(path) {
             return Err(RecoverError::NeedsConversion(path.into()));
         }
         let log = inspect_log(&ReadOnly(path.join("log")))?;
@@ -180,7 +180,7 @@ impl Survivor {
             members,
             addresses: dir.addresses().unwrap_or_default(),
             removed: dir.removed().unwrap_or_default(),
-            silent: last_write_age(&path.join("log"), &log),
+            last_write_age: last_write_age(&path.join("log"), &log),
             corruption,
             _dir: dir,
         };
@@ -192,7 +192,7 @@ impl Survivor {
     ///
     /// # Errors
     /// That directory belongs to another cluster, or has a newer log for `main`.
-    pub fn take_ranges_of(&mut self, other: Survivor) -> Result<(), RecoverError> {
+    pub fn adopt_ranges_from(&mut self, other: Survivor) -> Result<(), RecoverError> {
         if other.identity.cluster != self.identity.cluster {
             return Err(RecoverError::OtherCluster(other.path));
         }
@@ -229,7 +229,7 @@ impl Survivor {
 
     /// Describes each loss of acknowledged data.
     #[must_use]
-    pub fn lost(&self) -> Vec<String> {
+    pub fn losses(&self) -> Vec<String> {
         let mut lost = Vec::from_iter(self.corruption.iter().chain(&self.main.lost).cloned());
         for range in &self.ranges {
             let state = self.replicas.get(&range.group);
@@ -246,7 +246,7 @@ impl Survivor {
     pub fn awaited_target(&self) -> Option<u32> {
         let mut map = self.map();
         reconcile(&mut map, &mut self.stores());
-        map.hand_over.map(|state| state.target)
+        map.migration.map(|state| state.target)
     }
 
     fn map(&self) -> RangeMap {
@@ -275,15 +275,15 @@ impl Survivor {
                 .store = store;
         }
         if has_ranges {
-            settings.ranges.gather_on(node.0);
+            settings.ranges.recover_all_on(node.0);
             self.main.set_settings(&settings)?;
         }
         let identity = Identity {
             format: FORMAT,
             cluster: cluster.to_string(),
             node: node.0,
-            disk: format!("{:016x}", new_id()?),
-            founders: vec![node.0],
+            disk: format!("{:016x}", generate_id()?),
+            initial_members: vec![node.0],
         };
         let new_dir = switch::begin(&self.path).map_err(|err| RecoverError::Write(err.into()))?;
         let revisions = self.replicas.values().map(|state| state.store.revision());
@@ -292,7 +292,7 @@ impl Survivor {
             |revision| clock.after_loss(revision, settings.revision_lead.unwrap_or(0));
         let mut write_new_files = || -> Result<(), Box<dyn Error + Send + Sync>> {
             let files = DirFiles::new(&new_dir.join("log"))?;
-            let opening = Opening {
+            let opening = FileIdentity {
                 format: record::FORMAT,
                 cluster,
                 node,
@@ -341,7 +341,7 @@ fn describe_corruption(log: &LogContent) -> Option<String> {
     };
     Some(format!(
         "the log is damaged in {file} at byte {offset}: entries after {} cannot be read",
-        log.main().end()
+        log.main().last_index()
     ))
 }
 

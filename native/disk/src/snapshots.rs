@@ -13,7 +13,7 @@
 //! | `incoming`  | Assembles a snapshot from received chunks   |
 
 pub mod boot;
-pub mod folder;
+pub mod directory;
 mod incoming;
 mod load;
 #[cfg(test)]
@@ -21,12 +21,12 @@ mod tests;
 
 use crate::limits::{SNAPSHOT_BYTES, SNAPSHOT_CHUNKS_WAITING};
 use crate::wal::Files;
-use folder::Folder;
+use directory::SnapshotDir;
 use incoming::{ChunkOutcome, Incoming};
 use raftwerk_core::{Lane, LogId, SnapshotMeta};
 use raftwerk_kv::Store;
-use raftwerk_wire::frame::{Chunk, Got};
-use raftwerk_wire::snapshot::Hash;
+use raftwerk_wire::frame::{Chunk, ChunkAck};
+use raftwerk_wire::snapshot::SnapshotHasher;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
@@ -34,12 +34,12 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 /// A notification from the snapshot thread.
 #[derive(Debug)]
-pub enum Report {
+pub enum SnapshotEvent {
     /// This node's own snapshot is on disk, under its final name.
     Taken(Box<SnapshotMeta>),
     /// This node's own snapshot could not be written, for this reason. The partial file was
     /// deleted.
-    NotTaken(String),
+    Failed(String),
     /// A received snapshot is durable and verified.
     Staged {
         /// The replication session in which it arrived.
@@ -50,15 +50,15 @@ pub enum Report {
         store: Option<Box<Store>>,
     },
     /// A message to log.
-    Note(String),
+    Warning(String),
 }
 
 /// The callbacks of the snapshot thread.
-pub trait Hears: Send + 'static {
+pub trait SnapshotObserver: Send + 'static {
     /// Sends a report to the event loop.
-    fn report(&self, report: Report);
+    fn report(&self, report: SnapshotEvent);
     /// Tells the sending node how many bytes of its snapshot have arrived.
-    fn answer(&self, to: u64, got: Got);
+    fn acknowledge(&self, to: u64, got: ChunkAck);
     /// A clone of the replica's store, or an empty one. A received store shares memory with it.
     fn store(&self) -> Store;
 }
@@ -75,7 +75,7 @@ enum Job {
 /// The directory that the snapshot thread writes to.
 pub struct SnapshotDisk<F: Files> {
     /// The snapshot files.
-    pub folder: Folder<F>,
+    pub dir: SnapshotDir<F>,
     /// The directory's path.
     pub path: PathBuf,
     /// The size of the WAL's reserve. A snapshot must leave half of this free.
@@ -103,9 +103,9 @@ impl Snapshots {
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
-    pub fn start<F: Files>(disk: SnapshotDisk<F>, listener: impl Hears) -> Snapshots {
+    pub fn start<F: Files>(disk: SnapshotDisk<F>, listener: impl SnapshotObserver) -> Snapshots {
         let SnapshotDisk {
-            folder,
+            dir: folder,
             path,
             reserve,
         } = disk;
@@ -140,7 +140,7 @@ impl Snapshots {
         let _ = self.jobs.send(job);
     }
 
-    /// Writes `store` as a snapshot. The result is [`Report::Taken`] or [`Report::NotTaken`].
+    /// Writes `store` as a snapshot. The result is [`SnapshotEvent::Taken`] or [`SnapshotEvent::Failed`].
     pub fn take(&self, meta: SnapshotMeta, store: Store) {
         self.push(Job::Take(meta.into(), store.into()));
     }
@@ -152,17 +152,17 @@ impl Snapshots {
 
     /// Marks the snapshot that ends at `last` as active and known to the core, so that older ones
     /// are deleted.
-    pub fn in_force(&self, last: LogId) {
+    pub fn set_active(&self, last: LogId) {
         self.push(Job::Activate(last));
     }
 
     /// Drops a store on the snapshot thread, because freeing a large one is slow.
-    pub fn forget(&self, store: Store) {
+    pub fn drop_in_background(&self, store: Store) {
         self.push(Job::DropStore(store.into()));
     }
 
     /// Updates the commit index. Incoming snapshots that end at or before it are not needed.
-    pub fn committed(&self, commit: u64) {
+    pub fn set_commit_index(&self, commit: u64) {
         self.commit.store(commit, SeqCst);
     }
 
@@ -175,13 +175,14 @@ impl Snapshots {
     /// The two paths that a snapshot may have: active, or staged while it is being installed.
     #[must_use]
     pub fn paths(&self, last: LogId) -> [PathBuf; 2] {
-        [folder::snap(last), folder::staged(last)].map(|name| self.path.join(name))
+        [directory::active_name(last), directory::staged_name(last)]
+            .map(|name| self.path.join(name))
     }
 }
 
 impl ChunkQueue {
     /// Queues a chunk. If the queue is full it is dropped, and the sender retransmits it.
-    pub fn chunk(&self, from: u64, chunk: Chunk) {
+    pub fn push(&self, from: u64, chunk: Chunk) {
         if self.waiting.fetch_add(1, SeqCst) >= SNAPSHOT_CHUNKS_WAITING
             || self.jobs.send(Job::Chunk(from, chunk.into())).is_err()
         {
@@ -202,7 +203,7 @@ impl Drop for Snapshots {
 
 /// The state of the thread.
 struct Worker<F: Files, H> {
-    folder: Folder<F>,
+    folder: SnapshotDir<F>,
     reserve: u64,
     listener: H,
     waiting: Arc<AtomicUsize>,
@@ -212,7 +213,7 @@ struct Worker<F: Files, H> {
     staged: Vec<SnapshotMeta>,
 }
 
-impl<F: Files, H: Hears> Worker<F, H> {
+impl<F: Files, H: SnapshotObserver> Worker<F, H> {
     fn run(mut self, queue: &Receiver<Job>) {
         while let Ok(job) = queue.recv() {
             match job {
@@ -233,10 +234,10 @@ impl<F: Files, H: Hears> Worker<F, H> {
     }
 
     /// Deletes obsolete files. Failure is only logged, because the next start deletes them.
-    fn clean_up(&self, remove: impl FnOnce(&Folder<F>) -> std::io::Result<()>) {
+    fn clean_up(&self, remove: impl FnOnce(&SnapshotDir<F>) -> std::io::Result<()>) {
         if let Err(error) = remove(&self.folder) {
             let message = format!("cannot remove an obsolete snapshot: {error}");
-            self.listener.report(Report::Note(message));
+            self.listener.report(SnapshotEvent::Warning(message));
         }
     }
 
@@ -244,17 +245,17 @@ impl<F: Files, H: Hears> Worker<F, H> {
     fn discard(&mut self, meta: &SnapshotMeta) {
         if let Some(position) = self.staged.iter().position(|staged| staged == meta) {
             self.staged.swap_remove(position);
-            self.clean_up(|folder| folder.remove(&folder::staged(meta.last)));
+            self.clean_up(|folder| folder.remove(&directory::staged_name(meta.last)));
         }
     }
 
     fn take(&self, mut meta: SnapshotMeta, store: &Store) {
         // The header needs the length and hash, so the store is encoded twice rather than buffered.
         let mut bytes = 0;
-        let mut hash = Hash::default();
-        store.encode_in_pieces(Hash::BLOCK, &mut |block| {
+        let mut hash = SnapshotHasher::default();
+        store.encode_chunked(SnapshotHasher::BLOCK, &mut |block| {
             bytes += block.len() as u64;
-            hash.block(block);
+            hash.update(block);
         });
         meta.bytes = bytes;
         meta.hash = hash.finish();
@@ -262,23 +263,23 @@ impl<F: Files, H: Hears> Worker<F, H> {
             let reason = format!(
                 "the state is {bytes} bytes, but the snapshot size limit is {SNAPSHOT_BYTES}"
             );
-            return self.listener.report(Report::NotTaken(reason));
+            return self.listener.report(SnapshotEvent::Failed(reason));
         }
         // Leave the last free space to the WAL, because a failed WAL write stops the node.
-        let free = self.folder.room();
+        let free = self.folder.free_space();
         if free.is_some_and(|free| free < self.reserve / 2 + bytes) {
             let reason = "there is not enough space on the disk".to_string();
-            return self.listener.report(Report::NotTaken(reason));
+            return self.listener.report(SnapshotEvent::Failed(reason));
         }
         let written = self.folder.write_chunks(&meta, |write_chunk| {
-            store.encode_in_pieces(folder::SYNC_BYTES, write_chunk)
+            store.encode_chunked(directory::SYNC_BYTES, write_chunk)
         });
         self.listener.report(match written {
-            Ok(()) => Report::Taken(meta.into()),
+            Ok(()) => SnapshotEvent::Taken(meta.into()),
             Err(error) => {
-                let name = folder::temp_name(&folder::snap(meta.last));
+                let name = directory::temp_name(&directory::active_name(meta.last));
                 self.clean_up(|folder| folder.remove(&name));
-                Report::NotTaken(error.to_string())
+                SnapshotEvent::Failed(error.to_string())
             }
         });
     }
@@ -288,7 +289,7 @@ impl<F: Files, H: Hears> Worker<F, H> {
         let group = chunk.group;
         let lane = chunk.lane;
         let last = chunk.meta.last;
-        let ack = |upto, staged| Got {
+        let ack = |upto, staged| ChunkAck {
             group,
             lane,
             last,
@@ -297,29 +298,32 @@ impl<F: Files, H: Hears> Worker<F, H> {
         };
         if last.index.0 <= self.commit.load(SeqCst) {
             // The node already has these entries, and the core tells the leader so.
-            return self.listener.answer(from, ack(chunk.meta.bytes, true));
+            return self.listener.acknowledge(from, ack(chunk.meta.bytes, true));
         }
         if self.staged.contains(&chunk.meta) {
-            self.listener.answer(from, ack(chunk.meta.bytes, true));
+            self.listener.acknowledge(from, ack(chunk.meta.bytes, true));
             let meta = chunk.meta.into();
             let store = None;
-            return self.listener.report(Report::Staged { lane, meta, store });
+            return self
+                .listener
+                .report(SnapshotEvent::Staged { lane, meta, store });
         }
         match Incoming::receive(&mut self.incoming, &self.folder, chunk, || {
             self.listener.store()
         }) {
             ChunkOutcome::Ignored => {}
-            ChunkOutcome::Received(upto) => self.listener.answer(from, ack(upto, false)),
+            ChunkOutcome::Received(upto) => self.listener.acknowledge(from, ack(upto, false)),
             ChunkOutcome::Discarded(reason) => {
-                self.listener.report(Report::Note(reason));
-                self.listener.answer(from, ack(0, false));
+                self.listener.report(SnapshotEvent::Warning(reason));
+                self.listener.acknowledge(from, ack(0, false));
             }
             ChunkOutcome::Complete(meta, store) => {
-                self.listener.answer(from, ack(meta.bytes, true));
+                self.listener.acknowledge(from, ack(meta.bytes, true));
                 self.staged.retain(|staged| staged.last != last);
                 self.staged.push((*meta).clone());
                 let store = Some(store);
-                self.listener.report(Report::Staged { lane, meta, store });
+                self.listener
+                    .report(SnapshotEvent::Staged { lane, meta, store });
             }
         }
     }

@@ -39,7 +39,7 @@
 //! ```
 //!
 //! A *suspect* group may have lost entries that it acknowledged. The Raft core restricts its part
-//! in elections until it has recovered them, and the caller then calls [`Wal::forget_suspicion`].
+//! in elections until it has recovered them, and the caller then calls [`Wal::clear_suspicion`].
 //!
 //! # Example
 //!
@@ -112,11 +112,11 @@ use crate::limits::{
     BLOCK_BYTES, COPY_BYTES, EARLY_FILES, SEGMENT_BYTES, SEGMENT_GROWTH, SPARE_SEGMENTS,
     SPARE_SEGMENTS_OF_LONG_LOG,
 };
-use crate::older_versions::note::NOTE;
+use crate::older_versions::suspect_file::SUSPECT_FILE;
 use encoder::Encoder;
 use raftwerk_core::{Term, Write};
-use raftwerk_wire::newer::Newer;
-use raftwerk_wire::record::{Change, Opening};
+use raftwerk_wire::newer::NewerVersionError;
+use raftwerk_wire::record::{Change, FileIdentity};
 use std::fmt;
 use std::io;
 
@@ -160,7 +160,7 @@ pub enum WalError {
         source: io::Error,
     },
     /// An acknowledged record is unreadable, and may have held a term or vote. Nothing was changed.
-    Suspect {
+    Unrecoverable {
         /// The segment's file name.
         file: String,
         /// The byte offset in the segment.
@@ -171,15 +171,15 @@ pub enum WalError {
         reason: &'static str,
     },
     /// A newer version wrote the WAL. Nothing was changed.
-    Newer(Newer),
+    Newer(NewerVersionError),
     /// The log belongs to another node or cluster.
     Foreign {
         /// The owner of the log.
-        found: Opening,
+        found: FileIdentity,
     },
     /// An older version's `suspect` file is behind the WAL, so it must belong to another one.
     /// Nothing was changed.
-    ForeignNote {
+    ForeignSuspectFile {
         /// The term in the `suspect` file.
         term: Term,
         /// The term in the WAL.
@@ -188,7 +188,7 @@ pub enum WalError {
     /// An older version's range log cannot be converted, for this reason.
     Unconvertible(&'static str),
     /// The WAL was closed by an earlier error.
-    Ended,
+    Closed,
 }
 
 impl fmt::Display for WalError {
@@ -203,7 +203,7 @@ impl fmt::Display for WalError {
                     _ => Ok(()),
                 }
             }
-            WalError::Suspect {
+            WalError::Unrecoverable {
                 file,
                 offset,
                 record,
@@ -223,9 +223,9 @@ impl fmt::Display for WalError {
                  directory",
                 found.node.0, found.cluster
             ),
-            WalError::ForeignNote { term, log } => write!(
+            WalError::ForeignSuspectFile { term, log } => write!(
                 f,
-                "the file {NOTE} does not belong to this log: it contains the vote in term {}, \
+                "the file {SUSPECT_FILE} does not belong to this log: it contains the vote in term {}, \
                  but the log is already in term {}. This node could vote twice, and refuses to \
                  start. Restore this data directory from an intact and current copy; or remove \
                  the node from the cluster, empty its data directory and let it rejoin with a new \
@@ -238,7 +238,7 @@ impl fmt::Display for WalError {
                  data, replace this node with a new one that has an empty --data. Otherwise keep \
                  this directory and restore a backup to a new cluster"
             ),
-            WalError::Ended => f.write_str("the log was closed after an earlier error"),
+            WalError::Closed => f.write_str("the log was closed after an earlier error"),
         }
     }
 }
@@ -281,7 +281,7 @@ fn names<F: Files>(files: &F) -> Result<Vec<String>, WalError> {
 pub struct Wal<F: Files> {
     files: F,
     /// The owning node and cluster, and the format for new records.
-    opening: Opening,
+    opening: FileIdentity,
     sizes: Sizes,
     /// The active segment, which is called `name`.
     file: F::File,
@@ -379,7 +379,7 @@ impl<F: Files> Wal<F> {
         encode: impl FnOnce(&mut Encoder),
     ) -> Result<(), WalError> {
         if self.closed {
-            return Err(WalError::Ended);
+            return Err(WalError::Closed);
         }
         // Every early return below closes the log.
         self.closed = true;
@@ -418,7 +418,7 @@ impl<F: Files> Wal<F> {
         let entries = self.encoder.content.before_newest_segment(group);
         // Leave as much space again for the entries that follow.
         let needed = 2 * content::size(entries) + self.encoder.buffer.len() as u64;
-        let fits = self.files.room().is_none_or(|free| free >= needed);
+        let fits = self.files.free_space().is_none_or(|free| free >= needed);
         if fits {
             let entries = entries.to_vec();
             self.encoder.copy(group, &entries);
@@ -445,7 +445,7 @@ impl<F: Files> Wal<F> {
                     file_end = end.next_multiple_of(growth);
                 }
                 wal.file
-                    .write_end(wal.offset, &wal.encoder.buffer, file_end)
+                    .append_at(wal.offset, &wal.encoder.buffer, file_end)
             };
             result.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
             Ok(file_end)

@@ -90,7 +90,7 @@ fn spawn(work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
 }
 
 /// Reports that the current connection is processing a message of this size.
-pub fn note(bytes: usize) {
+pub fn report_message_size(bytes: usize) {
     if bytes >= BACKGROUND_BYTES {
         HAS_LARGE_MESSAGE.set(true);
     }
@@ -223,11 +223,11 @@ mod tests {
     async fn connection_is_in_background_only_with_large_messages() {
         let (observations, mut seen) = mpsc::unbounded_channel();
         serve(async move {
-            note(BACKGROUND_BYTES - 1);
+            report_message_size(BACKGROUND_BYTES - 1);
             yield_now().await;
             observations.send(is_in_background()).unwrap();
             while !is_in_background() {
-                note(BACKGROUND_BYTES);
+                report_message_size(BACKGROUND_BYTES);
                 yield_now().await;
             }
             let started = tokio::spawn(async { is_in_background() });
@@ -253,7 +253,7 @@ mod tests {
         let task = tokio::spawn(serve(async move {
             let _open = open;
             while !is_in_background() {
-                note(BACKGROUND_BYTES);
+                report_message_size(BACKGROUND_BYTES);
                 yield_now().await;
             }
             arrived.send(()).unwrap();

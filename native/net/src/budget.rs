@@ -233,7 +233,7 @@ impl Budget {
     }
 
     /// Like [`Budget::wait`], but returns `None` at [`deadline::for_queue`].
-    pub async fn take(&self, bytes: usize) -> Option<Reservation> {
+    pub async fn wait_with_timeout(&self, bytes: usize) -> Option<Reservation> {
         if bytes <= BUDGET_SMALL {
             return Some(Reservation::default());
         }
@@ -263,7 +263,7 @@ async fn acquire(semaphore: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit 
 
 impl Permits {
     fn into_reservation(self, bytes: usize) -> Reservation {
-        crate::background::note(bytes);
+        crate::background::report_message_size(bytes);
         Reservation {
             permits: Some(Arc::new(self)),
             is_write: false,
@@ -297,10 +297,10 @@ impl Reservation {
 
     /// Whether other connections may be waiting for this memory. Requests of the same connection do
     /// not count, because on a slow link they would gain nothing.
-    pub(crate) fn is_wanted(&self) -> bool {
+    pub(crate) fn is_contended(&self) -> bool {
         self.permits.as_ref().is_some_and(|permits| {
             let mut held = permits.excess.iter().chain([&permits.units]);
-            permits.base.is_wanted()
+            permits.base.is_contended()
                 || held.any(|permit| permit.semaphore().available_permits() == 0)
         })
     }
@@ -340,7 +340,7 @@ impl Reservation {
     /// Shrinks the reservation to fit `bytes`, and ties it to them. It is released when the last
     /// reference to the returned buffer is dropped.
     #[must_use]
-    pub fn hold(mut self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+    pub fn attach_to(mut self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         self.shrink(bytes.as_ref().len());
         Bytes::from_owner(BodyBytes {
             bytes,
@@ -348,13 +348,13 @@ impl Reservation {
         })
     }
 
-    /// Like [`Reservation::hold`], but also applies the [slow-reader timeout](delivery::whole).
+    /// Like [`Reservation::attach_to`], but also applies the [slow-reader timeout](delivery::whole).
     #[must_use]
     fn hold_response(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let is_write = self.is_write;
         match self.is_counted() {
-            true => delivery::whole(self.hold(bytes), is_write),
-            false => self.hold(bytes),
+            true => delivery::track_buffered(self.attach_to(bytes), is_write),
+            false => self.attach_to(bytes),
         }
     }
 }
@@ -412,7 +412,7 @@ mod tests {
         let mut first = pin!(budget.wait(2 * MIB));
         let mut second = pin!(budget.wait(MIB));
         assert!(first.as_mut().now_or_never().is_none());
-        let rest = held_a.hold(vec![7; MIB]).slice(10..20);
+        let rest = held_a.attach_to(vec![7; MIB]).slice(10..20);
         assert!(
             second.as_mut().now_or_never().is_none(),
             "a later request must not overtake"
@@ -422,7 +422,7 @@ mod tests {
             .now_or_never()
             .expect("the first waiter should be served");
         assert!(second.as_mut().now_or_never().is_none());
-        let _bytes = held_b.hold(vec![7; MIB]);
+        let _bytes = held_b.attach_to(vec![7; MIB]);
         assert!(
             second.now_or_never().is_some(),
             "shrinking should free the unused half"
@@ -453,7 +453,7 @@ mod tests {
                 assert_eq!(reservations.len(), expected_count);
                 let mut next = pin!(budget.wait(bytes));
                 assert!(next.as_mut().now_or_never().is_none());
-                assert!(!reservations[0].is_wanted() && !budget.is_exhausted());
+                assert!(!reservations[0].is_contended() && !budget.is_exhausted());
                 let other = share::scope(budget.wait(bytes.min(2 * MIB)));
                 assert!(other.now_or_never().is_some());
                 reservations[0].shrink(0);

@@ -2,7 +2,7 @@
 
 /// Whether an `If-None-Match` list matches `tag`, using weak comparison.
 #[must_use]
-pub fn names_tag(list: &str, tag: &str) -> bool {
+pub fn matches_tag(list: &str, tag: &str) -> bool {
     list.split(',').any(|candidate| {
         let candidate = candidate.trim();
         candidate == "*" || candidate.strip_prefix("W/").unwrap_or(candidate) == tag

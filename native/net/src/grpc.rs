@@ -6,7 +6,7 @@ pub mod errors;
 mod outgoing;
 mod status;
 
-pub use outgoing::{Outgoing, Pieces, Responses};
+pub use outgoing::{Chunks, Outgoing, Responses};
 pub use status::{Code, Status};
 
 use crate::http2::hpack::Field;
@@ -19,7 +19,7 @@ pub type Messages = BoxStream<'static, Result<Bytes, Status>>;
 
 /// The request headers that the server uses.
 #[derive(Clone, Debug, Default)]
-pub struct Head {
+pub struct CallHeaders {
     /// The client's deadline, from `grpc-timeout`.
     pub deadline: Option<Instant>,
     /// `/package.Service/Method`.
@@ -34,11 +34,11 @@ pub struct Head {
     pub forwarded: bool,
 }
 
-impl Head {
+impl CallHeaders {
     /// Returns `None` for a request that is not gRPC. It needs an HTTP response, because gRPC reports
     /// errors with status 200.
-    pub(crate) fn from_fields(fields: &[Field]) -> Option<Head> {
-        let mut head = Head::default();
+    pub(crate) fn from_fields(fields: &[Field]) -> Option<CallHeaders> {
+        let mut head = CallHeaders::default();
         let mut is_post = false;
         let mut is_grpc = false;
         for (name, value) in fields {

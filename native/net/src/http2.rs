@@ -20,7 +20,7 @@ mod unread;
 
 pub use exchange::Duplex;
 
-use crate::grpc::{self, Head, Messages, Responses};
+use crate::grpc::{self, CallHeaders, Messages, Responses};
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BUFFER_BYTES, HTTP2_PING, REQUEST_HEAD_BYTES};
 use axum::body::Body;
 use axum::http::{Request, Response};
@@ -44,19 +44,19 @@ const READ_BURST_BYTES: usize = 256 << 10;
 /// or stream, because another task would not wake the connection.
 pub trait Service: Sync {
     /// Handles a gRPC call. The returned stream must end at the call's deadline.
-    fn call(&self, head: Head, requests: Messages) -> Responses;
+    fn call(&self, head: CallHeaders, requests: Messages) -> Responses;
 
     /// Handles any other request. The future is dropped if the client cancels a request that
     /// [`is_cancellable`].
-    fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>>;
+    fn handle(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>>;
 
     /// The maximum number of concurrent streams.
-    fn most_streams(&self) -> usize {
+    fn max_streams(&self) -> usize {
         crate::limits::GRPC_STREAMS
     }
 
     /// The maximum size of a gRPC request message.
-    fn most_message_bytes(&self) -> usize {
+    fn max_message_bytes(&self) -> usize {
         crate::limits::GRPC_MESSAGE_BYTES
     }
 
@@ -83,7 +83,7 @@ pub async fn serve(
     closing: impl Future<Output = ()>,
 ) -> io::Result<()> {
     let service = &service;
-    let streams = SharedStreams::new(service.most_streams());
+    let streams = SharedStreams::new(service.max_streams());
     let mut reader = Reader::default();
     let admission = &admission::Admission::new();
     // `FuturesUnordered` polls these only when they are woken, not on every socket event.
@@ -107,8 +107,8 @@ pub async fn serve(
             match opened {
                 Ok(Some((id, cancel))) => {
                     let streams = streams.clone();
-                    if let Some(head) = Head::from_fields(reader.fields()) {
-                        let max_bytes = service.most_message_bytes();
+                    if let Some(head) = CallHeaders::from_fields(reader.fields()) {
+                        let max_bytes = service.max_message_bytes();
                         let deadline = head.deadline;
                         let requests = grpc::call::requests(streams.clone(), id, max_bytes);
                         let responses = service.call(head, requests);
@@ -185,7 +185,7 @@ pub async fn starts_with_plain_request(
         loop {
             let opened = reader.next_request(&mut copy, &mut streams.lock());
             if opened.ok()?.is_some() {
-                return Some(Head::from_fields(reader.fields()));
+                return Some(CallHeaders::from_fields(reader.fields()));
             }
             let buffered = input.len();
             if buffered > 2 * REQUEST_HEAD_BYTES || socket.read_buf(input).await.ok()? == 0 {

@@ -11,8 +11,8 @@ pub use connection::{Endless, FORWARDING_PATH, FORWARDING_PROTOCOL, UNBUFFERED, 
 pub use hangup::Hangup;
 pub use policy::ListenerPolicy;
 
-use crate::grpc::{Head, Messages, Responses};
-use crate::open_files::Shares;
+use crate::grpc::{CallHeaders, Messages, Responses};
+use crate::open_files::SocketLimits;
 use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::Remote;
 use axum::Router;
@@ -37,13 +37,18 @@ pub type Listener = (TcpListener, ListenerPolicy);
 /// The protocols that a node serves in addition to its HTTP routes.
 pub trait Protocols: Send + Sync {
     /// Handles a gRPC call, like [`Service::call`](crate::http2::Service::call).
-    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Responses;
+    fn call(
+        self: Arc<Self>,
+        head: CallHeaders,
+        remote: &Arc<Remote>,
+        requests: Messages,
+    ) -> Responses;
 
     /// The maximum number of concurrent calls on one gRPC connection.
-    fn most_calls(&self) -> usize;
+    fn max_calls(&self) -> usize;
 
     /// The maximum size of a gRPC request message.
-    fn most_message_bytes(&self) -> usize;
+    fn max_message_bytes(&self) -> usize;
 
     /// Serves a connection over which another node forwards requests.
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()>;
@@ -72,7 +77,7 @@ pub async fn serve(
     node: Option<Arc<dyn Protocols>>,
     phases: ShutdownPhases,
 ) {
-    let permits = Arc::new(Permits::new(Shares::now()));
+    let permits = Arc::new(Permits::new(SocketLimits::current()));
     let accept = |listener| accept(listener, &permits, &routes, node.as_ref(), &phases);
     join_all(listeners.into_iter().map(accept)).await;
 }

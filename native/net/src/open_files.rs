@@ -28,7 +28,7 @@ pub struct FileLimitError(usize);
 
 /// The maximum number of sockets for each purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shares {
+pub struct SocketLimits {
     /// Client connections.
     pub clients: usize,
     /// Additional connections for the cluster and its operators.
@@ -39,11 +39,11 @@ pub struct Shares {
     pub streams: usize,
 }
 
-impl Shares {
+impl SocketLimits {
     /// Divides a limit of this many descriptors.
     #[must_use]
-    pub fn of(files: usize) -> Shares {
-        let others = Shares {
+    pub fn for_file_limit(files: usize) -> SocketLimits {
+        let others = SocketLimits {
             clients: (files / 2).clamp(1, CONNECTIONS),
             reserved: (files / 8).clamp(1, CONNECTIONS_RESERVED),
             relays: (files / 16).clamp(1, OBSERVE_RELAYS),
@@ -51,7 +51,7 @@ impl Shares {
         };
         let taken = others.clients + others.reserved + others.relays;
         let streams = (files / 4 * 3).saturating_sub(taken).min(WATCHES);
-        Shares { streams, ..others }
+        SocketLimits { streams, ..others }
     }
 
     /// The maximum number of watches. They may also use half of the client connections.
@@ -62,8 +62,8 @@ impl Shares {
 
     /// Divides this process's current limit.
     #[must_use]
-    pub fn now() -> Shares {
-        Shares::of(soft_limit())
+    pub fn current() -> SocketLimits {
+        SocketLimits::for_file_limit(soft_limit())
     }
 }
 
@@ -81,7 +81,7 @@ pub fn raise() -> Option<String> {
         format!(
             "the open file limit of {files} allows only {} client connections; raise it (ulimit \
              -n, LimitNOFILE) to {RECOMMENDED_FILES} or more",
-            Shares::of(files).clients
+            SocketLimits::for_file_limit(files).clients
         )
     })
 }
@@ -129,18 +129,22 @@ mod tests {
     #[test]
     fn quarter_of_descriptors_remains_for_node() {
         for files in [64, 128, 200, 1_024, 4_096, 1 << 20] {
-            let Shares {
+            let SocketLimits {
                 clients,
                 reserved,
                 relays,
                 streams,
-            } = Shares::of(files);
+            } = SocketLimits::for_file_limit(files);
             // A relay also has a socket to the browser, which counts as a client.
             assert!(clients + reserved + relays + streams <= files / 4 * 3 + 3);
         }
-        assert_eq!(Shares::of(1_024).clients, 512);
-        let watches = [1_024, 16_384, usize::MAX].map(|files| Shares::of(files).watches());
+        assert_eq!(SocketLimits::for_file_limit(1_024).clients, 512);
+        let watches =
+            [1_024, 16_384, usize::MAX].map(|files| SocketLimits::for_file_limit(files).watches());
         assert_eq!(watches, [320, 10_944, WATCHES]);
-        assert_eq!(Shares::of(usize::MAX).clients, CONNECTIONS);
+        assert_eq!(
+            SocketLimits::for_file_limit(usize::MAX).clients,
+            CONNECTIONS
+        );
     }
 }

@@ -6,7 +6,7 @@
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use axum::response::IntoResponse;
-use raftwerk_wire::access::{AccessError, NAME_BYTES};
+use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 
@@ -27,7 +27,7 @@ impl ApiError {
             kind,
             problem: Box::new(Problem::new(kind, detail)),
             // Retrying does not help a node that is not admitted to its cluster.
-            retry_after: kind.status() == 503 && !kind.is_outside(),
+            retry_after: kind.status() == 503 && !kind.is_not_participating(),
             revision: None,
         }
     }
@@ -53,7 +53,7 @@ impl ApiError {
     }
 
     /// 500: the result of a read does not fit its query.
-    pub fn wrong_result() -> ApiError {
+    pub fn unexpected_result() -> ApiError {
         let message = "internal error: the store returned an unexpected result type";
         ApiError::new(ErrorKind::Internal, message)
     }
@@ -212,20 +212,20 @@ impl From<AccessError> for ApiError {
                 "authentication is not enabled, so no token is \
                                                    needed",
             ),
-            AccessError::EmptyUser | AccessError::EmptyRole | AccessError::LongName => {
-                impossible(&format!("a name must be 1 to {NAME_BYTES} bytes"))
+            AccessError::EmptyUser | AccessError::EmptyRole | AccessError::NameTooLong => {
+                impossible(&format!("a name must be 1 to {MAX_NAME_BYTES} bytes"))
             }
             AccessError::UserExists => impossible("the user already exists"),
             AccessError::RoleExists => impossible("the role already exists"),
             AccessError::NoSuchUser => impossible("there is no such user"),
             AccessError::NoSuchRole => impossible("there is no such role"),
             AccessError::RoleNotGranted => impossible("the user does not have this role"),
-            AccessError::NotPermitted => {
+            AccessError::PermissionNotGranted => {
                 impossible("the role has no permission for exactly these keys")
             }
             AccessError::NoRootUser => impossible("add the root user first"),
             AccessError::NoRootRole => impossible("grant the root role to the root user first"),
-            AccessError::RootIsNeeded => {
+            AccessError::RootRequired => {
                 impossible("root is required while authentication is enabled")
             }
         }

@@ -126,7 +126,7 @@ impl ProxyRequest {
             limits.body = KEY_RESPONSE_BYTES;
         }
         let buffered = if self.is_streaming() {
-            match stream::begin(client, &url, headers, limits).await? {
+            match stream::open_stream(client, &url, headers, limits).await? {
                 Ok(stream) => {
                     let mut headers = end_to_end(stream.headers.clone());
                     if let Some(length) = stream.length {
@@ -144,7 +144,7 @@ impl ProxyRequest {
             client.request(method, &url, headers, body, limits).await?
         };
         // The client has charged the body to the budget. A slow reader must yield that memory to others.
-        let body = delivery::whole(buffered.body, self.method != Method::GET);
+        let body = delivery::track_buffered(buffered.body, self.method != Method::GET);
         let mut response = Response::new(Body::from(body));
         *response.status_mut() = buffered.status;
         *response.headers_mut() = end_to_end(buffered.headers);

@@ -24,7 +24,7 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
     let first = timeout(BODY_TIMEOUT, body.frame())
         .await
         .map_err(timed_out)?;
-    let reservation = INBOUND.take(length.min(limit)).await;
+    let reservation = INBOUND.wait_with_timeout(length.min(limit)).await;
     // Without memory the body is read and discarded, so that the client gets the error.
     let effective_limit = if reservation.is_some() { limit } else { 0 };
     // Restart the timeout, because the wait for memory was not the client's fault.
@@ -34,7 +34,7 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
             ErrorKind::Overloaded,
             "too many large requests are in progress. Nothing was done; try again shortly",
         )),
-        (Some(reservation), Ok(Some(bytes))) => Ok(reservation.hold(bytes)),
+        (Some(reservation), Ok(Some(bytes))) => Ok(reservation.attach_to(bytes)),
         (Some(_), Ok(None)) => Err(ApiError::new(
             ErrorKind::TooLarge,
             format!("the body exceeds the limit of {limit} bytes. Nothing was done"),

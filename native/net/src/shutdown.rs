@@ -9,11 +9,11 @@ pub enum ShutdownPhase {
     #[default]
     Serving,
     /// Requests are still served, but each response closes its connection.
-    Leaving,
+    Draining,
     /// No new connections are accepted; requests in progress are finished.
     Closing,
     /// Peer connections close too.
-    Over,
+    Stopped,
 }
 
 /// Receives the current phase.

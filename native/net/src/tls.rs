@@ -98,9 +98,9 @@ pub struct Remote {
 #[derive(Debug)]
 pub struct Sources {
     /// The TLS flags.
-    pub given: TlsOptions,
+    pub options: TlsOptions,
     /// The directory of the built-in CA, which signs a certificate if none was provided.
-    pub folder: PathBuf,
+    pub ca_dir: PathBuf,
     /// The host names and addresses for a generated certificate.
     pub hosts: Vec<String>,
     /// The host at which other nodes reach this one, if nodes use TLS among themselves.
@@ -128,8 +128,8 @@ impl fmt::Debug for Tls {
 impl Tls {
     /// Loads the certificates, creating the built-in CA if it is needed and missing.
     pub fn load(sources: Sources) -> Result<Arc<Tls>, TlsError> {
-        if sources.need_authority() {
-            authority::create(&sources.folder)?;
+        if sources.needs_built_in_ca() {
+            authority::create(&sources.ca_dir)?;
         }
         let current = Mutex::new(Arc::new(Configs::read(&sources)?));
         Ok(Arc::new(Tls {
@@ -178,7 +178,7 @@ impl Tls {
 
     /// Whether the peer port rejects connections without a certificate.
     pub(crate) fn requires_peer_cert(&self) -> bool {
-        self.sources.given.require_peer_cert
+        self.sources.options.require_peer_cert
     }
 
     /// Tracks a connection, so that it is closed when its certificate expires or is revoked.
@@ -204,9 +204,9 @@ impl Tls {
     }
 
     /// Starts a task that reloads changed certificate files, until this value is dropped.
-    pub fn follow(self: &Arc<Self>) {
-        if self.sources.need_authority() {
-            let ca = self.sources.folder.join(authority::CERTIFICATE);
+    pub fn watch_files(self: &Arc<Self>) {
+        if self.sources.needs_built_in_ca() {
+            let ca = self.sources.ca_dir.join(authority::CERTIFICATE);
             info!("generated a certificate signed by {}", ca.display());
         }
         if let Some(peer_rejection) = self.current().peer_rejection() {
@@ -235,8 +235,8 @@ impl Tls {
 }
 
 impl Sources {
-    fn need_authority(&self) -> bool {
-        self.given.need_authority(self.node_host.is_some())
+    fn needs_built_in_ca(&self) -> bool {
+        self.options.needs_built_in_ca(self.node_host.is_some())
     }
 }
 

@@ -14,9 +14,9 @@ use crate::{Peers, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
 use raftwerk_core::Body;
-use raftwerk_node::admission::Refusal;
-use raftwerk_wire::entries::damaged;
-use raftwerk_wire::frame::{self, Chunk, Frame, Got, Incoming, PeerHello};
+use raftwerk_node::admission::HandshakeError;
+use raftwerk_wire::entries::first_corrupt;
+use raftwerk_wire::frame::{self, Chunk, ChunkAck, Frame, Incoming, PeerHello};
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -106,12 +106,14 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
 
 /// Logs why an incoming connection was rejected, once per reason. If the node with that ID is
 /// already connected, another process is using its ID, so the error is not attached to its link.
-fn log_rejection(peers: &Peers, node: u64, reason: &Refusal) {
+fn log_rejection(peers: &Peers, node: u64, reason: &HandshakeError) {
     let link = peers.links.find(node).filter(|link| !link.is_up());
     if let Some(link) = link {
         return link.set_error(&reason.to_string());
     }
-    let line = if peers.links.find(node).is_some() && matches!(reason, Refusal::OtherDisk(_)) {
+    let line = if peers.links.find(node).is_some()
+        && matches!(reason, HandshakeError::DiskChanged(_))
+    {
         // The usual advice would tell the operator to remove a healthy node.
         format!(
             "rejected a process with an empty data directory that claims to be node {node}, which \
@@ -176,10 +178,10 @@ async fn receive_frames(
             Ok(None | Some(Err(_) | Ok(Ws::Close(None)))) => return,
             Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, peer_hello) {
                 Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, node, frame),
-                Ok(_) if !peers.disks.is_open() => {}
+                Ok(_) if !peers.records.is_open() => {}
                 Ok(PeerFrame::Leaders(reports)) => peers.groups.deliver_reports(node, reports),
                 Ok(PeerFrame::Chunk(chunk)) => peers.groups.deliver_chunk(node, *chunk),
-                Ok(PeerFrame::Got(got)) => peers.streams.on_ack(node, got),
+                Ok(PeerFrame::Got(got)) => peers.transfers.on_ack(node, got),
                 Err(err) => break err.to_string(),
             },
             // The WebSocket library replies to pings.
@@ -199,7 +201,7 @@ async fn receive_frames(
 enum PeerFrame {
     Message(Box<Frame>),
     Chunk(Box<Chunk>),
-    Got(Got),
+    Got(ChunkAck),
     Leaders(Vec<LeaderReport>),
 }
 
@@ -208,7 +210,7 @@ fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, Protoco
     let (group, received) = match frame::decode(bytes) {
         Ok(Incoming::Message(frame)) => (frame.group, PeerFrame::Message(frame)),
         Ok(Incoming::Chunk(chunk)) => (chunk.group, PeerFrame::Chunk(chunk)),
-        Ok(Incoming::Got(got)) => (got.group, PeerFrame::Got(got)),
+        Ok(Incoming::ChunkAck(got)) => (got.group, PeerFrame::Got(got)),
         Ok(Incoming::Leaders(mut reports)) => {
             reports.retain(|report| report.group != 0);
             let highest = reports.iter().map(|report| report.group).max();
@@ -241,9 +243,9 @@ impl Receiver {
     fn deliver(&mut self, peers: &Peers, node: u64, frame: Box<Frame>) {
         let kind = frame.message.body.name();
         if let Body::Append { entries, .. } = &frame.message.body
-            && let Some(entry) = damaged(entries.iter())
+            && let Some(entry) = first_corrupt(entries.iter())
         {
-            peers.metrics.damaged.inc();
+            peers.metrics.corrupt.inc();
             peers.metrics.dropped.count_name(kind);
             if !std::mem::replace(&mut self.corruption_logged, true) {
                 error!(parent: &peers.span, "dropped AppendEntries from node {node}: entry \
@@ -312,7 +314,7 @@ mod tests {
     async fn duplicate_id_does_not_affect_connected_node() {
         let harness = harness();
         let before = harness.peers.state(2);
-        let reason = &Refusal::OtherDisk(2);
+        let reason = &HandshakeError::DiskChanged(2);
         log_rejection(&harness.peers, 2, reason);
         assert_eq!(harness.peers.state(2), before);
         let link = harness.peers.links.find(2).unwrap();
@@ -333,10 +335,10 @@ mod tests {
             receiver.deliver(&harness.peers, 2, append(command));
         }
         let flips = intact.len() as u64 * 8;
-        assert_eq!(harness.peers.metrics.damaged.get(), flips);
+        assert_eq!(harness.peers.metrics.corrupt.get(), flips);
         assert!(receiver.corruption_logged);
         receiver.deliver(&harness.peers, 2, append(intact));
-        let delivered = harness.inbox.take().urgent;
+        let delivered = harness.inbox.take().events;
         assert_eq!(
             delivered.len(),
             1,

@@ -126,7 +126,7 @@ mod tests {
     async fn address_of_removed_node_is_not_persisted() {
         let peers = &crate::snapshot_transfer::tests::harness().peers;
         peers.serve_only([1, 2].into());
-        peers.learn(4, &url(1)).unwrap();
+        peers.add_peer(4, &url(1)).unwrap();
         assert_eq!(peers.links.url(4), Some(url(1)));
         assert_eq!(peers.addresses().into_keys().collect::<Vec<_>>(), [2]);
     }

@@ -19,7 +19,7 @@ use crate::{Peers, lock};
 use futures_util::{SinkExt, StreamExt};
 use hyper::http::HeaderMap;
 use raftwerk_core::{Span, Timing};
-use raftwerk_net::client::connect::{self, Patience};
+use raftwerk_net::client::connect::{self, ConnectTimeouts};
 use raftwerk_net::client::{self, Stream};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
 use raftwerk_wire::peer_url::PeerUrl;
@@ -182,9 +182,12 @@ async fn open(
 ) -> Result<Socket, Disconnect> {
     let authority = url.authority.as_str();
     // A slower lookup continues in the background, and its result is used by the next attempt.
-    let name = PEER_CONNECT;
+    let dns = PEER_CONNECT;
     let connect = connect_timeout;
-    let stream = peers.client.dial(url, Patience { name, connect }).await;
+    let stream = peers
+        .client
+        .dial(url, ConnectTimeouts { dns, connect })
+        .await;
     let stream = stream.map_err(|err| Disconnect::Lost(format!("cannot connect: {err}")))?;
     let remote_address = client::address(&stream);
     let handshake_result = timeout(
@@ -395,15 +398,18 @@ mod tests {
         let peers = &crate::snapshot_transfer::tests::harness().peers;
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = PeerUrl::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
-        let name = Duration::from_secs(60);
+        let dns = Duration::from_secs(60);
         let connect = Duration::from_secs(60);
-        let stream = peers.client.dial(&url, Patience { name, connect }).await;
+        let stream = peers
+            .client
+            .dial(&url, ConnectTimeouts { dns, connect })
+            .await;
         let role = tokio_tungstenite::tungstenite::protocol::Role::Client;
         let mut socket = Socket::from_raw_socket(stream.unwrap(), role, None).await;
         let link = peers.links.find(2).unwrap();
-        lock(&peers.levels.known).note(2, 6);
+        lock(&peers.levels.known).record_peer(2, 6);
         assert!(send_queued(peers, &link, &mut socket).await.is_ok());
-        lock(&peers.levels.known).hold(7);
+        lock(&peers.levels.known).require(7);
         let classify_close = send_queued(peers, &link, &mut socket).await;
         assert!(
             classify_close

@@ -119,7 +119,7 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTree
         };
         match peers.links.find(id) {
             Some(link) => link.add_candidate(&url),
-            None => drop(peers.learn(id, &url)),
+            None => drop(peers.add_peer(id, &url)),
         }
     }
 }
@@ -134,7 +134,7 @@ mod tests {
     async fn every_member_is_asked_for_used_ids() {
         let harness = harness();
         let peers = &harness.peers;
-        peers.roster.note_members(Membership {
+        peers.roster.set_membership(Membership {
             id: LogId::new(1, 1),
             members: Members::of_voters([1, 2, 3].map(NodeId)),
         });
@@ -152,8 +152,8 @@ mod tests {
         assert!(report(2, &[[1, 3]]));
         assert!(report(3, &[]), "an empty report does not count");
         assert!(!report(3, &[[1, 3], [5, 5]]));
-        assert_eq!(peers.roster.used().0, [[1, 3], [5, 5]]);
-        peers.roster.note_missed();
+        assert_eq!(peers.roster.used_ids().0, [[1, 3], [5, 5]]);
+        peers.roster.reset_id_reports();
         assert!(peers.roster.awaits_id_reports());
     }
 }

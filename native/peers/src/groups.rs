@@ -4,7 +4,7 @@
 //! that this node does not host is dropped, as a network might drop it.
 
 use crate::lock;
-use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::NodeInput;
@@ -56,7 +56,7 @@ pub struct LocalReplica {
     /// The queue for its snapshot chunks.
     pub chunks: ChunkQueue,
     /// Closed when the replica stops.
-    pub ended: watch::Receiver<()>,
+    pub stopped: watch::Receiver<()>,
 }
 
 impl Group {
@@ -88,7 +88,7 @@ impl Groups {
     }
 
     /// Sets the queue for the snapshot chunks of `main`.
-    pub fn take_chunks(&self, queue: ChunkQueue) {
+    pub fn set_main_chunk_queue(&self, queue: ChunkQueue) {
         let _ = self.main_chunks.set(queue);
     }
 
@@ -126,49 +126,49 @@ impl Groups {
     /// full.
     pub(crate) fn deliver_reports(&self, node: u64, reports: Vec<LeaderReport>) {
         self.main
-            .urgent(Urgent::Node(NodeInput::Reports(node, reports)));
+            .push_event(PriorityEvent::Node(NodeInput::Reports(node, reports)));
     }
 
     /// Delivers a Raft message. Returns false if the replica does not exist or its inbox is full.
     pub(crate) fn deliver_message(&self, node: u64, frame: Box<Frame>) -> bool {
         if frame.group == 0 {
-            return self.main.message(frame).is_ok();
+            return self.main.push_message(frame).is_ok();
         }
         let group = self.get(frame.group);
         group.locate(frame.message.from.0, node);
         let replica = group
             .replica()
             .filter(|replica| replica.id == frame.message.to.0);
-        replica.is_some_and(|replica| replica.inbox.message(frame).is_ok())
+        replica.is_some_and(|replica| replica.inbox.push_message(frame).is_ok())
     }
 
     /// Delivers a snapshot chunk to its group's snapshot thread.
     pub(crate) fn deliver_chunk(&self, node: u64, chunk: Chunk) {
         if chunk.group == 0 {
             if let Some(queue) = self.main_chunks.get() {
-                queue.chunk(node, chunk);
+                queue.push(node, chunk);
             }
         } else if let Some(replica) = self.get(chunk.group).replica() {
-            replica.chunks.chunk(node, chunk);
+            replica.chunks.push(node, chunk);
         }
     }
 
     /// Sends an event to this node's replica of a group.
-    pub(crate) fn report(&self, group: u32, report: Urgent) {
+    pub(crate) fn report(&self, group: u32, report: PriorityEvent) {
         if group == 0 {
-            self.main.urgent(report);
+            self.main.push_event(report);
         } else if let Some(replica) = self.get(group).replica() {
-            replica.inbox.urgent(report);
+            replica.inbox.push_event(report);
         }
     }
 
     /// Reports an event about a node to every group, using that node's ID in the group.
-    pub(crate) fn report_peer(&self, node: u64, event: impl Fn(NodeId) -> Urgent) {
-        self.main.urgent(event(NodeId(node)));
+    pub(crate) fn report_peer(&self, node: u64, event: impl Fn(NodeId) -> PriorityEvent) {
+        self.main.push_event(event(NodeId(node)));
         for group in self.existing() {
             let state = lock(&group.state);
             if let (Some(local), Some(peer)) = (&state.replica, state.replicas.get(&node)) {
-                local.inbox.urgent(event(NodeId(*peer)));
+                local.inbox.push_event(event(NodeId(*peer)));
             }
         }
     }

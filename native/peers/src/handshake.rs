@@ -5,10 +5,10 @@
 
 use super::Peers;
 use hyper::http::{HeaderMap, HeaderValue};
-use raftwerk_channels::inbox::Urgent;
-use raftwerk_channels::node::{Caller, NodeInput};
+use raftwerk_channels::inbox::PriorityEvent;
+use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_core::NodeId;
-use raftwerk_node::admission::{Refusal, check_greeting};
+use raftwerk_node::admission::{HandshakeError, check_handshake};
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -17,7 +17,7 @@ use tokio::task::spawn_blocking;
 /// The WebSocket close code for a rejected peer.
 pub const CLOSE_REJECTED: u16 = 4_001;
 
-/// The close code for [`Refusal::OtherDisk`], which tells the rejected node that it has lost its
+/// The close code for [`HandshakeError::DiskChanged`], which tells the rejected node that it has lost its
 /// data.
 pub const CLOSE_OTHER_DISK: u16 = 4_002;
 
@@ -51,33 +51,39 @@ pub fn handshake_for(peers: &Peers, to: u64) -> PeerHello {
 }
 
 /// Validates the handshake with which a dialed peer has responded.
-pub async fn validate_response(peers: &Arc<Peers>, peer_hello: &PeerHello) -> Result<(), Refusal> {
+pub async fn validate_response(
+    peers: &Arc<Peers>,
+    peer_hello: &PeerHello,
+) -> Result<(), HandshakeError> {
     validate_sender(peers, peer_hello).await?;
     // The peer would have rejected this node if it remembered it with another disk ID.
-    notify_node(peers, NodeInput::Greeted(peer_hello.node.0));
+    notify_node(peers, NodeInput::HandshakeAccepted(peer_hello.node.0));
     Ok(())
 }
 
 /// Validates a peer's handshake, and records its disk ID and address.
-pub async fn validate_sender(peers: &Arc<Peers>, peer_hello: &PeerHello) -> Result<(), Refusal> {
+pub async fn validate_sender(
+    peers: &Arc<Peers>,
+    peer_hello: &PeerHello,
+) -> Result<(), HandshakeError> {
     let node = peer_hello.node.0;
-    let url = check_greeting(&peers.hello, peer_hello)?;
+    let url = check_handshake(&peers.hello, peer_hello)?;
     if !peers.contacts.is_sole_process(peer_hello).await {
-        return Err(Refusal::AlreadyConnected(node));
+        return Err(HandshakeError::AlreadyConnected(node));
     }
     // Check the peer limit first, so that unknown nodes cannot fill this node's memory with disk
     // IDs.
     peers
         .links
-        .has_room_for(node)
-        .map_err(|err| Refusal::Failed(err.to_string()))?;
+        .check_capacity_for(node)
+        .map_err(|err| HandshakeError::Failed(err.to_string()))?;
     // A separate task finishes the write even if this handshake is canceled, so that writes never
     // overlap.
     let recorded = tokio::spawn(record_disk_id(Arc::clone(peers), peer_hello.clone())).await;
-    recorded.map_err(|error| Refusal::Failed(error.to_string()))??;
+    recorded.map_err(|error| HandshakeError::Failed(error.to_string()))??;
     peers
-        .learn(node, &url)
-        .map_err(|err| Refusal::Failed(err.to_string()))?;
+        .add_peer(node, &url)
+        .map_err(|err| HandshakeError::Failed(err.to_string()))?;
     if let Some(link) = peers.links.find(node) {
         link.set_advertised(&url);
     }
@@ -85,35 +91,39 @@ pub async fn validate_sender(peers: &Arc<Peers>, peer_hello: &PeerHello) -> Resu
 }
 
 /// Checks a peer's disk ID against the recorded one. For a new peer, persists it before returning.
-async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), Refusal> {
-    let _guard = peers.disks.admission_lock.lock().await;
+async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), HandshakeError> {
+    let _guard = peers.records.admission_lock.lock().await;
     let is_served = |id| peers.contacts.serves(id);
-    let Some(disk_ids) = peers
-        .disks
-        .admission()
-        .meet(&peers.hello, &peer_hello, is_served)?
+    let Some(disk_ids) =
+        peers
+            .records
+            .admission()
+            .check_peer(&peers.hello, &peer_hello, is_served)?
     else {
         return Ok(());
     };
     // The write may be slow, and must not block other network tasks.
-    let disks = Arc::clone(&peers.disks);
+    let disks = Arc::clone(&peers.records);
     let saved = spawn_blocking(move || disks.save_disk_ids(&disk_ids).map(|()| disk_ids)).await;
-    let saved = saved.map_err(|err| Refusal::Failed(err.to_string()))?;
-    let saved = saved.map_err(|err| Refusal::Failed(err.to_string()))?;
+    let saved = saved.map_err(|err| HandshakeError::Failed(err.to_string()))?;
+    let saved = saved.map_err(|err| HandshakeError::Failed(err.to_string()))?;
     let (reply, recorded) = oneshot::channel();
-    notify_node(&peers, NodeInput::Met(saved, Caller::Done(reply)));
+    notify_node(
+        &peers,
+        NodeInput::PeerDisksPersisted(saved, ReplyChannel::Done(reply)),
+    );
     recorded
         .await
-        .map_err(|_| Refusal::Failed("this node is stopping".to_string()))
+        .map_err(|_| HandshakeError::Failed("this node is stopping".to_string()))
 }
 
 fn notify_node(peers: &Peers, input: NodeInput) {
-    peers.groups.main.urgent(Urgent::Node(input));
+    peers.groups.main.push_event(PriorityEvent::Node(input));
 }
 
 /// Adds the leader header to a request if this node is the leader.
 pub fn add_leader_header(peers: &Peers, headers: &mut HeaderMap) {
-    if peers.groups.main.progress().leads() {
+    if peers.groups.main.progress().is_leader() {
         headers.insert(LEADER_HEADER, HeaderValue::from(1));
     }
 }
@@ -124,15 +134,15 @@ pub fn handle_close(peers: &Peers, peer: u64, code: u16, headers: &HeaderMap) {
     if code == CLOSE_OTHER_DISK {
         notify_node(
             peers,
-            NodeInput::SaidForgot(peer, headers.contains_key(LEADER_HEADER)),
+            NodeInput::DataLossReported(peer, headers.contains_key(LEADER_HEADER)),
         );
     }
 }
 
 /// The close code for a rejection.
-pub fn close_code(rejection: &Refusal) -> u16 {
+pub fn close_code(rejection: &HandshakeError) -> u16 {
     match rejection {
-        Refusal::OtherDisk(_) => CLOSE_OTHER_DISK,
+        HandshakeError::DiskChanged(_) => CLOSE_OTHER_DISK,
         _ => CLOSE_REJECTED,
     }
 }
@@ -168,18 +178,23 @@ mod tests {
         let harness = harness();
         let mut headers = HeaderMap::new();
         headers.insert(LEADER_HEADER, HeaderValue::from(1));
-        handle_close(&harness.peers, 2, close_code(&Refusal::SameId(1)), &headers);
-        assert!(harness.inbox.take().urgent.is_empty());
         handle_close(
             &harness.peers,
             2,
-            close_code(&Refusal::OtherDisk(1)),
+            close_code(&HandshakeError::SameId(1)),
             &headers,
         );
-        let event = harness.inbox.take().urgent.pop_front();
+        assert!(harness.inbox.take().events.is_empty());
+        handle_close(
+            &harness.peers,
+            2,
+            close_code(&HandshakeError::DiskChanged(1)),
+            &headers,
+        );
+        let event = harness.inbox.take().events.pop_front();
         assert!(matches!(
             event,
-            Some(Urgent::Node(NodeInput::SaidForgot(2, true)))
+            Some(PriorityEvent::Node(NodeInput::DataLossReported(2, true)))
         ));
     }
 
@@ -197,7 +212,7 @@ mod tests {
         let (unblock, unblocked) = mpsc::channel::<()>();
         let disk = Arc::clone(&harness.peers);
         let disk = std::thread::spawn(move || {
-            disk.disks.save_addresses(|| {
+            disk.records.save_addresses(|| {
                 blocked_sender.send(()).unwrap();
                 let _ = unblocked.recv();
                 Addresses::new()
@@ -213,8 +228,12 @@ mod tests {
         assert!(!handshake.is_finished());
         drop(unblock);
         while !handshake.is_finished() {
-            for urgent in harness.inbox.take().urgent {
-                if let Urgent::Node(NodeInput::Met(_, Caller::Done(reply))) = urgent {
+            for urgent in harness.inbox.take().events {
+                if let PriorityEvent::Node(NodeInput::PeerDisksPersisted(
+                    _,
+                    ReplyChannel::Done(reply),
+                )) = urgent
+                {
                     reply.send(()).expect("the handshake should be waiting");
                 }
             }

@@ -4,14 +4,14 @@
 //! response.
 
 use crate::link::Link;
-use crate::records::PeerDisks;
+use crate::records::PeerRecords;
 use crate::tasks::Tasks;
 use crate::{Links, lock};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Entry, Members, NodeId, Payload};
 use raftwerk_kv::Store;
-use raftwerk_node::admission::{FIRST_LEVEL, Levels, MIN_PEER_LEVEL, Refusal, level_of};
+use raftwerk_node::admission::{FIRST_LEVEL, HandshakeError, Levels, MIN_PEER_LEVEL, level_of};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::{Arc, Mutex};
 use tracing::{Span, info};
@@ -41,7 +41,7 @@ pub struct PeerLevels {
     links: Arc<Links>,
     /// Provides the authentication state for handshakes.
     settings: Arc<LocalSettings>,
-    disks: Arc<PeerDisks>,
+    disks: Arc<PeerRecords>,
     tasks: Arc<Tasks>,
     span: Span,
 }
@@ -52,7 +52,7 @@ impl PeerLevels {
         me: u64,
         links: Arc<Links>,
         settings: Arc<LocalSettings>,
-        disks: Arc<PeerDisks>,
+        disks: Arc<PeerRecords>,
         tasks: Arc<Tasks>,
     ) -> PeerLevels {
         let mut known = disks.levels();
@@ -86,7 +86,7 @@ impl PeerLevels {
         self: &Arc<Self>,
         id: u64,
         headers: &HeaderMap,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), HandshakeError> {
         let mut levels = lock(&self.known);
         if self.links.find(id).is_none() {
             return Ok(());
@@ -94,8 +94,8 @@ impl PeerLevels {
         let auth_revision = headers
             .get(AUTH_HEADER)
             .and_then(|value| value.to_str().ok()?.parse().ok());
-        self.settings.note_guarded(auth_revision.unwrap_or(0));
-        if levels.note(id, announced_level(headers)) {
+        self.settings.on_guarded(auth_revision.unwrap_or(0));
+        if levels.record_peer(id, announced_level(headers)) {
             let this = Arc::clone(self);
             let all = move || lock(&this.known).peers().clone();
             self.tasks.record(|disks| disks.save_levels(all));
@@ -117,27 +117,27 @@ impl PeerLevels {
         lock(&self.known).of(id)
     }
 
-    /// Re-encodes a request so that all members can read it. See [`Levels::in_common_form`].
+    /// Re-encodes a request so that all members can read it. See [`Levels::negotiate_format`].
     ///
     /// # Errors
     /// No such encoding exists. Returns the ID of the member with the oldest version.
-    pub fn in_common_form(
+    pub fn encode_for_members(
         &self,
         request: Payload,
         members: &Members,
         store_format: u8,
     ) -> Result<Payload, u64> {
-        lock(&self.known).in_common_form(request, members, store_format)
+        lock(&self.known).negotiate_format(request, members, store_format)
     }
 
     /// Examines an applied command of a range, which may show that authentication is enabled.
-    pub fn note_applied(&self, command: &[u8]) {
-        self.settings.note_command(command);
+    pub fn on_applied(&self, command: &[u8]) {
+        self.settings.on_command(command);
     }
 
     /// Records the feature level of a store that was loaded from a snapshot.
-    pub fn note_store(&self, store: &Store) {
-        lock(&self.known).note_store(store);
+    pub fn on_snapshot_loaded(&self, store: &Store) {
+        lock(&self.known).require_for_store(store);
     }
 
     /// Whether a node is known to be too old for the entries in the log.
@@ -151,12 +151,12 @@ impl PeerLevels {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn note_entries(&self, entries: &[Entry]) -> std::io::Result<()> {
+    pub fn on_entries_written(&self, entries: &[Entry]) -> std::io::Result<()> {
         let level = level_of(entries);
         if level <= FIRST_LEVEL || !self.disks.raise_layout(level.into())? {
             return Ok(());
         }
-        lock(&self.known).hold(level);
+        lock(&self.known).require(level);
         info!(parent: &self.span, "the log now contains entries of feature level {level}: \
                                    raftwerk versions below that level can no longer join the \
                                    cluster or open this data directory");
@@ -191,7 +191,7 @@ mod tests {
         // The old level stays recorded while the peer is down, and must not block writes.
         let members = Members::of_voters([1, 2, 3].map(NodeId));
         let put = Request::from(Command::put("x", "1")).encode();
-        let entry = levels.in_common_form(put.into(), &members, 0).unwrap();
+        let entry = levels.encode_for_members(put.into(), &members, 0).unwrap();
         assert_eq!(Request::version_of(&entry), MIN_PEER_LEVEL);
 
         headers.insert(LEVEL_HEADER, 6.into());
@@ -205,13 +205,13 @@ mod tests {
     fn layout_rises_to_level_of_entries() {
         let temp = tempfile::tempdir().unwrap();
         let lock = || DataDir::lock(temp.path()).unwrap();
-        let open = || PeerDisks::new(lock()).unwrap();
+        let open = || PeerRecords::new(lock()).unwrap();
         let identity = Identity {
             format: FORMAT,
             cluster: "ab".to_string(),
             node: 1,
             disk: "1".to_string(),
-            founders: vec![1],
+            initial_members: vec![1],
         };
         lock().write_identity(&identity).unwrap();
         let request = Request::tagged(9, 1, Command::put("x", "1"));

@@ -65,7 +65,7 @@ pub use cluster_flags::flags;
 pub use level::PeerLevels;
 pub use links::{Links, TooManyPeers};
 pub use roster::Roster;
-pub use snapshot_transfer::Streams;
+pub use snapshot_transfer::SnapshotTransfers;
 
 use address::PeerAddress;
 use groups::Groups;
@@ -80,7 +80,7 @@ use raftwerk_disk::identity::Addresses;
 use raftwerk_net::client::Client;
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::peer_url::PeerUrl;
-use records::PeerDisks;
+use records::PeerRecords;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tasks::Tasks;
@@ -93,7 +93,7 @@ pub struct Peers {
     /// Connects to other nodes, with the certificate of this one.
     pub client: Client,
     /// Persistent peer metadata, and this node's admission state.
-    pub disks: Arc<PeerDisks>,
+    pub records: Arc<PeerRecords>,
     /// The current members, and all node IDs ever used.
     pub roster: Arc<Roster>,
     /// The groups and their replicas on this node.
@@ -103,7 +103,7 @@ pub struct Peers {
     /// The feature levels of the peers and the log.
     pub levels: Arc<PeerLevels>,
     /// Sends snapshots.
-    pub streams: Arc<Streams>,
+    pub transfers: Arc<SnapshotTransfers>,
     tasks: Arc<Tasks>,
     contacts: contacts::Contacts,
     flags: cluster_flags::ClusterFlags,
@@ -117,7 +117,7 @@ pub struct Peers {
 }
 
 /// The arguments of [`Peers::new`].
-pub struct Parts {
+pub struct PeersConfig {
     /// Connects to other nodes.
     pub client: Client,
     /// Provides the authentication state for handshakes.
@@ -133,7 +133,7 @@ pub struct Parts {
     /// This node's [`flags`] that must match on all nodes.
     pub flags: String,
     /// Persistent peer metadata.
-    pub disks: PeerDisks,
+    pub records: PeerRecords,
     /// Receives the messages of peers.
     pub inbox: Arc<Inbox>,
     /// Receives reports about dropped messages.
@@ -155,13 +155,13 @@ impl Peers {
 
     /// Creates the components without connecting. They all log in the caller's span.
     #[must_use]
-    pub fn new(parts: Parts) -> Peers {
+    pub fn new(parts: PeersConfig) -> Peers {
         let me = parts.hello.node.0;
         let flags = parts.flags;
         let mut moved = parts.moved;
         let settings = parts.settings;
         let metrics = parts.metrics;
-        let disks = Arc::new(parts.disks);
+        let disks = Arc::new(parts.records);
         let others = parts.urls.into_iter().filter(|(id, _)| *id != me);
         let addresses = others.map(|(id, url)| (id, PeerAddress::new(url, moved.remove(&id))));
         let tasks = Arc::new(Tasks::new(disks.clone()));
@@ -175,7 +175,7 @@ impl Peers {
             disks.clone(),
             tasks.clone(),
         );
-        let streams = Streams::new(
+        let streams = SnapshotTransfers::new(
             links.clone(),
             groups.clone(),
             settings.clone(),
@@ -184,11 +184,11 @@ impl Peers {
         Peers {
             client: parts.client,
             roster: Arc::new(Roster::new(me, disks.used(), settings, tasks.clone())),
-            disks,
+            records: disks,
             groups,
             links,
             levels: Arc::new(levels),
-            streams: Arc::new(streams),
+            transfers: Arc::new(streams),
             tasks,
             contacts: contacts::Contacts::default(),
             flags: cluster_flags::ClusterFlags { me, flags },
@@ -223,13 +223,13 @@ impl Peers {
     /// Stops starting tasks and aborts snapshot transfers. Returns the running tasks, for the
     /// caller to abort.
     #[must_use]
-    pub fn hang_up(&self) -> Vec<JoinHandle<()>> {
-        self.streams.end_all();
+    pub fn shut_down(&self) -> Vec<JoinHandle<()>> {
+        self.transfers.abort_all();
         self.tasks.stop()
     }
 
     /// Adds a peer and starts dialing it. Does nothing if the peer is already known.
-    pub fn learn(self: &Arc<Self>, id: u64, url: &PeerUrl) -> Result<(), TooManyPeers> {
+    pub fn add_peer(self: &Arc<Self>, id: u64, url: &PeerUrl) -> Result<(), TooManyPeers> {
         if id == 0 || id == self.hello.node.0 || self.links.find(id).is_some() {
             return Ok(());
         }
@@ -244,9 +244,9 @@ impl Peers {
 
     /// Records that peers report that this node has lost its data. They may not be in its
     /// membership, but must stay connected.
-    pub fn note_forgot(&self) {
+    pub fn on_data_loss_reported(&self) {
         self.contacts.serve_all();
-        self.tasks.record(PeerDisks::save_data_loss_reports);
+        self.tasks.record(PeerRecords::save_data_loss_reports);
     }
 
     /// Serves only these nodes from now on, and forgets all others.

@@ -6,7 +6,7 @@ use crate::groups::Groups;
 use crate::link::Link;
 use crate::lock;
 use crate::queue::Outgoing;
-use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::Message;
@@ -86,7 +86,7 @@ impl Links {
     }
 
     /// Checks that this node is already known, or that another peer can be added.
-    pub fn has_room_for(&self, id: u64) -> Result<(), TooManyPeers> {
+    pub fn check_capacity_for(&self, id: u64) -> Result<(), TooManyPeers> {
         check_capacity(&self.by_id(), id)
     }
 
@@ -162,7 +162,7 @@ impl Links {
         self.metrics.connected.set(self.connected().count() as u64);
         info!(parent: &self.span, "connected to node {} at {}", link.id, link.url());
         self.groups
-            .report_peer(link.id, |peer| Urgent::Link { peer, up: true });
+            .report_peer(link.id, |peer| PriorityEvent::Link { peer, up: true });
     }
 
     pub(crate) fn on_disconnected(&self, link: &Link, reason: &str) {
@@ -174,7 +174,7 @@ impl Links {
             self.dropped(&outgoing, "the connection ended");
         }
         self.groups
-            .report_peer(link.id, |peer| Urgent::Link { peer, up: false });
+            .report_peer(link.id, |peer| PriorityEvent::Link { peer, up: false });
     }
 
     /// Hints to every group that a peer has stopped, so that the groups it led fail over early.
@@ -182,7 +182,7 @@ impl Links {
         // A peer with different flags may serve lease reads although this node does not. If the hint
         // is false, only the full election timeout protects its lease.
         if link.flag_mismatch().is_none() {
-            self.groups.report_peer(link.id, Urgent::PeerStopped);
+            self.groups.report_peer(link.id, PriorityEvent::PeerStopped);
         }
     }
 
@@ -202,7 +202,7 @@ impl Links {
             }
         }
         info!(parent: &self.span, "chaos: dropping messages to {to:?}");
-        self.observer.keep(ReportKind::Cuts { to: to.clone() });
+        self.observer.record(ReportKind::Cuts { to: to.clone() });
         self.observer.push_now(ReportKind::Cuts { to });
     }
 
@@ -233,7 +233,7 @@ mod tests {
         for (difference, hints) in [(None, 1), (Some("--lease-reads on".to_string()), 0)] {
             link.set_flag_mismatch(difference);
             harness.peers.links.report_stopped(&link);
-            assert_eq!(harness.inbox.take().urgent.len(), hints);
+            assert_eq!(harness.inbox.take().events.len(), hints);
         }
     }
 }

@@ -1,21 +1,24 @@
 //! Reconstructs the peer metadata that the first release (698b3da) did not write.
 
-use crate::records::PeerDisks;
+use crate::records::PeerRecords;
 use raftwerk_disk::identity::Levels;
 use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
 
-impl PeerDisks {
+impl PeerRecords {
     /// The first release did not record feature levels. Every peer that it knew had its own level.
     pub(crate) fn unrecorded_levels(&self) -> Levels {
-        self.admission().met().map(|id| (id, FIRST_LEVEL)).collect()
+        self.admission()
+            .known_peers()
+            .map(|id| (id, FIRST_LEVEL))
+            .collect()
     }
 
     /// The first release did not record used IDs, so they are taken to be the initial members and
     /// all known peers. They are persisted immediately, because a node that connects later may
     /// never become a member.
     pub(crate) fn unrecorded_ids(&self) -> UsedIds {
-        let mut ids = self.founders();
-        ids.extend(self.admission().met());
+        let mut ids = self.initial_members();
+        ids.extend(self.admission().known_peers());
         let mut used = UsedIds::default();
         used.add(ids.into_iter().map(|id| [id, id]));
         // If this fails, the next start does it again.
@@ -33,7 +36,7 @@ mod tests {
     #[test]
     fn first_release_directory_yields_used_ids_and_levels() {
         let temp = tempfile::tempdir().unwrap();
-        let open = || PeerDisks::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        let open = || PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
         let write = |name: &str, json: &str| std::fs::write(temp.path().join(name), json).unwrap();
         write(
             "identity.json",

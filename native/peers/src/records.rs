@@ -9,7 +9,7 @@ use raftwerk_core::Membership;
 use raftwerk_disk::identity::{
     Addresses, DATA_LOSS_FILE, DataDir, DataError, FORMAT, Identity, Levels,
 };
-use raftwerk_node::admission::{Admission, Disks, Outside, UsedIds};
+use raftwerk_node::admission::{Admission, Exclusion, PeerDiskIds, UsedIds};
 use std::io;
 use std::ops::Deref;
 use std::sync::Mutex;
@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 /// The peer metadata in the data directory, most importantly each peer's first disk ID
 /// (`peers.json`).
 #[derive(Debug)]
-pub struct PeerDisks {
+pub struct PeerRecords {
     dir: DataDir,
     /// Held while a file is written.
     writing: Mutex<()>,
@@ -27,25 +27,25 @@ pub struct PeerDisks {
     /// The state that the event loop last published. Never locked during a write, which would block
     /// that loop.
     admission: Mutex<Admission>,
-    /// A copy of [`Admission::takes_part`], so that messages and requests usually need no lock.
+    /// A copy of [`Admission::is_participating`], so that messages and requests usually need no lock.
     takes_part: AtomicBool,
     identity: Mutex<Option<Identity>>,
 }
 
-impl PeerDisks {
+impl PeerRecords {
     /// Reads the records. The directory stays locked.
     ///
     /// # Errors
     /// A file exists but cannot be parsed.
-    pub fn new(dir: DataDir) -> Result<PeerDisks, NodeError> {
+    pub fn new(dir: DataDir) -> Result<PeerRecords, NodeError> {
         let disk_ids = dir.read("peers.json")?.unwrap_or_default();
-        let admission = Admission::new(disk_ids, dir.forgot()?, dir.removed()?);
+        let admission = Admission::new(disk_ids, dir.data_loss_reports()?, dir.removed()?);
         let identity = dir.identity()?;
-        Ok(PeerDisks {
+        Ok(PeerRecords {
             dir,
             writing: Mutex::default(),
             admission_lock: tokio::sync::Mutex::default(),
-            takes_part: AtomicBool::new(admission.takes_part()),
+            takes_part: AtomicBool::new(admission.is_participating()),
             admission: Mutex::new(admission),
             identity: Mutex::new(identity),
         })
@@ -63,11 +63,11 @@ impl PeerDisks {
 
     /// Why this node does not participate in its cluster, or `None` if it does.
     #[must_use]
-    pub fn outside(&self) -> Option<Outside> {
+    pub fn not_admitted(&self) -> Option<Exclusion> {
         if self.takes_part() {
             return None;
         }
-        self.admission().outside(|| {
+        self.admission().exclusion(|| {
             let path = self.dir.path().join(DATA_LOSS_FILE);
             let path = std::path::absolute(&path).unwrap_or(path);
             path.display().to_string()
@@ -76,8 +76,8 @@ impl PeerDisks {
 
     /// Whether this node is excluded because it has lost its data.
     #[must_use]
-    pub fn has_forgotten(&self) -> bool {
-        !self.takes_part() && self.admission().has_forgotten()
+    pub fn has_lost_data(&self) -> bool {
+        !self.takes_part() && self.admission().has_lost_data()
     }
 
     /// This node's admission state: initially from disk, and later as published by the event loop.
@@ -89,7 +89,7 @@ impl PeerDisks {
     pub fn publish(&self, admission: &Admission) {
         let mut published = lock(&self.admission);
         published.clone_from(admission);
-        self.takes_part.store(admission.takes_part(), SeqCst);
+        self.takes_part.store(admission.is_participating(), SeqCst);
     }
 
     /// Releases the lock of the data directory.
@@ -131,11 +131,11 @@ impl PeerDisks {
     }
 
     /// The cluster's initial members.
-    pub(crate) fn founders(&self) -> Vec<u64> {
+    pub(crate) fn initial_members(&self) -> Vec<u64> {
         let identity = lock(&self.identity);
         identity
             .as_ref()
-            .map_or_else(Vec::new, |identity| identity.founders.clone())
+            .map_or_else(Vec::new, |identity| identity.initial_members.clone())
     }
 
     /// All recorded node IDs that were ever used.
@@ -168,7 +168,7 @@ impl PeerDisks {
     /// Records the peers that report that this node has lost its data.
     pub(crate) fn save_data_loss_reports(&self) -> Result<(), DataError> {
         self.write_locked(|dir| {
-            let forgot = self.admission().forgot();
+            let forgot = self.admission().data_loss_reporters();
             dir.write_data_loss_reports(&forgot)
         })
     }
@@ -182,7 +182,7 @@ impl PeerDisks {
     }
 
     /// Durably records the disk IDs of all known peers.
-    pub(crate) fn save_disk_ids(&self, disk_ids: &Disks) -> Result<(), DataError> {
+    pub(crate) fn save_disk_ids(&self, disk_ids: &PeerDiskIds) -> Result<(), DataError> {
         self.write_locked(|dir| dir.write("peers.json", disk_ids))
     }
 }
@@ -192,25 +192,25 @@ mod tests {
     use super::*;
     use raftwerk_core::{LogId, Members, NodeId};
     use raftwerk_disk::identity::MAX_FILE_BYTES;
-    use raftwerk_node::admission::MAX_MET;
+    use raftwerk_node::admission::MAX_KNOWN_PEERS;
 
     /// The largest possible records must stay within the file size limit, or the next start could
     /// not read them.
     #[test]
     fn largest_records_survive_restart() {
         let temp = tempfile::tempdir().unwrap();
-        let open = || PeerDisks::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        let open = || PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
         let ids = ((1 << 53) - 4_000..1 << 53).step_by(2);
         let disk_ids = ids
             .clone()
-            .take(MAX_MET)
+            .take(MAX_KNOWN_PEERS)
             .map(|id| (id, format!("{id:016x}")));
         let mut used = UsedIds::default();
         used.add(ids.map(|id| [id, id]));
         let disks = open();
         disks
             .dir
-            .write("peers.json", &disk_ids.collect::<Disks>())
+            .write("peers.json", &disk_ids.collect::<PeerDiskIds>())
             .unwrap();
         disks.save_used_ids(|| used.clone()).unwrap();
         disks.save_levels(|| Levels::from([(2, 3)])).unwrap();
@@ -224,7 +224,7 @@ mod tests {
         );
         drop(disks);
         let disks = open();
-        assert_eq!(disks.admission().met().count(), MAX_MET);
+        assert_eq!(disks.admission().known_peers().count(), MAX_KNOWN_PEERS);
         assert_eq!((disks.used(), disks.levels()), (used, [(2, 3)].into()));
         assert!(disks.dir.addresses().unwrap().is_empty());
     }
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn newest_membership_is_kept_unless_corrupt() {
         let temp = tempfile::tempdir().unwrap();
-        let disks = PeerDisks::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        let disks = PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
         assert_eq!(disks.dir.members(), None);
         let members = |index, voters: &[u64]| Membership {
             id: LogId::new(1, index),
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn removal_flag_round_trips() {
         let temp = tempfile::tempdir().unwrap();
-        let disks = PeerDisks::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        let disks = PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
         assert_eq!(disks.dir.removed().ok(), Some(false));
         for removed in [true, false] {
             disks.save_removed(removed).unwrap();

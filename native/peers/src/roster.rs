@@ -58,7 +58,7 @@ impl Roster {
 
     /// Records the newest committed membership. It is persisted in case the log is found corrupt at
     /// startup.
-    pub fn note_members(&self, membership: Membership) {
+    pub fn set_membership(&self, membership: Membership) {
         let ids = membership.members.all().into_iter().map(|node| node.0);
         lock(&self.known).members = Some(ids.collect());
         self.tasks
@@ -66,20 +66,20 @@ impl Roster {
     }
 
     /// Persists whether this node was removed from the cluster.
-    pub fn note_removed(&self, removed: bool) {
+    pub fn set_removed(&self, removed: bool) {
         self.tasks.record(move |disks| disks.save_removed(removed));
     }
 
     /// All node IDs that were ever used.
     #[must_use]
-    pub fn used(&self) -> UsedIds {
+    pub fn used_ids(&self) -> UsedIds {
         let mut used = lock(&self.known).used.clone();
         used.add(self.settings.get().used_ids.0.iter().copied());
         used
     }
 
     /// Marks the IDs of these committed members as used.
-    pub fn note_used(self: &Arc<Self>, members: &Members) {
+    pub fn mark_ids_used(self: &Arc<Self>, members: &Members) {
         self.add_used(members.all().into_iter().map(|node| [node.0, node.0]));
     }
 
@@ -96,13 +96,13 @@ impl Roster {
         if lock(&self.known).used.add(ranges) {
             let this = Arc::clone(self);
             self.tasks
-                .record(move |disks| disks.save_used_ids(|| this.used()));
+                .record(move |disks| disks.save_used_ids(|| this.used_ids()));
         }
     }
 
     /// Records that this node may have missed membership changes, so that it asks all members for
     /// their used IDs again.
-    pub fn note_missed(&self) {
+    pub fn reset_id_reports(&self) {
         lock(&self.known).reported.clear();
     }
 

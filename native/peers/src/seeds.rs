@@ -121,7 +121,7 @@ async fn seeds_of((url, mut ips): (PeerUrl, Vec<IpAddr>)) -> Result<Vec<Seed>, S
 /// The local IP address from which this host reaches these seeds. An address that is itself a seed
 /// is preferred, and loopback is the last choice.
 #[must_use]
-pub fn own_address(seeds: &[Seed]) -> Option<IpAddr> {
+pub fn local_address(seeds: &[Seed]) -> Option<IpAddr> {
     let route = |seed: &Seed| {
         // Connecting a UDP socket chooses a route, and sends nothing.
         let socket = UdpSocket::bind(any_port(seed.address)).ok()?;
@@ -164,11 +164,15 @@ impl Seed {
 
     /// Fetches the status of this node and its cluster.
     pub async fn status(&self, client: &Client) -> Result<Status, SeedError> {
-        read_status(&self.ask(client, Method::GET, "/v1/cluster", &[]).await?)
+        read_status(
+            &self
+                .request(client, Method::GET, "/v1/cluster", &[])
+                .await?,
+        )
     }
 
     /// Sends a request to this node.
-    pub async fn ask(
+    pub async fn request(
         &self,
         client: &Client,
         method: Method,

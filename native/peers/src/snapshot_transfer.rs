@@ -11,12 +11,14 @@ use crate::groups::Groups;
 use crate::limits::{SNAPSHOT_RESTARTS, SNAPSHOT_STALL_TIMEOUT};
 use crate::tasks::Tasks;
 use crate::{Links, lock};
-use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Lane, NodeId, SnapshotMeta, Streamed};
 use raftwerk_disk::wal::open_shared;
-use raftwerk_wire::frame::{Chunk, Got};
-use raftwerk_wire::snapshot::{Bad, Hash, Head, MAX_HEAD_BYTES};
+use raftwerk_wire::frame::{Chunk, ChunkAck};
+use raftwerk_wire::snapshot::{
+    MAX_HEADER_BYTES, SnapshotFileError, SnapshotHasher, SnapshotHeader,
+};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
@@ -35,7 +37,7 @@ use window::{Progress, Window};
 const ACK_QUEUE_LEN: usize = 16;
 
 /// The snapshots that this node is sending.
-pub struct Streams {
+pub struct SnapshotTransfers {
     /// The running transfers, by group and node.
     transfers: Mutex<BTreeMap<(u32, u64), RunningTransfer>>,
     links: Arc<Links>,
@@ -49,7 +51,7 @@ pub struct Streams {
 /// A running transfer. Dropping it aborts the transfer without a report.
 struct RunningTransfer {
     lane: Lane,
-    acks: Sender<Got>,
+    acks: Sender<ChunkAck>,
     task: JoinHandle<()>,
 }
 
@@ -96,14 +98,14 @@ enum TransferError {
     Stalled,
 }
 
-impl Streams {
+impl SnapshotTransfers {
     pub(crate) fn new(
         links: Arc<Links>,
         groups: Arc<Groups>,
         settings: Arc<LocalSettings>,
         tasks: Arc<Tasks>,
-    ) -> Streams {
-        Streams {
+    ) -> SnapshotTransfers {
+        SnapshotTransfers {
             transfers: Mutex::default(),
             links,
             groups,
@@ -142,16 +144,16 @@ impl Streams {
     }
 
     /// Aborts the transfers of a group that this node no longer leads.
-    pub fn end(&self, group: u32) {
+    pub fn abort_group(&self, group: u32) {
         lock(&self.transfers).retain(|(transfer_group, _), _| *transfer_group != group);
     }
 
-    pub(crate) fn end_all(&self) {
+    pub(crate) fn abort_all(&self) {
         lock(&self.transfers).clear();
     }
 
     /// Passes a peer's acknowledgment to its transfer.
-    pub(crate) fn on_ack(&self, from: u64, ack: Got) {
+    pub(crate) fn on_ack(&self, from: u64, ack: ChunkAck) {
         if let Some(stream) = lock(&self.transfers).get(&(ack.group, from))
             && stream.lane == ack.lane
         {
@@ -165,7 +167,7 @@ impl Streams {
         self: Arc<Self>,
         transfer: Transfer,
         paths: [PathBuf; 2],
-        ack_receiver: Receiver<Got>,
+        ack_receiver: Receiver<ChunkAck>,
     ) {
         let to = transfer.to;
         let lane = transfer.lane;
@@ -199,11 +201,11 @@ impl Streams {
                 Streamed::Failed
             }
         };
-        let report = Urgent::Streamed {
+        let report = PriorityEvent::Streamed {
             to: member,
             lane,
             outcome,
-            damaged,
+            corrupt: damaged,
         };
         self.groups.report(group, report);
     }
@@ -213,7 +215,7 @@ impl Streams {
         &self,
         transfer: Transfer,
         source: SnapshotFile,
-        mut ack_receiver: Receiver<Got>,
+        mut ack_receiver: Receiver<ChunkAck>,
     ) -> Result<(), TransferError> {
         let total = transfer.meta.bytes;
         let source = Arc::new(source);
@@ -253,10 +255,10 @@ impl Streams {
 
 /// Waits for the next acknowledgment for this snapshot. Returns `None` on timeout.
 async fn next_ack(
-    ack_receiver: &mut Receiver<Got>,
+    ack_receiver: &mut Receiver<ChunkAck>,
     transfer: &Transfer,
     timeout: Duration,
-) -> Option<Got> {
+) -> Option<ChunkAck> {
     let end = tokio::time::Instant::now() + timeout;
     loop {
         let ack = tokio::time::timeout_at(end, ack_receiver.recv())
@@ -288,13 +290,13 @@ impl SnapshotFile {
             .map_err(failed)?
             .ok_or(TransferError::Replaced)?;
         let mut head = Vec::new();
-        let max_head_bytes = MAX_HEAD_BYTES as u64 + 64;
+        let max_head_bytes = MAX_HEADER_BYTES as u64 + 64;
         file.by_ref()
             .take(max_head_bytes)
             .read_to_end(&mut head)
             .map_err(failed)?;
-        let invalid = |invalid: Bad| corrupt(&invalid);
-        let (found, start) = Head::read(&head).map_err(invalid)?;
+        let invalid = |invalid: SnapshotFileError| corrupt(&invalid);
+        let (found, start) = SnapshotHeader::read(&head).map_err(invalid)?;
         if found.meta != *meta {
             return Err(corrupt(&"its file contains another snapshot"));
         }
@@ -302,17 +304,17 @@ impl SnapshotFile {
             file,
             start: start as u64,
         };
-        let mut hash = Hash::default();
+        let mut hash = SnapshotHasher::default();
         let mut offset = 0;
         while offset < meta.bytes {
             let block = source
-                .read(offset, Hash::BLOCK, meta.bytes)
+                .read(offset, SnapshotHasher::BLOCK, meta.bytes)
                 .map_err(failed)?;
-            hash.block(&block);
+            hash.update(&block);
             offset += block.len() as u64;
         }
         if hash.finish() != meta.hash {
-            return Err(invalid(Bad::Hash));
+            return Err(invalid(SnapshotFileError::BadHash));
         }
         Ok(source)
     }

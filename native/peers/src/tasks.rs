@@ -1,7 +1,7 @@
 //! The background tasks for peer connections. None is started before `start` or after `stop`.
 
 use crate::lock;
-use crate::records::PeerDisks;
+use crate::records::PeerRecords;
 use raftwerk_disk::identity::DataError;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,7 +12,7 @@ use tracing::{Span, warn};
 /// Starts and ends the tasks.
 pub(crate) struct Tasks {
     running: Mutex<Running>,
-    disks: Arc<PeerDisks>,
+    disks: Arc<PeerRecords>,
     span: Span,
 }
 
@@ -26,7 +26,7 @@ struct Running {
 }
 
 impl Tasks {
-    pub fn new(disks: Arc<PeerDisks>) -> Tasks {
+    pub fn new(disks: Arc<PeerRecords>) -> Tasks {
         Tasks {
             running: Mutex::default(),
             disks,
@@ -70,7 +70,10 @@ impl Tasks {
 
     /// Writes to the data directory in the background. Only for records that can be rebuilt if they
     /// are lost.
-    pub fn record(&self, write: impl FnOnce(&PeerDisks) -> Result<(), DataError> + Send + 'static) {
+    pub fn record(
+        &self,
+        write: impl FnOnce(&PeerRecords) -> Result<(), DataError> + Send + 'static,
+    ) {
         let Some(runtime) = self.runtime() else {
             return;
         };

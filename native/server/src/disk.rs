@@ -4,31 +4,31 @@
 //! load `main` like any other group. A new directory gets its first log entry before its identity,
 //! so an identity proves that a log existed.
 
-mod begin;
+mod bootstrap;
 mod group;
+mod messages;
 mod progress;
-mod words;
 
 pub use group::{Booted, GroupDisk, Writers};
 
 use crate::options::{NodeOptions, ValidOptions};
-use begin::begin;
+use bootstrap::bootstrap_wal;
+use messages::bootstrap_message;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::NodeId;
-use raftwerk_disk::boot::Others;
+use raftwerk_disk::boot::OtherNodes;
 use raftwerk_disk::identity::{self, DataDir, Identity};
 use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, free_reserve};
-use raftwerk_node::admission::Start;
-use raftwerk_wire::frame::{PeerHello, founders_sum};
+use raftwerk_node::admission::StartState;
+use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::record::{FORMAT, Opening};
+use raftwerk_wire::record::{FORMAT, FileIdentity};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 use tracing::{info, warn};
-use words::begins;
 
 /// The contents of a data directory.
 pub struct Disk {
@@ -47,7 +47,7 @@ pub struct Disk {
     /// An earlier run learned that the node was removed from the cluster.
     pub removed: bool,
     /// Whether the node starts empty, in which case it may have lost its data.
-    pub start: Start,
+    pub start: StartState,
 }
 
 impl Disk {
@@ -56,9 +56,9 @@ impl Disk {
         let dir = DataDir::lock(&options.data)?;
         // `raftwerk recover` may have been interrupted after its commit point.
         let finished = switch::finish(&options.data);
-        finished.map_err(|error| data(&options.data, &error))?;
+        finished.map_err(|error| data_error(&options.data, &error))?;
         let stored = dir.identity()?;
-        let expected = begin::identity(options, stored.as_ref())?;
+        let expected = bootstrap::identity(options, stored.as_ref())?;
         if let Some(stored) = &stored {
             dir.check(stored, &expected)?;
         }
@@ -67,10 +67,10 @@ impl Disk {
             info!("reading the WAL in {}", dir.log_path().display());
         }
         let (mut identity, mut wal, torn) = open_log(options, stored, expected, &dir)?;
-        let others = Others {
+        let others = OtherNodes {
             me: NodeId(options.id),
-            noted: dir.members(),
-            addresses: urls.len() > 1,
+            recorded_membership: dir.members(),
+            has_peer_addresses: urls.len() > 1,
         };
         let log = wal.group(MAIN).clone();
         let repair = |how| wal.repair(MAIN, how);
@@ -81,16 +81,22 @@ impl Disk {
             warn!("cannot record the log format in identity.json: {error}");
         }
         let main = main?;
-        let start = Start::of(options.id, &identity.founders, &main.loaded.durable);
-        if start.is_new && !options.join.is_empty() && identity.founders.contains(&options.id) {
+        let start = StartState::of(options.id, &identity.initial_members, &main.loaded.durable);
+        if start.is_new
+            && !options.join.is_empty()
+            && identity.initial_members.contains(&options.id)
+        {
             return Err(NodeError::Data(format!(
                 "{} was initialized with --initial-cluster and contains no data: delete it, then \
                  restart the node with --join",
                 options.data.display()
             )));
         }
-        if start.is_new && dir.forgot()?.is_empty() {
-            info!("{}", begins(&options.data, &start.asks));
+        if start.is_new && dir.data_loss_reports()?.is_empty() {
+            info!(
+                "{}",
+                bootstrap_message(&options.data, &start.required_peers)
+            );
         }
         Ok(Disk {
             removed: dir.removed()?,
@@ -112,13 +118,13 @@ impl Disk {
             boot,
             disk: self.identity.disk_id(),
             to: NodeId(0),
-            founders: founders_sum(self.identity.founders.iter().copied()),
+            founders: initial_members_checksum(self.identity.initial_members.iter().copied()),
             url: checked.urls[&options.id].to_string(),
         }
     }
 
     /// Logs a summary of the loaded state.
-    pub fn say(&self) {
+    pub fn log_summary(&self) {
         let durable = &self.main.loaded.durable;
         let hard = durable.hard_state;
         let entries = durable.entries.len();
@@ -132,11 +138,14 @@ impl Disk {
             hard.term,
             self.main.condition
         );
-        self.dir.note.iter().for_each(|note| warn!("{note}"));
+        self.dir
+            .permission_warning
+            .iter()
+            .for_each(|note| warn!("{note}"));
     }
 }
 
-fn data(path: &Path, error: &dyn Display) -> NodeError {
+fn data_error(path: &Path, error: &dyn Display) -> NodeError {
     NodeError::Data(format!("{}: {error}", path.display()))
 }
 
@@ -149,8 +158,8 @@ fn open_log(
     dir: &DataDir,
 ) -> Result<(Identity, Wal<DirFiles>, Option<TornTail>), NodeError> {
     let path = dir.log_path();
-    let files = DirFiles::new(&path).map_err(|error| data(&path, &error))?;
-    let opening = Opening {
+    let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
+    let opening = FileIdentity {
         format: FORMAT,
         cluster: options.cluster,
         node: NodeId(options.id),
@@ -165,10 +174,10 @@ fn open_log(
         Err(error) if error.is_full() && free_reserve(&files) => open(),
         opened => opened,
     };
-    let (mut wal, torn) = opened.map_err(|error| data(&path, &error))?;
+    let (mut wal, torn) = opened.map_err(|error| data_error(&path, &error))?;
     let identity = match stored {
         Some(_) if *wal.group(MAIN) == State::default() => {
-            return Err(data(
+            return Err(data_error(
                 &path,
                 &"the log is empty, although this node has run before: its files were deleted. \
                   Remove the node from the cluster, and start a new one with an ID that was never \
@@ -177,7 +186,7 @@ fn open_log(
         }
         Some(identity) => identity,
         None => {
-            begin(options, &expected, &mut wal).map_err(|err| data(&path, &err))?;
+            bootstrap_wal(options, &expected, &mut wal).map_err(|err| data_error(&path, &err))?;
             // Written last, because an identity proves that a log existed.
             dir.write_identity(&expected)?;
             expected

@@ -23,7 +23,7 @@ mod large_command;
 mod node;
 mod snapshots;
 
-pub use group::Parts;
+pub use group::ReplicaParts;
 
 use crate::helper::Work;
 use group::GroupDriver;
@@ -31,13 +31,13 @@ use iteration::Iteration;
 use raftwerk_api::forwarding::Forwarder;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
-use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::leadership::Leadership;
-use raftwerk_channels::node::{Caller, NodeHandle, NodeInput};
+use raftwerk_channels::node::{NodeHandle, NodeInput, ReplyChannel};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Span, Time};
 use raftwerk_node::Node;
-use raftwerk_node::node::{AttemptId, MAIN, Options};
+use raftwerk_node::node::{AttemptId, MAIN, NodeConfig};
 use raftwerk_node::settings::Settings;
 use raftwerk_peers::Peers;
 use raftwerk_wire::record::Replica;
@@ -69,12 +69,12 @@ pub struct Channels {
     /// Sends blocking disk work to the helper task. The node requests one replica step at a time.
     pub helper: mpsc::UnboundedSender<Work>,
     /// The replicas that the helper has booted.
-    pub booted: mpsc::UnboundedReceiver<Parts>,
+    pub booted: mpsc::UnboundedReceiver<ReplicaParts>,
 }
 
 /// Drives a node. Dropping it waits for the disk.
 pub struct EventLoop {
-    node: Node<Caller>,
+    node: Node<ReplyChannel>,
     /// One for each replica of the node, `main` first.
     groups: Vec<GroupDriver>,
     forwarder: Forwarder,
@@ -87,8 +87,8 @@ impl EventLoop {
     /// `ranges` are the replicas in the WAL other than `main`.
     #[must_use]
     pub fn new(
-        options: Options,
-        main: Parts,
+        options: NodeConfig,
+        main: ReplicaParts,
         ranges: Vec<(u32, Replica)>,
         channels: Channels,
     ) -> EventLoop {
@@ -164,12 +164,12 @@ impl EventLoop {
         while let Some(driver) = self
             .groups
             .get(position)
-            .filter(|_| self.groups[0].ended.is_none())
+            .filter(|_| self.groups[0].exit.is_none())
         {
             if driver.inbox.has_input() || driver.due <= last_yield {
-                let batch = driver.inbox.take().urgent;
+                let batch = driver.inbox.take().events;
                 self.run_replica(position, batch);
-                if let Some(end) = self.groups[position].ended.take() {
+                if let Some(end) = self.groups[position].exit.take() {
                     return Some(end);
                 }
                 if clock::now().since(last_yield) >= YIELD_AFTER {
@@ -181,7 +181,7 @@ impl EventLoop {
             position += 1;
         }
         self.advance();
-        self.groups[0].ended.take()
+        self.groups[0].exit.take()
     }
 
     /// Drains the inbox of `main`, which also carries the node's input.
@@ -189,10 +189,10 @@ impl EventLoop {
         let mut batch = VecDeque::new();
         if self.groups[0].inbox.has_input() {
             let input_batch = self.groups[0].inbox.take();
-            for event in input_batch.urgent {
+            for event in input_batch.events {
                 match event {
-                    Urgent::Node(input) => self.input(now, input),
-                    Urgent::Forwarded(attempt, peer, result) => {
+                    PriorityEvent::Node(input) => self.input(now, input),
+                    PriorityEvent::Forwarded(attempt, peer, result) => {
                         self.forwarded(attempt, peer, result)
                     }
                     event => batch.push_back(event),
@@ -201,7 +201,7 @@ impl EventLoop {
             for request in input_batch.requests {
                 self.node.handle(
                     now,
-                    NodeInput::Call(request.call, Caller::Call(request.pending)),
+                    NodeInput::Call(request.call, ReplyChannel::Call(request.pending)),
                 );
             }
         }
@@ -211,19 +211,19 @@ impl EventLoop {
         }
     }
 
-    fn run_replica(&mut self, position: usize, batch: VecDeque<Urgent>) {
+    fn run_replica(&mut self, position: usize, batch: VecDeque<PriorityEvent>) {
         let driver = &mut self.groups[position];
         let group = driver.group;
         let _entered = driver.span.clone().entered();
         let mut iteration = Iteration {
             node: &mut self.node,
             group,
-            own: driver,
+            driver,
             peers: &self.channels.peers,
             settings: &self.channels.settings,
         };
         iteration.run(batch);
-        driver.due = match driver.host.budget.is_over() {
+        driver.due = match driver.host.budget.is_exhausted() {
             true => Time(0),
             false => self.node[group].deadline().min(driver.publisher.view_due()),
         };

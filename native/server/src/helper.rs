@@ -1,7 +1,7 @@
 //! Creates, boots and destroys replicas on disk, so that the event loop never blocks.
 
 use crate::replicas::Replicas;
-use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_channels::node::{NodeHandle, NodeInput};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_wire::ranges::KeyRange;
@@ -36,12 +36,15 @@ pub async fn run(mut work: UnboundedReceiver<Work>, replicas: Replicas, node: Ar
                     // Dropping the replica stops its threads, so no snapshot can still be written
                     // to its directory.
                     drop(stopped);
-                    span.in_scope(|| replicas.carry_out(&range, step))
+                    span.in_scope(|| replicas.execute_step(&range, step))
                 });
                 steps.spawn(async move {
-                    match done.await.unwrap_or_else(|_| Err(crate::start::bug())) {
+                    match done
+                        .await
+                        .unwrap_or_else(|_| Err(crate::start::internal_error()))
+                    {
                         Ok(()) => node.send(NodeInput::ReplicaStepDone),
-                        Err(err) => node.inbox.urgent(Urgent::Fail(err)),
+                        Err(err) => node.inbox.push_event(PriorityEvent::Fail(err)),
                     }
                 });
             }

@@ -9,20 +9,20 @@
 //! archives its data and joins as a new node. `raftwerk_node::admission::joining` has the rules.
 
 pub mod address;
-pub mod aside;
+pub mod archive;
 pub mod assign;
-mod lobby;
+mod discovery;
 pub mod record;
 pub mod removal;
 
-use crate::limits::{JOIN, JOIN_PAUSE};
+use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT};
 use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
 use axum::http::Method;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_net::client::Client;
-use raftwerk_node::admission::Joining;
+use raftwerk_node::admission::JoinRequest;
 use raftwerk_node::admission::joining::{UrlTaken, check_id, check_url};
 use raftwerk_peers::Peers;
 use raftwerk_peers::seeds::{self, Seed};
@@ -41,7 +41,10 @@ const LEADER_CONTACT_WARNING: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// No node responds in time, or the responding node belongs to another cluster.
-pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<ClusterInfo>, NodeError> {
+pub async fn fetch_cluster_info(
+    options: &NodeOptions,
+    client: &Client,
+) -> Result<Option<ClusterInfo>, NodeError> {
     if options.data.join("identity.json").exists() {
         return Ok(None);
     }
@@ -49,7 +52,7 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
         let message = "--join lists only this node; specify existing cluster members";
         return Err(NodeError::Options(vec![message.to_string()]));
     }
-    let deadline = Instant::now() + JOIN;
+    let deadline = Instant::now() + JOIN_TIMEOUT;
     let mut logged = false;
     loop {
         // Query concurrently, because nodes that are also starting do not respond yet.
@@ -72,7 +75,7 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
         }
         let reasons = failures.join("; ");
         if !logged {
-            let seconds = JOIN.as_secs();
+            let seconds = JOIN_TIMEOUT.as_secs();
             warn!(parent: &logging::node(options.id), "no --join address has responded yet; retrying for \
                                                        {seconds} s: {reasons}");
             logged = true;
@@ -82,7 +85,7 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
                 "cannot join the cluster: no --join address responded: {reasons}"
             )]));
         }
-        sleep(JOIN_PAUSE).await;
+        sleep(JOIN_RETRY_DELAY).await;
     }
 }
 
@@ -160,7 +163,7 @@ fn cluster_info(
     let members = status.members.into_iter();
     let members = members.filter(|member| member.id != options.id && !member.url.is_empty());
     Ok(ClusterInfo {
-        founders: status.founders,
+        initial_members: status.initial_members,
         urls: members.map(|member| (member.id, member.url)).collect(),
     })
 }
@@ -169,7 +172,11 @@ fn cluster_info(
 ///
 /// # Errors
 /// This ID or URL belongs to another member.
-pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Result<(), NodeError> {
+pub async fn join_cluster(
+    options: NodeOptions,
+    peers: &Peers,
+    joining: JoinRequest,
+) -> Result<(), NodeError> {
     let client = &peers.client;
     // The last failure for each URL, so that repeated failures are logged once.
     let mut logged = BTreeMap::new();
@@ -179,7 +186,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
     };
     let body = serde_json::to_vec(&change).unwrap_or_default();
     loop {
-        if joining == Joining::Unconfirmed && peers.roster.is_member() {
+        if joining == JoinRequest::Unconfirmed && peers.roster.is_member() {
             return Ok(());
         }
         // Send concurrently, so that a hung node delays nothing. The request is idempotent.
@@ -198,7 +205,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
                 let added = async {
                     // A new node has just verified the cluster ID. A restarted node must verify it
                     // again, since `raftwerk recover` may have created a new cluster there.
-                    if joining == Joining::Unconfirmed {
+                    if joining == JoinRequest::Unconfirmed {
                         check_cluster(&client, &seed, options.cluster).await?;
                     }
                     add(&client, &seed, options.id, body).await
@@ -213,7 +220,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
                     return wait_for_leader(&options, peers).await;
                 }
                 // This node has moved or was removed since it joined. A leader will contact it.
-                Ok((Err(AddError::Permanent(_)), _)) if joining == Joining::Unconfirmed => {
+                Ok((Err(AddError::Permanent(_)), _)) if joining == JoinRequest::Unconfirmed => {
                     return Ok(());
                 }
                 // With --expect, the leader removes the dead owner.
@@ -241,7 +248,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
                 Err(_) => {}
             }
         }
-        sleep(JOIN_PAUSE).await;
+        sleep(JOIN_RETRY_DELAY).await;
     }
 }
 
@@ -275,7 +282,7 @@ async fn check_cluster(
 
 async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(), AddError> {
     let response = seed
-        .ask(client, Method::POST, "/v1/cluster/members", &body)
+        .request(client, Method::POST, "/v1/cluster/members", &body)
         .await;
     let response = response.map_err(|err| AddError::Temporary(err.to_string()))?;
     if response.status.is_success() {
@@ -311,17 +318,17 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
 async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), NodeError> {
     let warn_at = Instant::now() + LEADER_CONTACT_WARNING;
     let mut warned = false;
-    let disks = &peers.disks;
+    let disks = &peers.records;
     while peers.roster.members().is_none() {
         if !warned && Instant::now() >= warn_at {
             let url = options.advertise.as_deref().unwrap_or_default();
             warn!("no leader has reached this node yet. Peers connect to {url}; check --advertise");
             warned = true;
         }
-        if let Some(reason) = disks.outside().filter(|_| disks.has_forgotten()) {
+        if let Some(reason) = disks.not_admitted().filter(|_| disks.has_lost_data()) {
             return Err(NodeError::Data(reason.to_string()));
         }
-        sleep(JOIN_PAUSE).await;
+        sleep(JOIN_RETRY_DELAY).await;
     }
     Ok(())
 }
@@ -344,7 +351,7 @@ mod tests {
         let mut options = NodeOptions::new(4, data, ClusterId(1), Vec::new());
         options.join = vec![format!("http://{address}")];
         assert_eq!(
-            ask(&options, &Client::default())
+            fetch_cluster_info(&options, &Client::default())
                 .await
                 .expect("a restart needs no peer"),
             None

@@ -31,8 +31,8 @@ pub mod signals;
 pub mod start;
 mod systemd;
 
-pub use join::aside::set_aside_if_removed;
-pub use start::Node;
+pub use join::archive::archive_if_removed;
+pub use start::RunningNode;
 
 use crate::options::NodeOptions;
 use crate::signals::Signals;
@@ -50,7 +50,7 @@ const _: () = assert!(
 
 /// Why a node exited without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum ExitReason {
     /// It received a termination signal.
     Stopped,
     /// It has no `--id` and was removed from the cluster. On restart, it joins as a new node.
@@ -64,7 +64,7 @@ pub enum Ending {
 ///
 /// # Errors
 /// The node failed to start, or a failure stopped it.
-pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Ending, NodeError> {
+pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitReason, NodeError> {
     raftwerk_api::report_panics();
     let file_limit_warning = open_files::raise();
     open_files::check().map_err(|err| NodeError::Options(vec![err.to_string()]))?;
@@ -72,7 +72,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
         started = start_node(&mut options) => started?,
         signal = signals.next() => {
             info!(parent: &logging::node(options.id), "received {signal} during startup; stopping");
-            return Ok(Ending::Stopped);
+            return Ok(ExitReason::Stopped);
         }
     };
     let span = logging::node(options.id);
@@ -83,17 +83,17 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
         warn!(parent: &span, "{warning}");
     }
     let ended = tokio::select! {
-        ended = node.ended() => ended.map(|()| Ending::Stopped),
+        ended = node.ended() => ended.map(|()| ExitReason::Stopped),
         () = join::removal::wait(&options, &client), if options.names.assigned_id => {
             info!(parent: &span, "no longer a member; rejoining as a new node");
-            join::aside::schedule(&options.data).map(|()| Ending::Removed)
+            join::archive::schedule(&options.data).map(|()| ExitReason::Removed)
         }
         signal = signals.next() => {
             info!(parent: &span, "received {signal}; stopping");
-            Ok(Ending::Stopped)
+            Ok(ExitReason::Stopped)
         }
     };
-    let should_leave = options.placement.leave && matches!(ended, Ok(Ending::Stopped));
+    let should_leave = options.placement.leave && matches!(ended, Ok(ExitReason::Stopped));
     let stop = async {
         if should_leave {
             node.leave().await;
@@ -104,33 +104,33 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
         () = stop => ended,
         signal = signals.next() => {
             info!(parent: &span, "received {signal}; exiting immediately");
-            ended.map(|_| Ending::Stopped)
+            ended.map(|_| ExitReason::Stopped)
         }
     }
 }
 
 /// Starts a node, and returns it with a client for the `--join` nodes. Log recovery may be slow, so
 /// it runs on a blocking thread and does not delay signals. It is safe to interrupt at any point.
-async fn start_node(options: &mut NodeOptions) -> Result<(Node, Client), NodeError> {
+async fn start_node(options: &mut NodeOptions) -> Result<(RunningNode, Client), NodeError> {
     options.check_early()?;
     options.check_data()?;
     let listener = start::listen(options.listen)?;
     let mut client = Client::default();
     if !options.join.is_empty() {
         if options.advertise.is_none() {
-            options.advertise = Some(join::address::own_url(options, &listener).await?);
+            options.advertise = Some(join::address::advertised_url(options, &listener).await?);
         }
         if options.names.assigned_id {
             join::assign::complete(options, &listener).await?;
         }
         let checked = options.check().map_err(NodeError::Options)?;
-        client = Client::of_node(options.certificates(&checked)?);
+        client = Client::for_node(options.certificates(&checked)?);
         if !options.names.assigned_id {
-            options.cluster_info = join::ask(options, &client).await?;
+            options.cluster_info = join::fetch_cluster_info(options, &client).await?;
         }
     }
     let options = options.clone();
-    let started = spawn_blocking(move || Node::start(options, listener)).await;
+    let started = spawn_blocking(move || RunningNode::start(options, listener)).await;
     let node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
     Ok((node, client))
 }

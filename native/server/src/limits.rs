@@ -10,20 +10,20 @@ pub const OBSERVE_ROUTINE: u64 = 1_000;
 pub const OBSERVE_SAMPLE: u64 = 100;
 
 /// The interval between views on the observe stream.
-pub const OBSERVE_VIEW_PAUSE: Duration = Duration::from_millis(50);
+pub const OBSERVE_VIEW_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The keys or history entries that one loop iteration's commands may touch. This takes tens of
 /// milliseconds if they are scattered among millions.
-pub const KEYS_ON_THE_LOOP: u64 = 4_096;
+pub const KEYS_PER_ITERATION: u64 = 4_096;
 
 /// How long a stopping leader waits for a leadership transfer.
-pub const TAKE_OVER: Duration = Duration::from_secs(2);
+pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a stopping node waits for its event loop and disk.
-pub const STOP: Duration = Duration::from_secs(2);
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long an exiting process waits for its log lines to be written.
-pub const LAST_LINES: Duration = Duration::from_millis(500);
+pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The capacity of the log line queue. Further lines are counted and dropped.
 pub const LOG_LINES: usize = 1_024;
@@ -32,23 +32,23 @@ pub const LOG_LINES: usize = 1_024;
 pub const LOG_LINE_CHARS: usize = 4_096;
 
 /// How long a joining node waits for the cluster to respond.
-pub const JOIN: Duration = Duration::from_secs(60);
+pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The delay between join attempts.
-pub const JOIN_PAUSE: Duration = Duration::from_millis(500);
+pub const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// How often a node reports the ranges that it leads, and checks for placement work.
-pub const RANGE_REPORTS: Duration = Duration::from_millis(100);
+pub const RANGE_REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long `--leave` waits for one replica move before the node stops without leaving.
-pub const LEAVE: Duration = Duration::from_secs(80);
+pub const LEAVE_MOVE_TIMEOUT: Duration = Duration::from_secs(80);
 
 /// How long `--leave` waits for a leader, or for enough reachable nodes.
-pub const LEAVE_BLOCKED: Duration = Duration::from_secs(20);
+pub const LEAVE_BLOCKED_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a confirmation of the range map stays valid.
-pub const CONFIRMED: Duration = Duration::from_secs(10);
+pub const MAP_CONFIRMATION_TTL: Duration = Duration::from_secs(10);
 
 /// The minimum validity in election timeouts, so that an election in `main` does not stall the
 /// ranges.
-pub const CONFIRMED_ELECTIONS: u64 = 10;
+pub const MAP_CONFIRMATION_ELECTIONS: u64 = 10;

@@ -6,9 +6,9 @@
 
 mod line;
 
-use crate::limits::{LAST_LINES, LOG_LINES};
+use crate::limits::{LOG_FLUSH_TIMEOUT, LOG_LINES};
 use clap::{Args, ValueEnum};
-use line::{Line, Speaker};
+use line::{Line, LogSource};
 use std::io::Write;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -68,7 +68,7 @@ pub fn start(options: LogOptions) {
 /// Waits briefly for queued lines to be written. Call it before exiting.
 pub fn flush() {
     if let Some(backlog) = LOG.get() {
-        backlog.wait(LAST_LINES);
+        backlog.wait(LOG_FLUSH_TIMEOUT);
     }
 }
 
@@ -115,7 +115,7 @@ fn subscriber(
             write(line);
             let lost = writer_backlog.lost.swap(0, SeqCst);
             if lost > 0 {
-                write(Line::about_lost(lost));
+                write(Line::dropped_lines(lost));
             }
             writer_backlog.waiting.fetch_sub(1, SeqCst);
         }
@@ -144,7 +144,7 @@ struct Queue {
 
 impl Layer<Registry> for Queue {
     fn on_new_span(&self, fields: &Attributes<'_>, id: &Id, context: Context<'_, Registry>) {
-        let mut source = Speaker::default();
+        let mut source = LogSource::default();
         fields.record(&mut source);
         if let Some(span) = context.span(id) {
             span.extensions_mut().insert(source);
@@ -153,8 +153,8 @@ impl Layer<Registry> for Queue {
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, Registry>) {
         let span = context.event_span(event);
-        let source = span.and_then(|span| span.extensions().get::<Speaker>().cloned());
-        let line = Line::of(event, source.unwrap_or_default());
+        let source = span.and_then(|span| span.extensions().get::<LogSource>().cloned());
+        let line = Line::from_event(event, source.unwrap_or_default());
         self.backlog.waiting.fetch_add(1, SeqCst);
         if self.lines.try_send(line).is_err() {
             self.backlog.lost.fetch_add(1, SeqCst);

@@ -148,7 +148,7 @@ pub struct NodeOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterInfo {
     /// The IDs of the initial members.
-    pub founders: Vec<u64>,
+    pub initial_members: Vec<u64>,
     /// The URLs of the current members.
     pub urls: Vec<(u64, String)>,
 }
@@ -202,7 +202,7 @@ impl NodeOptions {
                 "node id {id} is too large; the largest is 2^53 - 1"
             ));
         }
-        errors.extend(self.wrong_values());
+        errors.extend(self.value_errors());
         if errors.is_empty() {
             let config = self.config(0);
             Ok(ValidOptions { config, urls })
@@ -212,7 +212,7 @@ impl NodeOptions {
     }
 
     /// Validates the options that do not depend on cluster membership.
-    fn wrong_values(&self) -> Vec<String> {
+    fn value_errors(&self) -> Vec<String> {
         let config = self.config(0);
         let mut errors = Vec::new();
         if let Err(reasons) = config.validate() {

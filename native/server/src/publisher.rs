@@ -14,14 +14,14 @@
 
 mod sampler;
 
-use crate::limits::OBSERVE_VIEW_PAUSE;
+use crate::limits::OBSERVE_VIEW_INTERVAL;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::trace::{Cause, Event};
 use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::Frame;
 use raftwerk_wire::observe::ReportKind;
-use raftwerk_wire::past::{Worth, is_election, worth};
+use raftwerk_wire::recording::{EventPriority, is_election, priority};
 use raftwerk_wire::view::{EventView, MessageView, NodeView, SHOWN_ENTRIES};
 use sampler::Sampler;
 use std::collections::VecDeque;
@@ -84,7 +84,7 @@ impl Publisher {
     /// Begins to publish when somebody watches, and stops when nobody does.
     pub fn start_iteration(&mut self, now: Time) {
         self.sampler.advance(now);
-        let on = self.observer.wanted(now);
+        let on = self.observer.is_observed(now);
         if on != self.on {
             self.on = on;
             self.writes.clear();
@@ -99,7 +99,7 @@ impl Publisher {
     pub fn end_iteration(&mut self, raft: &Raft, store: &Store, now: Time) {
         if self.observer.wants_state(now) {
             let view = Box::new(self.view(raft, store, now));
-            self.observer.keep(ReportKind::View(view));
+            self.observer.record(ReportKind::View(view));
         }
         if !self.on {
             return;
@@ -120,7 +120,7 @@ impl Publisher {
         if !self.on || !self.changed {
             return Time::NEVER;
         }
-        let pause = u64::try_from(OBSERVE_VIEW_PAUSE.as_micros()).unwrap_or(u64::MAX);
+        let pause = u64::try_from(OBSERVE_VIEW_INTERVAL.as_micros()).unwrap_or(u64::MAX);
         self.last_view + Span(if self.sampler.busy { 4 * pause } else { pause })
     }
 
@@ -134,7 +134,7 @@ impl Publisher {
     }
 
     /// Records why the node takes no part in the cluster; `None`: it does.
-    pub fn note_outside(&mut self, why: Option<String>) {
+    pub fn set_admission_error(&mut self, why: Option<String>) {
         self.outside = why;
     }
 
@@ -149,7 +149,7 @@ impl Publisher {
             self.sampler.note_election();
         }
         self.event += 1;
-        if worth(&event.kind) == Worth::Routine && !self.sampler.take(self.on) {
+        if priority(&event.kind) == EventPriority::Routine && !self.sampler.take(self.on) {
             self.last_cause = None;
             return;
         }
@@ -167,7 +167,7 @@ impl Publisher {
         if self.on {
             self.observer.push_and_keep(report);
         } else {
-            self.observer.keep(report(0));
+            self.observer.record(report(0));
         }
     }
 

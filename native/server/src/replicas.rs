@@ -2,7 +2,7 @@
 //! replicas share the node's log and connections. Every function here blocks on disk I/O.
 
 use crate::disk::{GroupDisk, Writers};
-use crate::event_loop::Parts;
+use crate::event_loop::ReplicaParts;
 use crate::logging;
 use crate::options::NodeOptions;
 use raftwerk_channels::error::NodeError;
@@ -11,8 +11,8 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Condition, Config, Entry, NodeId};
-use raftwerk_disk::boot::Others;
-use raftwerk_disk::identity::{cluster_of, new_id, snapshots_folder};
+use raftwerk_disk::boot::OtherNodes;
+use raftwerk_disk::identity::{generate_id, group_cluster_id, snapshot_dir_name};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_peers::Peers;
 use raftwerk_wire::client::Status;
@@ -33,14 +33,14 @@ pub struct Replicas {
     pub main: Arc<Inbox>,
     pub writers: Writers,
     /// Sends a booted replica to the event loop.
-    pub booted: UnboundedSender<Parts>,
+    pub booted: UnboundedSender<ReplicaParts>,
     /// The name of each booted range. The range map drops the name when the range is merged.
     pub names: Mutex<BTreeMap<u32, String>>,
 }
 
 impl Replicas {
     /// Executes a step. A replica must be stopped before it is destroyed.
-    pub fn carry_out(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
+    pub fn execute_step(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
         let result = self.take_step(range, step);
         result.map_err(|err| NodeError::Data(format!("range {}: {err}", range.name)))
     }
@@ -53,7 +53,7 @@ impl Replicas {
             ReplicaStep::Create(id) => {
                 remove_snapshots(data, group)?;
                 let destroyed = false;
-                self.set_replica(group, Replica { id, destroyed }, range.first_entries(id))
+                self.set_replica(group, Replica { id, destroyed }, range.initial_entries(id))
             }
             ReplicaStep::Start(id) => {
                 names.insert(group, range.name.clone());
@@ -84,24 +84,26 @@ impl Replicas {
     }
 
     /// Boots the replica with this id, which is in the log.
-    fn start(&self, range: &KeyRange, id: u64) -> Result<Parts, NodeError> {
+    fn start(&self, range: &KeyRange, id: u64) -> Result<ReplicaParts, NodeError> {
         let span = logging::replica(self.options.id, &range.name, id);
         let _span_guard = span.clone().entered();
         let config = Config {
             id: NodeId(id),
-            cluster: cluster_of(self.options.cluster, range.group),
+            cluster: group_cluster_id(self.options.cluster, range.group),
             autopilot: None,
-            ..self.options.config(new_id()?)
+            ..self.options.config(generate_id()?)
         };
         let inbox = Arc::new(self.main.sibling());
         let metrics = Arc::new(Metrics::default());
         let disk = self.load(range, id)?;
-        Ok(Parts {
+        Ok(ReplicaParts {
             group: range.group,
             booted: disk.boot(config, &self.writers, &inbox, &self.peers, &self.settings)?,
             retention: self.options.api.bounds.retention(),
             inbox,
-            observer: Arc::new(Observer::new(id, self.boot, Arc::clone(&metrics)).without_past()),
+            observer: Arc::new(
+                Observer::new(id, self.boot, Arc::clone(&metrics)).without_history(),
+            ),
             metrics,
             status: Status {
                 node: self.options.id,
@@ -116,10 +118,10 @@ impl Replicas {
         let log = &self.writers.log;
         let state = log.call(move |wal| Ok(wal.group(group).clone()));
         let state = state.map_err(|err| NodeError::disk(&err.to_string()))?;
-        let others = Others {
+        let others = OtherNodes {
             me: NodeId(id),
-            noted: None,
-            addresses: range.replicas.len() > 1,
+            recorded_membership: None,
+            has_peer_addresses: range.replicas.len() > 1,
         };
         let repair = |method| log.call(move |wal| wal.repair(group, method));
         let disk = GroupDisk::load(&self.options, group, state, None, &others, repair)?;
@@ -132,7 +134,7 @@ impl Replicas {
 
 /// Removes the snapshots of a group whose replica is gone.
 pub fn remove_snapshots(data: &Path, group: u32) -> Result<(), NodeError> {
-    let dir = data.join(snapshots_folder(group));
+    let dir = data.join(snapshot_dir_name(group));
     if !dir.exists() {
         return Ok(());
     }

@@ -40,7 +40,7 @@ pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) 
 }
 
 /// What a leader reports about a member that lost entries after acknowledging them.
-pub const BROKEN: &str = "it has lost entries that it acknowledged, so it no longer counts toward \
+pub const LOST_ENTRIES_MESSAGE: &str = "it has lost entries that it acknowledged, so it no longer counts toward \
                           quorum. An old data directory may have been restored. Remove the node \
                           and start a new one with an ID that was never used";
 
@@ -51,7 +51,7 @@ fn member_list(raft: &Raft) -> Vec<MemberStatus> {
     let mut members = membership.map_or_else(Vec::new, |config| members::list(&config.members));
     for member in &mut members {
         let is_broken = broken.contains(&NodeId(member.id));
-        member.trouble = is_broken.then(|| BROKEN.to_string());
+        member.last_error = is_broken.then(|| LOST_ENTRIES_MESSAGE.to_string());
     }
     members
 }

@@ -59,7 +59,7 @@ impl Signals {
 ///
 /// # Errors
 /// A signal handler cannot be installed.
-pub fn survive_hangup() -> Result<(), SignalError> {
+pub fn ignore_hangup() -> Result<(), SignalError> {
     let mut hangups = listen(SignalKind::hangup())?;
     tokio::spawn(async move {
         while hangups.recv().await.is_some() {

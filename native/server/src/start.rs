@@ -8,32 +8,32 @@ pub use listeners::listen;
 pub(crate) use listeners::open_for_probes;
 
 use crate::disk::{Booted, Disk, Writers};
-use crate::event_loop::{Channels, EventLoop, Parts};
+use crate::event_loop::{Channels, EventLoop, ReplicaParts};
 use crate::helper;
 use crate::join;
 use crate::logging;
 use crate::options::{ListenUrl, NodeOptions, ValidOptions};
 use crate::replicas::{Replicas, remove_snapshots};
 use futures_util::FutureExt;
-use raftwerk_api::{Api, Shared};
+use raftwerk_api::{Api, NodeChannels};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
-use raftwerk_channels::figures::Activity;
-use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_disk::identity::new_id;
+use raftwerk_channels::stats::Activity;
+use raftwerk_disk::identity::generate_id;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_net::client::Client;
 use raftwerk_net::listener::Listener;
 use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases};
 use raftwerk_node::Retention;
-use raftwerk_node::admission::{REMOVED, asks_to_join};
+use raftwerk_node::admission::{REMOVED, join_request};
 use raftwerk_peers::Peers;
-use raftwerk_peers::records::PeerDisks;
+use raftwerk_peers::records::PeerRecords;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -47,16 +47,16 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tracing::{Instrument, Span, info, warn};
 
 /// A running node.
-pub struct Node {
-    listens: Vec<ListenUrl>,
+pub struct RunningNode {
+    listen_urls: Vec<ListenUrl>,
     inbox: Arc<Inbox>,
     end: End,
     event_loop: JoinHandle<()>,
     peers: Arc<Peers>,
-    machine: Arc<NodeHandle>,
+    handle: Arc<NodeHandle>,
     joining: Option<JoinHandle<()>>,
     /// Receives the reason if this node can never be a member.
-    refused: oneshot::Receiver<NodeError>,
+    join_error: oneshot::Receiver<NodeError>,
     server: JoinHandle<()>,
     /// Ends after the event loop, when the log has finished its work.
     helper: JoinHandle<()>,
@@ -64,7 +64,7 @@ pub struct Node {
     span: Span,
 }
 
-impl Node {
+impl RunningNode {
     /// Starts a node on a listening socket. Must be called inside a Tokio runtime.
     ///
     /// It validates the options, binds the listeners and recovers the log before it spawns the
@@ -75,7 +75,10 @@ impl Node {
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
-    pub fn start(mut options: NodeOptions, listener: TcpListener) -> Result<Node, NodeError> {
+    pub fn start(
+        mut options: NodeOptions,
+        listener: TcpListener,
+    ) -> Result<RunningNode, NodeError> {
         let span = logging::node(options.id);
         let _span_guard = span.clone().entered();
         let checked = options.check().map_err(NodeError::Options)?;
@@ -89,28 +92,28 @@ impl Node {
             .map(raftwerk_api::dns::Sockets::bind)
             .transpose()?;
         let disk = Disk::open(&options, &checked)?;
-        let boot = new_id()?;
-        let seed = new_id()?;
-        disk.say();
+        let boot = generate_id()?;
+        let seed = generate_id()?;
+        disk.log_summary();
         if let Some(tls) = &tls {
-            tls.follow();
+            tls.watch_files();
         }
         let ranges = replicas_in_log(&options, &disk)?;
-        let common = Common::new(&options, boot, Client::of_node(tls));
+        let common = Common::new(&options, boot, Client::for_node(tls));
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
         let removed = disk.removed;
         // A removed node accepts connections but opens none.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
-        let disks = PeerDisks::new(disk.dir)?;
+        let disks = PeerRecords::new(disk.dir)?;
         let mut admission = disks.admission().clone();
-        admission.begin(clock::now(), &disk.start);
+        admission.start(clock::now(), &disk.start);
         disks.publish(&admission);
         let peers = common.peers(&checked, hello, urls, disk.moved, disks);
         // The previous process may have crashed after syncing these entries, before acting on them.
         let entries = &disk.main.loaded.durable.entries;
-        common.settings.note_logged(entries);
-        let noted = peers.levels.note_entries(entries);
+        common.settings.on_entries_written(entries);
+        let noted = peers.levels.on_entries_written(entries);
         noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
         let mut config = checked.config.clone();
         config.seed = seed;
@@ -120,7 +123,7 @@ impl Node {
         let main = disk
             .main
             .boot(config, &writers, &common.inbox, &peers, &common.settings)?;
-        let joins = asks_to_join(&main.raft, removed).filter(|_| !options.join.is_empty());
+        let joins = join_request(&main.raft, removed).filter(|_| !options.join.is_empty());
         let (helper_sender, helper_receiver) = mpsc::unbounded_channel();
         let (send_booted, booted) = mpsc::unbounded_channel();
         let replicas = common.replicas(&options, boot, &peers, writers, send_booted);
@@ -137,7 +140,7 @@ impl Node {
         // Dial before the loop runs, because the loop's first writes to the data directory need the
         // runtime.
         peers.dial_all(options.seeds());
-        let machine = options.for_machine(&checked, admission);
+        let machine = options.node_options(&checked, admission);
         let (event_loop, end) = start_loop(EventLoop::new(machine, parts, ranges, channels));
         let (phase, phases) = watch::channel(ShutdownPhase::default());
         let shared = common.shared(&peers, leaderships, phases);
@@ -151,7 +154,7 @@ impl Node {
         let (join_error_sender, refused) = oneshot::channel();
         let join_peers = Arc::clone(&peers);
         let enter = |joining| async move {
-            if let Err(err) = join::enter(options, &join_peers, joining).await {
+            if let Err(err) = join::join_cluster(options, &join_peers, joining).await {
                 let _ = join_error_sender.send(err);
             }
         };
@@ -162,15 +165,15 @@ impl Node {
         if removed {
             warn!("{REMOVED}");
         }
-        Ok(Node {
-            listens,
+        Ok(RunningNode {
+            listen_urls: listens,
             inbox: common.inbox,
             end,
             event_loop,
             peers,
-            machine: common.node,
+            handle: common.node,
             joining,
-            refused,
+            join_error: refused,
             server,
             helper,
             phase,
@@ -181,7 +184,7 @@ impl Node {
     /// The address of `--listen`.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        self.listens[0].address
+        self.listen_urls[0].address
     }
 
     /// Waits until the node stops on its own.
@@ -190,10 +193,10 @@ impl Node {
     /// The failure that stopped it.
     pub async fn ended(&mut self) -> Result<(), NodeError> {
         let end = tokio::select! {
-            Ok(err) = &mut self.refused => return Err(err),
+            Ok(err) = &mut self.join_error => return Err(err),
             end = &mut self.end => end,
         };
-        end.unwrap_or_else(|_| Err(bug()))
+        end.unwrap_or_else(|_| Err(internal_error()))
     }
 }
 
@@ -232,16 +235,16 @@ impl Common {
         hello: PeerHello,
         urls: BTreeMap<u64, PeerUrl>,
         moved: BTreeMap<u64, PeerUrl>,
-        disks: PeerDisks,
+        disks: PeerRecords,
     ) -> Arc<Peers> {
-        Arc::new(Peers::new(raftwerk_peers::Parts {
+        Arc::new(Peers::new(raftwerk_peers::PeersConfig {
             settings: Arc::clone(&self.settings),
             hello,
             timing: checked.config.timing,
             urls,
             moved,
             flags: raftwerk_peers::flags(&checked.config),
-            disks,
+            records: disks,
             client: self.client.clone(),
             inbox: Arc::clone(&self.inbox),
             observer: Arc::clone(&self.observer),
@@ -250,9 +253,9 @@ impl Common {
     }
 
     /// The replica of `main`, ready to run.
-    fn parts(&self, main: Booted, peers: &Peers, status: Status) -> Parts {
-        peers.groups.take_chunks(main.snapshots.chunks());
-        Parts {
+    fn parts(&self, main: Booted, peers: &Peers, status: Status) -> ReplicaParts {
+        peers.groups.set_main_chunk_queue(main.snapshots.chunks());
+        ReplicaParts {
             group: MAIN,
             booted: main,
             retention: self.retention,
@@ -271,7 +274,7 @@ impl Common {
         boot: u64,
         peers: &Arc<Peers>,
         writers: Writers,
-        booted: mpsc::UnboundedSender<Parts>,
+        booted: mpsc::UnboundedSender<ReplicaParts>,
     ) -> Replicas {
         Replicas {
             options: options.clone(),
@@ -291,8 +294,8 @@ impl Common {
         peers: &Arc<Peers>,
         leader: watch::Receiver<Leadership>,
         phases: ShutdownPhases,
-    ) -> Shared {
-        Shared {
+    ) -> NodeChannels {
+        NodeChannels {
             inbox: Arc::clone(&self.inbox),
             peers: Arc::clone(peers),
             settings: Arc::clone(&self.settings),
@@ -326,7 +329,7 @@ async fn serve(
 ) {
     let serving = AssertUnwindSafe(Arc::clone(&api).serve(listeners, dns));
     if serving.catch_unwind().await.is_err() {
-        inbox.urgent(Urgent::Fail(bug()));
+        inbox.push_event(PriorityEvent::Fail(internal_error()));
     }
     api.finish().await;
 }
@@ -347,7 +350,7 @@ fn start_loop(mut event_loop: EventLoop) -> (JoinHandle<()>, End) {
 }
 
 /// The error after the event loop has panicked.
-pub(super) fn bug() -> NodeError {
+pub(super) fn internal_error() -> NodeError {
     let message = "the node has stopped because of a bug. Keep its data directory, and report the message above";
     NodeError::Fenced(message.to_string())
 }
@@ -358,7 +361,7 @@ fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {
         node: options.id,
         version: options.version.to_string(),
         disk: disk.main.condition.clone(),
-        founders: disk.identity.founders.clone(),
+        initial_members: disk.identity.initial_members.clone(),
         removed: disk.removed,
         ..Status::default()
     }

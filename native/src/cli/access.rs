@@ -1,9 +1,9 @@
 //! `access`: manages users and roles. Also builds the credentials for all commands.
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, read};
-use super::output::{Failure, Output, complain, warn};
-use super::words::shown;
+use super::encoding::escape_bytes;
+use super::endpoints::{Endpoints, parse_json};
+use super::output::{Failure, Output, print_stderr, warn};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use hyper::body::Bytes;
@@ -91,11 +91,11 @@ pub async fn access(
         change["password"] = read_password()?.into();
     }
     let result = endpoints
-        .ask(Method::POST, PATH, change.to_string().into())
+        .request(Method::POST, PATH, change.to_string().into())
         .await;
     result.map_err(|mut failure| {
         // Name the user and the role, in case the arguments were swapped.
-        if failure.answer == Some(ErrorKind::NotPossible) {
+        if failure.server_error == Some(ErrorKind::NotPossible) {
             let describe = |kind| Some(format!("{kind} {}", change.get(kind)?));
             let names: Vec<String> = ["user", "role"].into_iter().filter_map(describe).collect();
             if !names.is_empty() {
@@ -109,7 +109,7 @@ pub async fn access(
 
 fn read_password() -> Result<String, Failure> {
     if std::io::stdin().is_terminal() {
-        complain("Enter the password (input is visible; pipe it in to avoid this).");
+        print_stderr("Enter the password (input is visible; pipe it in to avoid this).");
     }
     let password = password_from(std::io::stdin().lock())?;
     if password.trim() != password {
@@ -137,16 +137,17 @@ fn password_from(input: impl BufRead) -> Result<String, Failure> {
 
 /// Whether the cluster has authentication enabled.
 pub async fn is_enabled(endpoints: &Endpoints) -> Result<bool, Failure> {
-    match endpoints.ask(Method::GET, PATH, Bytes::new()).await {
-        Ok((_, response)) => Ok(read::<AccessList>(&response)?.enabled),
-        Err(failure) if failure.answer == Some(ErrorKind::Denied) => Ok(true),
+    match endpoints.request(Method::GET, PATH, Bytes::new()).await {
+        Ok((_, response)) => Ok(parse_json::<AccessList>(&response)?.enabled),
+        Err(failure) if failure.server_error == Some(ErrorKind::Denied) => Ok(true),
         Err(failure) => Err(failure),
     }
 }
 
 async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
-    let list: AccessList = read(&endpoints.ask(Method::GET, PATH, Bytes::new()).await?.1)?;
-    let text = |name: &str| shown(name.as_bytes());
+    let list: AccessList =
+        parse_json(&endpoints.request(Method::GET, PATH, Bytes::new()).await?.1)?;
+    let text = |name: &str| escape_bytes(name.as_bytes());
     let state = if list.enabled { "enabled" } else { "disabled" };
     let mut lines = vec![format!("users are {state}")];
     for (name, roles) in &list.users {

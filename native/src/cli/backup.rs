@@ -5,16 +5,16 @@ mod file;
 pub use file::{BackupFile, Kind};
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, encode};
+use super::encoding::bytes;
+use super::endpoints::{Endpoints, percent_encode};
 use super::output::{Failure, Output};
 use super::progress::Progress;
-use super::words::bytes;
 use clap::Args;
 use hyper::http::{HeaderValue, header};
-use raftwerk_disk::backup::{Head, MEDIA_TYPE, Partial, SaveError};
+use raftwerk_disk::backup::{BackupHeader, MEDIA_TYPE, PartialBackup, SaveError};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::client::HEADER_OMITTED;
-use raftwerk_wire::figures::counted;
+use raftwerk_wire::metrics::pluralize;
 use serde_json::json;
 use std::ffi::OsString;
 use std::io::Write;
@@ -53,11 +53,11 @@ pub struct BackupFlags {
 
 /// `backup FILE`.
 pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
-    let endpoints = accepting_all(endpoints);
+    let endpoints = accepting_newest_format(endpoints);
     let mut path = format!(
         "/v1/backup?read={}&prefix={}",
         flags.read,
-        encode(&bytes(&flags.prefix, flags.base64)?)
+        percent_encode(&bytes(&flags.prefix, flags.base64)?)
     );
     // Send this only when set, because older nodes reject the parameter.
     if flags.uncommitted {
@@ -81,11 +81,11 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
     }
     let (head, bytes, response) = save(&endpoints, &path, &flags.file, flags.force).await?;
     let file_name = flags.file.display();
-    let keys = head.all_keys();
+    let keys = head.total_keys();
     let revision = head.revision;
     let scope = match head.ranges.len() {
         0 => format!("of revision {revision}"),
-        ranges => format!("in main and {}", counted(ranges, "range")),
+        ranges => format!("in main and {}", pluralize(ranges, "range")),
     };
     let omitted = omitted(&response, flags);
     let log = match (head.last_term, head.last_index) {
@@ -100,7 +100,7 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
             "last_term": head.last_term, "last_index": head.last_index, "ranges": head.ranges }),
         format!(
             "{file_name}: {} {scope}, {bytes} bytes{log}",
-            counted(keys, "key")
+            pluralize(keys, "key")
         ),
     );
     Ok(Output {
@@ -110,7 +110,7 @@ pub async fn backup(endpoints: &Endpoints, flags: &BackupFlags) -> Result<Output
 }
 
 /// Returns endpoints that request the newest backup format.
-pub fn accepting_all(endpoints: &Endpoints) -> Endpoints {
+pub fn accepting_newest_format(endpoints: &Endpoints) -> Endpoints {
     let mut endpoints = endpoints.clone();
     let format = HeaderValue::from_static(MEDIA_TYPE);
     endpoints.credentials.insert(header::ACCEPT, format);
@@ -123,7 +123,7 @@ pub async fn save(
     path: &str,
     file: &Path,
     force: bool,
-) -> Result<(Head, u64, ResponseStream), Failure> {
+) -> Result<(BackupHeader, u64, ResponseStream), Failure> {
     let partial = begin(file, force)?;
     let mut response = endpoints.open(path).await?;
     let bytes = download(&mut response, &mut &partial.file).await?;
@@ -131,7 +131,7 @@ pub async fn save(
         unknown: matches!(err, SaveError::NotSynced(_)),
         ..Failure::new("backup", err.to_string())
     });
-    Ok((saved?.head, bytes, response))
+    Ok((saved?.header, bytes, response))
 }
 
 /// The number of log entries on the node that the backup omits, or `None` if an older node does not
@@ -180,7 +180,7 @@ async fn download(response: &mut ResponseStream, writer: &mut impl Write) -> Res
         let written = writer.write_all(&chunk);
         written.map_err(|message| failed(format!("cannot write the backup: {message}")))?;
         written_bytes += chunk.len() as u64;
-        progress.at(written_bytes);
+        progress.update(written_bytes);
     }
     let flushed = writer.flush();
     flushed.map_err(|message| failed(format!("cannot write the backup: {message}")))?;
@@ -188,7 +188,7 @@ async fn download(response: &mut ResponseStream, writer: &mut impl Write) -> Res
 }
 
 /// Creates the temporary file for a backup, unless `target` must not be overwritten.
-pub fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
+pub fn begin(target: &Path, force: bool) -> Result<PartialBackup, Failure> {
     let file_name = target.display();
     if target.exists() && !target.is_file() {
         let message = format!(
@@ -202,5 +202,5 @@ pub fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
             format!("{file_name} exists; choose another name, or replace it with --force");
         return Err(Failure::new("exists", message));
     }
-    Partial::begin(target).map_err(|err| Failure::new("file", err.to_string()))
+    PartialBackup::create(target).map_err(|err| Failure::new("file", err.to_string()))
 }

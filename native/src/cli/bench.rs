@@ -1,14 +1,14 @@
 //! `raftwerk bench`: a load generator that measures a Raftwerk or etcd cluster.
 
 mod connection;
-mod tally;
+mod stats;
 
 use super::ClientFlags;
 use super::endpoints::Endpoints;
 use super::output::{Failure, Output, warn};
 use bytes::Bytes;
 use clap::{Args, ValueEnum, value_parser};
-use connection::{Connection, Work};
+use connection::{BenchRequest, Connection};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -17,9 +17,9 @@ use raftwerk_kv::MAX_VALUE_BYTES;
 use raftwerk_server::options::units;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::peer_url::PeerUrl;
+use stats::Stats;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
-use tally::Tally;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 pub const HELP: &str = "\
@@ -96,7 +96,7 @@ struct Load<'a> {
     started_at: Instant,
     /// The number of requests started so far.
     count: Cell<u64>,
-    tally: RefCell<Tally>,
+    tally: RefCell<Stats>,
 }
 
 /// Runs the benchmark and reports throughput and latency.
@@ -130,7 +130,7 @@ pub async fn bench(endpoints: &Endpoints, flags: &BenchFlags) -> Result<Output, 
             .collect(),
         request_timeout: flags
             .give_up_ms
-            .map_or(endpoints.patience(), Duration::from_millis),
+            .map_or(endpoints.timeout(), Duration::from_millis),
         started_at: Instant::now(),
         count: Cell::new(0),
         tally: RefCell::default(),
@@ -146,7 +146,7 @@ pub async fn bench(endpoints: &Endpoints, flags: &BenchFlags) -> Result<Output, 
 async fn unoptimized_builds(endpoints: &Endpoints) -> Vec<String> {
     let nodes = endpoints.urls().iter().map(async |url| {
         let response = endpoints
-            .ask_one(&format!("{url}/v1/cluster"), VERSION_TIMEOUT)
+            .get_once(&format!("{url}/v1/cluster"), VERSION_TIMEOUT)
             .await;
         let status: Status = serde_json::from_slice(&response.ok()?.body).ok()?;
         Some((format!("node {}", status.node), status.version))
@@ -168,12 +168,12 @@ impl Load<'_> {
                 Ok(Ok(())) => self
                     .tally
                     .borrow_mut()
-                    .answered(due - self.started_at, self.started_at.elapsed()),
+                    .record_success(due - self.started_at, self.started_at.elapsed()),
                 Ok(Err(err)) => {
-                    self.tally.borrow_mut().failed(err);
+                    self.tally.borrow_mut().record_error(err);
                     sleep(ERROR_BACKOFF).await;
                 }
-                Err(_) => self.tally.borrow_mut().failed("timed out"),
+                Err(_) => self.tally.borrow_mut().record_error("timed out"),
             }
         }
     }
@@ -203,16 +203,16 @@ impl Load<'_> {
         Some((number, Instant::now()))
     }
 
-    fn work(&self, number: u64) -> Work {
+    fn work(&self, number: u64) -> BenchRequest {
         // Scatter the keys with a multiplicative hash: ascending keys are a tree's best case.
         let scattered = ((number % u64::from(self.flags.keys)) as u32).wrapping_mul(2_654_435_761);
         let key = format!("bench/{scattered:010}");
         if self.flags.empty {
-            Work::Nothing
+            BenchRequest::Nothing
         } else if Rng::new(number).below(100) < self.flags.reads {
-            Work::Get(key)
+            BenchRequest::Get(key)
         } else {
-            Work::Put(key, self.value.clone())
+            BenchRequest::Put(key, self.value.clone())
         }
     }
 }

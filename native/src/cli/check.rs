@@ -174,7 +174,7 @@ pub fn run(flags: CheckFlags) -> ExitCode {
             .and_then(|runtime| runtime.block_on(supervise(flags))),
     };
     ExitCode::from(result.unwrap_or_else(|err| {
-        output::complain(&format!("raftwerk check: {err}"));
+        output::print_stderr(&format!("raftwerk check: {err}"));
         ERROR
     }))
 }

@@ -10,7 +10,7 @@ mod file;
 
 use super::node::NodeCommand;
 use super::output::{Failure, Output, warn};
-use super::{Verb, variables};
+use super::{CliCommand, variables};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
 use etcd::EtcdSettings;
@@ -137,7 +137,7 @@ impl Settings {
                 source,
             };
             if let Some(value) = std::env::var_os(&variable).filter(|value| !value.is_empty()) {
-                let offered = setting.offer(value, Source::Environment);
+                let offered = setting.set_if_unset(value, Source::Environment);
                 offered.map_err(|err| format!("{variable}: {err}"))?;
             }
             settings.all.push(setting);
@@ -161,12 +161,12 @@ impl Settings {
     }
 
     /// The arguments to append to the command line for values from other sources.
-    pub fn words(&self) -> impl Iterator<Item = OsString> {
+    pub fn extra_args(&self) -> impl Iterator<Item = OsString> {
         let added = self
             .all
             .iter()
             .filter(|entry| !matches!(entry.source, Source::Flag | Source::Default));
-        added.filter_map(Setting::word)
+        added.filter_map(Setting::to_arg)
     }
 
     /// Validates the settings as `node` would and returns its warnings. Missing flags are allowed.
@@ -180,8 +180,8 @@ impl Settings {
         let start = start
             .chain(lacks_data.then_some("--data=."))
             .map(OsString::from);
-        match super::parse(start.chain(given.filter_map(Setting::word))) {
-            Ok(Verb::Node(flags)) => flags.check(!lacks_data),
+        match super::parse(start.chain(given.filter_map(Setting::to_arg))) {
+            Ok(CliCommand::Node(flags)) => flags.check(!lacks_data),
             Ok(_) => Ok(Vec::new()),
             Err(err) => Err(err.to_string()),
         }
@@ -226,7 +226,7 @@ impl Settings {
 impl Setting {
     /// Sets the value unless a higher-precedence source already has. It is validated here so that
     /// the error can name its source.
-    fn offer(&mut self, value: OsString, source: Source) -> Result<(), String> {
+    fn set_if_unset(&mut self, value: OsString, source: Source) -> Result<(), String> {
         if self.source != Source::Default {
             return Ok(());
         }
@@ -267,7 +267,7 @@ impl Setting {
     }
 
     /// Formats the setting as a command-line argument.
-    fn word(&self) -> Option<OsString> {
+    fn to_arg(&self) -> Option<OsString> {
         let value = self.value.as_deref()?;
         let flag = OsString::from(format!("--{}", name(&self.flag)));
         if self.is_switch() || self.toggles_optional_flag(value) {

@@ -1,10 +1,10 @@
 //! `elect`: leader election among clients, unrelated to the cluster's Raft leader. The leader is
 //! the holder of a lock, and the value of its key identifies it.
 
+use super::encoding::{decode_json_bytes, escape_bytes};
 use super::endpoints::Endpoints;
 use super::lock::{self, HoldFlags, Queue};
-use super::output::{Failure, Kind, Output, emit};
-use super::words::{from_json, shown};
+use super::output::{CommandKind, Failure, Output, emit};
 use clap::{ArgGroup, Args};
 use raftwerk_wire::client::Item;
 use raftwerk_wire::problem::ErrorKind;
@@ -46,9 +46,11 @@ fn campaign() -> ArgGroup {
 pub fn run(flags: &ElectFlags) -> ExitCode {
     match &flags.value {
         Some(value) => lock::run(&flags.name, value.as_bytes(), &flags.hold),
-        None => super::follow(&flags.hold.client_flags, Kind::Change, async |endpoints| {
-            print_leader(endpoints, flags).await
-        }),
+        None => super::run_streaming(
+            &flags.hold.client_flags,
+            CommandKind::Write,
+            async |endpoints| print_leader(endpoints, flags).await,
+        ),
     }
 }
 
@@ -60,7 +62,7 @@ async fn print_leader(endpoints: &Endpoints, flags: &ElectFlags) -> Result<u8, F
         return Ok(0);
     }
     let Some(leader) = queue.contenders().await?.into_iter().next() else {
-        let name = shown(flags.name.as_bytes());
+        let name = escape_bytes(flags.name.as_bytes());
         let detail = format!("the election {name} has no leader");
         return Err(Failure::new(ErrorKind::NotFound.name(), detail));
     };
@@ -69,9 +71,9 @@ async fn print_leader(endpoints: &Endpoints, flags: &ElectFlags) -> Result<u8, F
 }
 
 fn line(leader: Option<&Item>) -> Result<Output, Failure> {
-    let value = leader.map(|item| from_json(&item.value, item.value_base64.as_deref()));
+    let value = leader.map(|item| decode_json_bytes(&item.value, item.value_base64.as_deref()));
     Ok(Output::line(
         json!(leader),
-        shown(&value.transpose()?.unwrap_or_default()),
+        escape_bytes(&value.transpose()?.unwrap_or_default()),
     ))
 }

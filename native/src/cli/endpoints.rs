@@ -5,19 +5,19 @@
 //!
 //! A write is sent to a second node only if the first definitely did not execute it. A request that
 //! had no effect is retried until the timeout, and a permanent error fails immediately.
-//! [`Endpoints::repeating`] also retries a write whose outcome is unknown; if it then fails, the
+//! [`Endpoints::idempotent`] also retries a write whose outcome is unknown; if it then fails, the
 //! outcome stays unknown.
 
 mod failures;
 mod probe;
 
-use super::output::{Failure, complain};
+use super::output::{Failure, print_stderr};
 use failures::Failures;
 use futures_util::future::BoxFuture;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode};
-use raftwerk_api::limits::LEADERLESS;
-use raftwerk_net::client::stream::{ResponseStream, begin};
+use raftwerk_api::limits::LEADERLESS_TIMEOUT;
+use raftwerk_net::client::stream::{ResponseStream, open_stream};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_server::options::urls::complete;
@@ -32,13 +32,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// The delay before retrying a request that had no effect.
-pub const PAUSE: Duration = Duration::from_millis(100);
+pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// After this long, the command prints why it is still waiting.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
 
 /// The last attempt starts this long before the timeout, because a node without a leader waits for
 /// one before it rejects the request.
-const LAST_ATTEMPT_MARGIN: Duration = LEADERLESS.saturating_add(Duration::from_millis(500));
+const LAST_ATTEMPT_MARGIN: Duration = LEADERLESS_TIMEOUT.saturating_add(Duration::from_millis(500));
 
 /// Errors that a retry would only repeat, although the request had no effect.
 const PERMANENT_ERRORS: [ErrorKind; 2] = [ErrorKind::TimeLimit, ErrorKind::Suspect];
@@ -50,7 +50,7 @@ const NODE_ERRORS: [ErrorKind; 3] = [ErrorKind::Removed, ErrorKind::EmptyDisk, E
 pub struct Endpoints {
     urls: Vec<String>,
     /// The endpoint to try first, without probing.
-    first: Option<String>,
+    preferring: Option<String>,
     /// Applies to requests other than `GET`.
     effect: Effect,
     client: Client,
@@ -104,7 +104,7 @@ impl Endpoints {
             urls,
             credentials: HeaderMap::new(),
             cluster: Arc::default(),
-            first: None,
+            preferring: None,
             effect: Effect::Write,
             client: Client::default(),
             limits,
@@ -115,11 +115,11 @@ impl Endpoints {
     ///
     /// # Errors
     /// A required certificate file is missing or invalid.
-    pub fn secured(self, tls: &ClientTlsOptions) -> Result<Endpoints, Failure> {
+    pub fn with_tls(self, tls: &ClientTlsOptions) -> Result<Endpoints, Failure> {
         let https = self.urls.iter().find(|url| url.starts_with("https://"));
         let client = match (https, &tls.cacert) {
             (Some(url), None) => Err(format!("{url} needs --cacert to verify the server")),
-            _ => Client::of_command(tls).map_err(|err| err.to_string()),
+            _ => Client::for_cli(tls).map_err(|err| err.to_string()),
         };
         let client = client.map_err(|why| Failure::new("bad_endpoint", why))?;
         Ok(Endpoints { client, ..self })
@@ -129,7 +129,7 @@ impl Endpoints {
     pub fn only(&self, url: &str, total: Duration) -> Endpoints {
         Endpoints {
             urls: vec![url.to_string()],
-            first: None,
+            preferring: None,
             effect: Effect::Write,
             limits: Limits {
                 total,
@@ -157,20 +157,20 @@ impl Endpoints {
     }
 
     /// The command timeout.
-    pub fn patience(&self) -> Duration {
+    pub fn timeout(&self) -> Duration {
         self.limits.total
     }
 
     /// Tries `url` first without probing, which speeds up a series of small requests.
-    pub fn first(&self, url: &str) -> Endpoints {
+    pub fn preferring(&self, url: &str) -> Endpoints {
         Endpoints {
-            first: Some(url.to_string()),
+            preferring: Some(url.to_string()),
             ..self.clone()
         }
     }
 
     /// Marks writes as idempotent, so that they are retried after an unknown outcome.
-    pub fn repeating(&self) -> Endpoints {
+    pub fn idempotent(&self) -> Endpoints {
         Endpoints {
             effect: Effect::IdempotentWrite,
             ..self.clone()
@@ -204,7 +204,7 @@ impl Endpoints {
     ///
     /// # Errors
     /// See [`ClientError`].
-    pub async fn ask_one(&self, url: &str, total: Duration) -> Result<Response, ClientError> {
+    pub async fn get_once(&self, url: &str, total: Duration) -> Result<Response, ClientError> {
         self.send(Method::GET, url, Bytes::new(), total).await
     }
 
@@ -213,7 +213,7 @@ impl Endpoints {
     ///
     /// # Errors
     /// The request was rejected, its outcome is unknown, or the timeout expired.
-    pub fn ask<'a: 'b, 'b>(
+    pub fn request<'a: 'b, 'b>(
         &'a self,
         method: Method,
         path: &'b str,
@@ -228,7 +228,7 @@ impl Endpoints {
             let mut failures = Failures::new(self, path);
             let mut reported = false;
             loop {
-                let url = match (&self.urls[..], &self.first) {
+                let url = match (&self.urls[..], &self.preferring) {
                     ([only], _) => only,
                     (_, Some(first)) if failures.last_url.is_none() => first,
                     _ => match probe::choose(self, failures.last_url, last_start).await {
@@ -246,20 +246,20 @@ impl Endpoints {
                     Attempt::Failed(failure) => return Err(failures.conclude(failure)),
                     Attempt::Retry(failure) => failure,
                 };
-                let is_last = Instant::now() + PAUSE >= last_start;
+                let is_last = Instant::now() + RETRY_DELAY >= last_start;
                 if !reported
                     && !is_last
                     && start.elapsed() > REPORT_DELAY
                     && std::io::stderr().is_terminal()
                 {
-                    complain(&format!("still trying: {}", failure.detail));
+                    print_stderr(&format!("still trying: {}", failure.detail));
                     reported = true;
                 }
                 failures.add(url, failure);
                 if is_last {
                     return Err(failures.timed_out(None));
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         })
     }
@@ -280,7 +280,7 @@ impl Endpoints {
                         Err(reasons) => return Err(failures.timed_out(Some(reasons))),
                     },
                 };
-                let failure = match begin(
+                let failure = match open_stream(
                     &self.client,
                     &format!("{url}{path}"),
                     self.headers(),
@@ -293,22 +293,22 @@ impl Endpoints {
                         return Ok(response);
                     }
                     Ok(Err(response))
-                        if nothing_done(response.status)
+                        if had_no_effect(response.status)
                             || response.status == StatusCode::GATEWAY_TIMEOUT =>
                     {
-                        refusal(&response)
+                        failure_from_response(&response)
                     }
-                    Ok(Err(response)) => return Err(refusal(&response)),
+                    Ok(Err(response)) => return Err(failure_from_response(&response)),
                     Err(ClientError::Invalid(err)) if self.urls.len() == 1 => {
                         return Err(Failure::new("bad_endpoint", err));
                     }
                     Err(err) => Failure::new("unreachable", err.to_string()),
                 };
                 failures.add(url, failure);
-                if Instant::now() + PAUSE >= deadline {
+                if Instant::now() + RETRY_DELAY >= deadline {
                     return Err(failures.timed_out(None));
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         })
     }
@@ -339,7 +339,7 @@ impl Endpoints {
                 return Attempt::Success(response);
             }
             Ok(response) => (
-                refusal(&response),
+                failure_from_response(&response),
                 may_have_executed(&response),
                 self.is_transient(&response),
             ),
@@ -364,7 +364,7 @@ impl Endpoints {
             Some(kind) if PERMANENT_ERRORS.contains(&kind) => false,
             Some(kind) if NODE_ERRORS.contains(&kind) => self.urls.len() > 1,
             Some(ErrorKind::ChangePending) => true,
-            _ => nothing_done(response.status) || response.status == StatusCode::GATEWAY_TIMEOUT,
+            _ => had_no_effect(response.status) || response.status == StatusCode::GATEWAY_TIMEOUT,
         }
     }
 
@@ -400,7 +400,7 @@ impl Endpoints {
 }
 
 /// Whether the status proves that a node did not execute the request.
-fn nothing_done(status: StatusCode) -> bool {
+fn had_no_effect(status: StatusCode) -> bool {
     matches!(
         status,
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::MISDIRECTED_REQUEST
@@ -411,7 +411,7 @@ fn nothing_done(status: StatusCode) -> bool {
 fn may_have_executed(response: &Response) -> bool {
     // Only a node can rule it out. A proxy may have forwarded the write before it gave up.
     let is_ruled_out = problem(response).is_some_and(|problem| {
-        nothing_done(response.status) || problem.error_kind() == ErrorKind::Timeout
+        had_no_effect(response.status) || problem.error_kind() == ErrorKind::Timeout
     });
     response.status.is_server_error() && !is_ruled_out
 }
@@ -423,7 +423,7 @@ fn problem(response: &Response) -> Option<Problem> {
 }
 
 /// Converts an error response to a failure.
-fn refusal(answer: &Response) -> Failure {
+fn failure_from_response(answer: &Response) -> Failure {
     let status = answer.status;
     let problem = problem(answer).unwrap_or_else(|| {
         let message = format!("the server returned {status}; is this endpoint a Raftwerk node?");
@@ -432,7 +432,7 @@ fn refusal(answer: &Response) -> Failure {
     let kind = problem.error_kind();
     Failure {
         unknown: false,
-        answer: Some(kind),
+        server_error: Some(kind),
         kind: problem.kind,
         detail: problem.detail,
     }
@@ -441,24 +441,24 @@ fn refusal(answer: &Response) -> Failure {
 /// Parses the JSON body of a successful response.
 ///
 /// # Errors
-/// See [`not_understood`].
-pub fn read<T: DeserializeOwned>(response: &Response) -> Result<T, Failure> {
-    serde_json::from_slice(&response.body).map_err(not_understood)
+/// See [`invalid_response`].
+pub fn parse_json<T: DeserializeOwned>(response: &Response) -> Result<T, Failure> {
+    serde_json::from_slice(&response.body).map_err(invalid_response)
 }
 
 /// The error for a successful response with an invalid body. A write may have been applied.
-pub fn not_understood(message: impl Display) -> Failure {
+pub fn invalid_response(message: impl Display) -> Failure {
     let detail =
         format!("cannot decode the response: {message}; is this endpoint a Raftwerk node?");
     Failure {
         unknown: true,
-        answer: Some(ErrorKind::Unrecognized(StatusCode::OK.as_u16())),
+        server_error: Some(ErrorKind::Unrecognized(StatusCode::OK.as_u16())),
         ..Failure::new("bad_answer", detail)
     }
 }
 
 /// Percent-encodes a key or prefix for a URL.
-pub fn encode(bytes: &[u8]) -> String {
+pub fn percent_encode(bytes: &[u8]) -> String {
     let mut encoded = String::with_capacity(bytes.len());
     for byte in bytes {
         if byte.is_ascii_alphanumeric() || b"-_~".contains(byte) {

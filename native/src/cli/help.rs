@@ -35,7 +35,7 @@ const NODE_FLAGS: [Group; 5] = [
 ];
 
 /// Adds the headings. clap has none for subcommands, so their list is part of the template.
-pub fn organized(program: Command) -> Command {
+pub fn with_headings(program: Command) -> Command {
     let sections = COMMANDS.map(|(heading, _)| {
         let members = program.get_subcommands().filter(|command| {
             heading_of(&COMMANDS, command.get_name()).unwrap_or(OTHER) == heading

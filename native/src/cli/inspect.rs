@@ -3,8 +3,8 @@
 use super::backup::{BackupFile, Kind};
 use super::output::{Failure, Output};
 use clap::Args;
-use raftwerk_disk::inspect::{self, Inspected, MembersRecord, Replica, Shared, Snapshot};
-use raftwerk_wire::figures::counted;
+use raftwerk_disk::inspect::{self, Inspection, MembersRecord, Replica, SharedWal, Snapshot};
+use raftwerk_wire::metrics::pluralize;
 use raftwerk_wire::ranges::MAIN;
 use serde_json::json;
 use std::fmt::Write;
@@ -63,7 +63,7 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
 
 /// Describes a verified backup.
 fn backup(file: &BackupFile) -> Output {
-    let head = &file.preamble.head;
+    let head = &file.preamble.header;
     let leases = file.preamble.leases.len();
     let access = file.users.clone().unwrap_or_default();
     let users = access.users.len();
@@ -82,7 +82,7 @@ fn backup(file: &BackupFile) -> Output {
         ));
     }
     let contents = |keys: u64, leases: usize| {
-        format!("{}, {}", counted(keys, "key"), counted(leases, "lease"))
+        format!("{}, {}", pluralize(keys, "key"), pluralize(leases, "lease"))
     };
     let group = if head.ranges.is_empty() {
         ""
@@ -109,7 +109,7 @@ fn backup(file: &BackupFile) -> Output {
         ));
     }
     if !head.ranges.is_empty() {
-        lines.push(format!("total: {}", counted(head.all_keys(), "key")));
+        lines.push(format!("total: {}", pluralize(head.total_keys(), "key")));
     }
     if !head.prefix.is_empty() {
         lines.push(format!("only keys with the prefix {:?}", head.prefix));
@@ -117,8 +117,8 @@ fn backup(file: &BackupFile) -> Output {
     let enabled = if access.enabled { "" } else { "not " };
     lines.push(format!(
         "{}, {}; users are {enabled}enabled",
-        counted(users, "user"),
-        counted(roles, "role")
+        pluralize(users, "user"),
+        pluralize(roles, "role")
     ));
     let created = date(head.created);
     lines.extend(created.iter().map(|date| format!("created {date}")));
@@ -129,7 +129,7 @@ fn backup(file: &BackupFile) -> Output {
             "version": head.version, "revision": head.revision, "prefix": head.prefix,
             "keys": head.keys, "leases": leases, "users": users, "roles": roles,
             "users_enabled": access.enabled, "omitted_entries": head.omitted_entries,
-            "range": head.range, "ranges": head.ranges, "total_keys": head.all_keys(),
+            "range": head.range, "ranges": head.ranges, "total_keys": head.total_keys(),
             "created": created }),
         lines.join("\n"),
     )
@@ -160,7 +160,7 @@ fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
 }
 
 /// Formats a data directory's report as text.
-fn format_report(found: &Inspected) -> String {
+fn format_report(found: &Inspection) -> String {
     let mut lines: Vec<String> = Vec::new();
     if found.in_use {
         let message = "a node is using this directory: data that it is writing may look incomplete";
@@ -169,7 +169,7 @@ fn format_report(found: &Inspected) -> String {
     lines.push(match &found.identity {
         Some(item) => format!(
             "node {} of cluster {}, disk {}, first members {:?}",
-            item.node, item.cluster, item.disk, item.founders
+            item.node, item.cluster, item.disk, item.initial_members
         ),
         None => "the identity of the node cannot be read".to_string(),
     });
@@ -218,7 +218,7 @@ fn format_report(found: &Inspected) -> String {
     lines.join("\n") + "\n"
 }
 
-fn log(found: &Inspected) -> String {
+fn log(found: &Inspection) -> String {
     let log = &found.log;
     let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
     let mut line = if log.first > log.last {
@@ -229,19 +229,19 @@ fn log(found: &Inspected) -> String {
             log.first, log.last, log.last_term
         )
     };
-    let files = counted(log.files.len(), "file");
+    let files = pluralize(log.files.len(), "file");
     let _ = write!(
         line,
         "; {}, {files}, {bytes} bytes",
-        counted(log.records, "record")
+        pluralize(log.records, "record")
     );
     line
 }
 
-fn shared(log: &Shared) -> Vec<String> {
+fn shared(log: &SharedWal) -> Vec<String> {
     let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
     let main = if log.holds_main { "with" } else { "without" };
-    let files = counted(log.files.len(), "file");
+    let files = pluralize(log.files.len(), "file");
     let mut lines = vec![format!("shared log, {main} main: {files}, {bytes} bytes")];
     lines.extend(log.replicas.iter().flat_map(replica));
     lines
@@ -277,7 +277,7 @@ fn snapshot(item: &Snapshot) -> String {
         item.last,
         item.term,
         item.bytes,
-        counted(item.keys, "key"),
+        pluralize(item.keys, "key"),
         item.revision
     )
 }

@@ -1,14 +1,14 @@
 //! `put`, `get` and `del` of one key. Keys and values are bytes, on the command line as well.
 
+mod delete_prefix;
 mod list;
-mod sweep;
 
+pub use delete_prefix::delete_prefix;
 pub use list::{ListFlags, list};
-pub use sweep::sweep;
 
-use super::endpoints::{Endpoints, encode, not_understood, read};
+use super::encoding::{base64_if_binary, bytes, decode_json_bytes, escape_bytes, shell_quote};
+use super::endpoints::{Endpoints, invalid_response, parse_json, percent_encode};
 use super::output::{Failure, Output};
-use super::words::{bytes, from_json, quoted, shown, unless_text};
 use super::{ClientFlags, read_mode};
 use clap::Args;
 use hyper::body::Bytes;
@@ -120,7 +120,7 @@ impl Condition {
         let Some(value) = &self.if_value else {
             return Ok(String::new());
         };
-        let value = encode(&bytes(value, base64)?);
+        let value = percent_encode(&bytes(value, base64)?);
         if value.len() > MAX_IF_VALUE {
             let message = "--if-value is too long for a request; use --if-revision instead";
             return Err(Failure::new("too_large", message));
@@ -152,9 +152,9 @@ pub async fn put(endpoints: &Endpoints, flags: &PutFlags) -> Result<Output, Fail
     }
     let path = path(&key)? + &query;
     let (_, response) = endpoints
-        .ask(Method::PUT, &path, Bytes::from(value))
+        .request(Method::PUT, &path, Bytes::from(value))
         .await?;
-    write_output("written", &read(&response)?, flags.prev)
+    write_output("written", &parse_json(&response)?, flags.prev)
 }
 
 /// `del KEY`.
@@ -165,7 +165,7 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
             let message = "an empty KEY matches every key; add --all to delete all keys";
             return Err(Failure::new("usage", message));
         }
-        return sweep(endpoints, &key, flags.dry_run).await;
+        return delete_prefix(endpoints, &key, flags.dry_run).await;
     }
     let query = if flags.prev {
         "?prev=true".to_string()
@@ -173,8 +173,10 @@ pub async fn del(endpoints: &Endpoints, flags: &DelFlags) -> Result<Output, Fail
         flags.condition.query(flags.base64)?
     };
     let path = path(&key)? + &query;
-    let (_, response) = endpoints.ask(Method::DELETE, &path, Bytes::new()).await?;
-    let response: WriteResult = read(&response)?;
+    let (_, response) = endpoints
+        .request(Method::DELETE, &path, Bytes::new())
+        .await?;
+    let response: WriteResult = parse_json(&response)?;
     let action = match response.deleted {
         Some(false) => "the key did not exist",
         _ => "deleted",
@@ -191,7 +193,7 @@ fn write_output(action: &str, response: &WriteResult, prev: bool) -> Result<Outp
     };
     match &response.previous {
         Some(item) => {
-            let value = from_json(&item.value, item.value_base64.as_deref());
+            let value = decode_json_bytes(&item.value, item.value_base64.as_deref());
             let value = value.map_err(|failure| Failure {
                 unknown: true,
                 ..failure
@@ -199,7 +201,7 @@ fn write_output(action: &str, response: &WriteResult, prev: bool) -> Result<Outp
             line.push_str(&format!(
                 "\nprevious value, since revision {}: {}",
                 item.mod_revision,
-                shown(&value)
+                escape_bytes(&value)
             ));
         }
         None if prev => line.push_str("\nprevious value: none"),
@@ -216,8 +218,8 @@ pub async fn get(endpoints: &Endpoints, flags: &GetFlags) -> Result<Output, Fail
     if let Some(revision) = flags.revision {
         path.push_str(&format!("&revision={revision}"));
     }
-    let result = endpoints.ask(Method::GET, &path, Bytes::new()).await;
-    let (_, response) = result.map_err(|failure| match failure.answer {
+    let result = endpoints.request(Method::GET, &path, Bytes::new()).await;
+    let (_, response) = result.map_err(|failure| match failure.server_error {
         Some(ErrorKind::NotFound) => Failure {
             detail: format!("there is no key {}", name(&key)),
             ..failure
@@ -225,7 +227,7 @@ pub async fn get(endpoints: &Endpoints, flags: &GetFlags) -> Result<Output, Fail
         _ => failure,
     })?;
     let Some(revision) = numeric_header(&response, HEADER_REVISION) else {
-        return Err(not_understood("it has no revision"));
+        return Err(invalid_response("it has no revision"));
     };
     let mut json = json!({
         "key": String::from_utf8_lossy(&key),
@@ -236,7 +238,7 @@ pub async fn get(endpoints: &Endpoints, flags: &GetFlags) -> Result<Output, Fail
         "read": mode.name(),
     });
     for (field, bytes) in [("key_base64", &key[..]), ("value_base64", &response.body)] {
-        if let Some(base64) = unless_text(bytes) {
+        if let Some(base64) = base64_if_binary(bytes) {
             json[field] = base64.into();
             json["lossy"] = true.into();
         }
@@ -273,7 +275,7 @@ fn numeric_header(response: &Response, name: &str) -> Option<u64> {
 
 /// Quotes a key for an error message.
 fn name(key: &[u8]) -> String {
-    quoted(key).unwrap_or_else(|| format!("\"{}\"", shown(key)))
+    shell_quote(key).unwrap_or_else(|| format!("\"{}\"", escape_bytes(key)))
 }
 
 fn path(key: &[u8]) -> Result<String, Failure> {
@@ -281,7 +283,7 @@ fn path(key: &[u8]) -> Result<String, Failure> {
         let message = format!("a key must have 1 to {MAX_KEY_BYTES} bytes");
         return Err(Failure::new("bad_key", message));
     }
-    Ok(format!("/v1/kv/{}", encode(key)))
+    Ok(format!("/v1/kv/{}", percent_encode(key)))
 }
 
 fn read_input() -> Result<Vec<u8>, Failure> {

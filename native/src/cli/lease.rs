@@ -2,12 +2,12 @@
 
 mod keeper;
 
-pub use keeper::Keeper;
+pub use keeper::LeaseKeeper;
 
-use super::endpoints::{Endpoints, read};
-use super::output::{Failure, Kind, Output, emit};
-use super::words::{from_json, shown};
-use super::{ClientFlags, ask, follow, range};
+use super::encoding::{decode_json_bytes, escape_bytes};
+use super::endpoints::{Endpoints, parse_json};
+use super::output::{CommandKind, Failure, Output, emit};
+use super::{ClientFlags, range, run_client, run_streaming};
 use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -26,7 +26,7 @@ Example: keep a key for as long as a service is running.
 
 /// Subcommands of `lease`.
 #[derive(Debug, Subcommand)]
-pub enum What {
+pub enum LeaseCommand {
     /// Grant a lease and print its ID.
     Grant {
         /// Time to live (TTL).
@@ -64,19 +64,19 @@ pub struct LeaseFlags {
 }
 
 /// `lease ...`.
-pub fn run(what: What) -> ExitCode {
+pub fn run(what: LeaseCommand) -> ExitCode {
     match what {
-        What::Grant {
+        LeaseCommand::Grant {
             seconds,
             id,
             client_flags,
-        } => ask(&client_flags, Kind::Change, async |endpoints| {
-            let lease: LeaseTime = read(&grant(endpoints, &NewLease { seconds, id }).await?)?;
+        } => run_client(&client_flags, CommandKind::Write, async |endpoints| {
+            let lease: LeaseTime = parse_json(&grant(endpoints, &NewLease { seconds, id }).await?)?;
             Ok(Output::line(json!(lease), lease.lease.to_string()))
         }),
-        What::Keep { once, flags } => {
-            follow(&flags.client_flags, Kind::Question, async |endpoints| {
-                let keeper = Keeper::start(endpoints, flags.id).await?;
+        LeaseCommand::Keep { once, flags } => {
+            run_streaming(&flags.client_flags, CommandKind::Query, async |endpoints| {
+                let keeper = LeaseKeeper::start(endpoints, flags.id).await?;
                 let line = format!("lease {} lasts {} s", flags.id, keeper.lease.seconds);
                 emit(
                     &Output::line(json!(keeper.lease), line),
@@ -85,14 +85,14 @@ pub fn run(what: What) -> ExitCode {
                 if once {
                     Ok(0)
                 } else {
-                    Err(keeper.keep().await)
+                    Err(keeper.keep_alive().await)
                 }
             })
         }
-        What::Revoke(LeaseFlags { id, client_flags }) => {
-            ask(&client_flags, Kind::Change, async |endpoints| {
+        LeaseCommand::Revoke(LeaseFlags { id, client_flags }) => {
+            run_client(&client_flags, CommandKind::Write, async |endpoints| {
                 endpoints
-                    .ask(Method::DELETE, &path(id), Bytes::new())
+                    .request(Method::DELETE, &path(id), Bytes::new())
                     .await?;
                 Ok(Output::line(
                     json!({"lease": id}),
@@ -100,12 +100,12 @@ pub fn run(what: What) -> ExitCode {
                 ))
             })
         }
-        What::Show(LeaseFlags { id, client_flags }) => {
-            ask(&client_flags, Kind::Question, async |endpoints| {
+        LeaseCommand::Show(LeaseFlags { id, client_flags }) => {
+            run_client(&client_flags, CommandKind::Query, async |endpoints| {
                 show(endpoints, id).await
             })
         }
-        What::List(client_flags) => ask(&client_flags, Kind::Question, list),
+        LeaseCommand::List(client_flags) => run_client(&client_flags, CommandKind::Query, list),
     }
 }
 
@@ -117,20 +117,25 @@ fn path(id: i64) -> String {
 async fn grant(endpoints: &Endpoints, lease: &NewLease) -> Result<Response, Failure> {
     let body = json!(lease).to_string();
     Ok(endpoints
-        .ask(Method::POST, "/v1/leases", body.into())
+        .request(Method::POST, "/v1/leases", body.into())
         .await?
         .1)
 }
 
 async fn show(endpoints: &Endpoints, id: i64) -> Result<Output, Failure> {
-    let (_, response) = endpoints.ask(Method::GET, &path(id), Bytes::new()).await?;
-    let lease: LeaseDetails = read(&response)?;
+    let (_, response) = endpoints
+        .request(Method::GET, &path(id), Bytes::new())
+        .await?;
+    let lease: LeaseDetails = parse_json(&response)?;
     let mut lines = vec![format!(
         "{} of {} s left",
         lease.seconds, lease.granted_seconds
     )];
     for item in &lease.items {
-        lines.push(shown(&from_json(&item.key, item.key_base64.as_deref())?));
+        lines.push(escape_bytes(&decode_json_bytes(
+            &item.key,
+            item.key_base64.as_deref(),
+        )?));
     }
     Ok(Output {
         note: lease.more.then(|| "more keys are attached".to_string()),
@@ -142,8 +147,8 @@ async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
     let mut leases = Vec::new();
     let mut path = Some("/v1/leases".to_string());
     while let Some(next) = path {
-        let (_, response) = endpoints.ask(Method::GET, &next, Bytes::new()).await?;
-        let page: LeaseList = read(&response)?;
+        let (_, response) = endpoints.request(Method::GET, &next, Bytes::new()).await?;
+        let page: LeaseList = parse_json(&response)?;
         let last = page.leases.last().filter(|_| page.more);
         path = last.map(|last| format!("/v1/leases?after={}", last.lease));
         leases.extend(page.leases);
@@ -163,7 +168,7 @@ async fn unlisted_ranges(endpoints: &Endpoints) -> Option<String> {
     if endpoints.range().is_some() {
         return None;
     }
-    let ranges = range::look(endpoints).await.ok()?.map.ranges;
+    let ranges = range::fetch_ranges(endpoints).await.ok()?.map.ranges;
     let names = Vec::from_iter(ranges.into_iter().map(|range| range.name)).join(", ");
     (!names.is_empty())
         .then(|| format!("only the leases of main are listed; use --range for: {names}"))

@@ -19,11 +19,11 @@ pub use queue::Queue;
 pub use signals::Signals;
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, PAUSE};
-use super::lease::Keeper;
+use super::encoding::escape_bytes;
+use super::endpoints::{Endpoints, RETRY_DELAY};
+use super::lease::LeaseKeeper;
 use super::output::{Failure, Output, emit};
 use super::terminal;
-use super::words::shown;
 use clap::Args;
 use raftwerk_server::options::units;
 use raftwerk_wire::client::Item;
@@ -140,17 +140,19 @@ async fn acquire<'a>(
     name: &OsString,
     value: &[u8],
     flags: &HoldFlags,
-    lease: &'a mut Option<Keeper>,
-) -> Result<(Queue, Item, &'a Keeper), Failure> {
+    lease: &'a mut Option<LeaseKeeper>,
+) -> Result<(Queue, Item, &'a LeaseKeeper), Failure> {
     let queue = Queue::open(endpoints, name).await?;
     let key = queue.join(lease, flags.ttl, value).await?;
     let keeper = lease.as_ref().expect("joining grants a lease");
     let contended = Notify::new();
     let turn = async {
-        let own_key = queue.turn(&key, keeper, || contended.notify_one()).await?;
+        let own_key = queue
+            .wait_for_turn(&key, keeper, || contended.notify_one())
+            .await?;
         // After an outage, the lease has to be renewed before anything relies on it.
         while keeper.time_until(TERM_AT / 2).is_none() {
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
         Ok(own_key)
     };
@@ -159,7 +161,7 @@ async fn acquire<'a>(
         let seconds = flags.wait?;
         sleep(Duration::from_secs(seconds.into())).await;
         Some(Failure {
-            answer: Some(ErrorKind::PreconditionFailed),
+            server_error: Some(ErrorKind::PreconditionFailed),
             ..Failure::new(
                 "locked",
                 format!("timed out after {seconds} s waiting for another contender"),
@@ -168,7 +170,7 @@ async fn acquire<'a>(
     };
     let own_key = tokio::select! {
         own_key = turn => own_key,
-        lease_error = keeper.keep() => Err(lease_error),
+        lease_error = keeper.keep_alive() => Err(lease_error),
         Some(failure) = wait_expired => Err(failure),
     };
     Ok((queue, own_key?, keeper))
@@ -177,14 +179,14 @@ async fn acquire<'a>(
 async fn hold(
     queue: &Queue,
     own_key: &Item,
-    keeper: &Keeper,
+    keeper: &LeaseKeeper,
     flags: &HoldFlags,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     terminal::prevent_suspension();
     let loss = loss(queue, own_key, keeper);
     let Some((program, arguments)) = flags.command.split_first() else {
-        let key = shown(&queue::key_of(own_key)?);
+        let key = escape_bytes(&queue::key_of(own_key)?);
         emit(&Output::line(json!(own_key), key), flags.client_flags.json)?;
         return tokio::select! {
             biased;
@@ -218,19 +220,19 @@ async fn hold(
 }
 
 /// Keeps renewing the lease, and returns when the lock is lost or about to be.
-async fn loss(queue: &Queue, own_key: &Item, keeper: &Keeper) -> Failure {
+async fn loss(queue: &Queue, own_key: &Item, keeper: &LeaseKeeper) -> Failure {
     let deleted = async {
         // While no node responds, rely on the lease's expiry instead.
-        while queue.departure(own_key, keeper).await.is_err() {
-            sleep(PAUSE).await;
+        while queue.wait_for_departure(own_key, keeper).await.is_err() {
+            sleep(RETRY_DELAY).await;
         }
     };
     let message = tokio::select! {
         () = keeper.elapsed(TERM_AT) => "its lease could not be renewed in time",
-        _ = keeper.keep() => "its lease expired or was revoked",
+        _ = keeper.keep_alive() => "its lease expired or was revoked",
         () = deleted => "it was deleted",
     };
-    let detail = format!("lost {}: {message}", shown(own_key.key.as_bytes()));
+    let detail = format!("lost {}: {message}", escape_bytes(own_key.key.as_bytes()));
     Failure {
         unknown: true,
         ..Failure::new("lock_lost", detail)

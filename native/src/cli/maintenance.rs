@@ -1,9 +1,9 @@
 //! `compact` and `alarm`: recovery from a full store.
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, read};
-use super::older_versions::ask_upgraded;
-use super::output::{Failure, Kind, Output};
+use super::endpoints::{Endpoints, parse_json};
+use super::older_versions::request_from_upgraded;
+use super::output::{CommandKind, Failure, Output};
 use bytes::Bytes;
 use clap::Subcommand;
 use hyper::http::Method;
@@ -40,7 +40,7 @@ pub enum AlarmCommand {
 pub fn alarm(command: AlarmCommand) -> ExitCode {
     match command {
         AlarmCommand::List(client_flags) => {
-            super::ask(&client_flags, Kind::Question, async |endpoints| {
+            super::run_client(&client_flags, CommandKind::Query, async |endpoints| {
                 Ok(format_alarms(
                     &request(endpoints, Method::GET, "/v1/alarms").await?,
                 ))
@@ -49,7 +49,7 @@ pub fn alarm(command: AlarmCommand) -> ExitCode {
         AlarmCommand::Disarm {
             alarm,
             client_flags,
-        } => super::ask(&client_flags, Kind::Change, async |endpoints| {
+        } => super::run_client(&client_flags, CommandKind::Write, async |endpoints| {
             disarm(endpoints, &alarm.to_uppercase()).await
         }),
     }
@@ -94,7 +94,7 @@ async fn request<T: DeserializeOwned>(
     method: Method,
     path: &str,
 ) -> Result<T, Failure> {
-    read(&ask_upgraded(&endpoints.repeating(), method, path, Bytes::new()).await?)
+    parse_json(&request_from_upgraded(&endpoints.idempotent(), method, path, Bytes::new()).await?)
 }
 
 /// `compact [REVISION]`.

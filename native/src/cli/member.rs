@@ -1,6 +1,6 @@
 //! `member` and `transfer`: membership changes and leadership transfer.
 
-use super::endpoints::{Endpoints, read};
+use super::endpoints::{Endpoints, parse_json};
 use super::output::{Failure, Output, table};
 use super::{ClientFlags, older_versions};
 use clap::{Args, Subcommand};
@@ -15,7 +15,7 @@ use std::io::{IsTerminal, stdout};
 
 /// Subcommands of `member`.
 #[derive(Debug, Subcommand)]
-pub enum What {
+pub enum MemberCommand {
     /// List the members known to the responding node.
     List {
         #[command(flatten)]
@@ -84,34 +84,34 @@ pub struct ChangeFlags {
     force: bool,
 }
 
-impl What {
+impl MemberCommand {
     /// Splits the subcommand into its client flags and its membership change, which is `None` for
     /// `list`.
     pub fn split(self) -> (ClientFlags, Option<ChangeRequest>) {
         let (client_flags, change, flags) = match self {
-            What::List { client_flags } => return (client_flags, None),
-            What::Add {
+            MemberCommand::List { client_flags } => return (client_flags, None),
+            MemberCommand::Add {
                 id,
                 url,
                 flags,
                 client_flags,
             } => (client_flags, MemberChange::Add { id, url }, flags),
-            What::Promote {
+            MemberCommand::Promote {
                 id,
                 flags,
                 client_flags,
             } => (client_flags, MemberChange::Promote { id }, flags),
-            What::Demote {
+            MemberCommand::Demote {
                 id,
                 flags,
                 client_flags,
             } => (client_flags, MemberChange::Demote { id }, flags),
-            What::Remove {
+            MemberCommand::Remove {
                 id,
                 flags,
                 client_flags,
             } => (client_flags, MemberChange::Remove { id }, flags),
-            What::Replace {
+            MemberCommand::Replace {
                 id,
                 by,
                 flags,
@@ -130,11 +130,11 @@ pub async fn member(
 ) -> Result<Output, Failure> {
     let path = "/v1/cluster/members";
     let result = match change {
-        None => endpoints.ask(Method::GET, path, Bytes::new()).await,
-        Some(change) => endpoints.ask(Method::POST, path, body(&change)?).await,
+        None => endpoints.request(Method::GET, path, Bytes::new()).await,
+        Some(change) => endpoints.request(Method::POST, path, body(&change)?).await,
     };
     let (_, response) = result?;
-    let list: MemberList = read(&response)?;
+    let list: MemberList = parse_json(&response)?;
     let is_terminal = stdout().is_terminal();
     let rows = list.members.iter().map(|member| {
         let leader_suffix = match (list.leader == Some(member.id), is_terminal) {
@@ -144,7 +144,7 @@ pub async fn member(
             (false, _) => "",
         };
         let trouble = member
-            .trouble
+            .last_error
             .as_deref()
             .map(|reason| format!("  ({reason})"));
         let id = member.id;
@@ -172,9 +172,9 @@ pub async fn transfer(to: &Endpoints, node: Option<u64>) -> Result<Output, Failu
     older_versions::check_transfer(to).await?;
     let request = body(&TransferTo { to: node })?;
     let (_, response) = to
-        .ask(Method::POST, "/v1/cluster/transfer", request)
+        .request(Method::POST, "/v1/cluster/transfer", request)
         .await?;
-    let transferred: Transferred = read(&response)?;
+    let transferred: Transferred = parse_json(&response)?;
     let line = format!("node {} leads", transferred.leader);
     Ok(Output::line(json!(transferred), line))
 }

@@ -12,8 +12,8 @@ use raftwerk_disk::identity::{JOINING_FILE, private};
 use raftwerk_server::logging::{self, LogOptions};
 use raftwerk_server::options::names::NameOptions;
 use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
-use raftwerk_server::signals::{Signals, survive_hangup};
-use raftwerk_server::{Ending, set_aside_if_removed};
+use raftwerk_server::signals::{Signals, ignore_hangup};
+use raftwerk_server::{ExitReason, archive_if_removed};
 use std::os::unix::process::CommandExt;
 use tokio::task::spawn_blocking;
 use tracing::info;
@@ -101,8 +101,10 @@ impl NodeCommand {
         if has_data {
             options.check_data().map_err(|err| err.to_string())?;
         }
-        let warnings = options.gaps();
-        options.check_given().map_err(|err| err.to_string())?;
+        let warnings = options.tls_warnings();
+        options
+            .check_explicit_flags()
+            .map_err(|err| err.to_string())?;
         Ok(warnings)
     }
 
@@ -140,7 +142,7 @@ impl NodeCommand {
         if previous.is_some() && options.advertise.is_none() {
             options.advertise = Some(previous_run::url_of(options.listen)?);
         }
-        if let Some(previous) = previous.as_ref().filter(|run| run.still_joins) {
+        if let Some(previous) = previous.as_ref().filter(|run| run.is_joining) {
             let others = previous.cluster_info.urls.iter();
             options.join = others.map(|(_, url)| url.clone()).collect();
         }
@@ -157,7 +159,7 @@ impl NodeCommand {
 
 /// Moves a removed node's data out of the way, except for files that its flags refer to.
 fn archive_removed_data(options: &NodeOptions) -> Result<(), String> {
-    let old = set_aside_if_removed(&options.data, &options.named_files());
+    let old = archive_if_removed(&options.data, &options.named_files());
     if let Some(old) = old.map_err(|err| err.to_string())? {
         let old = old.display();
         info!("this node was removed and is rejoining; its old data is in {old}");
@@ -172,11 +174,11 @@ fn archive_removed_data(options: &NodeOptions) -> Result<(), String> {
 pub async fn run(flags: NodeCommand) -> Result<(), String> {
     // Install signal handlers before anything slow, such as DNS resolution.
     let mut signals = Signals::catch().map_err(|err| err.to_string())?;
-    survive_hangup().map_err(|err| err.to_string())?;
+    ignore_hangup().map_err(|err| err.to_string())?;
     if flags.exit_with_parent {
         exit_when_parent_exits()?;
     }
-    private::files();
+    private::restrict_umask();
     logging::start(flags.log);
     let options = tokio::select! {
         options = spawn_blocking(|| flags.options()) => options.map_err(|err| err.to_string())?,
@@ -194,8 +196,8 @@ pub async fn run(flags: NodeCommand) -> Result<(), String> {
     let result = result.await;
     logging::flush();
     match result? {
-        Ending::Stopped => Ok(()),
-        Ending::Removed => Err(format!("cannot rejoin: {}. Restart the node", reexec())),
+        ExitReason::Stopped => Ok(()),
+        ExitReason::Removed => Err(format!("cannot rejoin: {}. Restart the node", reexec())),
     }
 }
 

@@ -2,8 +2,8 @@
 //! release that needs it.
 
 use super::backup::{BackupFile, Kind};
-use super::endpoints::{Endpoints, read};
-use super::output::{Failure, complain};
+use super::endpoints::{Endpoints, parse_json};
+use super::output::{Failure, print_stderr};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_net::client::Response;
@@ -25,24 +25,28 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends a request, falling back to an upgraded endpoint if the first lacks the route (release
 /// d4c2f89d).
-pub async fn ask_upgraded(
+pub async fn request_from_upgraded(
     endpoints: &Endpoints,
     method: Method,
     path: &str,
     body: Bytes,
 ) -> Result<Response, Failure> {
-    let mut failure = match endpoints.ask(method.clone(), path, body.clone()).await {
-        Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) && !failure.unknown => {
+    let mut failure = match endpoints.request(method.clone(), path, body.clone()).await {
+        Err(failure) if failure.server_error == Some(ErrorKind::NoSuchPath) && !failure.unknown => {
             failure
         }
         result => return Ok(result?.1),
     };
     for url in endpoints.urls() {
         let probe = endpoints
-            .ask_one(&format!("{url}{path}"), PROBE_TIMEOUT)
+            .get_once(&format!("{url}{path}"), PROBE_TIMEOUT)
             .await;
         if probe.is_ok_and(|response| response.status != 404) {
-            return Ok(endpoints.first(url).ask(method, path, body).await?.1);
+            return Ok(endpoints
+                .preferring(url)
+                .request(method, path, body)
+                .await?
+                .1);
         }
     }
     failure.detail =
@@ -97,9 +101,9 @@ pub async fn unreported_problems(
         ("NOSPACE", HealthProblem::corrupt_alarm(None)),
     ] {
         let probe = format!("{url}/health?serializable=true&exclude={other}");
-        let response = endpoints.ask_one(&probe, PROBE_TIMEOUT).await.ok();
+        let response = endpoints.get_once(&probe, PROBE_TIMEOUT).await.ok();
         let body: Value = response
-            .and_then(|reply| read(&reply).ok())
+            .and_then(|reply| parse_json(&reply).ok())
             .unwrap_or_default();
         // With --etcd-version 3.4, there is no reason.
         if body["health"] == "false"
@@ -113,7 +117,7 @@ pub async fn unreported_problems(
     let node = endpoints.only(url, PROBE_TIMEOUT);
     if status.leader.is_some()
         && let Ok((_, found)) = node
-            .ask(Method::POST, "/v1/restore?do=find", Bytes::new())
+            .request(Method::POST, "/v1/restore?do=find", Bytes::new())
             .await
         && found.headers.contains_key(HEADER_RESTORE)
     {
@@ -127,9 +131,9 @@ pub async fn check_transfer(endpoints: &Endpoints) -> Result<(), Failure> {
     if endpoints.range().is_none_or(|name| name == MAIN) {
         return Ok(());
     }
-    let status: Status = read(
+    let status: Status = parse_json(
         &endpoints
-            .ask(Method::GET, "/v1/cluster", Bytes::new())
+            .request(Method::GET, "/v1/cluster", Bytes::new())
             .await?
             .1,
     )?;
@@ -144,8 +148,11 @@ pub async fn check_transfer(endpoints: &Endpoints) -> Result<(), Failure> {
 /// Double-checks an "unknown lease" error with a lookup. In release e3c4c09, a leader that has just
 /// stepped down returns that error for a live lease.
 pub async fn lease_still_exists(endpoints: &Endpoints, path: &str, renewal: &Failure) -> bool {
-    renewal.answer == Some(ErrorKind::UnknownLease)
-        && endpoints.ask(Method::GET, path, Bytes::new()).await.is_ok()
+    renewal.server_error == Some(ErrorKind::UnknownLease)
+        && endpoints
+            .request(Method::GET, path, Bytes::new())
+            .await
+            .is_ok()
 }
 
 /// Rejects a binary key that release 698b3da converted lossily without also sending base64.
@@ -180,6 +187,8 @@ pub const RESTORED_AS_WRITES: &str = "warning: a member runs an older version, s
 /// Whether a backup from release e3c4c09 can be assumed to hold all of a range's keys. It records
 /// neither its group nor its bounds, so it may predate a key migration into the range.
 pub fn has_all_keys_of(range: &KeyRange) -> bool {
-    complain("warning: this backup does not record its range and may belong to a different one");
+    print_stderr(
+        "warning: this backup does not record its range and may belong to a different one",
+    );
     range.received == 0
 }

@@ -24,7 +24,7 @@ pub struct Failure {
     /// Whether the operation may have taken effect.
     pub unknown: bool,
     /// The error kind that a server returned, if any.
-    pub answer: Option<ErrorKind>,
+    pub server_error: Option<ErrorKind>,
     /// A short error name for `--json`.
     pub kind: String,
     /// The error message, including what to do next.
@@ -33,7 +33,7 @@ pub struct Failure {
 
 /// Prints a warning to standard error.
 pub fn warn(text: &str) {
-    complain(&format!("raftwerk: WARNING: {text}"));
+    print_stderr(&format!("raftwerk: WARNING: {text}"));
 }
 
 impl Output {
@@ -54,36 +54,36 @@ impl Failure {
         let detail = detail.into();
         Failure {
             unknown: false,
-            answer: None,
+            server_error: None,
             kind,
             detail,
         }
     }
 
     /// The exit status.
-    pub fn code(&self, kind: Kind) -> u8 {
-        match self.answer {
+    pub fn code(&self, kind: CommandKind) -> u8 {
+        match self.server_error {
             _ if self.is_outcome_unknown(kind) => 2,
             // Any server may answer 404; only a node proves that the key does not exist.
-            Some(ErrorKind::NotFound) if kind == Kind::Lookup => 1,
-            _ if kind == Kind::Lookup => 2,
+            Some(ErrorKind::NotFound) if kind == CommandKind::Lookup => 1,
+            _ if kind == CommandKind::Lookup => 2,
             Some(response) if response.status() == 412 => 3,
             _ => 1,
         }
     }
 
     /// Formats the failure for `--json`.
-    fn json(&self, kind: Kind) -> Value {
+    fn json(&self, kind: CommandKind) -> Value {
         let outcome = if self.is_outcome_unknown(kind) {
             "unknown"
         } else {
             "failed"
         };
-        json!({"outcome": outcome, "status": self.answer.map(ErrorKind::status), "kind": self.kind, "detail": self.message(kind)})
+        json!({"outcome": outcome, "status": self.server_error.map(ErrorKind::status), "kind": self.kind, "detail": self.message(kind)})
     }
 
     /// A node's "nothing was done" covers one request, and must not read as the command's outcome.
-    fn message(&self, kind: Kind) -> String {
+    fn message(&self, kind: CommandKind) -> String {
         let mut text = self.detail.clone();
         if self.is_outcome_unknown(kind) {
             for verb in ["done", "changed"] {
@@ -96,8 +96,8 @@ impl Failure {
     }
 
     /// Whether the outcome is unknown. A query has no side effects, so its outcome never is.
-    fn is_outcome_unknown(&self, kind: Kind) -> bool {
-        self.unknown && kind != Kind::Question
+    fn is_outcome_unknown(&self, kind: CommandKind) -> bool {
+        self.unknown && kind != CommandKind::Query
     }
 
     /// Creates a failure that may have taken effect.
@@ -111,17 +111,17 @@ impl Failure {
 
 /// What a command does, which decides the meaning of its exit status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum CommandKind {
     /// A write. Once applied, it has succeeded even if its output cannot be printed.
-    Change,
+    Write,
     /// A query. It fails if its result cannot be printed.
-    Question,
+    Query,
     /// A key lookup. Exit status 1 is reserved for a missing key.
     Lookup,
 }
 
 /// Prints the result and returns the exit status.
-pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCode {
+pub fn print(result: Result<Output, Failure>, json: bool, kind: CommandKind) -> ExitCode {
     ExitCode::from(match result {
         Ok(output) => {
             let bytes = if json {
@@ -131,19 +131,19 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
             };
             let written = write(&bytes);
             if let Some(note) = output.note.filter(|_| !json) {
-                complain(&note);
+                print_stderr(&note);
             }
             match (written, kind) {
                 (Ok(()), _) => 0,
-                (Err(err), Kind::Change) => {
-                    complain(&format!(
+                (Err(err), CommandKind::Write) => {
+                    print_stderr(&format!(
                         "raftwerk: the command succeeded, but its result cannot be printed: {err}"
                     ));
                     0
                 }
                 (Err(err), _) => {
-                    complain(&format!("raftwerk: cannot print the response: {err}"));
-                    1 + u8::from(kind == Kind::Lookup)
+                    print_stderr(&format!("raftwerk: cannot print the response: {err}"));
+                    1 + u8::from(kind == CommandKind::Lookup)
                 }
             }
         }
@@ -153,7 +153,7 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
                 // If this fails, the exit status still reports the outcome.
                 let _ = write(&pretty(&failure.json(kind)));
             } else {
-                complain(&format!("raftwerk: {}", failure.message(kind)));
+                print_stderr(&format!("raftwerk: {}", failure.message(kind)));
             }
             code
         }
@@ -176,7 +176,7 @@ pub fn emit(output: &Output, json: bool) -> Result<bool, Failure> {
 }
 
 /// The exit status of a command that prints with [`emit`]. In JSON its failure is one more line.
-pub fn finish(result: Result<u8, Failure>, json: bool, kind: Kind) -> ExitCode {
+pub fn finish(result: Result<u8, Failure>, json: bool, kind: CommandKind) -> ExitCode {
     match result {
         Ok(status) => ExitCode::from(status),
         Err(failure) if json => {
@@ -188,7 +188,7 @@ pub fn finish(result: Result<u8, Failure>, json: bool, kind: Kind) -> ExitCode {
 }
 
 /// Prints a line to standard error, ignoring write errors.
-pub fn complain(text: &str) {
+pub fn print_stderr(text: &str) {
     let _ = write_to(io::stderr(), format!("{text}\n").as_bytes());
 }
 
@@ -239,7 +239,7 @@ mod tests {
         let down = Failure::new("unreachable", "");
         let unknown = Failure::unknown("");
         let from_server = |kind: ErrorKind| Failure {
-            answer: Some(kind),
+            server_error: Some(kind),
             ..Failure::new(kind.name(), "")
         };
         for (failure, codes) in [
@@ -250,7 +250,7 @@ mod tests {
             (from_server(ErrorKind::PreconditionFailed), [3, 3, 2]),
             (from_server(ErrorKind::BadKey), [1, 1, 2]),
         ] {
-            let kinds = [Kind::Change, Kind::Question, Kind::Lookup];
+            let kinds = [CommandKind::Write, CommandKind::Query, CommandKind::Lookup];
             assert_eq!(kinds.map(|kind| failure.code(kind)), codes, "{failure:?}");
         }
     }

@@ -27,7 +27,7 @@ impl Progress {
     }
 
     /// Reports that `done` units are complete.
-    pub fn at(&mut self, done: u64) {
+    pub fn update(&mut self, done: u64) {
         if !self.enabled
             || self
                 .last_drawn

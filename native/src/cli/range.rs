@@ -1,22 +1,22 @@
 //! `range` and `drain`: manage key ranges and their replica placement.
 
-mod hand_over;
 mod list;
+mod migration;
 mod plan;
 mod recover;
 mod rows;
 
-pub use hand_over::{remove, settled};
+pub use migration::{remove, wait_for_migration};
 
-use super::endpoints::{Endpoints, PAUSE, not_understood, read};
-use super::output::{Failure, Kind, Output};
+use super::endpoints::{Endpoints, RETRY_DELAY, invalid_response, parse_json};
+use super::output::{CommandKind, Failure, Output};
 use super::{ClientFlags, examples};
 use axum::http::Method;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use hand_over::HandOverFlags;
+use migration::MigrationFlags;
 use raftwerk_server::options::placement::{bounds, name};
-use raftwerk_wire::figures::RangeFigures;
+use raftwerk_wire::metrics::RangeMetrics;
 use raftwerk_wire::ranges::{KeyRange, REPLICAS, RangeChange, RangesView};
 use serde_json::json;
 use std::process::ExitCode;
@@ -26,7 +26,7 @@ const PATH: &str = "/v1/ranges";
 
 /// Subcommands of `range`.
 #[derive(Debug, Subcommand)]
-pub enum What {
+pub enum RangeCommand {
     /// List ranges with their replicas (+ joining, - leaving), size, load and suggested splits.
     List {
         #[command(flatten)]
@@ -45,7 +45,7 @@ pub enum What {
         #[arg(long, value_parser = prefix_bounds, conflicts_with = "bounds")]
         prefix: Option<(String, String)>,
         #[command(flatten)]
-        flags: HandOverFlags,
+        flags: MigrationFlags,
     },
     /// Split a range, migrating its upper part to a new range.
     #[command(after_help = examples(&["range split users --dry-run", "range split users user/5 --new late"]))]
@@ -58,7 +58,7 @@ pub enum What {
         #[arg(long, value_name = "NAME", value_parser = name)]
         new: Option<String>,
         #[command(flatten)]
-        flags: HandOverFlags,
+        flags: MigrationFlags,
     },
     /// Merge a range into an adjacent range.
     #[command(after_help = examples(&["range merge users-2 users --dry-run"]))]
@@ -68,7 +68,7 @@ pub enum What {
         /// Range that receives the keys.
         into: String,
         #[command(flatten)]
-        flags: HandOverFlags,
+        flags: MigrationFlags,
     },
     /// Remove a range, migrating its keys back to main.
     #[command(after_help = examples(&["range remove users --dry-run"]))]
@@ -76,7 +76,7 @@ pub enum What {
         /// Range name.
         name: String,
         #[command(flatten)]
-        flags: HandOverFlags,
+        flags: MigrationFlags,
     },
     /// Abort an add, split, merge or remove that is still copying keys.
     Abort {
@@ -113,43 +113,49 @@ pub struct DrainFlags {
 }
 
 /// `range`.
-pub fn run(what: What) -> ExitCode {
+pub fn run(what: RangeCommand) -> ExitCode {
     match what {
-        What::List { client_flags } => super::ask(&client_flags, Kind::Question, list::list),
-        What::Add {
+        RangeCommand::List { client_flags } => {
+            super::run_client(&client_flags, CommandKind::Query, list::list)
+        }
+        RangeCommand::Add {
             name,
             bounds,
             prefix,
             flags,
         } => {
             let (from, to) = bounds.or(prefix).expect("clap requires one of them");
-            hand_over::run(&flags, |_| RangeChange::Add { name, from, to })
+            migration::run(&flags, |_| RangeChange::Add { name, from, to })
         }
-        What::Split {
+        RangeCommand::Split {
             name,
             at,
             new,
             flags,
-        } => hand_over::run(&flags, |map| RangeChange::Split {
-            new: new.unwrap_or_else(|| hand_over::next_name(map, &name)),
+        } => migration::run(&flags, |map| RangeChange::Split {
+            new: new.unwrap_or_else(|| migration::next_name(map, &name)),
             name,
             at,
             to: None,
         }),
-        What::Merge { name, into, flags } => {
-            hand_over::run(&flags, |_| RangeChange::Merge { name, into })
+        RangeCommand::Merge { name, into, flags } => {
+            migration::run(&flags, |_| RangeChange::Merge { name, into })
         }
-        What::Remove { name, flags } => hand_over::run(&flags, |_| RangeChange::Remove { name }),
-        What::Abort { client_flags } => hand_over::abort(&client_flags),
-        What::Move {
+        RangeCommand::Remove { name, flags } => {
+            migration::run(&flags, |_| RangeChange::Remove { name })
+        }
+        RangeCommand::Abort { client_flags } => migration::abort(&client_flags),
+        RangeCommand::Move {
             name,
             from,
             to,
             client_flags,
         } => change(&client_flags, &RangeChange::Move { name, from, to }),
-        What::Recover(flags) => super::ask(&flags.client_flags, Kind::Change, async |to| {
-            recover::recover(to, &flags).await
-        }),
+        RangeCommand::Recover(flags) => {
+            super::run_client(&flags.client_flags, CommandKind::Write, async |to| {
+                recover::recover(to, &flags).await
+            })
+        }
     }
 }
 
@@ -183,19 +189,24 @@ pub fn drain(flags: &DrainFlags) -> ExitCode {
 /// Requests a placement change and waits for it to complete. The timeout restarts whenever the
 /// range map changes.
 fn change(client_flags: &ClientFlags, change: &RangeChange) -> ExitCode {
-    super::ask(client_flags, Kind::Change, async |endpoints| {
-        if let Some(reason) = quorum_loss_advice(&look(endpoints).await?, change) {
+    super::run_client(client_flags, CommandKind::Write, async |endpoints| {
+        if let Some(reason) = quorum_loss_advice(&fetch_ranges(endpoints).await?, change) {
             return Err(Failure::new(
                 "no_majority",
                 format!("{reason}. Nothing was changed"),
             ));
         }
         let body = json!(change).to_string().into();
-        let mut view: RangesView =
-            read(&endpoints.repeating().ask(Method::POST, PATH, body).await?.1)?;
+        let mut view: RangesView = parse_json(
+            &endpoints
+                .idempotent()
+                .request(Method::POST, PATH, body)
+                .await?
+                .1,
+        )?;
         let mut last_progress = Instant::now();
         while !is_done(&view, change) {
-            if last_progress.elapsed() > endpoints.patience() {
+            if last_progress.elapsed() > endpoints.timeout() {
                 return Err(Failure::unknown(match quorum_loss_advice(&view, change) {
                     Some(reason) => format!("the operation cannot complete because {reason}"),
                     None => "the operation is still in progress; follow it with `raftwerk range \
@@ -203,8 +214,8 @@ fn change(client_flags: &ClientFlags, change: &RangeChange) -> ExitCode {
                         .to_string(),
                 }));
             }
-            sleep(PAUSE).await;
-            if let Ok(next) = look(endpoints).await
+            sleep(RETRY_DELAY).await;
+            if let Ok(next) = fetch_ranges(endpoints).await
                 && next.map.generation >= view.map.generation
             {
                 if next.map.generation > view.map.generation {
@@ -218,20 +229,20 @@ fn change(client_flags: &ClientFlags, change: &RangeChange) -> ExitCode {
 }
 
 /// Fetches the range map and the status of each range.
-pub async fn look(endpoints: &Endpoints) -> Result<RangesView, Failure> {
-    read(&endpoints.ask(Method::GET, PATH, Bytes::new()).await?.1)
+pub async fn fetch_ranges(endpoints: &Endpoints) -> Result<RangesView, Failure> {
+    parse_json(&endpoints.request(Method::GET, PATH, Bytes::new()).await?.1)
 }
 
 /// Returns endpoints whose requests select the range `name`.
-pub fn naming(endpoints: &Endpoints, name: &str) -> Result<Endpoints, Failure> {
-    Ok(endpoints.in_range(Some(name.parse().map_err(not_understood)?)))
+pub fn with_range(endpoints: &Endpoints, name: &str) -> Result<Endpoints, Failure> {
+    Ok(endpoints.in_range(Some(name.parse().map_err(invalid_response)?)))
 }
 
 /// Returns recovery advice if the change would move a range that has lost quorum.
 fn quorum_loss_advice(view: &RangesView, change: &RangeChange) -> Option<String> {
     let moves = |range: &&KeyRange| match change {
         RangeChange::Move { name, .. } => range.name == *name,
-        RangeChange::Drain { node } => range.on(*node).is_some(),
+        RangeChange::Drain { node } => range.replica_on(*node).is_some(),
         _ => false,
     };
     let mut moved = view.map.ranges.iter().filter(moves);
@@ -243,13 +254,13 @@ fn is_done(view: &RangesView, change: &RangeChange) -> bool {
     match change {
         RangeChange::Move { name, from, .. } => map
             .named(name)
-            .is_some_and(|range| range.on(*from).is_none()),
-        RangeChange::Drain { node } => map.held_by(*node).next().is_none(),
+            .is_some_and(|range| range.replica_on(*from).is_none()),
+        RangeChange::Drain { node } => map.groups_on(*node).next().is_none(),
         _ => true,
     }
 }
 
-fn table(view: &RangesView, measured: &[RangeFigures]) -> Output {
+fn table(view: &RangesView, measured: &[RangeMetrics]) -> Output {
     let ranges = &view.map.ranges;
     let note = match ranges
         .iter()
@@ -266,7 +277,7 @@ fn table(view: &RangesView, measured: &[RangeFigures]) -> Output {
     let notes = Vec::from_iter(
         note.into_iter()
             .chain(advice)
-            .chain(hand_over::describe(&view.map)),
+            .chain(migration::describe(&view.map)),
     );
     Output {
         json: json!(view),

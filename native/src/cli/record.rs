@@ -1,11 +1,11 @@
 //! `record`: saves the cluster's recent events to a file that the web UI can replay.
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, not_understood};
+use super::endpoints::{Endpoints, invalid_response};
 use super::output::{Failure, Output};
 use clap::Args;
-use raftwerk_wire::observe::FromSupervisor;
-use raftwerk_wire::past::ClusterPast;
+use raftwerk_wire::observe::SupervisorEvent;
+use raftwerk_wire::recording::ClusterRecording;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
@@ -35,7 +35,7 @@ pub async fn record(endpoints: &Endpoints, flags: &RecordFlags) -> Result<Output
     while let Some(chunk) = response.next().await.map_err(connection_lost)? {
         text.extend_from_slice(&chunk);
     }
-    let past: ClusterPast = serde_json::from_slice(&text).map_err(not_understood)?;
+    let past: ClusterRecording = serde_json::from_slice(&text).map_err(invalid_response)?;
     // The recording contains keys and values, so only the owner may read it.
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);
@@ -56,7 +56,7 @@ pub async fn record(endpoints: &Endpoints, flags: &RecordFlags) -> Result<Output
         _ => Failure::new("file", format!("cannot write {file_name}: {message}")),
     })?;
     let node = |item: &_| match item {
-        FromSupervisor::Node(report) => Some(report.node),
+        SupervisorEvent::Node(report) => Some(report.node),
         _ => None,
     };
     let nodes: BTreeSet<u64> = past

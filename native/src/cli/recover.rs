@@ -1,14 +1,14 @@
 //! `recover`: turns a surviving data directory into a new single-node cluster.
 
+use super::encoding::shell_quote;
 use super::node::cluster_id;
-use super::output::{Failure, Output, complain, warn};
-use super::words::quoted;
+use super::output::{Failure, Output, print_stderr, warn};
 use clap::Args;
 use raftwerk_core::ClusterId;
-use raftwerk_disk::identity::new_id;
+use raftwerk_disk::identity::generate_id;
 use raftwerk_disk::recover::{RecoverError, Survivor, switch};
 use raftwerk_server::options::DEFAULT_LISTEN;
-use raftwerk_wire::figures::counted;
+use raftwerk_wire::metrics::pluralize;
 use serde_json::json;
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stdin};
@@ -63,7 +63,7 @@ pub struct RecoverFlags {
 pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     let failed = |message: String| Failure {
         // Past the commit point, the new cluster exists even if some files are not yet in place.
-        unknown: switch::is_due(&flags.dir),
+        unknown: switch::is_pending(&flags.dir),
         ..Failure::new("recover", message)
     };
     let not_recovered = |err: RecoverError| failed(err.to_string());
@@ -73,10 +73,10 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     let mut found = Survivor::read(&flags.dir).map_err(not_recovered)?;
     for dir in &flags.ranges_from {
         let other = Survivor::read(dir).map_err(not_recovered)?;
-        found.take_ranges_of(other).map_err(not_recovered)?;
+        found.adopt_ranges_from(other).map_err(not_recovered)?;
     }
-    complain(&report(&found));
-    if !found.lost().is_empty() && !flags.accept_loss {
+    print_stderr(&report(&found));
+    if !found.losses().is_empty() && !flags.accept_loss {
         let message = "this directory has lost data that the cluster had acknowledged. Nothing was \
                    changed. Use an intact directory of another node; or add --accept-loss to \
                    continue with the remaining data";
@@ -86,7 +86,7 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     if !flags.yes {
         confirm("Create a new single-node cluster from this node?")?;
     }
-    let random_id = || new_id().map(|id| ClusterId(id.into()));
+    let random_id = || generate_id().map(|id| ClusterId(id.into()));
     let cluster = flags
         .cluster
         .map_or_else(random_id, Ok)
@@ -111,14 +111,14 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
 /// Finishes an earlier recovery that was interrupted while it moved its files into place.
 fn resume_interrupted(dir: &Path) -> Result<Option<Output>, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", dir.display());
-    if !switch::is_due(dir) {
+    if !switch::is_pending(dir) {
         return Ok(None);
     }
     let locked = raftwerk_disk::identity::DataDir::lock(dir).map_err(|error| error.to_string())?;
     switch::finish(dir).map_err(|error| failed(&error))?;
     let identity = locked.identity().map_err(|error| error.to_string())?;
     let identity = identity.ok_or_else(|| failed(&"identity.json is missing"))?;
-    complain("An earlier recovery was interrupted; it is complete now.");
+    print_stderr("An earlier recovery was interrupted; it is complete now.");
     let cluster = cluster_id(&identity.cluster)?;
     Ok(Some(success_output(dir, identity.node, cluster, None)))
 }
@@ -149,7 +149,7 @@ fn success_output(
 
 /// The command that starts the node, quoted for a shell. Its directory knows the other flags.
 fn start_command(dir: &Path) -> String {
-    let dir = quoted(dir.as_os_str().as_bytes()).unwrap_or_else(|| "DIR".to_string());
+    let dir = shell_quote(dir.as_os_str().as_bytes()).unwrap_or_else(|| "DIR".to_string());
     format!("raftwerk node --data {dir} --listen {DEFAULT_LISTEN}")
 }
 
@@ -161,14 +161,14 @@ fn report(found: &Survivor) -> String {
     let revision = found.main.store.revision();
     let mut text = format!(
         "Node {node} of cluster {cluster}: {}, revision {revision}, last entry {}.\n",
-        counted(keys, "key"),
+        pluralize(keys, "key"),
         found.main.last
     );
     let mut add_line = |line: String| {
         // Writing to a string does not fail.
         let _ = writeln!(text, "- {line}");
     };
-    if let Some(silent) = found.silent {
+    if let Some(silent) = found.last_write_age {
         add_line(format!(
             "Its log was last written {} ago. Everything that the cluster acknowledged after that \
              is missing.",
@@ -212,7 +212,7 @@ fn report(found: &Survivor) -> String {
         add_line(match found.replicas.get(&range.group) {
             Some(state) => format!(
                 "Range {name}: {}, revision {}, last entry {}.",
-                counted(state.store.keys(), "key"),
+                pluralize(state.store.keys(), "key"),
                 state.store.revision(),
                 state.last
             ),
@@ -229,7 +229,7 @@ fn report(found: &Survivor) -> String {
             ),
         });
     }
-    for lost in found.lost() {
+    for lost in found.losses() {
         add_line(format!("LOST: {lost}."));
     }
     text
@@ -252,7 +252,7 @@ pub fn confirm(question: &str) -> Result<(), Failure> {
                    --yes to continue";
         return Err(Failure::new("not_confirmed", message));
     }
-    complain(&format!("{question} Type yes to continue:"));
+    print_stderr(&format!("{question} Type yes to continue:"));
     let mut response = String::new();
     match stdin().read_line(&mut response) {
         Ok(_) if response.trim() == "yes" => Ok(()),

@@ -1,6 +1,6 @@
 //! `completion` and `man`: generate shell completions and man pages.
 
-use super::output::{Failure, Kind, Output, print};
+use super::output::{CommandKind, Failure, Output, print};
 use clap::Command;
 use clap_complete::Shell;
 use serde_json::Value;
@@ -13,7 +13,7 @@ pub fn completion(mut program: Command, shell: Shell) -> ExitCode {
     clap_complete::generate(shell, &mut program, "raftwerk", &mut plain);
     let json = Value::Null;
     let note = None;
-    print(Ok(Output { json, plain, note }), false, Kind::Question)
+    print(Ok(Output { json, plain, note }), false, CommandKind::Query)
 }
 
 /// `man DIR`.
@@ -31,5 +31,5 @@ pub fn man(program: Command, dir: &Path) -> ExitCode {
             format!("cannot write to {dir}: {err}"),
         )),
     };
-    print(result, false, Kind::Change)
+    print(result, false, CommandKind::Write)
 }

@@ -4,16 +4,16 @@
 //! record is recreated. DNS records never leave `main`, so range operations do not affect them.
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, encode};
-use super::lease::Keeper;
+use super::endpoints::{Endpoints, percent_encode};
+use super::lease::LeaseKeeper;
 use super::lock::{Job, Signals, not_run, wrapper};
-use super::output::{Failure, Output, complain, emit};
+use super::output::{Failure, Output, emit, print_stderr};
 use super::terminal;
 use clap::{Args, value_parser};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_api::dns::{DOMAIN, RECORD_BYTES, key_of};
-use raftwerk_disk::identity::new_id;
+use raftwerk_disk::identity::generate_id;
 use raftwerk_peers::seeds;
 use raftwerk_server::options::units;
 use serde_json::json;
@@ -119,7 +119,7 @@ async fn register(
     flags: &RegisterFlags,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
-    let endpoints = &endpoints.repeating();
+    let endpoints = &endpoints.idempotent();
     let record = tokio::select! {
         record = Registration::new(endpoints, flags) => record?,
         failure = signals.interruption() => return Err(failure),
@@ -162,7 +162,7 @@ struct Registration<'a> {
     value: Bytes,
     seconds: u64,
     /// The newest lease.
-    lease: RefCell<Option<Rc<Keeper>>>,
+    lease: RefCell<Option<Rc<LeaseKeeper>>>,
 }
 
 impl<'a> Registration<'a> {
@@ -170,7 +170,7 @@ impl<'a> Registration<'a> {
         let host = match &flags.host {
             Some(host) => host.clone(),
             None => {
-                let local_address = seeds::own_address(&seeds::resolve(to.urls(), false).await.0);
+                let local_address = seeds::local_address(&seeds::resolve(to.urls(), false).await.0);
                 let message = "cannot determine the local address because there is no route to the \
                            cluster: check --endpoint, or add --host";
                 local_address
@@ -187,7 +187,7 @@ impl<'a> Registration<'a> {
             let message = format!("a record must be at most {RECORD_BYTES} bytes: shorten --text");
             return Err(Failure::new("too_large", message));
         }
-        let label = new_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
+        let label = generate_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
         let domain = if flags.name.contains('.') { "" } else { DOMAIN };
         let key = key_of(&format!("{label:x}.{}.{domain}", flags.name));
         Ok(Registration {
@@ -200,22 +200,27 @@ impl<'a> Registration<'a> {
     }
 
     /// Puts the record under a new lease.
-    async fn publish(&self) -> Result<Rc<Keeper>, Failure> {
-        let keeper = Rc::new(Keeper::grant(self.to, self.seconds).await?);
+    async fn publish(&self) -> Result<Rc<LeaseKeeper>, Failure> {
+        let keeper = Rc::new(LeaseKeeper::grant(self.to, self.seconds).await?);
         self.lease.replace(Some(Rc::clone(&keeper)));
         let lease = keeper.lease.lease;
-        let path = format!("/v1/kv/{}?lease={lease}", encode(self.key.as_bytes()));
-        self.to.ask(Method::PUT, &path, self.value.clone()).await?;
+        let path = format!(
+            "/v1/kv/{}?lease={lease}",
+            percent_encode(self.key.as_bytes())
+        );
+        self.to
+            .request(Method::PUT, &path, self.value.clone())
+            .await?;
         Ok(keeper)
     }
 
-    async fn keep(&self, mut keeper: Rc<Keeper>) -> Infallible {
+    async fn keep(&self, mut keeper: Rc<LeaseKeeper>) -> Infallible {
         loop {
-            let mut failure = keeper.keep().await;
+            let mut failure = keeper.keep_alive().await;
             let mut reported = String::new();
             keeper = loop {
                 if failure.kind != reported {
-                    complain(&format!(
+                    print_stderr(&format!(
                         "raftwerk: registering {} again: {}",
                         self.key, failure.detail
                     ));

@@ -4,25 +4,25 @@
 //! Nothing is written until the whole file has been verified. Keys that required authentication
 //! become public only if the user accepts that (`protection`).
 
+pub mod full;
 mod layout;
 pub mod leases;
 mod merge;
 pub mod protection;
-pub mod whole;
 
 use super::ClientFlags;
 use super::backup::BackupFile;
 use super::endpoints::Endpoints;
 use super::output::{Failure, Output};
-use super::{older_versions, range, words};
+use super::{encoding, older_versions, range};
 use clap::Args;
+use full::{FullRestoreBlocker, NextRevision, Restore};
 use protection::Exposure;
 use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_wire::ranges::{MAIN, MAX_RANGES, RangeMap};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
-use whole::{NextRevision, Obstacle, Restore};
 
 pub const HELP: &str = "\
 Examples:
@@ -85,7 +85,7 @@ pub struct RestoreFlags {
 /// `restore FILE`.
 pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Output, Failure> {
     let Some(path) = &flags.file else {
-        return whole::abort(endpoints).await;
+        return full::abort(endpoints).await;
     };
     let below = flags.below.as_deref().unwrap_or_default();
     if flags.overwrite && flags.below.is_some() && below.is_empty() {
@@ -93,7 +93,7 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
                    changed; omit --below if this is intended";
         return Err(Failure::new("usage", message));
     }
-    let below: Arc<[u8]> = words::bytes(below, flags.base64)?.into();
+    let below: Arc<[u8]> = encoding::bytes(below, flags.base64)?.into();
     // Verify the file before contacting the cluster, so that corruption is reported immediately.
     let file = BackupFile::open(path).map_err(|failure| Failure {
         detail: format!("{}. Nothing was changed", failure.detail),
@@ -120,7 +120,7 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
         )
         .await?
     };
-    let head = &file.preamble.head;
+    let head = &file.preamble.header;
     output.json["revision"] = head.revision.into();
     output.json["cluster"] = head.cluster.clone().into();
     output.json["omitted_entries"] = head.omitted_entries.into();
@@ -157,11 +157,11 @@ async fn targets<'a>(
     if flags.client_flags.range.is_some() || file.ranges.is_empty() {
         return Ok(targets);
     }
-    let present = range::look(endpoints).await?.map.ranges;
+    let present = range::fetch_ranges(endpoints).await?.map.ranges;
     let keeps_keys = flags.below.as_ref().is_none_or(|below| below.is_empty());
-    for (saved, store) in file.preamble.head.ranges.iter().zip(&file.ranges) {
-        if keeps_keys && present.iter().any(|range| saved.is(range)) {
-            targets.push((range::naming(endpoints, &saved.name)?, store));
+    for (saved, store) in file.preamble.header.ranges.iter().zip(&file.ranges) {
+        if keeps_keys && present.iter().any(|range| saved.matches(range)) {
+            targets.push((range::with_range(endpoints, &saved.name)?, store));
         } else {
             targets.push((endpoints.clone(), store));
         }
@@ -177,7 +177,7 @@ async fn whole_or_merge(
     flags: &RestoreFlags,
     exposure: Exposure,
 ) -> Result<Output, Failure> {
-    let highest = file.preamble.head.highest_revision();
+    let highest = file.preamble.header.highest_revision();
     let start = match flags.revision {
         Some(chosen) if chosen <= highest => {
             let message = format!(
@@ -192,24 +192,26 @@ async fn whole_or_merge(
     let must_be_full = start != NextRevision::Clock;
     let warning = match begin(endpoints, file, flags).await? {
         Ok((restore, file)) => return restore.complete(&file, start).await,
-        Err(Obstacle::NotEmpty) if must_be_full => {
+        Err(FullRestoreBlocker::NotEmpty) if must_be_full => {
             let message = "--revision or --continue-revisions requires an empty cluster. Nothing was \
                        changed";
             return Err(Failure::new("not_empty", message));
         }
         // A cluster that already has keys does not get the backup's users.
-        Err(Obstacle::NotEmpty)
+        Err(FullRestoreBlocker::NotEmpty)
             if flags.client_flags.range.is_none() && file.enables_authentication() =>
         {
             let remedy = "--keys-only. Only an empty cluster gets the backup's users";
             exposure.check(file, flags.allow_public, remedy)?;
             None
         }
-        Err(Obstacle::NotEmpty) => None,
-        Err(Obstacle::TooOld(_)) if older_versions::has_only_keys(file) && !must_be_full => {
+        Err(FullRestoreBlocker::NotEmpty) => None,
+        Err(FullRestoreBlocker::TooOld(_))
+            if older_versions::has_only_keys(file) && !must_be_full =>
+        {
             Some(older_versions::RESTORED_AS_WRITES)
         }
-        Err(Obstacle::TooOld(message)) => {
+        Err(FullRestoreBlocker::TooOld(message)) => {
             let message = format!("{message}, or restore only keys and values with --keys-only");
             return Err(Failure::new("too_old", message));
         }
@@ -225,7 +227,7 @@ async fn begin(
     endpoints: &Endpoints,
     file: &BackupFile,
     flags: &RestoreFlags,
-) -> Result<Result<(Restore, BackupFile), Obstacle>, Failure> {
+) -> Result<Result<(Restore, BackupFile), FullRestoreBlocker>, Failure> {
     let attempt = async |file: BackupFile| {
         let started = Restore::begin(endpoints, &file, None).await?;
         Ok::<_, Failure>(started.map(|restore| (restore, file)))
@@ -233,24 +235,30 @@ async fn begin(
     if let Some(name) = &flags.client_flags.range {
         return attempt(relinked(endpoints, file, name).await?).await;
     }
-    let mut map = range::look(endpoints).await?.map;
+    let mut map = range::fetch_ranges(endpoints).await?.map;
     // A new cluster may still be creating the ranges of `--ranges`.
     for _ in 0..MAX_RANGES {
         let started = attempt(layout::adapt(endpoints, file, &map).await?).await?;
-        if !matches!(started, Err(Obstacle::NotEmpty)) || whole::has_keys(endpoints).await? {
+        if !matches!(started, Err(FullRestoreBlocker::NotEmpty))
+            || full::has_keys(endpoints).await?
+        {
             return Ok(started);
         }
-        let earlier = std::mem::replace(&mut map, range::settled(endpoints).await?);
+        let earlier = std::mem::replace(&mut map, range::wait_for_migration(endpoints).await?);
         if progress_of(&earlier) == progress_of(&map) {
             break;
         }
     }
-    Ok(Err(Obstacle::NotEmpty))
+    Ok(Err(FullRestoreBlocker::NotEmpty))
 }
 
 /// This changes whenever a range is added or removed, and not when replicas move.
 fn progress_of(map: &RangeMap) -> (usize, u64, bool) {
-    (map.ranges.len(), map.hand_overs, map.hand_over.is_some())
+    (
+        map.ranges.len(),
+        map.migration_count,
+        map.migration.is_some(),
+    )
 }
 
 /// Restoring a single range replaces its leases. This keeps those that it still shares with other groups.
@@ -260,7 +268,7 @@ async fn relinked(
     name: &str,
 ) -> Result<BackupFile, Failure> {
     let mut file = file.clone();
-    let view = range::look(&endpoints.in_range(None)).await?;
+    let view = range::fetch_ranges(&endpoints.in_range(None)).await?;
     if let Some(range) = view.map.named(name) {
         if !view.awaits_keys(range) {
             file.preamble

@@ -58,7 +58,7 @@ struct Overview {
     best: Status,
     rows: Vec<Row>,
     /// Endpoints that are not members of this cluster, each with the reason.
-    strangers: Vec<(String, String)>,
+    non_members: Vec<(String, String)>,
 }
 
 /// `status`. Also returns whether the cluster has no problems other than warnings.
@@ -89,7 +89,7 @@ pub async fn health(endpoints: &Endpoints) -> Result<Output, Failure> {
         let endpoints = endpoints.clone();
         queries.spawn(async move {
             let result = endpoints
-                .ask_one(&format!("{url}/healthz"), endpoints.patience())
+                .get_once(&format!("{url}/healthz"), endpoints.timeout())
                 .await;
             match result {
                 Ok(response) if response.status.is_success() => Ok(url),
@@ -113,7 +113,7 @@ pub async fn health(endpoints: &Endpoints) -> Result<Output, Failure> {
 
 /// Queries all endpoints, retrying until at least one responds.
 async fn query_endpoints(endpoints: &Endpoints) -> Result<BTreeMap<String, Report>, Failure> {
-    let deadline = Instant::now() + endpoints.patience();
+    let deadline = Instant::now() + endpoints.timeout();
     loop {
         let reports = ask_all(endpoints, endpoints.urls().iter().cloned()).await;
         if reports.values().any(Result::is_ok) {
@@ -143,7 +143,7 @@ async fn ask_all(
     endpoints: &Endpoints,
     urls: impl Iterator<Item = String>,
 ) -> BTreeMap<String, Report> {
-    let request_timeout = STATUS_TIMEOUT.min(endpoints.patience());
+    let request_timeout = STATUS_TIMEOUT.min(endpoints.timeout());
     let mut deadline = Instant::now() + request_timeout;
     let mut reports = BTreeMap::new();
     let mut queries = JoinSet::new();
@@ -166,7 +166,7 @@ async fn ask_all(
 
 async fn ask(endpoints: &Endpoints, url: &str, request_timeout: Duration) -> Report {
     let url = format!("{url}/v1/cluster");
-    let response = endpoints.ask_one(&url, request_timeout).await;
+    let response = endpoints.get_once(&url, request_timeout).await;
     let response = response.map_err(|err| NoStatus::Other(err.to_string()))?;
     if response.status == 401 {
         return Err(NoStatus::NeedsUser);
@@ -182,7 +182,7 @@ async fn ask(endpoints: &Endpoints, url: &str, request_timeout: Duration) -> Rep
 /// Orders nodes by how up to date their view of the cluster is.
 fn rank(status: &Status) -> impl Ord + use<> {
     let is_active_member =
-        status.outside.is_none() && !status.removed && is_member(status, status.node);
+        status.exclusion.is_none() && !status.removed && is_member(status, status.node);
     let leads = status.leader == Some(status.node);
     (
         is_active_member,
@@ -252,7 +252,7 @@ impl Overview {
             Some((url.clone(), message))
         });
         Overview {
-            strangers: strangers.collect(),
+            non_members: strangers.collect(),
             from,
             best,
             rows,
@@ -270,7 +270,7 @@ impl Overview {
             all.retain(|problem| !explained.contains(problem));
             all.extend(missing_leaders(report, &cluster_wide));
         }
-        for (url, message) in &self.strangers {
+        for (url, message) in &self.non_members {
             all.push(Severity::Degraded.problem(
                 "wrong_endpoint",
                 &format!("{url}: {message}"),
@@ -286,7 +286,7 @@ impl Overview {
     fn explained_by_rows(&self, report: &Status) -> Vec<HealthProblem> {
         let is_shown = |member: &&MemberStatus| {
             let row = self.rows.iter().find(|row| row.member.id == member.id);
-            row.is_none_or(|row| row.report.is_err() || row.member.trouble.is_some())
+            row.is_none_or(|row| row.report.is_err() || row.member.last_error.is_some())
         };
         let visible = report.members.iter().filter(is_shown);
         visible
@@ -302,7 +302,7 @@ impl Overview {
 
     fn json(&self) -> Value {
         let nodes: Vec<Value> = self.rows.iter().map(Row::json).collect();
-        let strangers = self.strangers.iter();
+        let strangers = self.non_members.iter();
         let strangers: Vec<Value> = strangers
             .map(|(url, reason)| json!({ "url": url, "trouble": reason }))
             .collect();
@@ -323,7 +323,7 @@ impl Overview {
 /// A node that lacks a leader which the rest of the cluster has cannot serve that group.
 fn missing_leaders(report: &Status, cluster_wide: &[HealthProblem]) -> Option<HealthProblem> {
     let is_known = |kind| cluster_wide.iter().any(|problem| problem.kind == kind);
-    let groups = if report.outside.is_some() || report.removed || is_known("no_leader") {
+    let groups = if report.exclusion.is_some() || report.removed || is_known("no_leader") {
         return None;
     } else if report.leader.is_none() {
         MAIN.to_string()

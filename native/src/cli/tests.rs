@@ -4,19 +4,19 @@ use super::*;
 use raftwerk_wire::client::MemberChange;
 use std::path::Path;
 
-fn parse(line: &str) -> Result<Verb, String> {
+fn parse(line: &str) -> Result<CliCommand, String> {
     let words = std::iter::once("raftwerk").chain(line.split_whitespace());
     super::parse(words.map(OsString::from)).map_err(|error| error.to_string())
 }
 
 #[test]
 fn clap_definition_is_valid() {
-    program().debug_assert();
+    command_definition().debug_assert();
 }
 
 #[test]
 fn play_defaults_match_the_readme() {
-    let Ok(Verb::Play(flags)) = parse("play") else {
+    let Ok(CliCommand::Play(flags)) = parse("play") else {
         panic!("play")
     };
     assert_eq!(
@@ -24,7 +24,7 @@ fn play_defaults_match_the_readme() {
         (None, 7878, false)
     );
     assert_eq!(flags.data, Path::new("./data/play"));
-    let Ok(Verb::Play(flags)) = parse("play --nodes 3 --port 0 --data d --no-open") else {
+    let Ok(CliCommand::Play(flags)) = parse("play --nodes 3 --port 0 --data d --no-open") else {
         panic!("play with flags")
     };
     assert_eq!((flags.nodes, flags.port, flags.no_open), (Some(3), 0, true));
@@ -32,7 +32,7 @@ fn play_defaults_match_the_readme() {
 
 #[test]
 fn endpoints_are_repeated_or_separated_by_commas() {
-    let Ok(Verb::Get(flags)) =
+    let Ok(CliCommand::Get(flags)) =
         parse("get k --read stale --endpoint http://a:1 --endpoint http://b:2,http://c:3 --json")
     else {
         panic!("get")
@@ -55,7 +55,7 @@ fn invalid_arguments_are_explained() {
     assert!(parse("put k").unwrap_err().contains("VALUE"));
     assert!(parse("play --port 70000").is_err());
     assert!(parse("play --nodes 10").is_err());
-    let Ok(Verb::Node(flags)) = parse("node --id 1 --data ./no-such-place") else {
+    let Ok(CliCommand::Node(flags)) = parse("node --id 1 --data ./no-such-place") else {
         panic!("node")
     };
     let message = flags.options().unwrap_err();
@@ -71,7 +71,7 @@ fn node_flags_become_options() {
     let line = "node --id 2 --data d --listen 127.0.0.1:7902 --advertise http://h:7902 \
                 --cluster 00ff --initial-cluster 1=http://h:7901,2=http://h:7902 --enable-chaos \
                 --heartbeat-ms 20 --election-ms-min 200ms --election-ms-max 0.4s";
-    let Ok(Verb::Node(flags)) = parse(line) else {
+    let Ok(CliCommand::Node(flags)) = parse(line) else {
         panic!("node")
     };
     let options = flags.options().unwrap();
@@ -94,7 +94,7 @@ fn node_flags_become_options() {
 fn host_and_port_expand_to_a_url() {
     let line =
         "node --id 1 --data d --cluster 1 --advertise :7901 --initial-cluster 1=:7901,2=h:2/";
-    let Ok(Verb::Node(flags)) = parse(line) else {
+    let Ok(CliCommand::Node(flags)) = parse(line) else {
         panic!("node")
     };
     let options = flags.options().unwrap();
@@ -102,11 +102,11 @@ fn host_and_port_expand_to_a_url() {
     let urls = options.initial_cluster.iter().map(|(_, url)| url.as_str());
     assert!(urls.eq(["http://127.0.0.1:7901", "http://h:2"]));
     let line = "node --id 4 --data d --cluster 1 --advertise h:4 --join h:1,http://h:2";
-    let Ok(Verb::Node(flags)) = parse(line) else {
+    let Ok(CliCommand::Node(flags)) = parse(line) else {
         panic!("node")
     };
     assert_eq!(flags.options().unwrap().join, ["http://h:1", "http://h:2"]);
-    let Ok(Verb::Member { what }) = parse("member add 4 h:4") else {
+    let Ok(CliCommand::Member { what }) = parse("member add 4 h:4") else {
         panic!("member")
     };
     let (_, request) = what.split();

@@ -1,9 +1,9 @@
 //! `txn`: runs a conditional multi-key transaction.
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, read};
+use super::encoding::{decode_json_bytes, escape_bytes};
+use super::endpoints::{Endpoints, parse_json};
 use super::output::{Failure, Output};
-use super::words::{from_json, shown};
 use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -50,9 +50,9 @@ pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Fail
         Failure::new("bad_txn", format!("invalid transaction: {error}; {advice}"))
     })?;
     let (_, response) = endpoints
-        .ask(Method::POST, "/v1/txn", Bytes::from(text))
+        .request(Method::POST, "/v1/txn", Bytes::from(text))
         .await?;
-    let result: TxnResult = read(&response)?;
+    let result: TxnResult = parse_json(&response)?;
     let branch = if result.succeeded { "then" } else { "else" };
     let mut plain = format!("{branch}, revision {}\n", result.revision);
     format_results(&result.results, &mut plain).map_err(|failure| Failure {
@@ -90,9 +90,13 @@ fn format_results(results: &[StepResult], plain: &mut String) -> Result<(), Fail
             StepResult::Delete { deleted } => plain.push_str(&format!("deleted {deleted} keys\n")),
             StepResult::Read { items, more } => {
                 for item in items {
-                    let key = from_json(&item.key, item.key_base64.as_deref())?;
-                    let value = from_json(&item.value, item.value_base64.as_deref())?;
-                    plain.push_str(&format!("{}\t{}\n", shown(&key), shown(&value)));
+                    let key = decode_json_bytes(&item.key, item.key_base64.as_deref())?;
+                    let value = decode_json_bytes(&item.value, item.value_base64.as_deref())?;
+                    plain.push_str(&format!(
+                        "{}\t{}\n",
+                        escape_bytes(&key),
+                        escape_bytes(&value)
+                    ));
                 }
                 if *more {
                     plain.push_str("more follow\n");

@@ -33,7 +33,7 @@ fn without_range(command_name: &str) -> Option<&'static str> {
 
 /// Adjusts the help of `--range` in subcommands that reject it. `command_name` is the top-level
 /// subcommand's name.
-pub fn explained(command: Command, command_name: &str) -> Command {
+pub fn with_range_help(command: Command, command_name: &str) -> Command {
     let help =
         without_range(command_name).map(|_| match MAIN_ONLY_COMMANDS.contains(&command_name) {
             true => "Only `main` is accepted",
@@ -51,7 +51,7 @@ pub fn explained(command: Command, command_name: &str) -> Command {
                 command_name
             }
             .to_string();
-            explained(inner, &first)
+            with_range_help(inner, &first)
         })
 }
 
@@ -107,7 +107,7 @@ fn check_range(command_name: &str, is_main: bool) -> Result<(), String> {
 fn check_tls(matches: &ArgMatches) -> Result<(), String> {
     let client_flags = ClientFlags::from_arg_matches(matches).map_err(|err| err.to_string())?;
     // The command itself reports invalid endpoints.
-    match client_flags.named() {
+    match client_flags.configured_endpoints() {
         Ok(to) if !to.urls().iter().any(|url| url.starts_with("https://")) => Err(format!(
             "--cacert and --cert have no effect because {} does not use TLS. Nothing was done; \
              use an https:// endpoint",

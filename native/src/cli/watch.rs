@@ -3,9 +3,9 @@
 mod feed;
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, encode};
+use super::encoding::{bytes, decode_json_bytes, escape_bytes};
+use super::endpoints::{Endpoints, percent_encode};
 use super::output::{Failure, Output, emit};
-use super::words::{bytes, from_json, shown};
 use clap::Args;
 use feed::Feed;
 use raftwerk_wire::client::Item;
@@ -58,7 +58,7 @@ pub struct WatchFlags {
 
 /// `watch KEY`.
 pub async fn watch(endpoints: &Endpoints, flags: &WatchFlags) -> Result<u8, Failure> {
-    let key = encode(&bytes(&flags.key, flags.base64)?);
+    let key = percent_encode(&bytes(&flags.key, flags.base64)?);
     let name = if flags.prefix { "prefix" } else { "key" };
     let mut query = format!(
         "{name}={key}&prev={}&follow={}",
@@ -98,7 +98,7 @@ fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
                 previous,
             } => ("delete", key, key_base64, [None, previous.as_ref()]),
         };
-        let key = shown(&from_json(key, base64.as_deref())?);
+        let key = escape_bytes(&decode_json_bytes(key, base64.as_deref())?);
         let range = update
             .range
             .as_ref()
@@ -111,7 +111,10 @@ fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
         } in items.into_iter().flatten()
         {
             line.push('\t');
-            line.push_str(&shown(&from_json(value, value_base64.as_deref())?));
+            line.push_str(&escape_bytes(&decode_json_bytes(
+                value,
+                value_base64.as_deref(),
+            )?));
         }
         lines.push(line);
     }

@@ -4,7 +4,7 @@
 //! to the nodes. Link cuts are remembered, so a node that was down or frozen receives them once it
 //! responds again. The response lists completed and pending changes separately.
 
-use super::cuts::{Cuts, Orders, PartitionError, partition};
+use super::cuts::{Cuts, LinkChanges, PartitionError, partition};
 use super::fleet::{Fleet, FleetError};
 use super::say;
 use axum::body::Body;
@@ -106,7 +106,7 @@ impl FaultHandler {
     async fn restart(&self, node: u64) -> Result<FaultReport, ApiError> {
         let mut cuts = self.cuts.lock().await;
         let pid = self.fleet.restart(node)?;
-        cuts.forgotten(node);
+        cuts.mark_restarted(node);
         self.sync_links_when_up(node);
         Ok(completed(format!("node {node}: started as process {pid}")))
     }
@@ -115,7 +115,11 @@ impl FaultHandler {
     fn sync_links_when_up(&self, node: u64) {
         let handler = self.clone();
         tokio::spawn(async move {
-            if !handler.fleet.answers(node, STARTUP_TIMEOUT).await {
+            if !handler
+                .fleet
+                .wait_until_responsive(node, STARTUP_TIMEOUT)
+                .await
+            {
                 return;
             }
             let mut cuts = handler.cuts.lock().await;
@@ -175,8 +179,8 @@ impl FaultHandler {
         let mut pending = Vec::new();
         let mut tasks = JoinSet::new();
         for &node in nodes {
-            let changes = cuts.orders(node);
-            if changes == Orders::default() {
+            let changes = cuts.pending_changes(node);
+            if changes == LinkChanges::default() {
                 continue;
             }
             match self
@@ -205,7 +209,7 @@ impl FaultHandler {
                 continue;
             };
             for (to, cut) in applied {
-                cuts.carried_out(node, to, cut);
+                cuts.mark_applied(node, to, cut);
             }
             failed = failed.or(error);
         }
@@ -217,10 +221,10 @@ impl FaultHandler {
     async fn send_link_changes(
         self,
         node: u64,
-        changes: Orders,
+        changes: LinkChanges,
     ) -> (u64, Vec<(u64, bool)>, Option<ApiError>) {
         let mut applied = Vec::new();
-        if !self.fleet.answers(node, FAULT_TIMEOUT).await {
+        if !self.fleet.wait_until_responsive(node, FAULT_TIMEOUT).await {
             let detail =
                 format!("node {node} does not respond; its links are set when it restarts");
             return (
@@ -256,12 +260,13 @@ impl FaultHandler {
             NodeCondition::Up => {}
             NodeCondition::Frozen => {
                 let message = format!("node {node} is frozen; thaw it first");
-                return Err(FleetError::Refused(message).into());
+                return Err(FleetError::WrongState(message).into());
             }
             _ => {
-                return Err(
-                    FleetError::Refused(format!("node {node} is down; restart it first")).into(),
-                );
+                return Err(FleetError::WrongState(format!(
+                    "node {node} is down; restart it first"
+                ))
+                .into());
             }
         }
         self.send_fault(node, &Chaos::TimeOut { node }).await?;
@@ -320,7 +325,7 @@ impl From<FleetError> for ApiError {
                 let detail = format!("there is no node {node}");
                 ApiError::new(ErrorKind::NoSuchNode, detail)
             }
-            FleetError::Refused(reason) => ApiError::new(ErrorKind::Refused, reason),
+            FleetError::WrongState(reason) => ApiError::new(ErrorKind::Refused, reason),
             FleetError::Failed(reason) => ApiError::new(ErrorKind::Failed, reason),
         }
     }
@@ -330,7 +335,7 @@ impl From<PartitionError> for ApiError {
     fn from(error: PartitionError) -> ApiError {
         match error {
             PartitionError::NoSuchNode(node) => FleetError::NoSuchNode(node).into(),
-            PartitionError::Twice(node) => {
+            PartitionError::Duplicate(node) => {
                 ApiError::new(ErrorKind::BadFault, format!("node {node} is listed twice"))
             }
         }

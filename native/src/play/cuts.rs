@@ -17,7 +17,7 @@ pub struct Cuts {
 
 /// The link changes that a node has yet to apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Orders {
+pub struct LinkChanges {
     /// Stop sending to these.
     pub cut: Vec<u64>,
     /// Send to these again.
@@ -42,7 +42,7 @@ impl Cuts {
 
     /// The difference between the requested cuts and those that `node` has applied.
     #[must_use]
-    pub fn orders(&self, node: u64) -> Orders {
+    pub fn pending_changes(&self, node: u64) -> LinkChanges {
         let none = BTreeSet::new();
         let applied = self.applied.get(&node).unwrap_or(&none);
         let requested: BTreeSet<u64> = self
@@ -50,14 +50,14 @@ impl Cuts {
             .range((node, 0)..=(node, u64::MAX))
             .map(|link| link.1)
             .collect();
-        Orders {
+        LinkChanges {
             cut: requested.difference(applied).copied().collect(),
             restore: applied.difference(&requested).copied().collect(),
         }
     }
 
     /// Records that `from` has cut or restored its link to `to`.
-    pub fn carried_out(&mut self, from: u64, to: u64, cut: bool) {
+    pub fn mark_applied(&mut self, from: u64, to: u64, cut: bool) {
         let applied = self.applied.entry(from).or_default();
         if cut {
             applied.insert(to);
@@ -67,7 +67,7 @@ impl Cuts {
     }
 
     /// Records that `node` restarted and lost its cuts.
-    pub fn forgotten(&mut self, node: u64) {
+    pub fn mark_restarted(&mut self, node: u64) {
         self.applied.remove(&node);
     }
 }
@@ -84,7 +84,7 @@ pub fn partition(
                 return Err(PartitionError::NoSuchNode(node));
             }
             if group_of.insert(node, number + 1).is_some() {
-                return Err(PartitionError::Twice(node));
+                return Err(PartitionError::Duplicate(node));
             }
         }
     }
@@ -103,7 +103,7 @@ pub enum PartitionError {
     /// There is no such node.
     NoSuchNode(u64),
     /// A node is in two groups.
-    Twice(u64),
+    Duplicate(u64),
 }
 
 #[cfg(test)]
@@ -127,31 +127,31 @@ mod tests {
         let unknown = partition(&nodes, &[vec![4]]);
         assert_eq!(unknown, Err(PartitionError::NoSuchNode(4)));
         let twice = partition(&nodes, &[vec![1], vec![2, 1]]);
-        assert_eq!(twice, Err(PartitionError::Twice(1)));
+        assert_eq!(twice, Err(PartitionError::Duplicate(1)));
     }
 
     #[test]
     fn pending_changes_track_what_a_node_has_applied() {
         let mut cuts = Cuts::default();
         cuts.replace(partition(&[1, 2, 3], &[vec![1]]).unwrap());
-        assert_eq!(cuts.orders(1).cut, [2, 3]);
-        cuts.carried_out(1, 2, true);
-        assert_eq!(cuts.orders(1).cut, [3]);
-        cuts.carried_out(1, 3, true);
+        assert_eq!(cuts.pending_changes(1).cut, [2, 3]);
+        cuts.mark_applied(1, 2, true);
+        assert_eq!(cuts.pending_changes(1).cut, [3]);
+        cuts.mark_applied(1, 3, true);
         cuts.restore((1, 2));
         assert_eq!(
-            cuts.orders(1),
-            Orders {
+            cuts.pending_changes(1),
+            LinkChanges {
                 cut: vec![],
                 restore: vec![2]
             }
         );
-        cuts.carried_out(1, 2, false);
-        assert_eq!(cuts.orders(1), Orders::default());
-        cuts.forgotten(1);
-        assert_eq!(cuts.orders(1).cut, [3]);
-        assert_eq!(cuts.orders(2).cut, [1]);
+        cuts.mark_applied(1, 2, false);
+        assert_eq!(cuts.pending_changes(1), LinkChanges::default());
+        cuts.mark_restarted(1);
+        assert_eq!(cuts.pending_changes(1).cut, [3]);
+        assert_eq!(cuts.pending_changes(2).cut, [1]);
         cuts.replace(BTreeSet::new());
-        assert_eq!(cuts.orders(2), Orders::default());
+        assert_eq!(cuts.pending_changes(2), LinkChanges::default());
     }
 }

@@ -65,7 +65,7 @@ pub enum FleetError {
     /// There is no such node.
     NoSuchNode(u64),
     /// The node's current state does not allow the operation.
-    Refused(String),
+    WrongState(String),
     /// A system call failed.
     Failed(String),
 }
@@ -148,12 +148,12 @@ impl Fleet {
             .collect();
         let slot = slots.get_mut(&node).ok_or(FleetError::NoSuchNode(node))?;
         if self.stopping.load(SeqCst) {
-            return Err(FleetError::Refused(
+            return Err(FleetError::WrongState(
                 "the cluster is shutting down".to_string(),
             ));
         }
         if slot.process.is_some() {
-            return Err(FleetError::Refused(format!(
+            return Err(FleetError::WrongState(format!(
                 "node {node} is already running"
             )));
         }
@@ -193,7 +193,7 @@ impl Fleet {
             // Use a separate process group, so that Ctrl-C reaches only the supervisor, which stops
             // the nodes.
             .process_group(0);
-        raftwerk_api::login::supervisor::introduce(&mut command);
+        raftwerk_api::login::supervisor::pass_key(&mut command);
         command
     }
 
@@ -203,7 +203,9 @@ impl Fleet {
             let mut slots = self.lock();
             let slot = slots.get_mut(&node).ok_or(FleetError::NoSuchNode(node))?;
             let Some(process) = slot.process.clone() else {
-                return Err(FleetError::Refused(format!("node {node} is already down")));
+                return Err(FleetError::WrongState(format!(
+                    "node {node} is already down"
+                )));
             };
             slot.exit_requested = true;
             process
@@ -243,10 +245,12 @@ impl Fleet {
                 NodeCondition::Frozen => "is already frozen",
                 _ => "is not frozen",
             };
-            return Err(FleetError::Refused(format!("node {node} {message}")));
+            return Err(FleetError::WrongState(format!("node {node} {message}")));
         };
         if !process.signal(if frozen { Signal::STOP } else { Signal::CONT }) {
-            return Err(FleetError::Refused(format!("node {node} has just exited")));
+            return Err(FleetError::WrongState(format!(
+                "node {node} has just exited"
+            )));
         }
         slot.condition = to;
         drop(slots);
@@ -255,7 +259,7 @@ impl Fleet {
     }
 
     /// Waits until a node responds. Returns false if it exits or the time limit expires.
-    pub async fn answers(&self, node: u64, limit: Duration) -> bool {
+    pub async fn wait_until_responsive(&self, node: u64, limit: Duration) -> bool {
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
             match self.condition(node) {

@@ -1,7 +1,7 @@
 //! Chooses the node for each request on the supervisor's port: the one in `?node=N`, or else the leader
 //! and then any running node. A request fails over only if it was not sent or is idempotent.
 
-use super::board::Board;
+use super::event_hub::EventHub;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use raftwerk_api::limits::GRACE;
 use raftwerk_channels::leadership;
 use raftwerk_net::client::{Client, ClientError};
-use raftwerk_net::open_files::Shares;
+use raftwerk_net::open_files::SocketLimits;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::ProxyRequest;
 use raftwerk_wire::client::HEADER_NODE;
@@ -34,7 +34,7 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct Forwarder {
     /// Knows which nodes run, and which one leads.
-    pub board: Arc<Board>,
+    pub board: Arc<EventHub>,
     /// Connections to nodes.
     pub client: Client,
 }
@@ -46,7 +46,8 @@ pub async fn forward(State(forwarder): State<Forwarder>, request: Request) -> Re
 }
 
 /// Limits watches to fewer than a node allows (at most 512), because each uses two sockets here.
-static WATCHES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(Shares::now().clients / 4));
+static WATCHES: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(SocketLimits::current().clients / 4));
 
 /// Proxies a watch until its node freezes or exits. The client then resumes at another node.
 pub async fn watch(State(forwarder): State<Forwarder>, request: Request) -> Response {
@@ -171,7 +172,7 @@ impl Forwarder {
         if known.leader != Some(node) {
             return std::future::pending().await;
         }
-        leadership::after(&mut updates, known.term).await;
+        leadership::wait_for_leader_after(&mut updates, known.term).await;
     }
 
     /// Running nodes, the leader first.

@@ -144,7 +144,7 @@ struct Log {
 impl Log {
     fn create(path: &Path) -> std::io::Result<Log> {
         if let Some(dir) = path.parent() {
-            private::directory(dir)?;
+            private::ensure_private_dir(dir)?;
         }
         // Keep the previous log, to help diagnose a crash.
         let _ = std::fs::rename(path, path.with_extension("old.txt"));

@@ -4,7 +4,7 @@
 //! sequence number received, and reconnects with exponential backoff. It disconnects from a node
 //! that sends invalid or oversized items.
 
-use super::board::Board;
+use super::event_hub::EventHub;
 use super::fleet::Fleet;
 use axum::http::HeaderMap;
 use futures_util::StreamExt;
@@ -23,7 +23,7 @@ use tokio_tungstenite::tungstenite::Message;
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(1_000));
 
 /// Spawns the relay tasks, which run until the runtime shuts down.
-pub fn start(board: &Arc<Board>) {
+pub fn start(board: &Arc<EventHub>) {
     for node in board.fleet().ids() {
         let board = Arc::clone(board);
         tokio::spawn(async move { follow(&board, node).await });
@@ -40,7 +40,7 @@ pub fn start(board: &Arc<Board>) {
     });
 }
 
-async fn follow(board: &Board, node: u64) {
+async fn follow(board: &EventHub, node: u64) {
     let mut changes = board.fleet().changes();
     let mut delay = BACKOFF.0;
     loop {
@@ -69,13 +69,13 @@ async fn wait_until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u
 }
 
 /// Opens a range's event stream through any running node, which proxies it if it has no replica.
-pub async fn dial_range(board: &Board, query: &str) -> Option<Upstream> {
+pub async fn dial_range(board: &EventHub, query: &str) -> Option<Upstream> {
     let is_up = |node: &u64| matches!(board.fleet().condition(*node), Some((NodeCondition::Up, _)));
     let node = board.fleet().ids().into_iter().find(is_up)?;
     dial(board, node, query).await
 }
 
-async fn dial(board: &Board, node: u64, query: &str) -> Option<Upstream> {
+async fn dial(board: &EventHub, node: u64, query: &str) -> Option<Upstream> {
     let url = PeerUrl::parse(&board.fleet().condition(node)?.1).ok()?;
     let mut credentials = HeaderMap::new();
     raftwerk_api::login::supervisor::sign(&mut credentials);
@@ -85,7 +85,7 @@ async fn dial(board: &Board, node: u64, query: &str) -> Option<Upstream> {
 }
 
 /// Publishes items until the stream ends. Returns whether any were received.
-async fn listen(board: &Board, node: u64, mut stream: Upstream) -> bool {
+async fn listen(board: &EventHub, node: u64, mut stream: Upstream) -> bool {
     let mut received = false;
     while let Some(Ok(message)) = stream.next().await {
         let text = match message {

@@ -1,11 +1,11 @@
 //! The supervisor's routes: the web UI, the proxied client API, the event stream and fault
 //! injection. All of them reject cross-origin requests and share a concurrency limit.
 
-use super::board::{Board, past};
 use super::chaos::{FaultHandler, chaos};
+use super::event_hub::{EventHub, past};
 use super::forward::{Forwarder, forward, watch};
 use super::forwarded_host::restore_host;
-use super::pages::{Pages, observe};
+use super::observe::{ObserveState, observe};
 use crate::ui;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -14,7 +14,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
 use raftwerk_api::poll;
-use raftwerk_api::{accepted, wrong_method};
+use raftwerk_api::{validation, wrong_method};
 use raftwerk_net::client::Client;
 use raftwerk_net::guard::Guard;
 use raftwerk_net::problem::ApiError;
@@ -27,14 +27,14 @@ use tokio::sync::Semaphore;
 const MAX_CONCURRENT_REQUESTS: usize = 256;
 
 /// Every route of the supervisor.
-pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
+pub fn routes(board: &Arc<EventHub>, client: &Client) -> Router {
     let handler = FaultHandler::new(Arc::clone(board.fleet()), client.clone());
     let faults = Router::new()
         .route("/v1/chaos", post(chaos))
         .with_state(handler);
     let stream = Router::new()
         .route("/v1/observe", get(observe))
-        .with_state(Pages::new(Arc::clone(board)))
+        .with_state(ObserveState::new(Arc::clone(board)))
         .merge(
             Router::new()
                 .route("/v1/past", get(past))
@@ -78,7 +78,7 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
 
 /// The routes on the `--share` address. The supervisor does not authenticate clients, so it serves
 /// only the poll's static files itself.
-pub fn shared_routes(board: &Arc<Board>, client: &Client, address: IpAddr) -> Router {
+pub fn shared_routes(board: &Arc<EventHub>, client: &Client, address: IpAddr) -> Router {
     let board = Arc::clone(board);
     let client = client.clone();
     guarded(
@@ -138,7 +138,7 @@ async fn admit(
              parameter";
         return ApiError::new(ErrorKind::BadParameter, message).into_response();
     }
-    match accepted::check(request).await {
+    match validation::check(request).await {
         Ok(request) => next.run(request).await,
         Err(error) => error.into_response(),
     }
@@ -152,7 +152,7 @@ async fn forward_as_supervisor(to: State<Forwarder>, mut request: Request) -> Re
 }
 
 /// The supervisor has no metrics; each node has its own.
-async fn metrics(State(board): State<Arc<Board>>) -> ApiError {
+async fn metrics(State(board): State<Arc<EventHub>>) -> ApiError {
     let nodes = board.fleet().processes();
     let urls: Vec<String> = nodes
         .iter()

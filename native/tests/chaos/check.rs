@@ -41,7 +41,7 @@ pub enum Action {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Reply {
     /// The request created this revision.
     Changed(u64),
     /// A read, a failed condition, or a delete of a missing key. Depending on the API, the response
@@ -55,9 +55,9 @@ pub enum Answer {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    Answered(Instant, Answer),
+    Completed(Instant, Reply),
     /// It was definitely not executed.
-    Refused,
+    NotExecuted,
     /// It may have been executed, at any time after it was sent.
     Unknown,
 }
@@ -97,7 +97,7 @@ impl History {
     /// The earliest revision in `floor..=last` that explains a response with no change. The
     /// earliest one constrains later requests the least.
     fn earliest(&self, op: &Operation, floor: u64, last: u64) -> Option<u64> {
-        let Outcome::Answered(_, Answer::Unchanged { store, key, value }) = op.outcome else {
+        let Outcome::Completed(_, Reply::Unchanged { store, key, value }) = op.outcome else {
             return None;
         };
         (floor..=last).find(|at| {
@@ -143,15 +143,15 @@ pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
                 return Err(format!("{op:?} is {revision}, against its condition"));
             }
             (Some(revision), _) => revision,
-            (None, Outcome::Refused | Outcome::Unknown) => continue,
-            (None, Outcome::Answered(_, Answer::Changed(_))) => {
+            (None, Outcome::NotExecuted | Outcome::Unknown) => continue,
+            (None, Outcome::Completed(_, Reply::Changed(_))) => {
                 return Err(format!("{op:?} was acknowledged and is lost"));
             }
             (None, _) => history
                 .earliest(op, floor, last)
                 .ok_or_else(|| format!("{op:?} fits no revision from {floor} on"))?,
         };
-        if let Outcome::Answered(at, _) = op.outcome {
+        if let Outcome::Completed(at, _) = op.outcome {
             known.insert((at, revision));
         }
     }
@@ -170,7 +170,7 @@ fn find_writers(events: &[Event], operations: &[Operation]) -> Result<Vec<Option
             Action::Delete => None,
         };
         let revision = match op.outcome {
-            Outcome::Answered(_, Answer::Changed(revision)) => Some(revision),
+            Outcome::Completed(_, Reply::Changed(revision)) => Some(revision),
             Outcome::Unknown => None,
             _ => continue,
         };

@@ -1,6 +1,6 @@
 //! Clients that read and write a few keys through any node and record each outcome.
 
-use super::check::{Action, Answer, Operation, Outcome};
+use super::check::{Action, Operation, Outcome, Reply};
 use super::{grpc, http};
 use crate::common::{TIMEOUT, Worker, random_delay};
 use std::time::{Duration, Instant};
@@ -55,10 +55,10 @@ impl Recorder {
             let value = self.worker.workload.unique_value();
             let is_answered = match self.worker.random.below(10) {
                 0 if self.api == Api::Http => self.put_once(key, value).await,
-                0..2 => self.ask(key, Action::Put(value)).await,
-                2..5 => self.ask(key, Action::PutIf { revision, value }).await,
-                5 => self.ask(key, Action::Delete).await,
-                _ => self.ask(key, Action::Get).await,
+                0..2 => self.execute(key, Action::Put(value)).await,
+                2..5 => self.execute(key, Action::PutIf { revision, value }).await,
+                5 => self.execute(key, Action::Delete).await,
+                _ => self.execute(key, Action::Get).await,
             };
             if !is_answered || self.worker.random.below(30) == 0 {
                 self.worker.fail_over().await;
@@ -69,7 +69,7 @@ impl Recorder {
     }
 
     /// Sends a request once and returns whether it got a response.
-    pub async fn ask(&mut self, key: u64, action: Action) -> bool {
+    pub async fn execute(&mut self, key: u64, action: Action) -> bool {
         let sent = Instant::now();
         let outcome = self.send(key, action, None).await;
         self.record(key, action, sent, outcome)
@@ -91,7 +91,7 @@ impl Recorder {
         let sent = Instant::now();
         let action = Action::Put(value);
         while sent.elapsed() < TIMEOUT {
-            if let outcome @ Outcome::Answered(..) = self.send(key, action, self.session).await {
+            if let outcome @ Outcome::Completed(..) = self.send(key, action, self.session).await {
                 return self.record(key, action, sent, outcome);
             }
             self.worker.fail_over().await;
@@ -108,7 +108,7 @@ impl Recorder {
             }
         };
         match tokio::time::timeout(ATTEMPT_TIMEOUT, request).await {
-            Ok(Ok(response)) => Outcome::Answered(Instant::now(), response),
+            Ok(Ok(response)) => Outcome::Completed(Instant::now(), response),
             Ok(Err(outcome)) => outcome,
             Err(_) => Outcome::Unknown,
         }
@@ -121,12 +121,12 @@ impl Recorder {
             sent,
             outcome,
         });
-        let Outcome::Answered(_, response) = outcome else {
+        let Outcome::Completed(_, response) = outcome else {
             return false;
         };
         let known = &mut self.revisions[key as usize];
         match response {
-            Answer::Changed(revision) => {
+            Reply::Changed(revision) => {
                 self.worker.workload.acknowledge();
                 *known = if action == Action::Delete {
                     0
@@ -134,7 +134,7 @@ impl Recorder {
                     revision
                 };
             }
-            Answer::Unchanged { key, .. } => *known = key.unwrap_or(*known),
+            Reply::Unchanged { key, .. } => *known = key.unwrap_or(*known),
         }
         true
     }

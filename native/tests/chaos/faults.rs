@@ -56,7 +56,7 @@ pub fn shuffled(random: &mut Rng) -> Vec<(Fault, bool)> {
 }
 
 /// Injects one fault at random nodes, then waits for the cluster to recover.
-pub async fn inflict(
+pub async fn inject(
     cluster: &mut Cluster,
     workload: &Workload,
     random: &mut Rng,
@@ -71,7 +71,7 @@ pub async fn inflict(
     apply_and_repair(cluster, workload, random, fault, &nodes, has_ranges).await;
     workload.wait_for_writes(WRITES).await;
     for id in cluster.ids() {
-        cluster.process(id).must_run().unwrap();
+        cluster.process(id).ensure_running().unwrap();
     }
     cluster.leader().await;
 }
@@ -179,10 +179,10 @@ async fn replace(
     tokio::join!(wait_for("a voter is replaced", is_replaced), pause_briefly);
     // Clients still contact the removed node, which must not serve them from its stale store.
     workload.wait_for_writes(WRITES).await;
-    cluster.process(old).must_run().unwrap();
+    cluster.process(old).ensure_running().unwrap();
     cluster.kill(old);
     std::fs::remove_dir_all(cluster.data(old)).unwrap();
-    cluster.gone.push(old);
+    cluster.removed.push(old);
     workload.set_endpoints(cluster);
 }
 

@@ -1,6 +1,6 @@
 //! Maps the checker's actions and watches to the etcd gRPC API.
 
-use super::check::{Action, Answer, Change, Outcome};
+use super::check::{Action, Change, Outcome, Reply};
 use super::client::number;
 use crate::common::Client;
 use crate::common::grpc::{pb, watch_request};
@@ -15,19 +15,19 @@ async fn call<M: Message + Default>(
     request: impl Message,
 ) -> Result<M, Outcome> {
     let opened = client.try_grpc(&format!("etcdserverpb.KV/{method}")).await;
-    let (requests, mut responses) = opened.map_err(|_| Outcome::Refused)?;
+    let (requests, mut responses) = opened.map_err(|_| Outcome::NotExecuted)?;
     requests.finish(Some(&request.encode_to_vec()));
     let message = responses.next().await.map_err(|error| match error {
         CallError::Unknown(_) => Outcome::Unknown,
-        CallError::Refused(status) if status.code == Code::Unavailable => Outcome::Unknown,
-        CallError::Refused(status) if status.message.contains("learner") => Outcome::Refused,
-        CallError::Refused(status) => panic!("{method} at {}: {status:?}", client.url),
+        CallError::Status(status) if status.code == Code::Unavailable => Outcome::Unknown,
+        CallError::Status(status) if status.message.contains("learner") => Outcome::NotExecuted,
+        CallError::Status(status) => panic!("{method} at {}: {status:?}", client.url),
     })?;
     Ok(M::decode(message.expect("a successful call has a response")).unwrap())
 }
 
 /// Sends one request. An error says whether it may have taken effect.
-pub async fn send(client: &Client, key: u64, action: Action) -> Result<Answer, Outcome> {
+pub async fn send(client: &Client, key: u64, action: Action) -> Result<Reply, Outcome> {
     let key = bytes::Bytes::from(key.to_string());
     let put = |value: u64| pb::PutRequest {
         key: key.clone(),
@@ -42,7 +42,7 @@ pub async fn send(client: &Client, key: u64, action: Action) -> Result<Answer, O
             };
             let response: pb::RangeResponse = call(client, "Range", request).await?;
             let found = response.kvs.last();
-            return Ok(Answer::Unchanged {
+            return Ok(Reply::Unchanged {
                 store: Some(response.header.unwrap().revision as u64),
                 key: Some(found.map_or(0, |pair| pair.mod_revision as u64)),
                 value: found.map(|pair| number(&pair.value)),
@@ -78,9 +78,9 @@ pub async fn send(client: &Client, key: u64, action: Action) -> Result<Answer, O
     };
     let revision = header.unwrap().revision as u64;
     if changed {
-        return Ok(Answer::Changed(revision));
+        return Ok(Reply::Changed(revision));
     }
-    Ok(Answer::Unchanged {
+    Ok(Reply::Unchanged {
         store: Some(revision),
         key: None,
         value: None,

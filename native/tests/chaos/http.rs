@@ -1,6 +1,6 @@
 //! Maps the checker's actions and watches to the HTTP API.
 
-use super::check::{Action, Answer, Change, Outcome};
+use super::check::{Action, Change, Outcome, Reply};
 use super::client::number;
 use crate::common::{Client, problem};
 use hyper::http::Method;
@@ -20,7 +20,7 @@ pub async fn send(
     action: Action,
     mode: &str,
     session: Option<(u64, u64)>,
-) -> Result<Answer, Outcome> {
+) -> Result<Reply, Outcome> {
     let (method, query, value) = match action {
         Action::Get => (Method::GET, format!("?read={mode}"), None),
         Action::Put(value) => (Method::PUT, String::new(), Some(value)),
@@ -36,7 +36,7 @@ pub async fn send(
     let body = value.map(|value| value.to_string()).unwrap_or_default();
     let response = match client.try_send(method, &path, &body).await {
         Ok(response) => response,
-        Err(ClientError::NotSent(_)) => return Err(Outcome::Refused),
+        Err(ClientError::NotSent(_)) => return Err(Outcome::NotExecuted),
         Err(_) => return Err(Outcome::Unknown),
     };
     let (store, key, value) = match (response.status.as_u16(), action) {
@@ -49,15 +49,15 @@ pub async fn send(
         (200, _) => {
             let result: WriteResult = serde_json::from_slice(&response.body).unwrap();
             if result.deleted != Some(false) {
-                return Ok(Answer::Changed(result.revision));
+                return Ok(Reply::Changed(result.revision));
             }
             (Some(result.revision), Some(0), None)
         }
-        (503, _) => return Err(Outcome::Refused),
+        (503, _) => return Err(Outcome::NotExecuted),
         (504, _) => return Err(Outcome::Unknown),
         _ => panic!("{action:?} at {}: {response:?}", client.url),
     };
-    Ok(Answer::Unchanged { store, key, value })
+    Ok(Reply::Unchanged { store, key, value })
 }
 
 /// Delivers all changes from a revision on, until the watch ends.

@@ -26,7 +26,7 @@ mod watch;
 
 use crate::common::members::TIMING;
 use crate::common::{Cluster, Workload, wait_for};
-use check::{Action, Answer, Operation, Outcome};
+use check::{Action, Operation, Outcome, Reply};
 use client::{Api, KEYS, Recorder};
 use raftwerk_core::rng::Rng;
 use std::hash::{BuildHasher, RandomState};
@@ -76,7 +76,7 @@ async fn run_single_group(cluster: &mut Cluster, random: &mut Rng, duration: Dur
     let start = Instant::now();
     while start.elapsed() < duration {
         for fault in faults::shuffled(random) {
-            faults::inflict(cluster, &workload, random, fault, false).await;
+            faults::inject(cluster, &workload, random, fault, false).await;
         }
     }
 
@@ -115,7 +115,7 @@ async fn read_everything(cluster: &Cluster, workload: &Arc<Workload>) -> Vec<Ope
     for id in cluster.ids() {
         client.worker.client = cluster.client(id);
         for key in 0..KEYS {
-            let responds = async || client.ask(key, Action::Get).await;
+            let responds = async || client.execute(key, Action::Get).await;
             wait_for(&format!("node {id} serves a read"), responds).await;
         }
     }
@@ -125,11 +125,11 @@ async fn read_everything(cluster: &Cluster, workload: &Arc<Workload>) -> Vec<Ope
 /// Fails if the run exercised too few cases to be meaningful.
 fn assert_enough(operations: &[(Api, Operation)]) {
     let kind = |entry: &Operation| match (entry.action, entry.outcome) {
-        (Action::Put(_), Outcome::Answered(_, _)) => "puts",
-        (Action::Get, Outcome::Answered(_, _)) => "reads",
-        (Action::Delete, Outcome::Answered(_, Answer::Changed(_))) => "deletions",
-        (Action::PutIf { .. }, Outcome::Answered(_, Answer::Changed(_))) => "conditions that held",
-        (Action::PutIf { .. }, Outcome::Answered(_, _)) => "conditions that failed",
+        (Action::Put(_), Outcome::Completed(_, _)) => "puts",
+        (Action::Get, Outcome::Completed(_, _)) => "reads",
+        (Action::Delete, Outcome::Completed(_, Reply::Changed(_))) => "deletions",
+        (Action::PutIf { .. }, Outcome::Completed(_, Reply::Changed(_))) => "conditions that held",
+        (Action::PutIf { .. }, Outcome::Completed(_, _)) => "conditions that failed",
         (_, Outcome::Unknown) => "unknown outcomes",
         _ => "others",
     };

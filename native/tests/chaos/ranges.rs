@@ -26,9 +26,9 @@ const PREFIX: &str = "k/";
 const END: &str = "k0";
 /// Each writer and the lease have a key under each of these prefixes, so they span most range
 /// boundaries.
-const PARTS: [&str; 4] = ["k/c", "k/j", "k/p", "k/w"];
+const PREFIXES: [&str; 4] = ["k/c", "k/j", "k/p", "k/w"];
 /// The number of static keys under each prefix.
-const BALLAST: usize = 10;
+const STATIC_KEYS: usize = 10;
 /// The run continues until each of these events has occurred.
 const REQUIRED: [&str; 9] = [
     "add",
@@ -43,13 +43,13 @@ const REQUIRED: [&str; 9] = [
 ];
 
 /// State shared by the tasks of this phase.
-struct Scene {
+struct SharedState {
     workload: Arc<Workload>,
     ledger: Ledger,
     counts: Mutex<BTreeMap<&'static str, u64>>,
 }
 
-impl Scene {
+impl SharedState {
     fn count(&self, event: &'static str) {
         *self.counts.lock().unwrap().entry(event).or_default() += 1;
     }
@@ -65,14 +65,14 @@ impl Scene {
 /// Seeds the keys, injects faults while the tasks run, then removes all ranges and checks that no
 /// key was lost.
 pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
-    let scene = Arc::new(Scene {
+    let scene = Arc::new(SharedState {
         workload: Workload::new(cluster),
         ledger: Ledger::new(),
         counts: Default::default(),
     });
     let node = cluster.ids()[0];
-    for part in PARTS {
-        for number in 0..BALLAST {
+    for part in PREFIXES {
+        for number in 0..STATIC_KEYS {
             cluster
                 .put_with_retry(node, &format!("{part}/ballast/{number}"), part)
                 .await;
@@ -111,7 +111,7 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
         if round.is_empty() {
             round = faults::shuffled(random);
         }
-        faults::inflict(cluster, &scene.workload, random, round.pop().unwrap(), true).await;
+        faults::inject(cluster, &scene.workload, random, round.pop().unwrap(), true).await;
         scene.count("faults");
         scene.ledger.all_keys_are_written().await;
         if let Some(finished) = tasks.iter_mut().find(|task| task.is_finished()) {
@@ -132,7 +132,7 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
     assert_eq!(before.len(), keys);
     lease::revoke(&mut last, lease).await;
     let remaining = cluster.all_keys(cluster.ids()[0]).await;
-    assert_eq!(remaining.len(), keys - PARTS.len());
+    assert_eq!(remaining.len(), keys - PREFIXES.len());
     let digests = cluster.digests().await;
     assert!(
         digests.iter().all(|digest| *digest == digests[0]),

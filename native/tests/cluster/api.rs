@@ -66,7 +66,7 @@ async fn any_node_serves_any_client() {
         status
             .members
             .iter()
-            .all(|member| member.connected && member.trouble.is_none()),
+            .all(|member| member.connected && member.last_error.is_none()),
         "{status:?}"
     );
 }

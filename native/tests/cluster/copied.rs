@@ -1,10 +1,10 @@
 //! Copied data directories: a clone that runs alongside the original, and an outdated copy that is
 //! restored.
 
-use super::damage::contents;
+use super::corruption::contents;
 use crate::common::Cluster;
 use raftwerk_net::client::{Client, Limits};
-use raftwerk_server::Node;
+use raftwerk_server::RunningNode;
 use raftwerk_wire::client::Status;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ fn copy(from: &Path, to: &Path) {
 fn trouble(status: &Status, id: u64) -> &str {
     let mut members = status.members.iter();
     let member = members.find(|member| member.id == id).expect("a member");
-    member.trouble.as_deref().unwrap_or_default()
+    member.last_error.as_deref().unwrap_or_default()
 }
 
 /// Otherwise two nodes with one ID would acknowledge different writes.
@@ -44,7 +44,7 @@ async fn clone_of_a_running_node_is_rejected() {
     options.listen = listener.local_addr().expect("bound");
     let url = format!("http://{}/v1/cluster", options.listen);
     options.advertise = Some(format!("http://{}", options.listen));
-    let copy = Node::start(options, listener).expect("it starts");
+    let copy = RunningNode::start(options, listener).expect("it starts");
     let client = Client::default();
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {

@@ -147,7 +147,7 @@ fn is_refused(status: &Status, id: u64, reason: &str) -> bool {
     let member = member.expect("a member");
     assert!(!member.connected, "{status:?}");
     member
-        .trouble
+        .last_error
         .as_ref()
         .is_some_and(|err| err.contains(reason))
 }
@@ -163,7 +163,7 @@ async fn wiped_node_is_not_mistaken_for_its_old_self() {
         assert_eq!(status.leader, None, "nobody may talk to it");
         let knows = |member: &&MemberStatus| {
             member
-                .trouble
+                .last_error
                 .as_ref()
                 .is_some_and(|reason| reason.contains("empty disk"))
         };
@@ -182,7 +182,7 @@ async fn data_directory_is_validated_at_startup() {
     let mut other = cluster.options(1);
     other.listen = "127.0.0.1:0".parse().expect("good");
     let listener = std::net::TcpListener::bind(other.listen).expect("free");
-    let locked = raftwerk_server::Node::start(other, listener)
+    let locked = raftwerk_server::RunningNode::start(other, listener)
         .err()
         .expect("locked");
     assert!(locked.to_string().contains("another process"), "{locked}");

@@ -1,7 +1,7 @@
 //! The console's metrics: aggregated over all nodes, and subject to permissions.
 
 use crate::common::{Cluster, wait_until};
-use raftwerk_wire::figures::{Figures, LEASE_KEYS, LISTED};
+use raftwerk_wire::metrics::{ClusterMetrics, LEASE_KEYS, MAX_LISTED};
 
 /// `root:secret`, and `ada:secret`.
 const ROOT: (&str, &str) = ("authorization", "Basic cm9vdDpzZWNyZXQ=");
@@ -10,10 +10,11 @@ const ADA: (&str, &str) = ("authorization", "Basic YWRhOnNlY3JldA==");
 async fn wait_for_figures(
     cluster: &Cluster,
     (node, headers): (u64, &[(&str, &str)]),
-    holds: impl Fn(&Figures) -> bool,
-) -> Figures {
+    holds: impl Fn(&ClusterMetrics) -> bool,
+) -> ClusterMetrics {
     let client = cluster.client(node).with_headers(headers);
-    let probe = async || serde_json::from_slice::<Figures>(&client.get("/v1/figures").await.body);
+    let probe =
+        async || serde_json::from_slice::<ClusterMetrics>(&client.get("/v1/figures").await.body);
     let figures = wait_until(probe, |figures| figures.as_ref().is_ok_and(&holds));
     figures.await.expect("accepted")
 }
@@ -23,7 +24,7 @@ async fn post(cluster: &Cluster, node: u64, path: &str, body: &str) {
     assert!(response.status.is_success(), "{:?}", response.body);
 }
 
-fn requests(figures: &Figures) -> u64 {
+fn requests(figures: &ClusterMetrics) -> u64 {
     figures.seconds.iter().map(|second| second.requests).sum()
 }
 
@@ -49,11 +50,12 @@ async fn requests_are_counted_once() {
     let all = wait_for_figures(&cluster, (other, &[]), |all| requests(all) >= 21).await;
     let last = all.seconds.last().expect("a second").at;
     // By the next second, a duplicate would have been counted.
-    let is_later = |all: &Figures| all.seconds.last().is_some_and(|second| second.at > last);
+    let is_later = |all: &ClusterMetrics| all.seconds.last().is_some_and(|second| second.at > last);
     let all = wait_for_figures(&cluster, (other, &[]), is_later).await;
     assert_eq!(requests(&all), 21);
     assert_eq!((all.ranges[0].keys, all.ranges[0].leader > 0), (11, true));
-    let timed = |second: &raftwerk_wire::figures::Second| second.latency.0 > 0 && second.sync.1 > 0;
+    let timed =
+        |second: &raftwerk_wire::metrics::MetricsSample| second.latency.0 > 0 && second.sync.1 > 0;
     assert!(all.seconds.iter().any(timed), "{all:?}");
     assert!(all.seconds.iter().any(|it| it.latency_percentiles.0 > 0));
     assert_eq!(all.spare_voters, Some(1));
@@ -63,7 +65,7 @@ async fn requests_are_counted_once() {
     }
 
     cluster.stop(first).await;
-    let lacks_first = |all: &Figures| all.nodes[first as usize - 1].version.is_empty();
+    let lacks_first = |all: &ClusterMetrics| all.nodes[first as usize - 1].version.is_empty();
     assert_eq!(
         requests(&wait_for_figures(&cluster, (other, &[]), lacks_first).await),
         10
@@ -75,7 +77,7 @@ async fn lists_are_bounded_and_root_only() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let other = leader % 3 + 1;
-    for id in 1..=LISTED + 2 {
+    for id in 1..=MAX_LISTED + 2 {
         let lease = format!(r#"{{"seconds":600,"id":{id}}}"#);
         post(&cluster, leader, "/v1/leases", &lease).await;
     }
@@ -91,11 +93,11 @@ async fn lists_are_bounded_and_root_only() {
     ] {
         post(&cluster, leader, "/v1/access", change).await;
     }
-    let is_complete = |all: &Figures| all.users_enabled && all.lease_count > 0;
+    let is_complete = |all: &ClusterMetrics| all.users_enabled && all.lease_count > 0;
     let all = wait_for_figures(&cluster, (other, &[ROOT]), is_complete).await;
     assert_eq!(
         (all.lease_count, all.leases.len()),
-        (LISTED as u64 + 2, LISTED)
+        (MAX_LISTED as u64 + 2, MAX_LISTED)
     );
     let first = &all.leases[0];
     assert_eq!(

@@ -1,12 +1,12 @@
 //! `raftwerk inspect` on intact and corrupt data directories. It must never modify them.
 
-use super::damage::{
-    contents, damage_command, damage_snapshots, fill, large, options, until_trimmed,
+use super::corruption::{
+    contents, corrupt_command, corrupt_snapshots, fill, large, options, write_until_trimmed,
 };
 use crate::common::Cluster;
 use raftwerk_core::{HardState, Index, Suspicion, Term};
-use raftwerk_disk::inspect::{Damage, Inspected, inspect};
-use raftwerk_disk::older_versions::note::{NOTE, Note};
+use raftwerk_disk::inspect::{CorruptionReport, Inspection, inspect};
+use raftwerk_disk::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::record::{HEADER_BYTES, Header};
 use std::ops::RangeInclusive;
@@ -16,14 +16,14 @@ fn inspect_unchanged(
     cluster: &Cluster,
     id: u64,
     entries: Option<RangeInclusive<u64>>,
-) -> Inspected {
+) -> Inspection {
     let before = contents(&cluster.data(id));
     let found = inspect(&cluster.data(id), entries).expect("readable");
     assert_eq!(contents(&cluster.data(id)), before, "nothing was changed");
     found
 }
 
-fn places(found: &Inspected) -> Vec<&str> {
+fn places(found: &Inspection) -> Vec<&str> {
     found
         .damage
         .iter()
@@ -54,7 +54,7 @@ async fn intact_directory_is_described() {
     let found = inspect_unchanged(&cluster, leader, Some(1..=1));
     let identity = found.identity.as_ref().expect("there");
     assert_eq!(
-        (identity.node, &identity.founders[..]),
+        (identity.node, &identity.initial_members[..]),
         (leader, &[1, 2, 3][..])
     );
     assert!(!found.in_use && !found.removed && found.suspect.is_none());
@@ -97,9 +97,9 @@ async fn corruption_is_reported_with_its_location() {
     let snapshot = found.snapshots.first().expect("one");
     assert!(snapshot.keys > 10 && snapshot.revision > 10 && snapshot.last > 20);
 
-    damage_snapshots(&cluster, 1);
+    corrupt_snapshots(&cluster, 1);
     std::fs::write(cluster.data(1).join("members.json"), "{").expect("writable");
-    damage_command(&cluster, 1, "k30");
+    corrupt_command(&cluster, 1, "k30");
     let found = inspect_unchanged(&cluster, 1, None);
     let all = places(&found);
     assert!(all.contains(&"members.json"), "{all:?}");
@@ -131,7 +131,8 @@ fn assert_reported_and_fatal(
     expected: [&str; 2],
 ) {
     let found = inspect_unchanged(cluster, 1, None);
-    let is_match = |entry: &&Damage| entry.place == place && entry.what.contains(expected[0]);
+    let is_match =
+        |entry: &&CorruptionReport| entry.place == place && entry.what.contains(expected[0]);
     assert_eq!(found.damage.iter().filter(is_match).count(), 1, "{found:?}");
     let message = cluster
         .try_start_with(options)
@@ -147,7 +148,7 @@ async fn missing_snapshot_is_reported() {
     cluster.start_with(options.clone());
     cluster.leader().await;
     fill(&cluster, 1, &large()).await;
-    until_trimmed(&cluster, 1).await;
+    write_until_trimmed(&cluster, 1).await;
     cluster.stop(1).await;
     let found = inspect_unchanged(&cluster, 1, None);
     assert!(found.log.first > 1 && found.damage.is_empty(), "{found:?}");
@@ -165,19 +166,19 @@ async fn inconsistent_files_are_reported() {
     let options = cluster.options(1);
     let dir = cluster.data(1);
     let identity = dir.join("identity.json");
-    let note = dir.join("log").join(NOTE);
+    let note = dir.join("log").join(SUSPECT_FILE);
 
     // A suspect marker from an earlier term than this log's.
-    let foreign = Note {
+    let foreign = SuspectRecord {
         suspicion: Suspicion {
             from: Index(1),
             to: None,
             since: Term(0),
         },
         hard_state: HardState::default(),
-        cut: false,
+        is_truncated: false,
     };
-    std::fs::write(&note, foreign.bytes()).expect("writable");
+    std::fs::write(&note, foreign.encode()).expect("writable");
     let expected = ["does not belong to this log", "does not belong to this log"];
     assert_reported_and_fatal(&mut cluster, options.clone(), "log/suspect", expected);
     std::fs::remove_file(&note).expect("writable");

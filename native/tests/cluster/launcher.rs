@@ -4,7 +4,7 @@ use crate::common::{Cluster, TIMEOUT, wait_for};
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_launcher::Port;
-use raftwerk_server::Node;
+use raftwerk_server::RunningNode;
 use raftwerk_server::options::NodeOptions;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -21,7 +21,7 @@ pub struct Launcher {
     pub path: PathBuf,
     pub urls: Vec<(u64, String)>,
     listeners: BTreeMap<u64, TcpListener>,
-    nodes: BTreeMap<u64, Node>,
+    nodes: BTreeMap<u64, RunningNode>,
     /// Keeps other tests off the port of a stopped node.
     _ports: Vec<Port>,
     _directory: TempDir,
@@ -31,7 +31,7 @@ impl Cluster {
     /// Reserves addresses for `count` nodes without starting them.
     pub fn new(count: usize) -> Cluster {
         let directory = tempfile::tempdir().expect("a directory");
-        let ports = Vec::from_iter((0..count).map(|_| Port::of_node()));
+        let ports = Vec::from_iter((0..count).map(|_| Port::for_node()));
         let url = |port: &Port| format!("http://127.0.0.1:{}", port.number);
         let bind = |port: &Port| TcpListener::bind(("127.0.0.1", port.number)).expect("free");
         Cluster::from(Launcher {
@@ -112,7 +112,7 @@ impl Launcher {
         };
         raftwerk_server::logging::start(Default::default());
         self.nodes
-            .insert(options.id, Node::start(options, listener)?);
+            .insert(options.id, RunningNode::start(options, listener)?);
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use futures_util::future::{join_all, select_all};
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use h2::client::{ResponseFuture, SendRequest};
 use raftwerk_api::etcd::proto::v3electionpb::CampaignRequest;
-use raftwerk_api::limits::REQUEST;
+use raftwerk_api::limits::REQUEST_TIMEOUT;
 use raftwerk_net::client::channel::Responses;
 use raftwerk_wire::client::ListPage;
 use serde_json::{Value, json};
@@ -77,7 +77,7 @@ async fn writes_outwait_request_timeout_when_log_is_full() {
         responses.next().await.map(drop)
     });
     let mut any = pin!(select_all(late.map(Box::pin)));
-    let result = timeout(REQUEST + REQUEST / 10, &mut any).await;
+    let result = timeout(REQUEST_TIMEOUT + REQUEST_TIMEOUT / 10, &mut any).await;
     assert!(result.is_err(), "{:?}", result.map(|(outcome, ..)| outcome));
     cluster.chaos(1, r#"{"fault":"heal"}"#).await;
     for key in ["late-0", "late-1"] {
@@ -104,10 +104,10 @@ async fn unread_lists_do_not_block_other_clients() {
     assert_eq!(previous.unwrap().value.len(), 500_000);
     assert_eq!(cluster.get(1, "key-1").await.body.len(), 500_000);
 
-    let ask = br#"{"key":"a2V5LTI="}"#;
-    let response = cluster.client(1).post("/v3/kv/range", ask).await;
-    let response: Value = serde_json::from_slice(&response.body).unwrap();
-    assert!(response["kvs"][0]["value"] == BASE64_STANDARD.encode(vec![7; 500_000]));
+    let request = br#"{"key":"a2V5LTI="}"#;
+    let reply = cluster.client(1).post("/v3/kv/range", request).await;
+    let reply: Value = serde_json::from_slice(&reply.body).unwrap();
+    assert!(reply["kvs"][0]["value"] == BASE64_STANDARD.encode(vec![7; 500_000]));
     let page = cluster.client(1).get("/v1/kv?limit=1").await;
     let page: ListPage = serde_json::from_slice(&page.body).unwrap();
     assert!(page.more && page.items[0].value.len() == 500_000);

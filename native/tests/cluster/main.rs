@@ -4,13 +4,13 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod api;
+mod bootstrap;
 #[path = "../common/mod.rs"]
 mod common;
 mod copied;
-mod damage;
+mod corruption;
 mod faults;
 mod figures;
-mod founding;
 mod full;
 mod health;
 mod inspect;

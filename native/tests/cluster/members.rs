@@ -1,7 +1,7 @@
 //! Member removal and addition. A removed node stays out, reports that, and is forgotten (thesis
 //! 4.2.2).
 
-use super::founding::{serves_nobody, until_out};
+use super::bootstrap::{assert_rejects_all_requests, wait_until_excluded};
 use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_server::options::ClusterInfo;
@@ -33,7 +33,7 @@ fn joining(cluster: &Cluster) -> NodeOptions {
     options.join = vec![cluster.url(1).to_string(), cluster.url(2).to_string()];
     options.advertise = Some(cluster.url(4).to_string());
     options.cluster_info = Some(ClusterInfo {
-        founders: vec![1, 2, 3],
+        initial_members: vec![1, 2, 3],
         urls: cluster.urls[..3].to_vec(),
     });
     options
@@ -85,15 +85,15 @@ async fn removed_node_cannot_rejoin() {
     let status = wait_for_membership(&cluster, 4, |status| status.removed).await;
     assert!(!lists_member(&status, 4), "{status:?}");
     until_forgotten(&cluster).await;
-    until_out(&cluster, 4, "was removed").await;
-    serves_nobody(&cluster, 4, "removed", "start a new node").await;
+    wait_until_excluded(&cluster, 4, "was removed").await;
+    assert_rejects_all_requests(&cluster, 4, "removed", "start a new node").await;
 
     // Restarted with its usual flags, it does not try to rejoin.
     cluster.stop(4).await;
     cluster.start_with(joining(&cluster));
     assert!(cluster.status(4).await.removed, "from the start");
-    until_out(&cluster, 4, "was removed").await;
-    serves_nobody(&cluster, 4, "removed", "start a new node").await;
+    wait_until_excluded(&cluster, 4, "was removed").await;
+    assert_rejects_all_requests(&cluster, 4, "removed", "start a new node").await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     change(&cluster, 2, r#"{"do":"demote","id":3}"#).await;
     let status = cluster.status(1).await;

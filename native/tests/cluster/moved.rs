@@ -18,7 +18,7 @@ async fn node_can_restart_at_a_new_address() {
     let original_options = cluster.options(1);
     let mut moved = cluster.options(2);
     cluster.stop(2).await;
-    let port = Port::of_node();
+    let port = Port::for_node();
     moved.listen.set_port(port.number);
     let url = format!("http://{}", moved.listen);
     moved.advertise = Some(url.clone());
@@ -58,7 +58,7 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
     cluster.start(3);
     cluster.leader().await;
     let reports_mismatch = |status: &Status, id| {
-        let trouble = member(status, id).trouble.as_deref();
+        let trouble = member(status, id).last_error.as_deref();
         trouble.is_some_and(|reason| reason.contains("--autopilot off, --lease-reads off, not"))
     };
     for id in [1, 2] {
@@ -69,7 +69,7 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
     }
     let differs = |id: u64| {
         move |status: &Status| {
-            let trouble = member(status, id).trouble.as_deref();
+            let trouble = member(status, id).last_error.as_deref();
             trouble.is_some_and(|reason| reason.contains("other flags than node 3"))
         }
     };
@@ -82,6 +82,6 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
         let matching =
             |status: &Status| member(status, 3).connected && !reports_mismatch(status, 3);
         let status = cluster.wait_for_status(id, "alike", matching).await;
-        assert_eq!(member(&status, 3).trouble, None);
+        assert_eq!(member(&status, 3).last_error, None);
     }
 }

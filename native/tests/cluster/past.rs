@@ -2,19 +2,19 @@
 
 use crate::common::Cluster;
 use raftwerk_core::trace::Kind;
-use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
-use raftwerk_wire::past::ClusterPast;
+use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
+use raftwerk_wire::recording::ClusterRecording;
 use std::time::{Duration, Instant};
 
 async fn past(cluster: &Cluster, node: u64, query: &str) -> Vec<(u64, Report)> {
     let path = format!("/v1/past{query}");
     let response = cluster.client(node).get(&path).await;
     assert_eq!(response.status, 200);
-    let past: ClusterPast = serde_json::from_slice(&response.body).expect("a past");
+    let past: ClusterRecording = serde_json::from_slice(&response.body).expect("a past");
     let ages: Vec<u64> = past.items.iter().map(|item| item.age).collect();
     assert!(ages.is_sorted_by(|a, b| a >= b), "oldest first: {ages:?}");
-    let report = |item: FromSupervisor| match item {
-        FromSupervisor::Node(report) => *report,
+    let report = |item: SupervisorEvent| match item {
+        SupervisorEvent::Node(report) => *report,
         other => panic!("{other:?}"),
     };
     let items = past.items.into_iter();

@@ -4,7 +4,7 @@
 use crate::common::{Cluster, problem};
 use futures_util::{SinkExt, StreamExt};
 use raftwerk_core::{Body, ClusterId, Message, NodeId, Term};
-use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PROTOCOL, PeerHello, founders_sum};
+use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PROTOCOL, PeerHello, initial_members_checksum};
 use raftwerk_wire::newer::LEVEL;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -28,7 +28,7 @@ fn hello() -> PeerHello {
         boot: 7,
         disk: 9,
         to: NodeId(1),
-        founders: founders_sum([1, 2, 3]),
+        founders: initial_members_checksum([1, 2, 3]),
         url: "http://127.0.0.1:9".to_string(),
     }
 }
@@ -86,7 +86,7 @@ async fn invalid_handshake_is_rejected_with_a_reason() {
     };
     let other_members = PeerHello {
         node: NodeId(9),
-        founders: founders_sum([1, 2]),
+        founders: initial_members_checksum([1, 2]),
         ..hello()
     };
     let mut old = hello().encode();

@@ -46,7 +46,7 @@ async fn wait_for_connections(cluster: &Cluster) {
 async fn proxy_restarts_cause_no_election() {
     let mut cluster = Cluster::new(3);
     let mut proxies = Vec::from_iter((1..=3).map(|id| Proxy {
-        port: Port::of_node(),
+        port: Port::for_node(),
         target: cluster.options(id).listen,
         task: JoinSet::new(),
     }));

@@ -20,7 +20,7 @@ const ROOT: &str = "Basic cm9vdDpwdw==";
 const ADA: &str = "Basic YWRhOnB3";
 
 /// Sends a request, written as `METHOD PATH BODY`, with `user` as its `Authorization` header.
-async fn ask(cluster: &Cluster, node: u64, user: &str, request: &str) -> Response {
+async fn send_as(cluster: &Cluster, node: u64, user: &str, request: &str) -> Response {
     let mut parts = request.splitn(3, ' ');
     let [method, path, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
     let method = method.parse().expect("a method");
@@ -33,14 +33,14 @@ async fn ask(cluster: &Cluster, node: u64, user: &str, request: &str) -> Respons
 }
 
 /// Sends a request that must succeed, and returns its JSON body.
-async fn done(cluster: &Cluster, node: u64, user: &str, request: &str) -> Value {
-    let response = ask(cluster, node, user, request).await;
+async fn send_ok(cluster: &Cluster, node: u64, user: &str, request: &str) -> Value {
+    let response = send_as(cluster, node, user, request).await;
     assert!(response.status.is_success(), "{request}: {response:?}");
     serde_json::from_slice(&response.body).unwrap_or_default()
 }
 
 /// Enables authentication. Ada can read and write the prefix `a/`, and write the key `inbox`.
-async fn enable(cluster: &Cluster, node: u64) {
+async fn enable_auth(cluster: &Cluster, node: u64) {
     for change in [
         json!({"do": "add_user", "user": "root", "password": "pw"}),
         json!({"do": "grant", "user": "root", "role": "root"}),
@@ -51,12 +51,12 @@ async fn enable(cluster: &Cluster, node: u64) {
         json!({"do": "permit", "role": "a", "right": "write", "key": "inbox"}),
         json!({"do": "grant", "user": "ada", "role": "a"}),
     ] {
-        done(cluster, node, ROOT, &format!("POST /v1/access {change}")).await;
+        send_ok(cluster, node, ROOT, &format!("POST /v1/access {change}")).await;
     }
 }
 
 /// Starts three nodes. Returns their IDs with the leader first.
-async fn three() -> (Cluster, [u64; 3]) {
+async fn three_nodes() -> (Cluster, [u64; 3]) {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     (cluster, [leader, leader % 3 + 1, (leader + 1) % 3 + 1])
@@ -64,11 +64,11 @@ async fn three() -> (Cluster, [u64; 3]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_requires_permission_at_every_node() {
-    let (cluster, [leader, follower, _]) = three().await;
-    enable(&cluster, follower).await;
+    let (cluster, [leader, follower, _]) = three_nodes().await;
+    enable_auth(&cluster, follower).await;
     let open = ["/v1/cluster", "/v1/openapi.json", "/v1/peer", "/v1/tokens"];
     for path in raftwerk_api::paths() {
-        let status = ask(&cluster, follower, "", &format!("GET {path}"))
+        let status = send_as(&cluster, follower, "", &format!("GET {path}"))
             .await
             .status;
         assert_eq!(
@@ -79,28 +79,28 @@ async fn every_route_requires_permission_at_every_node() {
     }
     let log_in = r#"POST /v1/tokens {"user":"ada","password":"pw"}"#;
     assert_eq!(
-        ask(&cluster, leader, "", &log_in.replace("pw", "no"))
+        send_as(&cluster, leader, "", &log_in.replace("pw", "no"))
             .await
             .status,
         401
     );
-    let token = done(&cluster, leader, "", log_in).await;
+    let token = send_ok(&cluster, leader, "", log_in).await;
     let ada = format!("Bearer {}", token["token"].as_str().expect("a token"));
-    done(
+    send_ok(
         &cluster,
         leader,
         ROOT,
         r#"POST /v1/leases {"seconds":600,"id":7}"#,
     )
     .await;
-    done(&cluster, leader, ROOT, "PUT /v1/kv/b?lease=7").await;
+    send_ok(&cluster, leader, ROOT, "PUT /v1/kv/b?lease=7").await;
     for node in [leader, follower] {
         for request in [
             "PUT /v1/kv/a/1?prev",
             "PUT /v1/kv/inbox",
             "GET /v1/kv?prefix=a/",
         ] {
-            done(&cluster, node, &ada, request).await;
+            send_ok(&cluster, node, &ada, request).await;
         }
         for request in [
             "GET /v1/kv/b?read=stale",
@@ -129,20 +129,20 @@ async fn every_route_requires_permission_at_every_node() {
             "POST /v1/access",
         ] {
             assert_eq!(
-                problem(&ask(&cluster, node, &ada, request).await).kind,
+                problem(&send_as(&cluster, node, &ada, request).await).kind,
                 "denied",
                 "{request}"
             );
         }
     }
-    done(
+    send_ok(
         &cluster,
         follower,
         ROOT,
         r#"POST /v1/chaos?everywhere {"fault":"heal"}"#,
     )
     .await;
-    let past = done(&cluster, follower, ROOT, "GET /v1/past")
+    let past = send_ok(&cluster, follower, ROOT, "GET /v1/past")
         .await
         .to_string();
     assert!(past.contains("change settings") && !past.contains("salt"));
@@ -155,9 +155,10 @@ async fn every_route_requires_permission_at_every_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_belongs_to_its_user() {
-    let (cluster, [leader, follower, _]) = three().await;
-    enable(&cluster, leader).await;
-    let session = done(&cluster, follower, ROOT, "POST /v1/sessions").await["session"].to_string();
+    let (cluster, [leader, follower, _]) = three_nodes().await;
+    enable_auth(&cluster, leader).await;
+    let session =
+        send_ok(&cluster, follower, ROOT, "POST /v1/sessions").await["session"].to_string();
     let put = async |node, user| {
         let headers = [
             ("authorization", user),
@@ -175,16 +176,16 @@ async fn a_session_belongs_to_its_user() {
         assert_eq!(problem(&put(node, ADA).await).kind, "unknown_session");
     }
     let close = format!("DELETE /v1/sessions/{session}");
-    assert_eq!(ask(&cluster, follower, ADA, &close).await.status, 404);
-    done(&cluster, follower, ROOT, &close).await;
+    assert_eq!(send_as(&cluster, follower, ADA, &close).await.status, 404);
+    send_ok(&cluster, follower, ROOT, &close).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_end_when_permission_is_revoked() {
-    let (cluster, [leader, follower, _]) = three().await;
-    enable(&cluster, leader).await;
+    let (cluster, [leader, follower, _]) = three_nodes().await;
+    enable_auth(&cluster, leader).await;
     let grant = r#"POST /v1/access {"do":"grant","user":"ada","role":"root"}"#;
-    done(&cluster, leader, ROOT, grant).await;
+    send_ok(&cluster, leader, ROOT, grant).await;
     let headers = HeaderMap::from_iter([(AUTHORIZATION, ADA.parse().expect("text"))]);
     let client = cluster
         .client(follower)
@@ -197,8 +198,8 @@ async fn streams_end_when_permission_is_revoked() {
         .await
         .expect("accepts");
 
-    done(&cluster, leader, ROOT, &grant.replace("grant", "revoke")).await;
-    done(&cluster, leader, ROOT, "PUT /v1/kv/b hidden").await;
+    send_ok(&cluster, leader, ROOT, &grant.replace("grant", "revoke")).await;
+    send_ok(&cluster, leader, ROOT, "PUT /v1/kv/b hidden").await;
     let mut events = String::new();
     while let Some(chunk) = watch.next().await.expect("not broken") {
         events.push_str(&String::from_utf8_lossy(&chunk));
@@ -219,10 +220,10 @@ async fn lagging_node_rejects_anonymous_requests() {
     }
     let leader = cluster.leader().await;
     let behind = 3;
-    done(&cluster, behind, "", "PUT /v1/kv/b").await;
+    send_ok(&cluster, behind, "", "PUT /v1/kv/b").await;
     let cut = json!({"fault": "cut", "from": leader, "to": behind});
     cluster.chaos(leader, &cut.to_string()).await;
-    enable(&cluster, leader).await;
+    enable_auth(&cluster, leader).await;
     let late = [
         "PUT /v1/kv/b late",
         "GET /v1/kv/b",
@@ -231,7 +232,7 @@ async fn lagging_node_rejects_anonymous_requests() {
     ];
     let completed = Cell::new(0);
     let responses = futures_util::future::join_all(late.map(async |request| {
-        let response = ask(&cluster, behind, "", request).await;
+        let response = send_as(&cluster, behind, "", request).await;
         completed.set(completed.get() + 1);
         response
     }));
@@ -240,38 +241,42 @@ async fn lagging_node_rejects_anonymous_requests() {
     let heal = async {
         let all = late.len() as u64;
         while completed.get() + cluster.metric(behind, "open_requests").await < all {}
-        done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
+        send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
     };
     let (responses, _) = tokio::join!(responses, heal);
     let statuses = Vec::from_iter(responses.iter().map(|response| response.status.as_u16()));
     assert_eq!(statuses, [401, 401, 401, 400], "{responses:?}");
     assert_eq!(
-        done(&cluster, leader, ROOT, "GET /v1/kv").await["revision"],
+        send_ok(&cluster, leader, ROOT, "GET /v1/kv").await["revision"],
         2
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_quorum_still_authenticates() {
-    let (mut cluster, [leader, second, third]) = three().await;
-    enable(&cluster, leader).await;
+    let (mut cluster, [leader, second, third]) = three_nodes().await;
+    enable_auth(&cluster, leader).await;
     for node in [second, third, leader] {
         cluster.stop(node).await;
     }
     cluster.start(leader);
     cluster.status(leader).await;
     assert_eq!(
-        ask(&cluster, leader, "", "GET /v1/past?own").await.status,
+        send_as(&cluster, leader, "", "GET /v1/past?own")
+            .await
+            .status,
         401
     );
-    done(&cluster, leader, ADA, "GET /v1/kv?prefix=a/&read=stale").await;
+    send_ok(&cluster, leader, ADA, "GET /v1/kv?prefix=a/&read=stale").await;
 
     // Without this file, the node cannot tell which of its entries are committed.
     cluster.stop(leader).await;
     std::fs::remove_file(cluster.options(leader).data.join("applied")).expect("it is there");
     cluster.start(leader);
     assert_eq!(
-        ask(&cluster, leader, "", "GET /v1/past?own").await.status,
+        send_as(&cluster, leader, "", "GET /v1/past?own")
+            .await
+            .status,
         503
     );
 }
@@ -287,8 +292,8 @@ const KEY_REQUESTS: [&str; 4] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn authorization_needs_no_extra_read() {
     const REQUESTS: u64 = 40;
-    let (cluster, [leader, follower, _]) = three().await;
-    enable(&cluster, follower).await;
+    let (cluster, [leader, follower, _]) = three_nodes().await;
+    enable_auth(&cluster, follower).await;
     let reads = async || {
         cluster.metric(leader, "reads_total").await + cluster.metric(follower, "reads_total").await
     };
@@ -296,7 +301,7 @@ async fn authorization_needs_no_extra_read() {
         for (request, own_reads) in KEY_REQUESTS.into_iter().zip([0, 1, 0, 1]) {
             let before = reads().await;
             for _ in 0..REQUESTS {
-                done(&cluster, node, ADA, request).await;
+                send_ok(&cluster, node, ADA, request).await;
             }
             // The first login and background tasks also read.
             let extra = reads().await - before - own_reads * REQUESTS;
@@ -308,7 +313,7 @@ async fn authorization_needs_no_extra_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lagging_follower_honors_current_permissions() {
     let (cluster, leader, behind) = with_cached_login().await;
-    done(
+    send_ok(
         &cluster,
         leader,
         ROOT,
@@ -333,12 +338,12 @@ async fn a_lagging_follower_honors_current_permissions() {
         ("PUT /v1/kv/b?lease=7", &with_lease[..], 403),
     ] {
         let cut = json!({"fault": "cut", "from": leader, "to": behind});
-        done(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
-        done(&cluster, leader, ROOT, change).await;
+        send_ok(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
+        send_ok(&cluster, leader, ROOT, change).await;
         let completed = Cell::new(0);
         let statuses =
             futures_util::future::join_all(requests.iter().copied().map(async |request| {
-                let response = ask(&cluster, behind, ADA, request).await;
+                let response = send_as(&cluster, behind, ADA, request).await;
                 completed.set(completed.get() + 1);
                 response.status.as_u16()
             }));
@@ -346,7 +351,7 @@ async fn a_lagging_follower_honors_current_permissions() {
         let heal = async {
             let all = requests.len() as u64;
             while completed.get() + cluster.metric(behind, "open_requests").await < all {}
-            done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
+            send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
         };
         assert_eq!(
             tokio::join!(statuses, heal).0,
@@ -367,8 +372,8 @@ async fn with_cached_login() -> (Cluster, u64, u64) {
     }
     let leader = cluster.leader().await;
     let behind = 3;
-    enable(&cluster, leader).await;
-    done(&cluster, behind, ADA, KEY_REQUESTS[0]).await;
+    enable_auth(&cluster, leader).await;
+    send_ok(&cluster, behind, ADA, KEY_REQUESTS[0]).await;
     (cluster, leader, behind)
 }
 
@@ -395,9 +400,9 @@ async fn range_stream_survives_stale_login_cache() {
         response::<pb::TxnResponse>(&mut root.grpc("etcdserverpb.KV/Txn", txn).await).await;
     }
     let cut = json!({"fault": "cut", "from": leader, "to": behind});
-    done(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
+    send_ok(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
     let same_password = r#"POST /v1/access {"do":"set_password","user":"ada","password":"pw"}"#;
-    done(&cluster, leader, ROOT, same_password).await;
+    send_ok(&cluster, leader, ROOT, same_password).await;
 
     let ada = cluster
         .client(behind)
@@ -410,7 +415,7 @@ async fn range_stream_survives_stale_login_cache() {
     let mut stream = ada.grpc("etcdserverpb.KV/RangeStream", all).await;
     let opened = async { while cluster.metric(behind, "open_requests").await == 0 {} };
     timeout(TIMEOUT, opened).await.unwrap();
-    done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
+    send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
     let mut keys = 0;
     while keys < batches * batch_size {
         let part: pb::RangeStreamResponse = response(&mut stream).await;

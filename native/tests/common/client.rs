@@ -134,7 +134,8 @@ impl Client {
         query: &str,
     ) -> Result<Result<ResponseStream, Response>, ClientError> {
         let url = format!("{}/v1/watch?{query}", self.url);
-        let opening = stream::begin(&self.pool, &url, self.headers.clone(), Limits::default());
+        let opening =
+            stream::open_stream(&self.pool, &url, self.headers.clone(), Limits::default());
         Box::pin(opening).await
     }
 

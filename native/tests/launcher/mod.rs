@@ -17,7 +17,7 @@ pub const MAY_BE_UNREACHABLE: bool = true;
 impl Cluster {
     /// Reserves addresses for `count` nodes without starting them.
     pub fn new(count: usize, flags: &[&str]) -> Cluster {
-        Launcher::down(PROGRAM, count, flags).into()
+        Launcher::stopped(PROGRAM, count, flags).into()
     }
 
     /// Starts `count` nodes with additional flags, without waiting for a leader.
@@ -51,10 +51,10 @@ impl Cluster {
 
     /// Returns the exit code and the last log line.
     pub async fn wait_for_exit(&mut self, id: u64) -> (Option<i32>, String) {
-        wait_for(&format!("node {id} ends"), async || !self.runs(id)).await;
+        wait_for(&format!("node {id} ends"), async || !self.is_running(id)).await;
         let process = self.process(id);
         let last = process.output().lines().next_back().map(str::to_string);
-        let status = process.ended().unwrap().unwrap();
+        let status = process.exit_status().unwrap().unwrap();
         (status.code(), last.unwrap_or_default())
     }
 
@@ -62,7 +62,7 @@ impl Cluster {
     pub async fn disk_status(&mut self, id: u64) -> String {
         let mut status = None;
         wait_for(&format!("node {id} responds"), async || {
-            self.process(id).must_run().unwrap();
+            self.process(id).ensure_running().unwrap();
             status = self.try_status(id).await;
             status.is_some()
         })

@@ -1,7 +1,7 @@
 //! `--dns` and `register`.
 
 use crate::common::wait_blocking;
-use crate::joining::SAME;
+use crate::joining::NODE_FLAGS;
 use crate::namespaces::{Network, sh, status, try_sh};
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use std::time::Duration;
 fn one_node() -> Option<Network> {
     let mut net = Network::enter()?;
     net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:53");
-    net.united();
+    net.wait_for_cluster();
     Some(net)
 }
 
@@ -154,9 +154,9 @@ fn lease_caps_ttl_and_dns_works_without_leader() {
     let Some(mut net) = Network::enter() else {
         return;
     };
-    net.list(1..=3);
-    (1..=3).for_each(|n| net.start(n, n, &format!("{SAME} --dns 0.0.0.0:53")));
-    net.united();
+    net.set_dns_hosts(1..=3);
+    (1..=3).for_each(|n| net.start(n, n, &format!("{NODE_FLAGS} --dns 0.0.0.0:53")));
+    net.wait_for_cluster();
     put(
         "web --lease $(raftwerk lease grant 200)",
         r#"{"host":"192.0.2.1"}"#,

@@ -1,12 +1,12 @@
 //! Clusters that bootstrap by discovery, with the same command on every node.
 
 use crate::common::wait_blocking;
-use crate::namespaces::{Network, logged, sh, status, try_sh};
+use crate::namespaces::{Network, sh, status, try_sh, wait_for_log};
 use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The flags for every node. The long autopilot delays keep learners from being promoted.
-pub const SAME: &str =
+pub const NODE_FLAGS: &str =
     "--join node:7878 --expect 3 --autopilot-stable-ms 600000 --autopilot-dead-ms 600000";
 
 #[test]
@@ -14,19 +14,19 @@ fn seven_nodes_bootstrap_and_survive_address_changes() {
     let Some(mut net) = Network::enter() else {
         return;
     };
-    net.list(1..=7);
-    (1..=7).for_each(|n| net.start(n, n, SAME));
-    let ids = net.united();
+    net.set_dns_hosts(1..=7);
+    (1..=7).for_each(|n| net.start(n, n, NODE_FLAGS));
+    let ids = net.wait_for_cluster();
     assert_eq!(
         BTreeSet::from_iter(ids.values().copied()),
         (1..=7).collect()
     );
-    assert_eq!(status(1).unwrap().founders, [1, 2, 3]);
+    assert_eq!(status(1).unwrap().initial_members, [1, 2, 3]);
     sh("raftwerk put city Basel");
     (1..=7).for_each(|n| net.kill(n));
-    net.list(2..=8);
-    (1..=7).for_each(|n| net.start(n + 1, n, SAME));
-    assert!(net.united().values().eq(ids.values()));
+    net.set_dns_hosts(2..=8);
+    (1..=7).for_each(|n| net.start(n + 1, n, NODE_FLAGS));
+    assert!(net.wait_for_cluster().values().eq(ids.values()));
     assert_eq!(sh("raftwerk get city --endpoint node:7878"), "Basel");
 }
 
@@ -35,23 +35,23 @@ fn bootstrap_survives_crashes_at_every_stage() {
     let Some(mut net) = Network::enter() else {
         return;
     };
-    net.list(1..=5);
-    (1..=4).for_each(|n| net.start(n, n, SAME));
-    logged("respond: http://10.9.0.5:7878", 4);
+    net.set_dns_hosts(1..=5);
+    (1..=4).for_each(|n| net.start(n, n, NODE_FLAGS));
+    wait_for_log("respond: http://10.9.0.5:7878", 4);
     sh("raftwerk health");
     assert!(status(1).is_none());
-    net.start(5, 5, SAME);
+    net.start(5, 5, NODE_FLAGS);
     for (stage, times, shift) in [
         ("has proposed", 1, 1),
         ("assigned a node ID", 1, 2),
         ("assigned a node ID", 4, 3),
     ] {
-        logged(stage, times);
+        wait_for_log(stage, times);
         (1..=5).for_each(|n| net.kill(n + shift - 1));
-        net.list(1 + shift..=5 + shift);
-        (1..=5).for_each(|n| net.start(n + shift, n, SAME));
+        net.set_dns_hosts(1 + shift..=5 + shift);
+        (1..=5).for_each(|n| net.start(n + shift, n, NODE_FLAGS));
     }
-    net.united();
+    net.wait_for_cluster();
 }
 
 #[test]
@@ -59,11 +59,11 @@ fn removed_node_with_ranges_rejoins_on_old_volume() {
     let Some(mut net) = Network::enter() else {
         return;
     };
-    net.list(1..=3);
+    net.set_dns_hosts(1..=3);
     // A new node gets replicas only when it counts as stable.
-    let flags = SAME.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
+    let flags = NODE_FLAGS.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
     (1..=3).for_each(|n| net.start(n, n, &flags));
-    let old = net.united()[&3];
+    let old = net.wait_for_cluster()[&3];
     let wait_for_ranges = "timeout 60 sh -c 'until [ -e d3/ranges ]; do sleep 0.1; done'";
     sh(&format!(
         "{wait_for_ranges}; raftwerk put b kept --timeout 60"
@@ -74,7 +74,7 @@ fn removed_node_with_ranges_rejoins_on_old_volume() {
     wait_blocking("the drain", || try_sh(&drain).ok());
     sh(&format!("raftwerk member remove {old} --timeout 60"));
     net.start(3, 3, &flags);
-    assert_eq!(net.united()[&3], 4);
+    assert_eq!(net.wait_for_cluster()[&3], 4);
     assert!(Path::new("d3/before-removal/ranges").exists());
     sh(wait_for_ranges);
     assert_eq!(sh("raftwerk get b --timeout 60").trim(), "kept");
@@ -85,19 +85,23 @@ fn removed_node_rejoins_with_a_new_id() {
     let Some(mut net) = Network::enter() else {
         return;
     };
-    net.list([1]);
-    let flags = SAME.replace("--expect 3", "--expect 1");
+    net.set_dns_hosts([1]);
+    let flags = NODE_FLAGS.replace("--expect 3", "--expect 1");
     net.start(1, 1, &flags);
-    net.united();
+    net.wait_for_cluster();
     net.start(2, 2, &flags);
-    assert_eq!(net.united()[&2], 2);
+    assert_eq!(net.wait_for_cluster()[&2], 2);
     net.kill(2);
     sh("raftwerk member remove 2; touch d2/extra");
     net.start(2, 2, &flags);
-    assert_eq!(net.united()[&2], 3, "it was removed while it was away");
+    assert_eq!(
+        net.wait_for_cluster()[&2],
+        3,
+        "it was removed while it was away"
+    );
     assert!(Path::new("d2/before-removal/extra").exists());
     sh("raftwerk member remove 3");
-    assert_eq!(net.united()[&2], 4, "it was removed while it ran");
+    assert_eq!(net.wait_for_cluster()[&2], 4, "it was removed while it ran");
     assert_eq!(sh("find d2 -name extra"), "");
 }
 
@@ -109,10 +113,10 @@ fn node_joins_by_srv_with_tls_and_auth() {
     let Some(mut net) = Network::enter() else {
         return;
     };
-    net.list(1..=3);
+    net.set_dns_hosts(1..=3);
     let tls = "--listen https://0.0.0.0:7878 --tls-dir tls --dns 0.0.0.0:53";
-    (1..=3).for_each(|n| net.start(n, n, &format!("{SAME} {tls}")));
-    logged("following node", 2);
+    (1..=3).for_each(|n| net.start(n, n, &format!("{NODE_FLAGS} {tls}")));
+    wait_for_log("following node", 2);
     let client_env = "export RAFTWERK_CACERT=tls/ca.pem RAFTWERK_ENDPOINT=https://node:7878";
     sh(&format!("{client_env}; {ENABLE_AUTH}"));
     net.start(
@@ -120,7 +124,7 @@ fn node_joins_by_srv_with_tls_and_auth() {
         4,
         &format!("--join srv://raftwerk.internal --expect 3 {tls}"),
     );
-    logged("node 4: following node", 1);
+    wait_for_log("node 4: following node", 1);
 }
 
 #[test]
@@ -131,9 +135,9 @@ fn join_with_auth_but_no_tls_needs_root() {
     net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600");
     sh(ENABLE_AUTH);
     net.start(2, 2, "--join srv://raftwerk.internal@10.9.0.1:8600");
-    logged("root must run", 1);
+    wait_for_log("root must run", 1);
     sh("raftwerk member add 2 http://10.9.0.2:7878 --user root:secret");
-    net.united();
+    net.wait_for_cluster();
 }
 
 #[test]

@@ -70,7 +70,7 @@ impl Network {
     }
 
     /// Makes the host name `node` resolve to these machines.
-    pub fn list(&self, machines: impl IntoIterator<Item = u8>) {
+    pub fn set_dns_hosts(&self, machines: impl IntoIterator<Item = u8>) {
         let lines = machines.into_iter().map(|n| format!("10.9.0.{n} node\n"));
         fs::write("hosts", lines.collect::<String>()).unwrap();
     }
@@ -97,7 +97,7 @@ impl Network {
 
     /// Waits until the running nodes form one fully connected cluster. Returns their IDs by
     /// machine.
-    pub fn united(&self) -> BTreeMap<u8, u64> {
+    pub fn wait_for_cluster(&self) -> BTreeMap<u8, u64> {
         wait_blocking("one cluster of all nodes", || {
             let id = |machine: &u8| {
                 let status = status(*machine)?;
@@ -137,7 +137,7 @@ pub fn sh(script: &str) -> String {
 }
 
 /// Waits until the nodes' shared log contains `text` at least `times` times.
-pub fn logged(text: &str, times: usize) {
+pub fn wait_for_log(text: &str, times: usize) {
     wait_blocking(text, || {
         (fs::read_to_string("log").ok()?.matches(text).count() >= times).then_some(())
     });

@@ -160,10 +160,10 @@ async fn no_descendant_survives_a_crash_or_a_signal() {
             checker.signal(signal).unwrap();
         }
         wait_for("the checker exits", async || {
-            checker.ended().unwrap().is_some()
+            checker.exit_status().unwrap().is_some()
         })
         .await;
-        assert_eq!(checker.ended().unwrap().unwrap().code(), code);
+        assert_eq!(checker.exit_status().unwrap().unwrap().code(), code);
         let pid = fs::read_to_string(path.join("pid")).unwrap();
         let executable = format!("/proc/{}/exe", pid.trim());
         wait_for("the descendant is gone", async || {

@@ -1,7 +1,6 @@
 //! Tests the CLI against real nodes: endpoint selection, retries and exit statuses.
 
 mod access;
-mod between;
 mod config;
 mod etcd_flags;
 mod gateway;
@@ -10,6 +9,7 @@ mod lease;
 mod lock;
 mod manual;
 mod outcomes;
+mod proxied;
 mod reference;
 mod running;
 pub mod tls;
@@ -47,7 +47,7 @@ fn run(cluster: &Cluster, args: &[&str]) -> Output {
 }
 
 /// Runs a command that must succeed, and returns its standard output.
-fn said(cluster: &Cluster, args: &[&str]) -> String {
+fn stdout_of(cluster: &Cluster, args: &[&str]) -> String {
     let output = run(cluster, args);
     assert!(output.status.success(), "{args:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
@@ -73,7 +73,7 @@ fn the_version_names_the_feature_level() {
 #[tokio::test]
 async fn bench_warns_about_unoptimized_builds() {
     let cluster = Cluster::start(1, &[]);
-    said(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    stdout_of(&cluster, &["put", "a", "1", "--timeout", "60"]);
     let output = run(&cluster, &["bench", "--requests", "1", "--json"]);
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let is_debug = env!("RAFTWERK_VERSION").ends_with("debug");
@@ -88,8 +88,8 @@ async fn bench_warns_about_unoptimized_builds() {
 async fn the_first_write_waits_for_the_first_leader() {
     let cluster = Cluster::start(3, &[]);
     let wait = ["--timeout", "60"];
-    said(&cluster, &[&["put", "city", "Basel"], &wait[..]].concat());
-    assert_eq!(said(&cluster, &["get", "city"]), "Basel");
+    stdout_of(&cluster, &[&["put", "city", "Basel"], &wait[..]].concat());
+    assert_eq!(stdout_of(&cluster, &["get", "city"]), "Basel");
 }
 
 #[tokio::test]
@@ -123,7 +123,7 @@ async fn frozen_node_does_not_block_commands() {
 #[tokio::test]
 async fn exit_status_reflects_the_outcome() {
     let cluster = Cluster::start(1, &[]);
-    said(&cluster, &["put", "a", "1"]);
+    stdout_of(&cluster, &["put", "a", "1"]);
     assert_eq!(code(&run(&cluster, &["get", "none"])), 1);
     assert_eq!(code(&run(&cluster, &["get", "a", "--raed", "stale"])), 2);
     let down = Cluster::new(1, &[]);
@@ -145,7 +145,7 @@ async fn exit_status_reflects_the_outcome() {
         code(&written) == 0 && args.contains("the command succeeded"),
         "{args}"
     );
-    assert_eq!(said(&cluster, &["get", "a"]), "2");
+    assert_eq!(stdout_of(&cluster, &["get", "a"]), "2");
     assert_eq!(code(&full(&["get", "a"])), 2);
 
     let temp_dir = tempfile::tempdir().unwrap();
@@ -161,7 +161,7 @@ async fn exit_status_reflects_the_outcome() {
 #[tokio::test]
 async fn transfer_fails_fast_on_a_single_node() {
     let cluster = Cluster::start(1, &[]);
-    said(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    stdout_of(&cluster, &["put", "a", "1", "--timeout", "60"]);
     let rejected = run(&cluster, &["transfer"]);
     let message = String::from_utf8_lossy(&rejected.stderr);
     assert!(
@@ -233,7 +233,7 @@ async fn binary_keys_work_in_every_command() {
     ];
     for key in keys {
         let word = STANDARD.encode(key);
-        said(&cluster, &["put", &word, &word, "--base64"]);
+        stdout_of(&cluster, &["put", &word, &word, "--base64"]);
     }
     // Paginate like a user would, by appending the "more follow:" hint to the command in a shell.
     let mut found = Vec::new();
@@ -258,14 +258,14 @@ async fn binary_keys_work_in_every_command() {
     let mut raw = command(&cluster, &[1], &["get"]);
     let raw = raw.arg(OsStr::from_bytes(b"\xfe")).output().unwrap();
     assert_eq!(raw.stdout, b"\xfe", "{raw:?}");
-    let page: Value = serde_json::from_str(&said(&cluster, &["list", "--json"])).unwrap();
+    let page: Value = serde_json::from_str(&stdout_of(&cluster, &["list", "--json"])).unwrap();
     assert_eq!(page["items"][5]["key_base64"], STANDARD.encode(keys[5]));
 
     // Back up the keys that start with 0xff, and restore them under the prefix 0xfe.
     let temp_dir = tempfile::tempdir().unwrap();
     let file = temp_dir.path().join("some").display().to_string();
     let prefix = ["--base64", "--prefix", &STANDARD.encode(b"\xff")];
-    let made = said(&cluster, &[&["backup", &file], &prefix[..]].concat());
+    let made = stdout_of(&cluster, &[&["backup", &file], &prefix[..]].concat());
     assert!(made.contains(" 1 key "), "{made}");
     let mut restore = command(&cluster, &[1], &["restore", &file, "--below"]);
     let restored = restore.arg(OsStr::from_bytes(b"\xfe")).output().unwrap();
@@ -279,16 +279,16 @@ async fn binary_keys_work_in_every_command() {
         "--all is missing"
     );
     assert_eq!(
-        said(&cluster, &["del", "", "--prefix", "--all"]),
+        stdout_of(&cluster, &["del", "", "--prefix", "--all"]),
         "deleted 7 keys\n"
     );
-    assert_eq!(said(&cluster, &["list"]), "");
+    assert_eq!(stdout_of(&cluster, &["list"]), "");
 }
 
 #[tokio::test]
 async fn conditional_put_succeeds_once() {
     let cluster = Cluster::start(1, &[]);
-    said(&cluster, &["put", "lock", "me", "--if-absent"]);
+    stdout_of(&cluster, &["put", "lock", "me", "--if-absent"]);
     for condition in [
         &["--if-absent"][..],
         &["--if-value", "you"],
@@ -297,9 +297,9 @@ async fn conditional_put_succeeds_once() {
         let args = [&["put", "lock", "you"], condition].concat();
         assert_eq!(code(&run(&cluster, &args)), 3, "{args:?}");
     }
-    let before = said(&cluster, &["del", "lock", "--prev"]);
+    let before = stdout_of(&cluster, &["del", "lock", "--prev"]);
     assert!(before.contains(": me\n"), "{before}");
-    said(&cluster, &["put", "lock", "you", "--if-absent"]);
+    stdout_of(&cluster, &["put", "lock", "you", "--if-absent"]);
 }
 
 /// The data directory supplies the remaining flags. An empty directory is rejected instead of
@@ -307,7 +307,7 @@ async fn conditional_put_succeeds_once() {
 #[tokio::test]
 async fn node_restarts_with_only_data_and_listen_flags() {
     let mut cluster = Cluster::start(1, &[]);
-    said(&cluster, &["put", "a", "1"]);
+    stdout_of(&cluster, &["put", "a", "1"]);
     cluster.kill(1);
     let port = cluster.url(1).replace("http://127.0.0.1", "");
     let node = |data: &std::path::Path| {

@@ -7,7 +7,7 @@
 
 mod script;
 
-use super::released::{RELEASES, folder, recording};
+use super::released::{RELEASES, fixture_dir, recording};
 use crate::common::{Client, Cluster, TIMEOUT};
 use hyper::http::{Method, StatusCode};
 use raftwerk_net::client::Response;
@@ -92,7 +92,7 @@ fn is_missing_ui(path: &str, status: StatusCode, dist: &Path) -> bool {
 }
 
 /// Sends a request, retrying on 503 and 504.
-pub async fn ask(
+pub async fn send_with_retry(
     url: &str,
     method: &str,
     path: &str,
@@ -134,7 +134,7 @@ async fn contract(release: &str, program: Option<String>) -> Contract {
     cluster.leader().await;
     let mut all = Contract::new();
     for (method, path, body) in REQUESTS {
-        let response = ask(&cluster.url(1), method, path, &[], body).await;
+        let response = send_with_retry(&cluster.url(1), method, path, &[], body).await;
         let name = format!("{method} {path} {body}").trim_end().to_string();
         all.insert(name, observe_response(&response));
     }
@@ -178,7 +178,7 @@ async fn run_script(cluster: &Cluster, script: &str, all: &mut Contract) {
             run(cluster, rest.split(' ').chain(["--endpoint", &url])).0
         } else {
             let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
-            observe_response(&ask(&url, method, path, &[], body).await)
+            observe_response(&send_with_retry(&url, method, path, &[], body).await)
         };
         assert!(
             all.insert(line.to_string(), observed).is_none(),
@@ -188,7 +188,7 @@ async fn run_script(cluster: &Cluster, script: &str, all: &mut Contract) {
 }
 
 async fn metrics(cluster: &Cluster) -> Observation {
-    let response = ask(&cluster.url(1), "GET", "/metrics", &[], "").await;
+    let response = send_with_retry(&cluster.url(1), "GET", "/metrics", &[], "").await;
     let text = String::from_utf8_lossy(&response.body);
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let names = lines.map(|line| line.split(['{', ' ']).next().unwrap().to_string());
@@ -200,7 +200,7 @@ async fn metrics(cluster: &Cluster) -> Observation {
 
 /// Every route and parameter in the OpenAPI description.
 async fn routes(cluster: &Cluster) -> Observation {
-    let response = ask(&cluster.url(1), "GET", "/v1/openapi.json", &[], "").await;
+    let response = send_with_retry(&cluster.url(1), "GET", "/v1/openapi.json", &[], "").await;
     let api: Value = serde_json::from_slice(&response.body).unwrap();
     let mut names = BTreeSet::new();
     for (path, methods) in api["paths"].as_object().unwrap() {
@@ -238,7 +238,7 @@ fn record_flags(cluster: &Cluster, command: &str, all: &mut Contract) {
 
 /// Records opening a session, writing in it and closing it.
 async fn session(url: &str, all: &mut Contract) {
-    let opened = ask(url, "POST", "/v1/sessions", &[], "").await;
+    let opened = send_with_retry(url, "POST", "/v1/sessions", &[], "").await;
     let SessionOpened { session } = serde_json::from_slice(&opened.body).unwrap();
     all.insert("POST /v1/sessions".to_string(), observe_response(&opened));
     for (name, sequence) in [("first", 2), ("again", 2), ("too late", 1)] {
@@ -246,14 +246,14 @@ async fn session(url: &str, all: &mut Contract) {
             (HEADER_SESSION, session.to_string()),
             (HEADER_SEQUENCE, sequence.to_string()),
         ];
-        let response = ask(url, "PUT", "/v1/kv/s", &headers, "1").await;
+        let response = send_with_retry(url, "PUT", "/v1/kv/s", &headers, "1").await;
         all.insert(
             format!("PUT in a session, {name}"),
             observe_response(&response),
         );
     }
     let path = format!("/v1/sessions/{session}");
-    let closed = ask(url, "DELETE", &path, &[], "").await;
+    let closed = send_with_retry(url, "DELETE", &path, &[], "").await;
     all.insert(
         "DELETE /v1/sessions/ID".to_string(),
         observe_response(&closed),
@@ -271,7 +271,7 @@ async fn play(program: &str, all: &mut Contract) {
     let first = lines.next().unwrap().unwrap();
     let url = first.strip_prefix("Raftwerk runs on ").unwrap();
     for (method, path, body) in TO_PLAY {
-        let response = ask(url, method, path, &[], body).await;
+        let response = send_with_retry(url, method, path, &[], body).await;
         let name = format!("play: {method} {path} {body}");
         all.insert(name.trim_end().to_string(), observe_response(&response));
     }
@@ -345,7 +345,7 @@ async fn released_interface_is_still_supported() {
     let now = contract(RELEASES[RELEASES.len() - 1], None).await;
     let mut missing = Vec::new();
     for release in RELEASES {
-        let recorded = std::fs::read(folder(release).join("contract.json")).unwrap();
+        let recorded = std::fs::read(fixture_dir(release).join("contract.json")).unwrap();
         let removed = removed(serde_json::from_slice(&recorded).unwrap(), &now);
         missing.extend(removed.iter().map(|what| format!("{release}: {what}")));
     }
@@ -399,5 +399,5 @@ async fn record_fixtures() {
         }
     }
     let text = serde_json::to_string_pretty(&stable).unwrap();
-    std::fs::write(folder(&release).join("contract.json"), text + "\n").unwrap();
+    std::fs::write(fixture_dir(&release).join("contract.json"), text + "\n").unwrap();
 }

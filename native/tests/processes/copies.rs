@@ -1,8 +1,8 @@
 //! Tests backup, restore and recovery from a surviving data directory.
 
 mod backup;
+mod full_restore;
 mod recover;
-mod whole;
 
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::PROGRAM;
@@ -17,7 +17,7 @@ fn raftwerk(args: &[&str]) -> Output {
 }
 
 /// Runs `raftwerk` and returns its exit code with its combined stdout and stderr.
-fn said(args: &[&str]) -> (i32, String) {
+fn run_captured(args: &[&str]) -> (i32, String) {
     let output = raftwerk(args);
     let text = [output.stdout, output.stderr].concat();
     let text = String::from_utf8_lossy(&text).into_owned();
@@ -25,8 +25,8 @@ fn said(args: &[&str]) -> (i32, String) {
 }
 
 /// Runs `raftwerk`, asserts success and returns its output.
-fn done(args: &[&str]) -> String {
-    let (status, text) = said(args);
+fn run_ok(args: &[&str]) -> String {
+    let (status, text) = run_captured(args);
     assert_eq!(status, 0, "{args:?}: {text}");
     text
 }
@@ -38,7 +38,7 @@ fn text(path: &Path) -> &str {
 /// All keys and values at a node, in order.
 fn content(url: &str, temp_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     let file = temp_dir.join("content");
-    done(&["backup", text(&file), "--force", "--endpoint", url]);
+    run_ok(&["backup", text(&file), "--force", "--endpoint", url]);
     records(&file)
 }
 
@@ -62,9 +62,9 @@ fn items(file: &Path) -> Vec<raftwerk_kv::KeyValue> {
 }
 
 /// Waits until a node accepts writes. This leaves the key `ready` in the store.
-fn ready(url: &str) {
+fn wait_until_writable(url: &str) {
     let deadline = Instant::now() + TIMEOUT;
-    while said(&["put", "ready", "yes", "--endpoint", url]).0 != 0 {
+    while run_captured(&["put", "ready", "yes", "--endpoint", url]).0 != 0 {
         assert!(Instant::now() < deadline, "{url} takes no writes");
     }
 }

@@ -45,15 +45,15 @@ pub async fn waiters_give_up(client: &Contender) {
     for paths in [LOCK, CAMPAIGN] {
         for transport in TRANSPORTS {
             let call = client.begin(transport, paths, 2, "").await;
-            client.sees(&[HOLDER, (2, 1)]).await;
+            client.wait_for_queue(&[HOLDER, (2, 1)]).await;
             drop(call);
-            client.sees(&[HOLDER]).await;
+            client.wait_for_queue(&[HOLDER]).await;
         }
         for transport in [Transport::Grpc, Transport::Gateway] {
-            let with_deadline = client.sending("grpc-timeout", "200m");
+            let with_deadline = client.with_header("grpc-timeout", "200m");
             let call = with_deadline.begin(transport, paths, 2, "").await;
             assert_eq!(call.code().await, DEADLINE_EXCEEDED, "{transport:?}");
-            client.sees(&[HOLDER]).await;
+            client.wait_for_queue(&[HOLDER]).await;
         }
     }
 }
@@ -84,7 +84,7 @@ async fn observers_and_watches_end_with_their_clients() {
         drop(call);
         wait_for_watches(&cluster, 0).await;
     }
-    let with_deadline = client.sending("grpc-timeout", "200m");
+    let with_deadline = client.with_header("grpc-timeout", "200m");
     let call = with_deadline.begin(Transport::Grpc, OBSERVE, 0, "").await;
     assert_eq!(call.code().await, DEADLINE_EXCEEDED);
     for (start, body) in [
@@ -157,7 +157,7 @@ async fn waiter_wakes_when_predecessor_or_own_key_is_deleted() {
     let (cluster, _) = cluster_with_held_lock(1).await;
     let client = Contender(cluster.client(1));
     let second = client.begin(Transport::Grpc, LOCK, 2, "").await;
-    client.sees(&[HOLDER, (2, 1)]).await;
+    client.wait_for_queue(&[HOLDER, (2, 1)]).await;
     let third = client.begin(Transport::Gateway, LOCK, 3, "").await;
     wait_for_watches(&cluster, 4).await;
     client.unlock(1).await;
@@ -170,7 +170,7 @@ async fn waiter_wakes_when_predecessor_or_own_key_is_deleted() {
 async fn waiter_leaves_queue_on_shutdown_or_leader_loss() {
     let (cluster, nodes) = cluster_with_held_lock(3).await;
     let [leader, follower] = [0, 1].map(|index| Contender(cluster.client(nodes[index])));
-    let requiring_leader = follower.sending("hasleader", "true");
+    let requiring_leader = follower.with_header("hasleader", "true");
     let call = requiring_leader.begin(Transport::Grpc, LOCK, 2, "").await;
     let watches = async || cluster.try_metric(nodes[1], "watches").await;
     wait_until(watches, |count| *count > Some(0)).await;
@@ -178,11 +178,11 @@ async fn waiter_leaves_queue_on_shutdown_or_leader_loss() {
     signal_others(Signal::STOP);
     assert_eq!(call.code().await, UNAVAILABLE);
     signal_others(Signal::CONT);
-    leader.sees(&[HOLDER]).await;
+    leader.wait_for_queue(&[HOLDER]).await;
 
     let call = follower.begin(Transport::Gateway, LOCK, 2, "").await;
-    leader.sees(&[HOLDER, (2, 1)]).await;
+    leader.wait_for_queue(&[HOLDER, (2, 1)]).await;
     cluster.signal(nodes[1], Signal::TERM);
     assert_eq!(call.code().await, UNAVAILABLE);
-    leader.sees(&[HOLDER]).await;
+    leader.wait_for_queue(&[HOLDER]).await;
 }

@@ -29,7 +29,7 @@ async fn start_with(count: usize, files: String) -> Cluster {
     // Long election timeouts keep the load from causing an election.
     let timing = ["--election-ms-min", "2000", "--election-ms-max", "4000"];
     let mut cluster = Cluster::new(count, &[&timing[..], &["--disk-reserve", "0"]].concat());
-    cluster.files = Some(files);
+    cluster.file_limit = Some(files);
     for id in cluster.ids() {
         cluster.restart(id);
     }
@@ -120,7 +120,7 @@ async fn a_connection_with_a_grpc_stream_frees_its_permit() {
 #[tokio::test]
 async fn low_file_limit_fails_startup() {
     let mut cluster = Cluster::new(1, &[]);
-    cluster.files = Some("-n 40".to_string());
+    cluster.file_limit = Some("-n 40".to_string());
     cluster.restart(1);
     let last_line = cluster.last_log_line(1).await;
     assert!(

@@ -2,9 +2,9 @@
 //!
 //! No test depends on timing: waits poll with a generous timeout.
 
+mod errors;
 mod faults;
 mod http;
-mod refused;
 mod supervisor;
 mod waits;
 mod watch;

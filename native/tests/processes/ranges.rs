@@ -4,10 +4,10 @@ mod backup;
 mod browse;
 mod etcd;
 mod failover;
-mod hand_over;
 mod history;
 mod interrupted;
 mod leases;
+mod migration;
 mod moving;
 mod plan;
 mod recovery;
@@ -23,8 +23,8 @@ use crate::common::{Cluster, wait_until};
 use raftwerk_wire::ranges::{Health, RangesView};
 use std::process::{Command, Stdio};
 
-/// The flags of [`Cluster::partitioned`].
-const PARTITIONED: [&str; 1] = ["--autopilot-stable-ms=500"];
+/// The flags of [`Cluster::sharded`].
+const SHARDED_FLAGS: [&str; 1] = ["--autopilot-stable-ms=500"];
 
 impl Cluster {
     /// Builds a `raftwerk` command with `node` as its endpoint.
@@ -49,7 +49,7 @@ impl Cluster {
     }
 
     /// Waits until a node's view of the ranges satisfies `holds`.
-    async fn until(&self, node: u64, holds: impl Fn(&RangesView) -> bool) -> RangesView {
+    async fn wait_for_ranges(&self, node: u64, holds: impl Fn(&RangesView) -> bool) -> RangesView {
         let client = self.client(node);
         let probe = || client.try_json("/v1/ranges");
         let accept = |view: &Option<RangesView>| view.as_ref().is_some_and(&holds);
@@ -58,8 +58,8 @@ impl Cluster {
 
     /// Waits until `nodes` nodes are healthy, every range has a leader, and no replica move is
     /// pending.
-    async fn settled(&self, node: u64, nodes: usize) -> RangesView {
-        self.until(node, |view| {
+    async fn wait_until_settled(&self, node: u64, nodes: usize) -> RangesView {
+        self.wait_for_ranges(node, |view| {
             view.nodes.len() == nodes
                 && view.nodes.iter().all(|node| node.health == Health::Steady)
                 && view.reports.len() == view.map.ranges.len().max(1)
@@ -74,23 +74,25 @@ impl Cluster {
     }
 
     /// Five nodes with the ranges `low` and `high`, and `main` before, between and after them.
-    async fn partitioned() -> (Cluster, RangesView) {
-        let cluster = Cluster::start(5, &PARTITIONED);
-        let view = cluster.partition().await;
+    async fn sharded() -> (Cluster, RangesView) {
+        let cluster = Cluster::start(5, &SHARDED_FLAGS);
+        let view = cluster.add_test_ranges().await;
         (cluster, view)
     }
 
     /// Adds the ranges `low` and `high` to a five-node cluster.
-    async fn partition(&self) -> RangesView {
+    async fn add_test_ranges(&self) -> RangesView {
         self.leader().await;
         self.run(1, "range add low b..f").unwrap();
         self.run(1, "range add high m..t").unwrap();
-        self.settled(1, 5).await
+        self.wait_until_settled(1, 5).await
     }
 }
 
 /// Returns a node that has no replica of `range`.
-fn outsider(view: &RangesView, range: &str) -> u64 {
+fn non_replica_node(view: &RangesView, range: &str) -> u64 {
     let range = view.map.named(range).unwrap();
-    (1..).find(|node| range.on(*node).is_none()).unwrap()
+    (1..)
+        .find(|node| range.replica_on(*node).is_none())
+        .unwrap()
 }

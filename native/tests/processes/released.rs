@@ -28,12 +28,12 @@ pub fn recording() -> (String, String) {
     let [release, binary] =
         ["RELEASE", "RAFTWERK_RELEASED"].map(|name| std::env::var(name).expect(name));
     assert!(RELEASES.contains(&release.as_str()), "unknown release");
-    std::fs::create_dir_all(folder(&release)).unwrap();
+    std::fs::create_dir_all(fixture_dir(&release)).unwrap();
     (release, binary)
 }
 
 /// The directory with the fixtures of a release.
-pub fn folder(release: &str) -> PathBuf {
+pub fn fixture_dir(release: &str) -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
     tests.join("released").join(release)
 }
@@ -77,11 +77,11 @@ fn hex(bytes: &[u8]) -> String {
 
 #[tokio::test]
 async fn first_release_data_is_readable_and_writable() {
-    let released = folder("698b3da");
+    let released = fixture_dir("698b3da");
     let expected = std::fs::read(released.join("expected.json")).unwrap();
     let expected: Expected = serde_json::from_slice(&expected).unwrap();
     let mut cluster = Cluster::new(2, &["--disk-reserve", "0"]);
-    (cluster.first, cluster.through) = (1, cluster.url(1));
+    (cluster.initial_members, cluster.join_urls) = (1, cluster.url(1));
     cluster.cluster = "5eed".to_string();
     for id in cluster.ids() {
         copy(&released.join(format!("n{id}")), &cluster.data(id));

@@ -85,7 +85,7 @@ async fn a_follower_behind_a_slow_link_catches_up() {
     let mut cluster = Cluster::new(3, &[flags, timing].concat());
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let proxy_url = format!("http://{}", proxy.local_addr().unwrap());
-    cluster.behind.insert(3, proxy_url);
+    cluster.proxy_urls.insert(3, proxy_url);
     tokio::spawn(slow_proxy(
         proxy,
         cluster.url(3)["http://".len()..].to_string(),

@@ -1,4 +1,4 @@
 //! Graceful shutdown, and snapshot scheduling that does not disturb clients.
 
-mod apart;
+mod staggered_snapshots;
 mod stopped;

@@ -119,7 +119,7 @@ impl Upgrade {
         let status = self.cluster.try_status(observer).await;
         let mut members = status.into_iter().flat_map(|status| status.members);
         let member = members.find(|member| member.id == id);
-        let trouble = member.and_then(|member| member.trouble);
+        let trouble = member.and_then(|member| member.last_error);
         trouble.is_some_and(|reason| reason.contains(&format!("node {id} is too old: upgrade all")))
     }
 

@@ -28,9 +28,9 @@ use super::{Caller, LeaseTicket};
 use crate::settings::Settings;
 use raftwerk_core::{EntryBody, Index, Raft, Term};
 use raftwerk_kv::{
-    Command, HandOverStep, ImportStep, LeaseStep, Operation, Payload, Request, Store, Transaction,
+    Command, ImportStep, LeaseStep, MigrationStep, Operation, Payload, Request, Store, Transaction,
 };
-use raftwerk_wire::access::{AccessError, Right};
+use raftwerk_wire::access::{AccessError, PermissionType};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -130,7 +130,7 @@ impl PendingChanges {
         let mut attachments = self.attachments.iter();
         let holds = self.replacement <= applied
             && attachments.all(|(_, lease, key)| {
-                !guard.leases.contains(lease) || permissions.key(Right::Write, key).is_ok()
+                !guard.leases.contains(lease) || permissions.key(PermissionType::Write, key).is_ok()
             });
         let term = raft.view().term().0;
         holds
@@ -170,16 +170,16 @@ impl PendingChanges {
     fn record(&mut self, index: Index, command: &Command) {
         let attached = match command {
             Command::Transaction(transaction) => leased_puts(transaction),
-            Command::HandOver {
-                step: HandOverStep::Add { items, .. },
+            Command::Migration {
+                step: MigrationStep::Add { items, .. },
                 ..
             } => {
                 let leased = items.iter().filter(|item| item.lease != 0);
                 leased.map(|item| (item.lease, &item.key)).collect()
             }
             Command::SetSettings { .. }
-            | Command::HandOver {
-                step: HandOverStep::Seal { .. },
+            | Command::Migration {
+                step: MigrationStep::Seal { .. },
                 ..
             }
             | Command::SharedLeases {

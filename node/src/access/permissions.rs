@@ -3,7 +3,7 @@
 
 use super::{Access, ROOT, User};
 use raftwerk_kv::{Command, KeyValue, Keys, Operation, Payload, Store, Transaction};
-use raftwerk_wire::access::{AccessError, Right};
+use raftwerk_wire::access::{AccessError, PermissionType};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 
@@ -37,7 +37,7 @@ pub struct Permission {
     /// unbounded.
     pub end: Vec<u8>,
     /// The type of access.
-    pub right: Right,
+    pub right: PermissionType,
 }
 
 /// The permissions of one caller at one moment. Each check fails with [`AccessError::Denied`].
@@ -122,7 +122,7 @@ impl Permissions<'_> {
     }
 
     /// Checks access to every key in an interval. Several permissions may cover it together.
-    pub fn keys(&self, right: Right, keys: &Keys) -> CheckResult {
+    pub fn keys(&self, right: PermissionType, keys: &Keys) -> CheckResult {
         let Some(denied) = self.first_denied(right, keys.first()) else {
             return Ok(());
         };
@@ -138,12 +138,13 @@ impl Permissions<'_> {
     }
 
     /// The first key at or after `from` that the caller may not access.
-    fn first_denied(&self, right: Right, from: &[u8]) -> Option<Vec<u8>> {
+    fn first_denied(&self, right: PermissionType, from: &[u8]) -> Option<Vec<u8>> {
         let Permissions::Only(_, permissions) = self else {
             return None;
         };
-        if right == Right::ReadWrite {
-            let each = [Right::Read, Right::Write].map(|right| self.first_denied(right, from));
+        if right == PermissionType::ReadWrite {
+            let each = [PermissionType::Read, PermissionType::Write]
+                .map(|right| self.first_denied(right, from));
             return each.into_iter().flatten().min();
         }
         // The first key not yet known to be covered. The smallest valid key is a single zero byte.
@@ -152,7 +153,7 @@ impl Permissions<'_> {
             if permission.key > cursor {
                 break;
             }
-            if [right, Right::ReadWrite].contains(&permission.right) {
+            if [right, PermissionType::ReadWrite].contains(&permission.right) {
                 cursor = cursor.max(match permission.end[..] {
                     [] => [&permission.key[..], &[0]].concat(),
                     [0] => return None,
@@ -174,7 +175,7 @@ impl Permissions<'_> {
         let mut cursor = Vec::new();
         for permission in permissions
             .iter()
-            .filter(|permission| permission.right != Right::Write)
+            .filter(|permission| permission.right != PermissionType::Write)
         {
             let first = Payload::from(permission.key.as_slice().max(&cursor));
             let end = match permission.end[..] {
@@ -192,18 +193,18 @@ impl Permissions<'_> {
     }
 
     /// Checks access to one key.
-    pub fn key(&self, right: Right, key: &Payload) -> CheckResult {
+    pub fn key(&self, right: PermissionType, key: &Payload) -> CheckResult {
         self.keys(right, &Keys::One(key.clone()))
     }
 
     /// Checks access to all keys attached to a lease. Leases have no owner, so their keys protect
     /// them.
-    pub fn lease(&self, right: Right, lease: i64, store: &Store) -> CheckResult {
+    pub fn lease(&self, right: PermissionType, lease: i64, store: &Store) -> CheckResult {
         self.check_each_key(right, |from| store.key_of_lease(lease, from))
     }
 
     /// Checks access to sorted keys that were read from a lease.
-    pub fn lease_items(&self, right: Right, items: &[KeyValue]) -> CheckResult {
+    pub fn lease_items(&self, right: PermissionType, items: &[KeyValue]) -> CheckResult {
         self.check_each_key(right, |from| {
             let first = items.partition_point(|item| item.key[..] < *from);
             items.get(first).map(|item| &item.key)
@@ -212,8 +213,10 @@ impl Permissions<'_> {
 
     /// Checks that the caller may revoke a lease or attach a key to it. Migrating keys count too.
     pub fn change_lease(&self, lease: i64, store: &Store) -> CheckResult {
-        self.lease(Right::Write, lease, store)?;
-        self.check_each_key(Right::Write, |from| store.staged_key_of_lease(lease, from))
+        self.lease(PermissionType::Write, lease, store)?;
+        self.check_each_key(PermissionType::Write, |from| {
+            store.staged_key_of_lease(lease, from)
+        })
     }
 
     /// Checks access to a sorted key set, where `next` returns the first key at or after its
@@ -221,7 +224,7 @@ impl Permissions<'_> {
     /// keys.
     fn check_each_key<'k>(
         &self,
-        right: Right,
+        right: PermissionType,
         next: impl Fn(&[u8]) -> Option<&'k Payload>,
     ) -> CheckResult {
         let mut from = Vec::new();
@@ -243,8 +246,10 @@ impl Permissions<'_> {
     /// or delete must also check read access.
     pub fn command(&self, command: &Command) -> CheckResult {
         match command {
-            Command::Put { key, .. } | Command::Delete { key } => self.key(Right::Write, key),
-            Command::CompareAndSet { key, .. } => self.key(Right::ReadWrite, key),
+            Command::Put { key, .. } | Command::Delete { key } => {
+                self.key(PermissionType::Write, key)
+            }
+            Command::CompareAndSet { key, .. } => self.key(PermissionType::ReadWrite, key),
             Command::Transaction(transaction) => self.transaction(transaction),
             Command::OpenSession
             | Command::CloseSession { .. }
@@ -254,7 +259,7 @@ impl Permissions<'_> {
             | Command::SetSettings { .. }
             | Command::Import { .. }
             | Command::SharedLeases { .. }
-            | Command::HandOver { .. } => self.root(),
+            | Command::Migration { .. } => self.root(),
         }
     }
 
@@ -262,17 +267,17 @@ impl Permissions<'_> {
     fn transaction(&self, transaction: &Transaction) -> CheckResult {
         let right_for_write = |previous| {
             if previous {
-                Right::ReadWrite
+                PermissionType::ReadWrite
             } else {
-                Right::Write
+                PermissionType::Write
             }
         };
         for compare in &transaction.compares {
-            self.keys(Right::Read, &compare.keys)?;
+            self.keys(PermissionType::Read, &compare.keys)?;
         }
         let mut operations = transaction.success.iter().chain(&transaction.failure);
         operations.try_for_each(|operation| match operation {
-            Operation::Range(range) => self.keys(Right::Read, &range.keys),
+            Operation::Range(range) => self.keys(PermissionType::Read, &range.keys),
             Operation::Put(put) => self.key(right_for_write(put.previous), &put.key),
             Operation::Delete { keys, previous } => self.keys(right_for_write(*previous), keys),
             Operation::Transaction(inner) => self.transaction(inner),
@@ -287,7 +292,7 @@ mod tests {
 
     #[test]
     fn sealed_keys_still_protect_their_lease() {
-        use raftwerk_kv::{HandOverStep, Put, Request};
+        use raftwerk_kv::{MigrationStep, Put, Request};
         let lease = 7;
         let parts = vec![Keys::all()];
         let whole = false;
@@ -295,7 +300,7 @@ mod tests {
             lease: Some(lease),
             ..Put::new("k", "v")
         };
-        let step = HandOverStep::Seal {
+        let step = MigrationStep::Seal {
             parts,
             whole,
             home: Payload::default(),
@@ -308,7 +313,7 @@ mod tests {
                 success: vec![Operation::Put(put)],
                 failure: Vec::new(),
             }),
-            Command::HandOver { id: 1, step },
+            Command::Migration { id: 1, step },
         ]) {
             store.apply(index, 0, &Request::from(command).encode());
         }
@@ -350,7 +355,7 @@ mod tests {
         Permission {
             key: vec![key],
             end: Vec::from_iter(end),
-            right: Right::Write,
+            right: PermissionType::Write,
         }
     }
 
@@ -365,11 +370,11 @@ mod tests {
             let checker = Permissions::Only("ada", permissions.iter().collect());
             let keys = Vec::from_iter(keys.into_iter().map(Payload::from));
             let searches = std::cell::Cell::new(0);
-            let all = checker.check_each_key(Right::Write, |from| {
+            let all = checker.check_each_key(PermissionType::Write, |from| {
                 searches.set(searches.get() + 1);
                 keys.iter().find(|key| key[..] >= *from)
             });
-            prop_assert_eq!(all.is_ok(), keys.iter().all(|key| checker.key(Right::Write, key).is_ok()));
+            prop_assert_eq!(all.is_ok(), keys.iter().all(|key| checker.key(PermissionType::Write, key).is_ok()));
             prop_assert!(searches.get() <= permissions.len() + 1);
         }
 
@@ -383,13 +388,13 @@ mod tests {
             let permissions: Vec<_> = granted.iter().map(|(key, end, reads)| Permission {
                 key: vec![*key],
                 end: Vec::from_iter(*end),
-                right: if *reads { Right::Read } else { Right::Write },
+                right: if *reads { PermissionType::Read } else { PermissionType::Write },
             }).collect();
             let covered = |byte| granted.iter().any(|(key, end, reads)| {
                 *reads && *key <= byte && end.is_some_and(|end| end == 0 || byte < end)
             });
             let keys = Keys::Between([first].into(), [first + length].into());
-            let allowed = Permissions::Only("ada", permissions.iter().collect()).keys(Right::Read, &keys);
+            let allowed = Permissions::Only("ada", permissions.iter().collect()).keys(PermissionType::Read, &keys);
             prop_assert_eq!(allowed.is_ok(), (first..first + length).all(covered));
         }
     }

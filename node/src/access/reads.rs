@@ -40,7 +40,7 @@ pub struct ServedRead<'a> {
 impl KnownSettings {
     /// Whether authentication is enabled in the applied settings, or in newer ones.
     #[must_use]
-    pub fn may_need_users(self) -> bool {
+    pub fn may_require_auth(self) -> bool {
         self.applied.max(1) <= self.enabled
     }
 
@@ -54,7 +54,7 @@ impl KnownSettings {
     #[must_use]
     pub fn settings_read(self, read: ServedRead) -> Option<ReadPath> {
         let path = read.path.filter(|_| read.group != MAIN)?;
-        let may_be_enabled = self.may_need_users() || self.may_have_missed_notice;
+        let may_be_enabled = self.may_require_auth() || self.may_have_missed_notice;
         if !may_be_enabled || *read.caller == Caller::Supervisor {
             return None;
         }

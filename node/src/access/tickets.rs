@@ -63,7 +63,7 @@ pub enum TicketStep {
 impl LeaseTicket {
     /// The same attempt at another step.
     #[must_use]
-    pub fn at(&self, step: TicketStep) -> LeaseTicket {
+    pub fn with_step(&self, step: TicketStep) -> LeaseTicket {
         LeaseTicket {
             step,
             ..self.clone()

@@ -4,8 +4,8 @@
 //! that it discovers, or else takes part in a bootstrap. Each step is persisted before it is
 //! published, so the node may crash at any time.
 
-use super::founding::{self, Step};
-use super::{Newcomer, Plan, UsedIds};
+use super::bootstrap::{self, BootstrapStep};
+use super::{BootstrapPlan, UnassignedNode, UsedIds};
 use raftwerk_core::ClusterId;
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::peer_url::PeerUrl;
@@ -14,13 +14,13 @@ use std::fmt;
 
 /// The persistent join state of a node without `--id`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Record {
+pub struct JoinState {
     /// A random number that identifies the node until it has an ID.
     pub token: u64,
     /// The node was removed from an existing cluster, so it must not bootstrap another.
     pub was_member: bool,
     /// The plan that it has proposed or accepted.
-    pub plan: Option<Plan>,
+    pub plan: Option<BootstrapPlan>,
     /// The result, once discovery is complete.
     pub assignment: Option<Assignment>,
 }
@@ -49,7 +49,7 @@ impl Assignment {
         Assignment {
             id,
             cluster: status.cluster.clone(),
-            founders: status.founders.clone(),
+            founders: status.initial_members.clone(),
             urls: known
                 .map(|member| (member.id, member.url.clone()))
                 .collect(),
@@ -59,34 +59,34 @@ impl Assignment {
 
 /// The responses from the `--join` addresses in one round.
 #[derive(Clone, Debug, Default)]
-pub struct Survey {
+pub struct DiscoveryRound {
     /// Nodes that belong to a cluster.
     pub members: Vec<Status>,
     /// Nodes without a cluster, possibly including this one.
-    pub newcomers: Vec<Newcomer>,
+    pub newcomers: Vec<UnassignedNode>,
     /// Addresses without a usable response, each with the error.
-    pub silent: Vec<String>,
+    pub unreachable: Vec<String>,
 }
 
 /// The action after a polling round.
 #[derive(Clone, Debug)]
-pub enum Decision {
+pub enum JoinDecision {
     /// Do nothing, for this reason.
     Wait(String),
     /// Persist this plan (or its withdrawal) before publishing it, and log the message.
-    Plan(Option<Plan>, &'static str),
-    /// Request an ID from these [`Survey::members`], which belong to one cluster. Try them in
+    Plan(Option<BootstrapPlan>, &'static str),
+    /// Request an ID from these [`DiscoveryRound::members`], which belong to one cluster. Try them in
     /// sequence, because each response consumes an ID, and persist the first one.
-    AskForId(Vec<usize>),
+    RequestId(Vec<usize>),
     /// Persist this assignment, and start.
     Start(Assignment),
 }
 
 /// A new node's search for its cluster.
 #[derive(Clone, Debug, Default)]
-pub struct Search {
+pub struct Discovery {
     /// Its persistent state.
-    pub record: Record,
+    pub record: JoinState,
     /// Its URL.
     pub url: String,
     /// `--expect`: the number of nodes needed to bootstrap.
@@ -95,12 +95,12 @@ pub struct Search {
     pub cluster: Option<ClusterId>,
 }
 
-impl Search {
+impl Discovery {
     /// The state to publish to other new nodes.
     #[must_use]
-    pub fn shown(&self) -> Newcomer {
+    pub fn published_state(&self) -> UnassignedNode {
         let may_bootstrap = self.cluster.is_none() && !self.record.was_member;
-        Newcomer {
+        UnassignedNode {
             token: self.record.token,
             url: self.url.clone(),
             expect: self.expect.filter(|_| may_bootstrap),
@@ -110,7 +110,7 @@ impl Search {
 
     /// Decides what to do after a round. `random_cluster_id` is used if this node proposes a new cluster.
     #[must_use]
-    pub fn decide(&self, survey: &Survey, random_cluster_id: ClusterId) -> Decision {
+    pub fn decide(&self, survey: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
         if survey.members.is_empty() {
             self.bootstrap(survey, random_cluster_id)
         } else {
@@ -118,20 +118,25 @@ impl Search {
         }
     }
 
-    fn bootstrap(&self, survey: &Survey, random_cluster_id: ClusterId) -> Decision {
+    fn bootstrap(&self, survey: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
         let mut others = survey.newcomers.clone();
         others.retain(|other| other.token != self.record.token);
-        match founding::step(&self.shown(), &others, &survey.silent) {
-            Step::Wait(reason) => Decision::Wait(reason),
-            Step::Propose(founders) => {
+        match bootstrap::step(&self.published_state(), &others, &survey.unreachable) {
+            BootstrapStep::Wait(reason) => JoinDecision::Wait(reason),
+            BootstrapStep::Propose(founders) => {
                 let cluster = random_cluster_id.to_string();
-                Decision::Plan(Some(Plan { cluster, founders }), founding::PROPOSED)
+                JoinDecision::Plan(
+                    Some(BootstrapPlan { cluster, founders }),
+                    bootstrap::PROPOSED,
+                )
             }
-            Step::Accept(plan) => Decision::Plan(Some(plan), founding::AGREED),
-            Step::DropPlan => Decision::Plan(None, "restarting bootstrap: the nodes have changed"),
-            Step::Found(plan) => {
-                let url = |other: Newcomer| Some((plan.id_of(other.token)?, other.url));
-                Decision::Start(Assignment {
+            BootstrapStep::Accept(plan) => JoinDecision::Plan(Some(plan), bootstrap::AGREED),
+            BootstrapStep::DropPlan => {
+                JoinDecision::Plan(None, "restarting bootstrap: the nodes have changed")
+            }
+            BootstrapStep::Bootstrap(plan) => {
+                let url = |other: UnassignedNode| Some((plan.id_of(other.token)?, other.url));
+                JoinDecision::Start(Assignment {
                     id: 1,
                     urls: others.into_iter().filter_map(url).collect(),
                     founders: (1..=plan.founders.len() as u64).collect(),
@@ -143,12 +148,12 @@ impl Search {
 
     /// Picks the discovered cluster to join. An initial member of the accepted plan already has its
     /// ID.
-    fn join(&self, members: &[Status]) -> Decision {
+    fn join(&self, members: &[Status]) -> JoinDecision {
         if let Some(plan) = &self.record.plan
             && let Some(id) = plan.id_of(self.record.token)
             && let Some(status) = members.iter().find(|status| status.cluster == plan.cluster)
         {
-            return Decision::Start(Assignment::new(id, status));
+            return JoinDecision::Start(Assignment::new(id, status));
         }
         let required = self.cluster.map(|cluster| cluster.to_string());
         let matches_cluster = |at: &usize| {
@@ -160,22 +165,22 @@ impl Search {
         let mut clusters = candidates.iter().map(|at| &members[*at].cluster);
         let Some(first) = clusters.next() else {
             let required = required.unwrap_or_default();
-            return Decision::Wait(format!(
+            return JoinDecision::Wait(format!(
                 "none of the discovered nodes belongs to cluster {required}: check --cluster"
             ));
         };
         if let Some(other) = clusters.find(|other| *other != first) {
-            return Decision::Wait(format!(
+            return JoinDecision::Wait(format!(
                 "found the clusters {first} and {other}: choose one with --cluster"
             ));
         }
         candidates.retain(|at| members[*at].leader.is_some());
         if candidates.is_empty() {
-            return Decision::Wait(format!(
+            return JoinDecision::Wait(format!(
                 "waits for an id from cluster {first}: it has no leader"
             ));
         }
-        Decision::AskForId(candidates)
+        JoinDecision::RequestId(candidates)
     }
 }
 
@@ -314,18 +319,20 @@ mod tests {
 
     #[test]
     fn a_node_that_could_bootstrap_waits_for_a_cluster_without_a_leader() {
-        let search = Search {
-            record: Record::default(),
+        let search = Discovery {
+            record: JoinState::default(),
             url: String::new(),
             expect: Some(1),
             cluster: None,
         };
-        let decide = |survey: &Survey| search.decide(survey, ClusterId(1));
-        let mut survey = Survey::default();
-        assert!(matches!(decide(&survey), Decision::Plan(Some(_), _)));
+        let decide = |survey: &DiscoveryRound| search.decide(survey, ClusterId(1));
+        let mut survey = DiscoveryRound::default();
+        assert!(matches!(decide(&survey), JoinDecision::Plan(Some(_), _)));
         survey.members.push(Status::default());
-        assert!(matches!(decide(&survey), Decision::Wait(reason) if reason.contains("no leader")));
+        assert!(
+            matches!(decide(&survey), JoinDecision::Wait(reason) if reason.contains("no leader"))
+        );
         survey.members[0].leader = Some(1);
-        assert!(matches!(decide(&survey), Decision::AskForId(members) if members == [0]));
+        assert!(matches!(decide(&survey), JoinDecision::RequestId(members) if members == [0]));
     }
 }

@@ -30,7 +30,7 @@
 //! level. A request that a member cannot read is rejected, and the error names the node that has to be
 //! upgraded.
 
-use super::Refusal;
+use super::HandshakeError;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
 use raftwerk_kv::{
     IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, REQUEST_VERSION, Request, Store,
@@ -85,7 +85,7 @@ impl Levels {
 
     /// Records a peer's level from its handshake. Returns whether the stored levels must be
     /// rewritten. Call [`check`](Self::check) next.
-    pub fn note(&mut self, node: u64, level: u8) -> bool {
+    pub fn record_peer(&mut self, node: u64, level: u8) -> bool {
         self.peers.insert(node, level) != Some(level)
     }
 
@@ -99,9 +99,9 @@ impl Levels {
     /// # Errors
     ///
     /// The peer is too old.
-    pub fn check(&self, node: u64) -> Result<(), Refusal> {
+    pub fn check(&self, node: u64) -> Result<(), HandshakeError> {
         match self.peers.get(&node) {
-            Some(&level) if level < self.required => Err(Refusal::TooOld {
+            Some(&level) if level < self.required => Err(HandshakeError::TooOld {
                 node,
                 level,
                 needed: self.required,
@@ -112,13 +112,13 @@ impl Levels {
 
     /// Records that the log has entries of this level. The driver persists this before it reports
     /// those entries as written.
-    pub fn hold(&mut self, level: u8) {
+    pub fn require(&mut self, level: u8) {
         self.required = self.required.max(level);
     }
 
     /// Raises the required level to what a snapshot of the store needs.
-    pub fn note_store(&mut self, store: &Store) {
-        self.hold(store.request_version());
+    pub fn require_for_store(&mut self, store: &Store) {
+        self.require(store.request_version());
     }
 
     /// The lowest level among the members, and that member. An unknown level counts as the first.
@@ -134,7 +134,7 @@ impl Levels {
         let all = level <= self.required
             || level <= self.oldest(members).map_or(FIRST_LEVEL, |(level, _)| level);
         if all {
-            self.hold(level);
+            self.require(level);
         }
         all
     }
@@ -146,7 +146,7 @@ impl Levels {
     /// # Errors
     ///
     /// Returns the oldest member if it cannot read the request.
-    pub fn in_common_form(
+    pub fn negotiate_format(
         &mut self,
         request: Payload,
         members: &Members,
@@ -160,7 +160,7 @@ impl Levels {
                     || Request::is_migration(&request)
                     || (format == LEASE_LOG_VERSION && Request::is_compaction(&request)))
                 && self.all_support(format, members)
-                && let Some(upgraded) = Request::raised(&request, format)
+                && let Some(upgraded) = Request::upgrade_format(&request, format)
             {
                 return Ok(upgraded.into());
             }
@@ -201,7 +201,7 @@ mod tests {
         store_format: u8,
     ) -> Result<u8, u64> {
         let members = Members::of_voters((1..=last).map(NodeId));
-        let proposed_format = levels.in_common_form(request.into(), &members, store_format);
+        let proposed_format = levels.negotiate_format(request.into(), &members, store_format);
         proposed_format.map(|proposed_format| Request::version_of(&proposed_format))
     }
 
@@ -215,10 +215,10 @@ mod tests {
         let mut levels = levels();
         assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Err(2));
         assert_eq!(levels.of(2), None, "never connected");
-        assert!(levels.note(2, 2) && !levels.note(2, 2));
+        assert!(levels.record_peer(2, 2) && !levels.record_peer(2, 2));
         assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Err(2));
         assert_eq!(levels.check(2), Ok(()), "the log holds nothing newer");
-        levels.note(2, 3);
+        levels.record_peer(2, 3);
         assert_eq!(proposed_format(&mut levels, with_detail(), 2, 6), Ok(3));
     }
 
@@ -228,7 +228,7 @@ mod tests {
         let mut levels = levels();
         let transaction = Command::Transaction(Transaction::default());
         let put = Command::put("x", "1");
-        let large_put = Command::put("x", vec![0; raftwerk_kv::MAX_LONG_VALUE_BYTES]);
+        let large_put = Command::put("x", vec![0; raftwerk_kv::MAX_LARGE_VALUE_BYTES]);
         for (level, command, store_format, expected) in [
             (3, &transaction, 0, Err(2)),
             (3, &put, 0, Ok(2)),
@@ -242,7 +242,7 @@ mod tests {
             (6, &put, 5, Ok(6)),
             (6, &put, 6, Ok(2)),
         ] {
-            levels.note(2, level);
+            levels.record_peer(2, level);
             let request = Request::from(command.clone()).encode();
             assert_eq!(
                 proposed_format(&mut levels, request, 2, store_format),
@@ -267,7 +267,7 @@ mod tests {
             (8, &compact, 7),
             (8, &step, 8),
         ] {
-            levels.note(2, level);
+            levels.record_peer(2, level);
             let request = Request::from(command.clone()).encode();
             assert_eq!(proposed_format(&mut levels, request, 2, 6), Ok(expected));
         }
@@ -277,20 +277,20 @@ mod tests {
     #[test]
     fn older_nodes_are_refused_once_the_log_holds_newer_entries() {
         let mut levels = levels();
-        levels.note(2, 2);
+        levels.record_peer(2, 2);
         assert_eq!(proposed_format(&mut levels, with_detail(), 1, 6), Ok(3));
         let node = 2;
         let level = 2;
         let needed = 3;
         assert_eq!(
             levels.check(2),
-            Err(Refusal::TooOld {
+            Err(HandshakeError::TooOld {
                 node,
                 level,
                 needed
             })
         );
-        levels.note(2, 4);
+        levels.record_peer(2, 4);
         assert_eq!(levels.check(2), Ok(()));
     }
 }

@@ -5,7 +5,7 @@ use raftwerk_core::{Condition, Durable, HardState, Members, NodeId, Raft, Term};
 /// The log of a new node. Initial members all start with the same membership entry. A joining node
 /// starts with only a term, which distinguishes a new log from a deleted one.
 #[must_use]
-pub fn first_log(joins: bool, founders: &[u64]) -> Durable {
+pub fn initial_log(joins: bool, founders: &[u64]) -> Durable {
     if joins {
         let term = Term(1);
         let vote = None;
@@ -19,34 +19,34 @@ pub fn first_log(joins: bool, founders: &[u64]) -> Durable {
 
 /// What the log says about whether a starting node may have lost its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Start {
+pub struct StartState {
     /// It is an initial member that has never voted or stored a term.
     pub is_new: bool,
     /// It has made no Raft promises that it knows of. This also holds for a joining node.
     pub is_blank: bool,
     /// The peers that must accept its handshake first: all other initial members, if it is new.
-    pub asks: Vec<u64>,
+    pub required_peers: Vec<u64>,
 }
 
-impl Start {
+impl StartState {
     /// Inspects the log of node `me`.
     #[must_use]
-    pub fn of(me: u64, founders: &[u64], log: &Durable) -> Start {
+    pub fn of(me: u64, founders: &[u64], log: &Durable) -> StartState {
         let is_new = log.hard_state == HardState::default() && log.snapshot.is_none();
         let is_empty = log.snapshot.is_none() && log.entries.is_empty();
         let is_suspect = matches!(log.condition, Condition::Suspect(_));
         let founders = founders.iter().copied();
-        Start {
+        StartState {
             is_new,
             is_blank: is_new || (is_empty && !is_suspect),
-            asks: founders.filter(|id| is_new && *id != me).collect(),
+            required_peers: founders.filter(|id| is_new && *id != me).collect(),
         }
     }
 }
 
 /// Why a node requests to be added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Joining {
+pub enum JoinRequest {
     /// Its log has never listed it as a member. If its ID is rejected, it can never join.
     New,
     /// Its log lists it as a learner, but that entry may have been lost with its leader, and then
@@ -56,7 +56,7 @@ pub enum Joining {
 
 /// Whether a node that has just booted with `--join` requests to be added. A removed node does not.
 #[must_use]
-pub fn asks_to_join(raft: &Raft, removed: bool) -> Option<Joining> {
+pub fn join_request(raft: &Raft, removed: bool) -> Option<JoinRequest> {
     let view = raft.view();
     if removed || view.is_leaving() {
         return None;
@@ -65,10 +65,10 @@ pub fn asks_to_join(raft: &Raft, removed: bool) -> Option<Joining> {
         .membership()
         .filter(|membership| membership.members.contains(view.id()))
     else {
-        return Some(Joining::New);
+        return Some(JoinRequest::New);
     };
     // A node is promoted only after the entry that added it is committed.
     let is_committed =
         membership.members.is_voter(view.id()) || membership.index() <= view.commit();
-    (!is_committed).then_some(Joining::Unconfirmed)
+    (!is_committed).then_some(JoinRequest::Unconfirmed)
 }

@@ -7,7 +7,7 @@ use raftwerk_wire::problem::ErrorKind;
 
 /// How an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum AttemptOutcome {
     /// No effect: the replica is not the leader. Includes its leader hint.
     NotLeader(Leadership),
     /// No effect, and the next leader may succeed: the core rejected or dropped the request, or it
@@ -21,58 +21,58 @@ pub enum Outcome {
     Unknown,
 }
 
-impl Outcome {
+impl AttemptOutcome {
     /// Classifies the core's rejection of a leader-only request.
     #[must_use]
-    pub fn of_rejection(err: Refusal) -> Outcome {
+    pub fn from_rejection(err: Refusal) -> AttemptOutcome {
         match err {
-            Refusal::NotLeader { hint, term } => Outcome::NotLeader(Leadership {
+            Refusal::NotLeader { hint, term } => AttemptOutcome::NotLeader(Leadership {
                 term: term.0,
                 leader: hint.map(|node| node.0),
             }),
-            Refusal::LeaderLost | Refusal::Transferring => Outcome::NotExecuted,
-            _ => Outcome::Rejected,
+            Refusal::LeaderLost | Refusal::Transferring => AttemptOutcome::NotExecuted,
+            _ => AttemptOutcome::Rejected,
         }
     }
 
     /// Classifies a write. Returns `None` if it was applied.
     #[must_use]
-    pub fn of_write(outcome: &WriteOutcome) -> Option<Outcome> {
+    pub fn from_write(outcome: &WriteOutcome) -> Option<AttemptOutcome> {
         Some(match outcome {
             WriteOutcome::Applied(_) => return None,
-            WriteOutcome::Refused(err) => Outcome::of_rejection(*err),
-            WriteOutcome::Damaged
+            WriteOutcome::Rejected(err) => AttemptOutcome::from_rejection(*err),
+            WriteOutcome::Corrupt
             | WriteOutcome::NoSpace
-            | WriteOutcome::OldMap
-            | WriteOutcome::Unauthorized => Outcome::Rejected,
-            WriteOutcome::TooOld(_) => Outcome::Unready,
-            WriteOutcome::Lost => Outcome::NotExecuted,
-            WriteOutcome::Unknown => Outcome::Unknown,
+            | WriteOutcome::StaleMap
+            | WriteOutcome::Unauthorized => AttemptOutcome::Rejected,
+            WriteOutcome::TooOld(_) => AttemptOutcome::Unready,
+            WriteOutcome::Lost => AttemptOutcome::NotExecuted,
+            WriteOutcome::Unknown => AttemptOutcome::Unknown,
         })
     }
 
     /// Classifies a failed read.
     #[must_use]
-    pub fn of_read(err: ReadError, needs_leader: bool) -> Outcome {
+    pub fn from_read(err: ReadError, needs_leader: bool) -> AttemptOutcome {
         match err {
-            ReadError::Refused(Refusal::TimedOut) if !needs_leader => Outcome::NotExecuted,
-            ReadError::Refused(err) => Outcome::of_rejection(err),
-            ReadError::Starting => Outcome::Unready,
-            ReadError::Unauthorized => Outcome::Rejected,
+            ReadError::Rejected(Refusal::TimedOut) if !needs_leader => AttemptOutcome::NotExecuted,
+            ReadError::Rejected(err) => AttemptOutcome::from_rejection(err),
+            ReadError::Starting => AttemptOutcome::Unready,
+            ReadError::Unauthorized => AttemptOutcome::Rejected,
         }
     }
 
     /// Classifies a peer's error response.
     #[must_use]
-    pub fn of_reported(kind: ErrorKind) -> Outcome {
+    pub fn from_error_kind(kind: ErrorKind) -> AttemptOutcome {
         match kind {
-            ErrorKind::NotLeader => Outcome::NotLeader(Leadership::default()),
+            ErrorKind::NotLeader => AttemptOutcome::NotLeader(Leadership::default()),
             // Retrying would only hit the same bug.
-            ErrorKind::Internal => Outcome::Rejected,
-            _ if kind.is_for_next_leader() => Outcome::NotExecuted,
-            _ if kind.may_have_executed() => Outcome::Unknown,
-            _ if kind.is_transient() => Outcome::Unready,
-            _ => Outcome::Rejected,
+            ErrorKind::Internal => AttemptOutcome::Rejected,
+            _ if kind.is_retryable_at_next_leader() => AttemptOutcome::NotExecuted,
+            _ if kind.may_have_executed() => AttemptOutcome::Unknown,
+            _ if kind.is_transient() => AttemptOutcome::Unready,
+            _ => AttemptOutcome::Rejected,
         }
     }
 }

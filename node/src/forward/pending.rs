@@ -21,14 +21,14 @@ impl<C> Default for Pending<C> {
 
 impl<C> Pending<C> {
     /// Registers a request that is about to be sent. Returns its ID, which is never 0.
-    pub fn sent(&mut self, caller: C) -> u64 {
+    pub fn register(&mut self, caller: C) -> u64 {
         self.last_id += 1;
         self.callers.insert(self.last_id, caller);
         self.last_id
     }
 
     /// Removes and returns the caller of a request.
-    pub fn replied(&mut self, id: u64) -> Option<C> {
+    pub fn take(&mut self, id: u64) -> Option<C> {
         self.callers.remove(&id)
     }
 
@@ -38,7 +38,7 @@ impl<C> Pending<C> {
     }
 
     /// Returns the requests that had no reply when the connection closed.
-    pub fn ended(&mut self) -> impl Iterator<Item = C> + use<C> {
+    pub fn drain(&mut self) -> impl Iterator<Item = C> + use<C> {
         std::mem::take(&mut self.callers).into_values()
     }
 }

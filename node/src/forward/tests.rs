@@ -35,56 +35,63 @@ fn for_leader(effect: Effect) -> Retry<Error> {
 }
 
 /// A forwarded attempt at the leader of `term`, which times out at `until`.
-fn forward_to(node: u64, term: u64, until: u64) -> Step<Error> {
+fn forward_to(node: u64, term: u64, until: u64) -> RetryStep<Error> {
     let until = ms(until);
-    Step::At { node, term, until }
+    RetryStep::Forward { node, term, until }
 }
 
 /// A wait that ends at `until`, or when a leader after `term` is known.
-fn wait(until: u64, term: u64) -> Step<Error> {
+fn wait(until: u64, term: u64) -> RetryStep<Error> {
     let until = ms(until);
-    Step::Wait { until, term }
+    RetryStep::Wait { until, term }
 }
 
-fn failed(error: Error) -> Step<Error> {
-    Step::End(End::Failed(error))
+fn failed(error: Error) -> RetryStep<Error> {
+    RetryStep::GiveUp(RequestError::Failed(error))
 }
 
 /// Fails every attempt with `outcome` after 1 ms. Returns when and how the request ends.
-fn run(mut retry: Retry<Error>, known: Leadership, outcome: Outcome) -> (u64, End<Error>) {
+fn run(
+    mut retry: Retry<Error>,
+    known: Leadership,
+    outcome: AttemptOutcome,
+) -> (u64, RequestError<Error>) {
     let mut now = ms(0);
     let mut step = retry.next(now, known);
     loop {
         step = match step {
-            Step::Here { until } | Step::At { until, .. } => {
+            RetryStep::Local { until } | RetryStep::Forward { until, .. } => {
                 assert!(now < until, "the attempt has already timed out");
                 now = now + Span::millis(1);
-                retry.failed(now, known, outcome, "error")
+                retry.after_failure(now, known, outcome, "error")
             }
-            Step::Wait { until, .. } => {
+            RetryStep::Wait { until, .. } => {
                 now = until;
                 retry.next(now, known)
             }
-            Step::End(end) => return (now.0 / 1_000, end),
+            RetryStep::GiveUp(end) => return (now.0 / 1_000, end),
         };
     }
 }
 
 #[test]
 fn request_follows_known_leader_or_hint() {
-    let local = Step::Here { until: ms(5_000) };
+    let local = RetryStep::Local { until: ms(5_000) };
     let first = |known| for_leader(Effect::Once).next(ms(0), known);
     assert_eq!(first(led_by(2, 3)), forward_to(2, 3, 4_500));
     assert_eq!(first(led_by(1, 3)), local);
     let mut retry = for_leader(Effect::Once);
     assert_eq!(retry.next(ms(0), NO_LEADER), local);
-    let hint = Outcome::NotLeader(led_by(3, 2));
+    let hint = AttemptOutcome::NotLeader(led_by(3, 2));
     assert_eq!(
-        retry.failed(ms(1), NO_LEADER, hint, ""),
+        retry.after_failure(ms(1), NO_LEADER, hint, ""),
         forward_to(3, 2, 4_500)
     );
-    let hint = Outcome::NotLeader(led_by(2, 3));
-    assert_eq!(retry.failed(ms(2), NO_LEADER, hint, ""), wait(202, 2));
+    let hint = AttemptOutcome::NotLeader(led_by(2, 3));
+    assert_eq!(
+        retry.after_failure(ms(2), NO_LEADER, hint, ""),
+        wait(202, 2)
+    );
 }
 
 #[test]
@@ -98,10 +105,10 @@ fn a_node_without_a_replica_forwards_even_to_itself() {
 fn a_write_is_repeated_only_if_it_was_not_executed() {
     let mut retry = for_leader(Effect::Once);
     retry.next(ms(0), led_by(2, 3));
-    let lost = retry.failed(ms(10), led_by(2, 3), Outcome::NotExecuted, "lost");
+    let lost = retry.after_failure(ms(10), led_by(2, 3), AttemptOutcome::NotExecuted, "lost");
     assert_eq!(lost, wait(210, 3));
     assert_eq!(retry.next(ms(50), led_by(3, 4)), forward_to(3, 4, 4_500));
-    let unknown = retry.failed(ms(60), led_by(3, 4), Outcome::Unknown, "timeout");
+    let unknown = retry.after_failure(ms(60), led_by(3, 4), AttemptOutcome::Unknown, "timeout");
     assert_eq!(unknown, failed("timeout"));
 }
 
@@ -109,24 +116,29 @@ fn a_write_is_repeated_only_if_it_was_not_executed() {
 fn a_rejection_never_hides_an_earlier_unknown_outcome() {
     let known = led_by(2, 3);
     for (effect, now, second_outcome, expected) in [
-        (Effect::Idempotent, 300, Outcome::Rejected, "timeout"),
-        (Effect::Idempotent, 300, Outcome::Unready, "timeout"),
-        (Effect::Idempotent, 4_500, Outcome::NotExecuted, "timeout"),
+        (Effect::Idempotent, 300, AttemptOutcome::Rejected, "timeout"),
+        (Effect::Idempotent, 300, AttemptOutcome::Unready, "timeout"),
         (
             Effect::Idempotent,
             4_500,
-            Outcome::NotLeader(NO_LEADER),
+            AttemptOutcome::NotExecuted,
             "timeout",
         ),
-        (Effect::None, 300, Outcome::Rejected, "rejected"),
+        (
+            Effect::Idempotent,
+            4_500,
+            AttemptOutcome::NotLeader(NO_LEADER),
+            "timeout",
+        ),
+        (Effect::None, 300, AttemptOutcome::Rejected, "rejected"),
     ] {
         let mut retry = for_leader(effect);
         retry.next(ms(0), known);
-        let unknown = retry.failed(ms(10), known, Outcome::Unknown, "timeout");
+        let unknown = retry.after_failure(ms(10), known, AttemptOutcome::Unknown, "timeout");
         assert_eq!(unknown, wait(210, 3));
         assert_eq!(retry.next(ms(210), known), forward_to(2, 3, 4_500));
         assert_eq!(
-            retry.failed(ms(now), known, second_outcome, "rejected"),
+            retry.after_failure(ms(now), known, second_outcome, "rejected"),
             failed(expected)
         );
     }
@@ -134,18 +146,27 @@ fn a_rejection_never_hides_an_earlier_unknown_outcome() {
 
 #[test]
 fn a_forwarded_request_is_tried_once_and_only_here() {
-    let forwarded = || retry(Executor::LeaderHere, Effect::Idempotent, RetryWindow::Short);
+    let forwarded = || {
+        retry(
+            Executor::LocalLeader,
+            Effect::Idempotent,
+            RetryWindow::Short,
+        )
+    };
     let known = led_by(2, 3);
-    let result = run(forwarded(), known, Outcome::NotLeader(known));
-    assert_eq!(result, (1, End::NotLeader(Some(2))));
-    for outcome in [Outcome::NotExecuted, Outcome::Unknown] {
-        assert_eq!(run(forwarded(), known, outcome), (1, End::Failed("error")));
+    let result = run(forwarded(), known, AttemptOutcome::NotLeader(known));
+    assert_eq!(result, (1, RequestError::NotLeader(Some(2))));
+    for outcome in [AttemptOutcome::NotExecuted, AttemptOutcome::Unknown] {
+        assert_eq!(
+            run(forwarded(), known, outcome),
+            (1, RequestError::Failed("error"))
+        );
     }
 }
 
 #[test]
 fn each_retry_window_ends() {
-    let leaderless = Outcome::NotLeader(NO_LEADER);
+    let leaderless = AttemptOutcome::NotLeader(NO_LEADER);
     let known = led_by(2, 3);
     for (retry_window, without_leader, unreachable, unready) in [
         (RetryWindow::Short, 1_000, 4_500, 1),
@@ -153,65 +174,68 @@ fn each_retry_window_ends() {
         (RetryWindow::WithLeader, 1_000, 7_000, 7_000),
     ] {
         let write = || retry(Executor::Leader, Effect::Once, retry_window);
-        let read = || retry(Executor::Here, Effect::None, retry_window);
-        let error = End::Failed("error");
+        let read = || retry(Executor::Local, Effect::None, retry_window);
+        let error = RequestError::Failed("error");
         let result = run(write(), NO_LEADER, leaderless);
-        assert_eq!(result, (without_leader, End::NoLeader));
+        assert_eq!(result, (without_leader, RequestError::NoLeader));
         assert_eq!(run(read(), NO_LEADER, leaderless).0, without_leader);
         for new in [&write as &dyn Fn() -> _, &read] {
             let result = |outcome| run(new(), known, outcome);
-            assert_eq!(result(Outcome::NotExecuted), (unreachable, error.clone()));
-            assert_eq!(result(Outcome::Unready), (unready, error.clone()));
-            assert_eq!(result(Outcome::Rejected), (1, error.clone()));
+            assert_eq!(
+                result(AttemptOutcome::NotExecuted),
+                (unreachable, error.clone())
+            );
+            assert_eq!(result(AttemptOutcome::Unready), (unready, error.clone()));
+            assert_eq!(result(AttemptOutcome::Rejected), (1, error.clone()));
         }
         let renewal = retry(Executor::Leader, Effect::None, retry_window);
-        assert_eq!(run(renewal, known, Outcome::Unknown), (4_500, error));
+        assert_eq!(run(renewal, known, AttemptOutcome::Unknown), (4_500, error));
     }
 }
 
 #[test]
 fn local_read_waits_for_any_leader() {
-    let local = Step::Here { until: ms(4_500) };
+    let local = RetryStep::Local { until: ms(4_500) };
     let known = led_by(2, 1);
-    let mut read = retry(Executor::Here, Effect::None, RetryWindow::Short);
+    let mut read = retry(Executor::Local, Effect::None, RetryWindow::Short);
     assert_eq!(read.next(ms(0), known), local);
-    let timed_out = Outcome::of_read(ReadError::Refused(Refusal::TimedOut), false);
+    let timed_out = AttemptOutcome::from_read(ReadError::Rejected(Refusal::TimedOut), false);
     assert_eq!(
-        read.failed(ms(10), NO_LEADER, timed_out, "no majority"),
+        read.after_failure(ms(10), NO_LEADER, timed_out, "no majority"),
         local
     );
-    let leaderless = read.failed(
+    let leaderless = read.after_failure(
         ms(20),
         NO_LEADER,
-        Outcome::NotLeader(NO_LEADER),
+        AttemptOutcome::NotLeader(NO_LEADER),
         "no leader",
     );
     assert_eq!(leaderless, wait(4_500, 0));
     assert_eq!(read.next(ms(2_000), known), local);
-    let late = read.failed(ms(4_500), known, Outcome::Unknown, "late");
+    let late = read.after_failure(ms(4_500), known, AttemptOutcome::Unknown, "late");
     assert_eq!(late, failed("no leader"));
 }
 
 #[test]
 fn peer_errors_are_classified() {
     for (kind, outcome) in [
-        (ErrorKind::NoLeader, Outcome::NotExecuted),
-        (ErrorKind::Stopping, Outcome::NotExecuted),
-        (ErrorKind::Starting, Outcome::Unready),
-        (ErrorKind::Overloaded, Outcome::Rejected),
-        (ErrorKind::Unrecognized(503), Outcome::Rejected),
-        (ErrorKind::Unrecognized(504), Outcome::Unknown),
-        (ErrorKind::OutcomeUnknown, Outcome::Unknown),
+        (ErrorKind::NoLeader, AttemptOutcome::NotExecuted),
+        (ErrorKind::Stopping, AttemptOutcome::NotExecuted),
+        (ErrorKind::Starting, AttemptOutcome::Unready),
+        (ErrorKind::Overloaded, AttemptOutcome::Rejected),
+        (ErrorKind::Unrecognized(503), AttemptOutcome::Rejected),
+        (ErrorKind::Unrecognized(504), AttemptOutcome::Unknown),
+        (ErrorKind::OutcomeUnknown, AttemptOutcome::Unknown),
     ] {
-        assert_eq!(Outcome::of_reported(kind), outcome, "{kind:?}");
+        assert_eq!(AttemptOutcome::from_error_kind(kind), outcome, "{kind:?}");
     }
 }
 
 #[test]
 fn replies_match_callers_in_any_order() {
     let mut pending = Pending::default();
-    let [_, second, _] = ["a", "b", "c"].map(|caller| pending.sent(caller));
-    assert_eq!(pending.replied(second), Some("b"));
-    assert_eq!(pending.replied(second), None);
-    assert_eq!(Vec::from_iter(pending.ended()), ["a", "c"]);
+    let [_, second, _] = ["a", "b", "c"].map(|caller| pending.register(caller));
+    assert_eq!(pending.take(second), Some("b"));
+    assert_eq!(pending.take(second), None);
+    assert_eq!(Vec::from_iter(pending.drain()), ["a", "c"]);
 }

@@ -6,7 +6,7 @@
 //!
 //! Clients cannot renew while `main` has no leader, so every copy gets a full TTL after such an outage.
 
-use super::Deadlines;
+use super::LeaseDeadlines;
 use raftwerk_core::{Span, Time};
 use raftwerk_kv::{Command, LeaseLog, LeaseStep, SharedLease, Store};
 use std::collections::BTreeSet;
@@ -43,7 +43,7 @@ impl Availability {
 
 /// A leader's state for shared leases.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Progress {
+pub(super) struct SharedLeaseState {
     /// The last record of the lease log that was read.
     seen: u64,
     /// The end of the last outage of `main` that the deadlines account for.
@@ -54,20 +54,24 @@ pub(super) struct Progress {
     expires_locally: bool,
 }
 
-impl Deadlines {
+impl LeaseDeadlines {
     /// Extends each shared lease to a full TTL after `outage_end`. A new leader repeats this, because
     /// followers do not.
     pub fn extend_after_outage(&mut self, outage_end: Time, store: &Store) {
-        if !self.counts_for(self.term) || outage_end <= self.leader.shared.outage_end {
+        if !self.is_authoritative(self.term) || outage_end <= self.leader.shared.outage_end {
             return;
         }
         self.leader.shared.outage_end = outage_end;
         for lease in store.leases().filter(|lease| lease.copies.is_some()) {
             let ttl = lease.seconds.saturating_mul(1_000_000);
             let end = self.clock.at(outage_end).saturating_add(ttl);
-            if self.ends.get(&lease.id).is_some_and(|local| *local < end) {
+            if self
+                .deadlines
+                .get(&lease.id)
+                .is_some_and(|local| *local < end)
+            {
                 self.reschedule(lease.id);
-                self.end_at(lease.id, end);
+                self.set_deadline(lease.id, end);
             }
         }
     }
@@ -82,13 +86,13 @@ impl Deadlines {
         // Once the log exists, it may hold a renewal that a local expiry would miss.
         self.leader.shared.expires_locally = false;
         let mut ended = Vec::new();
-        if !self.counts_for(self.term) {
+        if !self.is_authoritative(self.term) {
             return ended;
         }
         if self.leader.shared.seen < log.truncated() {
             self.leader.shared.seen = log.truncated();
             for lease in store.leases().filter(|lease| lease.copies.is_some()) {
-                self.start(&lease, now);
+                self.restart_ttl(&lease, now);
             }
         }
         for record in log.after(self.leader.shared.seen).take(MAX_BATCH) {
@@ -96,7 +100,7 @@ impl Deadlines {
             let local = store.lease(record.lease.id);
             match local.filter(|lease| lease.shared() == Some(record.lease)) {
                 Some(_) if record.has_ended => ended.push(record.lease),
-                Some(lease) => self.start(&lease, now),
+                Some(lease) => self.restart_ttl(&lease, now),
                 None => {}
             }
         }
@@ -109,7 +113,7 @@ impl Deadlines {
         self.leader.shared.seen = 0;
     }
 
-    /// Removes the shared leases from `expired`, and keeps them for [`Deadlines::shared_expiry`].
+    /// Removes the shared leases from `expired`, and keeps them for [`LeaseDeadlines::shared_expiry`].
     pub fn hold_shared(&mut self, expired: &mut Vec<i64>, store: &Store) {
         let progress = &mut self.leader.shared;
         if !std::mem::take(&mut progress.expires_locally) {
@@ -120,7 +124,7 @@ impl Deadlines {
 
     /// The command that asks `main` to end the overdue leases.
     pub fn shared_expiry(&self, store: &Store) -> Option<Command> {
-        let Progress { seen, overdue, .. } = &self.leader.shared;
+        let SharedLeaseState { seen, overdue, .. } = &self.leader.shared;
         let leases = overdue.iter().filter_map(|id| store.shared_lease(*id));
         (!overdue.is_empty()).then(|| Command::SharedLeases {
             step: LeaseStep::Expire { seen: *seen },
@@ -132,13 +136,13 @@ impl Deadlines {
     pub fn expire_locally(&mut self) {
         let overdue = std::mem::take(&mut self.leader.shared.overdue);
         self.leader.shared.expires_locally = !overdue.is_empty();
-        self.again(overdue.into_iter().collect());
+        self.requeue(overdue.into_iter().collect());
     }
 
     /// Puts an overdue lease back into the expiry order.
     pub(super) fn reschedule(&mut self, lease: i64) {
         if self.leader.shared.overdue.remove(&lease) {
-            self.again(vec![lease]);
+            self.requeue(vec![lease]);
         }
     }
 }

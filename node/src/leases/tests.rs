@@ -7,7 +7,7 @@ const LEASE: Lease = Lease::new(7, 10);
 
 #[derive(Default)]
 struct Member {
-    deadlines: Deadlines,
+    deadlines: LeaseDeadlines,
     store: Store,
 }
 
@@ -22,7 +22,7 @@ fn grant() -> Request {
 }
 
 fn renewed(leases: &[i64]) -> Vec<u8> {
-    LeaseNote::Renewed(leases.to_vec()).encode()
+    LeaseCheckpoint::Renewed(leases.to_vec()).encode()
 }
 
 impl Member {
@@ -31,7 +31,7 @@ impl Member {
         let mut member = Member::default();
         member
             .deadlines
-            .turn(None, Some(at(0)), Span::millis(8_000));
+            .tick(None, Some(at(0)), Span::millis(8_000));
         member.deadlines.enter_term(1, &member.store, at(0));
         member.apply(&grant().encode(), 0);
         member
@@ -39,26 +39,27 @@ impl Member {
 
     fn apply(&mut self, entry: &[u8], now: u64) {
         let result = self.store.apply(self.store.applied() + 1, 0, entry);
-        self.deadlines.applied(&self.store, entry, &result, at(now));
+        self.deadlines
+            .on_applied(&self.store, entry, &result, at(now));
     }
 
-    fn commit(&mut self, checkpoint: Option<LeaseNote>, now: u64) {
+    fn commit(&mut self, checkpoint: Option<LeaseCheckpoint>, now: u64) {
         let checkpoint = checkpoint.unwrap();
-        self.deadlines.proposed(&checkpoint);
+        self.deadlines.on_proposed(&checkpoint);
         self.apply(&checkpoint.encode(), now);
     }
 
     /// Becomes leader of `term`. Returns the lease's remaining TTL.
     fn lead(&mut self, term: u64, now: u64) -> u64 {
         let deadlines = &mut self.deadlines;
-        deadlines.turn(Some(term), Some(at(now)), Span::millis(8_000));
+        deadlines.tick(Some(term), Some(at(now)), Span::millis(8_000));
         assert!(
-            deadlines.over(Time::NEVER).is_empty(),
+            deadlines.pop_expired(Time::NEVER).is_empty(),
             "earlier terms are not applied yet"
         );
         deadlines.enter_term(term, &self.store, at(now));
-        self.commit(self.deadlines.due_note(), now);
-        assert_eq!(self.deadlines.due_note(), None);
+        self.commit(self.deadlines.pending_checkpoint(), now);
+        assert_eq!(self.deadlines.pending_checkpoint(), None);
         self.deadlines.seconds_left(LEASE.id, at(now))
     }
 }
@@ -68,15 +69,15 @@ fn new_leader_keeps_deadlines() {
     let mut member = Member::new();
     member.apply(&renewed(&[]), 0);
     assert!(
-        member.deadlines.over(Time::NEVER).is_empty(),
+        member.deadlines.pop_expired(Time::NEVER).is_empty(),
         "a follower expires nothing"
     );
     assert_eq!((member.lead(2, 3), member.lead(3, 9)), (7, 1));
-    assert!(member.deadlines.over(Time(at(10).0 - 1)).is_empty());
-    assert_eq!(member.deadlines.over(at(10)), [7]);
+    assert!(member.deadlines.pop_expired(Time(at(10).0 - 1)).is_empty());
+    assert_eq!(member.deadlines.pop_expired(at(10)), [7]);
     assert!(!member.deadlines.renew(&LEASE, at(10)), "too late");
-    member.deadlines.again(vec![7]);
-    assert_eq!(member.deadlines.over(at(10)), [7]);
+    member.deadlines.requeue(vec![7]);
+    assert_eq!(member.deadlines.pop_expired(at(10)), [7]);
 }
 
 #[test]
@@ -104,11 +105,11 @@ fn only_the_first_renewal_of_a_term_waits_for_the_log() {
     member.lead(2, 0);
     assert!(!member.deadlines.renew(&LEASE, at(1)));
     assert!(!member.deadlines.renew(&LEASE, at(1)));
-    let checkpoint = member.deadlines.due_note();
-    assert_eq!(checkpoint, Some(LeaseNote::Renewed(vec![7])));
+    let checkpoint = member.deadlines.pending_checkpoint();
+    assert_eq!(checkpoint, Some(LeaseCheckpoint::Renewed(vec![7])));
     member.commit(checkpoint, 1);
     assert!(member.deadlines.renew(&LEASE, at(5)));
-    assert_eq!(member.deadlines.due_note(), None);
+    assert_eq!(member.deadlines.pending_checkpoint(), None);
     assert_eq!(member.deadlines.seconds_left(7, at(6)), 9);
 }
 
@@ -116,14 +117,14 @@ fn only_the_first_renewal_of_a_term_waits_for_the_log() {
 fn renewal_after_ttl_checkpoint_waits_for_commit() {
     let mut member = Member::new();
     member.lead(2, 0);
-    member.commit(Some(LeaseNote::Renewed(Vec::new())), 0);
+    member.commit(Some(LeaseCheckpoint::Renewed(Vec::new())), 0);
     member.apply(&renewed(&[7]), 0);
-    let times = member.deadlines.times_left(4, at(2)).unwrap();
-    member.deadlines.proposed(&times);
+    let times = member.deadlines.ttl_checkpoint(4, at(2)).unwrap();
+    member.deadlines.on_proposed(&times);
     assert!(!member.deadlines.renew(&LEASE, at(3)));
     member.apply(&times.encode(), 3);
     assert!(!member.deadlines.renew(&LEASE, at(3)));
-    member.commit(member.deadlines.due_note(), 3);
+    member.commit(member.deadlines.pending_checkpoint(), 3);
     assert!(member.deadlines.renew(&LEASE, at(3)));
 }
 
@@ -135,7 +136,10 @@ fn snapshot_restarts_ttl_unless_checkpointed() {
         let mut member = Member::new();
         member.deadlines.load(&member.store, LogId::new(1, 1));
         let times = vec![(7, at(3).0)];
-        member.apply(&LeaseNote::TimesLeft { applied, times }.encode(), 4);
+        member.apply(
+            &LeaseCheckpoint::RemainingTtls { applied, times }.encode(),
+            4,
+        );
         assert_eq!(member.lead(2, 5), remaining);
     }
 }
@@ -148,7 +152,7 @@ fn a_repeated_grant_does_not_revive_a_lease_whose_end_is_proposed() {
     member.apply(&grant, 0);
     member.lead(2, 0);
     member.apply(&renewed(&[7]), 0);
-    assert_eq!(member.deadlines.over(at(10)), [7]);
+    assert_eq!(member.deadlines.pop_expired(at(10)), [7]);
     member.apply(&grant, 10);
     assert!(!member.deadlines.renew(&LEASE, at(10)));
 }
@@ -162,9 +166,11 @@ fn revoked_lease_leaves_no_state() {
     member.apply(&Request::from(Command::RevokeLeases { leases }).encode(), 1);
     let deadlines = &member.deadlines;
     assert!(
-        deadlines.ends.is_empty() && deadlines.granted.is_empty() && deadlines.renewed.is_empty()
+        deadlines.deadlines.is_empty()
+            && deadlines.granted.is_empty()
+            && deadlines.renewed.is_empty()
     );
-    assert!(deadlines.leader.order.is_empty());
+    assert!(deadlines.leader.by_deadline.is_empty());
 }
 
 #[test]
@@ -173,11 +179,11 @@ fn snapshot_resets_leader_deadlines() {
     let election_timeout = Span::millis(8_000);
     member
         .deadlines
-        .turn(Some(2), Some(at(5)), election_timeout);
+        .tick(Some(2), Some(at(5)), election_timeout);
     member.deadlines.load(&member.store, LogId::new(1, 1));
     assert_eq!(member.lead(2, 5), 10);
-    assert!(member.deadlines.over(at(14)).is_empty());
-    assert_eq!(member.deadlines.over(at(15)), [7]);
+    assert!(member.deadlines.pop_expired(at(14)).is_empty());
+    assert_eq!(member.deadlines.pop_expired(at(15)), [7]);
 }
 
 #[test]
@@ -192,7 +198,7 @@ fn an_import_rereads_the_lease_log() {
     let deadlines = &mut member.deadlines;
     let store = &member.store;
     deadlines.follow_lease_log(store.lease_log().unwrap(), store, at(1));
-    let position = |deadlines: &mut Deadlines| {
+    let position = |deadlines: &mut LeaseDeadlines| {
         deadlines.leader.shared.overdue.insert(LEASE.id);
         match deadlines.shared_expiry(store) {
             Some(Command::SharedLeases { step, .. }) => step,

@@ -32,18 +32,18 @@ impl Queue {
     fn run(&mut self, waiter: &mut Waiter) {
         loop {
             match waiter.step() {
-                Step::Read(range) => {
-                    waiter.read(self.0.revision(), &self.0.read(&range).unwrap().items);
+                WaiterStep::Read(range) => {
+                    waiter.on_read(self.0.revision(), &self.0.read(&range).unwrap().items);
                 }
-                Step::Write(command) => waiter.wrote(self.execute(command)),
-                Step::Watch { own, ahead, after } => {
+                WaiterStep::Write(command) => waiter.on_write(self.execute(command)),
+                WaiterStep::Watch { own, ahead, after } => {
                     let next = |keys| Watch::new(keys, after).read(&self.0, 0).unwrap();
                     let Some(update) = next(own).or(next(ahead)) else {
                         return;
                     };
-                    waiter.woke(Some(&update.events[0].change));
+                    waiter.on_wake(Some(&update.events[0].change));
                 }
-                Step::Granted { .. } | Step::Expired => return,
+                WaiterStep::Granted { .. } | WaiterStep::Expired => return,
             }
         }
     }
@@ -68,7 +68,7 @@ impl Queue {
     fn leases(&self) -> Vec<i64> {
         let all = Range {
             limit: 10,
-            ..first_of(b"q")
+            ..queue_head(b"q")
         };
         let items = self.0.read(&all).unwrap().items;
         items.iter().map(|item| item.lease).collect()
@@ -76,7 +76,7 @@ impl Queue {
 }
 
 fn is_granted(waiter: &Waiter) -> bool {
-    matches!(waiter.step(), Step::Granted { .. })
+    matches!(waiter.step(), WaiterStep::Granted { .. })
 }
 
 #[test]
@@ -116,13 +116,13 @@ fn late_cleanup_keeps_granted_lock() {
 fn cancelled_retry_keeps_held_lock() {
     let mut queue = Queue::new();
     let mut retry = Waiter::new(b"q", 1, b"", false);
-    while let Step::Read(range) = retry.step() {
-        retry.read(queue.0.revision(), &queue.0.read(&range).unwrap().items);
+    while let WaiterStep::Read(range) = retry.step() {
+        retry.on_read(queue.0.revision(), &queue.0.read(&range).unwrap().items);
     }
-    let Step::Write(command) = retry.step() else {
+    let WaiterStep::Write(command) = retry.step() else {
         panic!("each call writes the key");
     };
-    retry.wrote(queue.execute(command));
+    retry.on_write(queue.execute(command));
     assert_eq!(queue.0.get(retry.key()).unwrap().version, 2);
     assert_eq!(retry.cleanup(), None);
 }
@@ -137,7 +137,7 @@ fn a_waiter_whose_key_is_gone_gets_no_lock() {
     queue.run(&mut calls[0]);
     assert_eq!(
         calls.map(|call| call.step()),
-        [Step::Expired, Step::Expired]
+        [WaiterStep::Expired, WaiterStep::Expired]
     );
     assert!(queue.leases().is_empty());
 }

@@ -1,13 +1,13 @@
 //! Unlock, resign and proclaim. The writes are conditional, so a delayed one cannot affect a later
 //! acquisition.
 
-use super::{created_at, delete, one, only_if, written_at};
+use super::{created_at, delete, only_if, single_key, written_at};
 use raftwerk_kv::{Command, KeyValue, Operation, Payload, Put, Range};
 
 /// One unlock, resign or proclaim call.
 ///
 /// The driver reads [`range`](Self::range) linearizably and executes [`command`](Self::command). If
-/// the comparisons fail, it retries while [`is_same_turn`](Self::is_same_turn).
+/// the comparisons fail, it retries while [`is_same_turn`](Self::is_same_acquisition).
 #[derive(Clone, Debug)]
 pub struct KeyUpdate {
     key: Payload,
@@ -53,7 +53,7 @@ impl KeyUpdate {
     /// The read that precedes the write.
     #[must_use]
     pub fn range(&self) -> Range {
-        Range::of(one(&self.key))
+        Range::of(single_key(&self.key))
     }
 
     /// The conditional write, given the result of the read.
@@ -71,7 +71,7 @@ impl KeyUpdate {
     /// Whether the last read found the key that this call targets. If so, a failed write only raced
     /// with another call from the same client.
     #[must_use]
-    pub fn is_same_turn(&self) -> bool {
+    pub fn is_same_acquisition(&self) -> bool {
         self.found == self.created
     }
 

@@ -12,7 +12,7 @@
 //! A call succeeds only as the last writer, and otherwise writes again. No other call's cleanup can
 //! then delete the key.
 
-use super::{created_at, delete, first_of, one, only_if, written_at};
+use super::{created_at, delete, only_if, queue_head, single_key, written_at};
 use raftwerk_kv::{Change, Command, KeyValue, Keys, Operation, Payload, Put, Range};
 
 /// The state machine of one lock call. The node performs each [`step`](Self::step) and reports the
@@ -32,12 +32,12 @@ pub struct Waiter {
 
 /// What a waiter needs next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// Read this linearizably, then call [`Waiter::read`].
+pub enum WaiterStep {
+    /// Read this linearizably, then call [`Waiter::on_read`].
     Read(Range),
-    /// Execute this, then call [`Waiter::wrote`].
+    /// Execute this, then call [`Waiter::on_write`].
     Write(Command),
-    /// Wait for a change of either key, then call [`Waiter::woke`].
+    /// Wait for a change of either key, then call [`Waiter::on_wake`].
     Watch {
         /// The key of this call. If both have changed, report this one.
         own: Keys,
@@ -139,42 +139,44 @@ impl Waiter {
 
     /// What to do next.
     #[must_use]
-    pub fn step(&self) -> Step {
+    pub fn step(&self) -> WaiterStep {
         match &self.state {
-            State::ReadingOwnKey => Step::Read(Range::of(one(&self.key))),
-            State::ReadingAhead { created, .. } => Step::Read(self.last_two_up_to(created - 1)),
+            State::ReadingOwnKey => WaiterStep::Read(Range::of(single_key(&self.key))),
+            State::ReadingAhead { created, .. } => {
+                WaiterStep::Read(self.last_two_up_to(created - 1))
+            }
             State::Enqueuing { written, ahead, .. } => {
                 let mut compares = vec![written_at(&self.key, *written)];
                 // While a key is ahead, no call can have been granted the lock.
                 let is_ahead = |ahead: &KeyValue| created_at(&ahead.key, ahead.create_revision);
                 compares.extend(ahead.as_ref().map(is_ahead));
-                Step::Write(only_if(compares, self.put(Some(self.value.clone()))))
+                WaiterStep::Write(only_if(compares, self.put(Some(self.value.clone()))))
             }
-            State::ReadingQueue => Step::Read(self.last_two_up_to(self.entry().created)),
-            State::Watching { ahead, after } => Step::Watch {
-                own: one(&self.key),
-                ahead: one(ahead),
+            State::ReadingQueue => WaiterStep::Read(self.last_two_up_to(self.entry().created)),
+            State::Watching { ahead, after } => WaiterStep::Watch {
+                own: single_key(&self.key),
+                ahead: single_key(ahead),
                 after: *after,
             },
             // Keep the value, which a later campaign or a proclaim may have set.
             State::Claiming { written } => {
                 let compares = vec![written_at(&self.key, *written)];
-                Step::Write(only_if(compares, self.put(None)))
+                WaiterStep::Write(only_if(compares, self.put(None)))
             }
-            State::Granted { revision } => Step::Granted {
+            State::Granted { revision } => WaiterStep::Granted {
                 revision: *revision,
                 created: self.entry().created,
             },
-            State::Expired => Step::Expired,
+            State::Expired => WaiterStep::Expired,
         }
     }
 
-    /// Reports the keys that [`Step::Read`] found at `revision`.
+    /// Reports the keys that [`WaiterStep::Read`] found at `revision`.
     ///
     /// # Panics
     ///
     /// If the current step is not a read.
-    pub fn read(&mut self, revision: u64, found: &[KeyValue]) {
+    pub fn on_read(&mut self, revision: u64, found: &[KeyValue]) {
         self.state = match (&self.state, found.first()) {
             (State::ReadingOwnKey, None) => State::Enqueuing {
                 created: 0,
@@ -195,10 +197,10 @@ impl Waiter {
         };
     }
 
-    /// Reports the revision of [`Step::Write`], or `None` if its comparisons failed or its outcome
+    /// Reports the revision of [`WaiterStep::Write`], or `None` if its comparisons failed or its outcome
     /// is unknown. The waiter then retries, because failing could leave a key that the client does
     /// not know about.
-    pub fn wrote(&mut self, revision: Option<u64>) {
+    pub fn on_write(&mut self, revision: Option<u64>) {
         self.state = match (&self.state, revision) {
             (State::Enqueuing { .. }, None) => State::ReadingOwnKey,
             (State::Enqueuing { created, ahead, .. }, Some(written)) => {
@@ -217,8 +219,8 @@ impl Waiter {
         };
     }
 
-    /// Reports the first change that [`Step::Watch`] saw, or `None` if the changes were compacted.
-    pub fn woke(&mut self, change: Option<&Change>) {
+    /// Reports the first change that [`WaiterStep::Watch`] saw, or `None` if the changes were compacted.
+    pub fn on_wake(&mut self, change: Option<&Change>) {
         assert!(matches!(self.state, State::Watching { .. }));
         if let (Some(Change::Put(item)), Some(entry)) = (change, &mut self.entry) {
             entry.is_overwritten |= item.key == self.key;
@@ -289,7 +291,7 @@ impl Waiter {
             created: 0..=created,
             descending: true,
             limit: 2,
-            ..first_of(&self.name)
+            ..queue_head(&self.name)
         }
     }
 

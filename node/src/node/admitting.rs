@@ -1,10 +1,10 @@
 //! Applies the [`Admission`] rules to a node, and maintains its set of peers.
 //!
-//! The driver checks each handshake with [`Admission::meet`], persists what that requires, and
+//! The driver checks each handshake with [`Admission::check_peer`], persists what that requires, and
 //! reports the result here.
 
 use super::{Caller, MAIN, Node, Output};
-use crate::admission::{Admission, Disks};
+use crate::admission::{Admission, PeerDiskIds};
 use crate::replica::Input;
 use raftwerk_core::Time;
 
@@ -20,59 +20,63 @@ impl<C: Caller> Node<C> {
         if let Input::Message(message) = &input
             && !self.admission.is_open()
         {
-            if self.admission.note_dropped(message.term) {
-                self.outputs.push_back(Output::Admission);
+            if self.admission.on_message_dropped(message.term) {
+                self.outputs.push_back(Output::AdmissionChanged);
             }
             return;
         }
         self.replica_mut(group).input(now, input);
     }
 
-    /// Installs the disk IDs from [`Admission::meet`], which are now durable.
-    pub(super) fn met(&mut self, disks: Disks) {
-        self.admission.recorded(disks);
-        self.outputs.push_back(Output::Admission);
+    /// Installs the disk IDs from [`Admission::check_peer`], which are now durable.
+    pub(super) fn set_known_peers(&mut self, disks: PeerDiskIds) {
+        self.admission.set_known_peers(disks);
+        self.outputs.push_back(Output::AdmissionChanged);
     }
 
     /// A peer has completed this node's handshake.
-    pub(super) fn greeted(&mut self, node: u64) {
+    pub(super) fn on_handshake_accepted(&mut self, node: u64) {
         if self.admission.is_open() {
             return;
         }
-        if self.admission.greeted(node) {
+        if self.admission.on_handshake_accepted(node) {
             let message = "joined the cluster: all initial members have connected";
             self.outputs.push_back(Output::Info(message.to_string()));
         }
-        self.outputs.push_back(Output::Admission);
+        self.outputs.push_back(Output::AdmissionChanged);
     }
 
     /// Handles a peer's report that it knows this node with a different disk.
-    pub(super) fn said_forgot(&mut self, now: Time, peer: u64, peer_is_leader: bool) {
-        if self.admission.note_forgot(now, peer, peer_is_leader) {
-            self.outputs.extend([Output::Admission, Output::Forgot]);
-            self.stay_in_touch(now);
+    pub(super) fn on_data_loss_reported(&mut self, now: Time, peer: u64, peer_is_leader: bool) {
+        if self
+            .admission
+            .on_data_loss_reported(now, peer, peer_is_leader)
+        {
+            self.outputs
+                .extend([Output::AdmissionChanged, Output::DataLossDetected]);
+            self.update_peers(now);
         }
     }
 
-    pub(super) fn note_removed(&mut self, is_removed: bool) {
+    pub(super) fn set_removed(&mut self, is_removed: bool) {
         if is_removed != self.admission.is_removed() {
-            self.admission.note_removed(is_removed);
+            self.admission.set_removed(is_removed);
             self.outputs
-                .extend([Output::Removed(is_removed), Output::Admission]);
+                .extend([Output::Removed(is_removed), Output::AdmissionChanged]);
         }
     }
 
     /// Updates the set of peers to connect to. A node that has lost its data stops its core instead,
     /// because its membership is not the cluster's.
-    pub(super) fn stay_in_touch(&mut self, now: Time) {
+    pub(super) fn update_peers(&mut self, now: Time) {
         let Some(main) = &mut self.groups[MAIN as usize].replica else {
             return;
         };
-        if !self.admission.has_forgotten() {
+        if !self.admission.has_lost_data() {
             let nodes = self.peer_set.update(now, main.raft().view());
             self.outputs.extend(nodes.map(Output::Peers));
-        } else if !std::mem::replace(&mut self.is_shut_out, true) {
-            main.input(now, Input::Forgot);
+        } else if !std::mem::replace(&mut self.is_excluded, true) {
+            main.input(now, Input::DataLost);
             self.outputs.push_back(Output::Run(MAIN));
         }
     }

@@ -2,8 +2,8 @@
 //! without a recent confirmation (`Replica::confirm_map`). A cluster without a range map sends
 //! nothing.
 
-use super::calls::Owner;
-use super::tasks::read_of_main;
+use super::calls::CallOwner;
+use super::tasks::main_read_barrier;
 use super::{Caller, Node, Output};
 use raftwerk_core::{Span, Time};
 use std::sync::Arc;
@@ -63,11 +63,11 @@ impl<C: Caller> Node<C> {
     pub(super) fn confirm_map(&mut self, now: Time) {
         if now >= self.confirmation.due() {
             self.confirmation.state = State::InFlight(now);
-            self.begin_call(read_of_main(), Owner::Confirmation);
+            self.begin_call(main_read_barrier(), CallOwner::Confirmation);
         }
     }
 
-    pub(super) fn confirmation_ended(&mut self, now: Time, is_confirmed: bool) {
+    pub(super) fn on_confirmation_result(&mut self, now: Time, is_confirmed: bool) {
         let has_replicas = self.groups[1..].iter().any(|group| group.replica.is_some());
         let confirmation = &mut self.confirmation;
         let interval = MAX_RENEW_INTERVAL.min(Span(confirmation.lifetime.0 / 4));
@@ -80,12 +80,12 @@ impl<C: Caller> Node<C> {
         if is_confirmed {
             confirmation.until = sent_at + confirmation.lifetime;
             self.outputs
-                .push_back(Output::Confirmed(confirmation.until));
+                .push_back(Output::MapConfirmed(confirmation.until));
             if std::mem::take(&mut confirmation.has_warned) {
                 let message = "range replicas resumed: main has confirmed the range map";
                 self.outputs.push_back(Output::Info(message.to_string()));
             }
-            return self.pass_confirmation_on();
+            return self.propagate_confirmation();
         }
         let has_expired = confirmation.until > Time(0) && now >= confirmation.until;
         if has_expired && has_replicas && !std::mem::replace(&mut confirmation.has_warned, true) {
@@ -96,7 +96,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Passes the latest confirmation to the local range replicas.
-    pub(super) fn pass_confirmation_on(&mut self) {
+    pub(super) fn propagate_confirmation(&mut self) {
         let until = self.confirmation.until;
         let settings = self.settings();
         for replica in self.groups[1..]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// Work for one replica. After each step, call [`Node::poll_replica`] until it returns `None`.
 #[derive(Debug)]
-pub enum Step {
+pub enum ReplicaWork {
     /// Dispatch the next request that the node has queued for this replica.
     Queued,
     /// End a batch of inputs and start producing outputs.
@@ -50,17 +50,17 @@ pub(super) enum Phase {
 
 impl<C: Caller> Node<C> {
     /// Runs a step at a group's replica. Returns whether the replica received new work.
-    pub fn step(&mut self, now: Time, group: u32, step: Step, host: &mut impl Host) -> bool {
+    pub fn step(&mut self, now: Time, group: u32, step: ReplicaWork, host: &mut impl Host) -> bool {
         match step {
-            Step::Queued => return self.dispatch_queued(now, group, host),
-            Step::Flush => {
+            ReplicaWork::Queued => return self.dispatch_queued(now, group, host),
+            ReplicaWork::Flush => {
                 let last_ticket = self[group].last_ticket();
                 self.advance_replica(now, group, host);
                 self.group(group).phase = Phase::Draining;
                 return self[group].last_ticket() > last_ticket;
             }
-            Step::Apply(to) => self.replica_mut(group).apply(now, to, host),
-            Step::Install(store) => {
+            ReplicaWork::Apply(to) => self.replica_mut(group).apply(now, to, host),
+            ReplicaWork::Install(store) => {
                 let old = self.replica_mut(group).install(now, *store, host);
                 host.free(vec![Arc::new(old)]);
             }
@@ -71,7 +71,7 @@ impl<C: Caller> Node<C> {
         true
     }
 
-    /// The next output of a group's replica. Until [`Step::Flush`], there are only immediate replies.
+    /// The next output of a group's replica. Until [`ReplicaWork::Flush`], there are only immediate replies.
     pub fn poll_replica(
         &mut self,
         now: Time,
@@ -115,7 +115,7 @@ impl<C: Caller> Node<C> {
 
     fn dispatch_queued(&mut self, now: Time, group: u32, host: &mut impl Host) -> bool {
         if let Some(Work::Campaign) = self.next_work(group) {
-            self.group(group).campaigns = false;
+            self.group(group).should_campaign = false;
             self.replica_mut(group)
                 .input(now, Input::Fire(Timer::Election));
             return true;
@@ -134,7 +134,7 @@ impl<C: Caller> Node<C> {
         let replica = state.replica.as_mut().expect("the replica is running");
         replica.drop_abandoned(|recipient| match recipient {
             Recipient::Attempt(attempt) => calls.is_abandoned(now, *attempt),
-            Recipient::Change(_) | Recipient::Nobody => false,
+            Recipient::Change(_) | Recipient::Discard => false,
         });
         replica.advance(now, host);
         self.advance_shared_leases(now, group, host);
@@ -146,10 +146,10 @@ impl<C: Caller> Node<C> {
         if group == MAIN
             && let Some(is_removed) = self.peer_set.observe(now, replica.raft().view(), &output)
         {
-            self.note_removed(is_removed);
+            self.set_removed(is_removed);
         }
         if let raftwerk_core::Output::Leader { term, id } = output {
-            self.note_leader(group, term, id);
+            self.on_leader_change(group, term, id);
         }
         Some(output)
     }
@@ -157,12 +157,12 @@ impl<C: Caller> Node<C> {
     fn poll_reply(&mut self, group: u32) -> Option<(Option<C>, Reply)> {
         let (recipient, reply) = self.replica_mut(group).poll_reply()?;
         let caller = match recipient {
-            Recipient::Attempt(attempt) => self.replied(attempt, &reply),
+            Recipient::Attempt(attempt) => self.on_reply(attempt, &reply),
             Recipient::Change(number) => {
-                self.change_replied(number, &reply);
+                self.on_member_change_reply(number, &reply);
                 None
             }
-            Recipient::Nobody => None,
+            Recipient::Discard => None,
         };
         Some((caller, reply))
     }

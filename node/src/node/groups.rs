@@ -6,7 +6,7 @@ use crate::forward::Leadership;
 use crate::replica::Replica;
 use crate::request::{AdminRequest, Request};
 use raftwerk_core::{NodeId, Term, Time};
-use raftwerk_wire::ranges::{LeaderReport, Step};
+use raftwerk_wire::ranges::{LeaderReport, ReconfigureStep};
 use std::collections::VecDeque;
 use std::ops::Index;
 
@@ -18,7 +18,7 @@ pub enum Recipient {
     /// The membership change with this number.
     Change(u64),
     /// Nobody: the next leader report shows the outcome.
-    Nobody,
+    Discard,
 }
 
 /// Queued work for a replica.
@@ -35,7 +35,7 @@ pub(super) struct Group {
     pub replica: Option<Box<Replica<Recipient>>>,
     /// Input for the replica's next run.
     pub requests: VecDeque<(Request, Recipient)>,
-    pub campaigns: bool,
+    pub should_campaign: bool,
     pub phase: Phase,
     /// The known leader, and whether it has yet to be announced to calls and the driver.
     pub leader: Leadership,
@@ -49,7 +49,7 @@ impl Default for Group {
         Group {
             replica: None,
             requests: VecDeque::new(),
-            campaigns: false,
+            should_campaign: false,
             phase: Phase::Idle,
             leader: Leadership::default(),
             has_new_leader: false,
@@ -79,23 +79,23 @@ impl<C: Caller> Node<C> {
         let state = self.group(group);
         let replica = state.replica.take();
         let requests = std::mem::take(&mut state.requests);
-        state.campaigns = false;
+        state.should_campaign = false;
         state.phase = Phase::Idle;
         for (_, recipient) in requests {
             if let Recipient::Attempt(attempt) = recipient {
-                self.not_begun(attempt);
+                self.fail_unstarted(attempt);
             }
         }
-        self.end_attempts_at(group);
+        self.fail_local_attempts(group);
         self.wake_lock_calls(group);
         replica
     }
 
-    /// What [`Step::Queued`](super::Step::Queued) would give to a replica, for a driver that records it.
+    /// What [`ReconfigureStep::Queued`](super::ReconfigureStep::Queued) would give to a replica, for a driver that records it.
     #[must_use]
     pub fn next_work(&self, group: u32) -> Option<Work<'_>> {
         let state = self.groups.get(group as usize)?;
-        if state.campaigns && state.replica.as_ref()?.raft().view().term() == Term(0) {
+        if state.should_campaign && state.replica.as_ref()?.raft().view().term() == Term(0) {
             return Some(Work::Campaign);
         }
         let (request, _) = state.requests.front()?;
@@ -103,11 +103,11 @@ impl<C: Caller> Node<C> {
     }
 
     /// Handles a report from the leader of a range.
-    pub(super) fn hear(&mut self, now: Time, node: u64, report: LeaderReport) {
+    pub(super) fn on_leader_report(&mut self, now: Time, node: u64, report: LeaderReport) {
         let group = report.group;
         let term = report.term;
         let leader = Some(node);
-        if self.placement.hear(now, node, report) {
+        if self.placement.on_leader_report(now, node, report) {
             self.set_leader(group, Leadership { term, leader });
         }
     }
@@ -120,7 +120,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Whether the replica of a group on this node has this ID.
-    pub(super) fn runs(&mut self, group: u32, replica: u64) -> bool {
+    pub(super) fn is_running(&mut self, group: u32, replica: u64) -> bool {
         let replica_state = self.group(group).replica.as_ref();
         replica_state.is_some_and(|replica_state| replica_state.raft().view().id().0 == replica)
     }
@@ -139,13 +139,15 @@ impl<C: Caller> Node<C> {
     }
 
     /// Submits a placement step to the local leader of a range.
-    pub(super) fn steer(&mut self, group: u32, replica: u64, step: Step) {
-        if self.runs(group, replica) {
+    pub(super) fn apply_placement_step(&mut self, group: u32, replica: u64, step: ReconfigureStep) {
+        if self.is_running(group, replica) {
             let request = match step {
-                Step::Reconfigure(members) => AdminRequest::Reconfigure(Box::new(members)),
-                Step::Transfer(to) => AdminRequest::Transfer(Some(to)),
+                ReconfigureStep::Reconfigure(members) => {
+                    AdminRequest::Reconfigure(Box::new(members))
+                }
+                ReconfigureStep::Transfer(to) => AdminRequest::Transfer(Some(to)),
             };
-            self.enqueue(group, Request::Admin(request), Recipient::Nobody);
+            self.enqueue(group, Request::Admin(request), Recipient::Discard);
         }
     }
 
@@ -153,7 +155,7 @@ impl<C: Caller> Node<C> {
     pub(super) fn campaign(&mut self, group: u32) {
         let state = self.group(group);
         if state.replica.is_some() {
-            state.campaigns = true;
+            state.should_campaign = true;
             self.outputs.push_back(Output::Run(group));
         }
     }
@@ -169,13 +171,18 @@ impl<C: Caller> Node<C> {
         };
         let generation = self.view().map.generation;
         match LeaderReport::of(group, generation, replica.raft(), replica.store()) {
-            Some(report) => self.hear(now, self.id, report),
+            Some(report) => self.on_leader_report(now, self.id, report),
             None => self.placement.stop_reporting(group),
         }
     }
 
     /// Handles a leader change reported by a group's core.
-    pub(super) fn note_leader(&mut self, group: u32, Term(term): Term, member: Option<NodeId>) {
+    pub(super) fn on_leader_change(
+        &mut self,
+        group: u32,
+        Term(term): Term,
+        member: Option<NodeId>,
+    ) {
         let leader = match member {
             Some(NodeId(replica)) if group != MAIN => {
                 let range = self.view().map.group(group);

@@ -1,8 +1,8 @@
 //! The inputs of a [`Node`].
 
-use super::calls::Owner;
+use super::calls::CallOwner;
 use super::{Call, Caller, Node, Output, Recipient, Rerouting};
-use crate::admission::Disks;
+use crate::admission::PeerDiskIds;
 use crate::forward::Executor;
 use crate::locks::Waiter;
 use crate::{MemoryUsage, Replica};
@@ -15,7 +15,7 @@ use raftwerk_wire::record;
 /// An event or request for [`Node::handle`].
 #[derive(Debug)]
 pub enum Input<C> {
-    /// A request from a client or a peer. The caller comes back with its reply, or in [`Output::Ended`].
+    /// A request from a client or a peer. The caller comes back with its reply, or in [`Output::Failed`].
     Call(Call, C),
     /// A request was rejected by a migration, or found no replica. Ends with [`Output::Rerouted`].
     Reroute(Rerouting, C),
@@ -43,17 +43,17 @@ pub enum Input<C> {
         caller: C,
     },
     /// The lock call with this number read these keys at this revision.
-    LockRead(u64, u64, Vec<KeyValue>),
+    LockReadDone(u64, u64, Vec<KeyValue>),
     /// A lock call's write has ended, at this revision if it was executed.
-    LockWrote(u64, Option<u64>),
+    LockWriteDone(u64, Option<u64>),
     /// A lock call has ended. A write in progress must be reported first.
     LeaveLock(u64),
     /// These peer disk IDs are now durable. Ends with [`Output::Done`].
-    Met(Disks, C),
+    PeerDisksPersisted(PeerDiskIds, C),
     /// This peer has completed a handshake.
-    Greeted(u64),
+    HandshakeAccepted(u64),
     /// This peer, which leads (true) or not, remembers this node with another disk.
-    SaidForgot(u64, bool),
+    DataLossReported(u64, bool),
     /// This peer reports the ranges that it leads.
     Reports(u64, Vec<LeaderReport>),
     /// A new memory measurement.
@@ -75,9 +75,9 @@ impl<C: Caller> Node<C> {
     pub fn handle(&mut self, now: Time, input: Input<C>) {
         match input {
             Input::Call(call, caller) if call.policy.executor == Executor::Direct => {
-                self.start_call(now, call, Owner::Caller(caller), &())
+                self.start_call(now, call, CallOwner::Caller(caller), &())
             }
-            Input::Call(call, caller) => self.begin_call(call, Owner::Caller(caller)),
+            Input::Call(call, caller) => self.begin_call(call, CallOwner::Caller(caller)),
             Input::Reroute(rerouting, caller) => self.reroute(now, rerouting, caller),
             Input::PauseWrites(until) => self.calls.throttle.paused_until = until,
             Input::Replica(group, input) => self.input(now, group, input),
@@ -94,18 +94,22 @@ impl<C: Caller> Node<C> {
                 waiter,
                 caller,
             } => self.wait_for_lock(number, replica, *waiter, caller),
-            Input::LockRead(number, revision, found) => self.lock_read(number, revision, &found),
-            Input::LockWrote(number, revision) => self.lock_wrote(number, revision),
+            Input::LockReadDone(number, revision, found) => {
+                self.on_lock_read(number, revision, &found)
+            }
+            Input::LockWriteDone(number, revision) => self.on_lock_write(number, revision),
             Input::LeaveLock(number) => self.leave_lock(number),
-            Input::Met(disks, caller) => {
-                self.met(disks);
+            Input::PeerDisksPersisted(disks, caller) => {
+                self.set_known_peers(disks);
                 self.outputs.push_back(Output::Done(caller));
             }
-            Input::Greeted(peer) => self.greeted(peer),
-            Input::SaidForgot(peer, peer_is_leader) => self.said_forgot(now, peer, peer_is_leader),
+            Input::HandshakeAccepted(peer) => self.on_handshake_accepted(peer),
+            Input::DataLossReported(peer, peer_is_leader) => {
+                self.on_data_loss_reported(now, peer, peer_is_leader)
+            }
             Input::Reports(peer, reports) => {
                 for report in reports {
-                    self.hear(now, peer, report);
+                    self.on_leader_report(now, peer, report);
                 }
             }
             Input::Memory(usage) => {
@@ -117,7 +121,7 @@ impl<C: Caller> Node<C> {
                     }
                 }
             }
-            Input::RefreshView(caller) => self.viewers.push(caller),
+            Input::RefreshView(caller) => self.view_waiters.push(caller),
             Input::ChangeRanges(change, caller) => self.change_ranges(now, *change, caller),
             Input::ProposeMap(map, caller) => self.propose_map(now, *map, caller),
             Input::Leave(caller) => self.leave(now, caller),

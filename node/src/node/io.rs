@@ -2,7 +2,9 @@
 
 use crate::access::LeaseGuard;
 use crate::admission::{Admission, UsedIds};
-use crate::forward::{Effect, End, Executor, Leadership, Outcome, Policy, RetryWindow};
+use crate::forward::{
+    AttemptOutcome, Effect, Executor, Leadership, Policy, RequestError, RetryWindow,
+};
 use crate::placement::{self, ReplicaStep};
 use crate::request::{AdminOutcome, Reply, Request, WriteOutcome};
 use raftwerk_core::{ReadPath, Refusal, Span, Time};
@@ -15,22 +17,22 @@ use std::sync::Arc;
 
 /// A node's startup options.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct NodeConfig {
     /// The node ID and placement options.
-    pub placement: placement::Options,
-    /// The persisted admission state, after [`Admission::begin`].
+    pub placement: placement::PlacementConfig,
+    /// The persisted admission state, after [`Admission::start`].
     pub admission: Admission,
     /// How long a range map confirmation is valid. `None` disables confirmations, which is safe
     /// only if no range is ever recovered.
-    pub confirmed_for: Option<Span>,
+    pub confirmation_ttl: Option<Span>,
     /// The bytes that a migration copies per entry.
-    pub piece_bytes: u64,
+    pub chunk_bytes: u64,
 }
 
 /// A handle to whoever waits for a reply.
 pub trait Caller {
     /// Whether the caller has stopped waiting, in which case no further attempt is made.
-    fn is_gone(&self, now: Time) -> bool;
+    fn is_abandoned(&self, now: Time) -> bool;
 }
 
 /// What a node needs to know about its surroundings. No method may block. The defaults describe a
@@ -65,13 +67,13 @@ pub struct Call {
     /// Who may execute it, and whether it may be repeated.
     pub policy: Policy,
     /// Which replica on this node it may use.
-    pub replica: OwnReplica,
+    pub replica: LocalReplicaPolicy,
     /// How long it may queue at an overloaded leader, in addition to its timeouts.
     pub queue_for: Span,
     /// For a write to `main`: the settings revision that authorized it. Unless the leader can tell that
-    /// this revision is current, the call fails with [`Failure::StaleSettings`].
+    /// this revision is current, the call fails with [`AttemptError::StaleSettings`].
     pub settings: Option<u64>,
-    /// For a write without a user: it fails with [`Failure::StaleSettings`] if authentication has been
+    /// For a write without a user: it fails with [`AttemptError::StaleSettings`] if authentication has been
     /// enabled by the time that this node leads.
     pub is_anonymous: bool,
     /// For a write or renewal that changes leases. It applies to the local replica only, so the driver
@@ -88,7 +90,7 @@ pub struct Call {
 
 /// Which local replica a call may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OwnReplica {
+pub enum LocalReplicaPolicy {
     /// No local replica. One that is being added or removed may lag far behind.
     None,
     /// Any running replica.
@@ -111,7 +113,7 @@ impl Call {
                 path: Some(ReadPath::Leader | ReadPath::Lease),
                 ..
             } => (Executor::Leader, Effect::None),
-            Request::Read { .. } => (Executor::Here, Effect::None),
+            Request::Read { .. } => (Executor::Local, Effect::None),
         };
         Call {
             group,
@@ -121,7 +123,7 @@ impl Call {
                 effect,
                 retry_window,
             },
-            replica: OwnReplica::Any,
+            replica: LocalReplicaPolicy::Any,
             queue_for: Span(0),
             settings: None,
             is_anonymous: false,
@@ -157,7 +159,7 @@ pub struct Attempt {
     /// The request to send, copied from the call.
     pub request: Request,
     /// The node made the call itself, so there is no caller.
-    pub is_own: bool,
+    pub is_internal: bool,
 }
 
 /// The result of a forwarded attempt.
@@ -170,12 +172,12 @@ pub enum AttemptResult<'a> {
     /// The peer wants this read on another connection. Its timeout keeps running.
     Resend,
     /// The peer reported an error, or the connection failed.
-    Failed(Outcome, Problem),
+    Failed(AttemptOutcome, Problem),
 }
 
 /// Why an attempt has failed.
 #[derive(Clone, Debug)]
-pub enum Failure {
+pub enum AttemptError {
     /// A replica replied with a rejection.
     Replied(Reply),
     /// The driver reported a connection or peer error.
@@ -183,28 +185,28 @@ pub enum Failure {
     /// The local replica timed out.
     TimedOut,
     /// The remote leader timed out.
-    Silent,
+    ForwardTimedOut,
     /// The leader was deposed before it replied.
-    Replaced,
+    LeaderDeposed,
     /// The local replica has stopped. True if it had already received the request.
     Stopped(bool),
     /// The group was removed after its keys migrated.
     Retired,
     /// This node is excluded from its cluster.
-    Outside,
+    NotAdmitted,
     /// The request had no effect: see [`Call::settings`].
     StaleSettings,
 }
 
-impl Failure {
+impl AttemptError {
     /// Whether a write was rejected because the log or a queue was full.
     #[must_use]
     pub fn is_overload(&self) -> bool {
         match self {
-            Failure::Replied(reply) => {
-                *reply == Reply::Write(WriteOutcome::Refused(Refusal::Overloaded))
+            AttemptError::Replied(reply) => {
+                *reply == Reply::Write(WriteOutcome::Rejected(Refusal::Overloaded))
             }
-            Failure::Reported(problem) => problem.error_kind() == ErrorKind::Overloaded,
+            AttemptError::Reported(problem) => problem.error_kind() == ErrorKind::Overloaded,
             _ => false,
         }
     }
@@ -216,27 +218,27 @@ pub enum ChangeError {
     /// The change is invalid, for this reason.
     Impossible(String),
     /// A concurrent change replaced the map.
-    OldMap,
+    StaleMap,
     /// Too many changes are waiting, or concurrent settings changes kept winning.
     Overloaded,
     /// The settings would exceed the value size limit.
     TooLarge,
     /// `main` could not be read, so nothing changed.
-    NotRead(End<Box<Failure>>),
+    ReadFailed(RequestError<Box<AttemptError>>),
     /// Writing the map has failed.
-    NotWritten(End<Box<Failure>>),
+    WriteFailed(RequestError<Box<AttemptError>>),
 }
 
 /// The next step or the result of a lock call.
 #[derive(Clone, Debug)]
 pub enum LockStep {
-    /// Read this linearizably, then send [`Input::LockRead`](super::Input::LockRead).
+    /// Read this linearizably, then send [`Input::LockReadDone`](super::Input::LockReadDone).
     Read(Range),
-    /// Execute this, then send [`Input::LockWrote`](super::Input::LockWrote) even if the client has
+    /// Execute this, then send [`Input::LockWriteDone`](super::Input::LockWriteDone) even if the client has
     /// left. The node needs the result to clean up.
     Write(Command),
     /// Nothing to do: the key is queued behind another.
-    Sleeps {
+    Waiting {
         /// Another call has written that key since this one did.
         is_overwritten: bool,
     },
@@ -253,9 +255,9 @@ pub enum LockStep {
 
 /// A migration's copy progress, which the map records only occasionally.
 #[derive(Clone, Debug)]
-pub struct Copying {
+pub struct MigrationProgress {
     /// The migration's ID.
-    pub hand_over: u64,
+    pub migration_id: u64,
     /// The number of keys before this chunk.
     pub copied: u64,
     /// The total number of keys.
@@ -276,13 +278,13 @@ pub enum Output<C> {
     /// Drop this replica, which may be slow.
     Stopped(Box<crate::Replica<super::Recipient>>),
     /// A call has failed.
-    Ended(C, End<Box<Failure>>),
+    Failed(C, RequestError<Box<AttemptError>>),
     /// Route a request again, and pass this state back if it fails again. `None` means giving up.
     Rerouted(C, Option<super::Rerouting>),
     /// The next step of the lock call with this number.
     Lock(u64, Box<LockStep>),
     /// This peer has timed out, so the connection to it may be dead.
-    Silent(u64),
+    PeerTimedOut(u64),
     /// A range change has finished, or the node cannot leave.
     RangesChanged(C, Result<(), ChangeError>),
     /// A membership change has finished.
@@ -293,17 +295,17 @@ pub enum Output<C> {
     /// Send these reports to all other nodes. They may be lost.
     Reports(Vec<LeaderReport>),
     /// The node has read a migration's next chunk.
-    Copying(Copying),
+    MigrationProgress(MigrationProgress),
     /// The known leader of this group has changed.
     Leader(u32, Leadership),
     /// [`Node::view`](super::Node::view) has changed.
-    View,
+    ViewChanged,
     /// Range replicas may rely on the map until this time.
-    Confirmed(Time),
+    MapConfirmed(Time),
     /// [`Node::admission`](super::Node::admission) has changed.
-    Admission,
+    AdmissionChanged,
     /// Persist the peers that reported this node's data loss, and keep all connections open.
-    Forgot,
+    DataLossDetected,
     /// Persist the removal flag.
     Removed(bool),
     /// Connect to exactly these peers.

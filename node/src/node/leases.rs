@@ -1,9 +1,9 @@
 //! Connects the groups that this node leads to the lease log in `main` (see `crate::leases`).
 
-use super::calls::Owner;
+use super::calls::CallOwner;
 use super::tasks::is_rejected_as;
-use super::{Caller, Failure, MAIN, Node};
-use crate::forward::End;
+use super::{AttemptError, Caller, MAIN, Node};
+use crate::forward::RequestError;
 use crate::host::Host;
 use raftwerk_core::{Span, Time};
 use raftwerk_wire::problem::ErrorKind;
@@ -31,21 +31,25 @@ impl<C: Caller> Node<C> {
             && let Some(expiry) = self[group].leases.shared_expiry(self[group].store())
         {
             self.group(group).next_expiry = Time::NEVER;
-            self.write(Owner::Expiry(group), MAIN, expiry);
+            self.write(CallOwner::Expiry(group), MAIN, expiry);
         }
     }
 
     /// Keeps an expiry request from being retried at the next leader of `main`.
     fn cancel_expiry(&mut self, now: Time, group: u32) {
-        let is_expiry =
-            |owner: &Owner<C>| matches!(owner, Owner::Expiry(expiring) if *expiring == group);
+        let is_expiry = |owner: &CallOwner<C>| matches!(owner, CallOwner::Expiry(expiring) if *expiring == group);
         if self.group(group).next_expiry == Time::NEVER && self.calls.cancel(is_expiry) {
             self.group(group).next_expiry = now;
         }
     }
 
     /// An expiry request has ended. If it succeeded, the lease log has its result.
-    pub(super) fn expiry_ended(&mut self, now: Time, group: u32, error: Option<End<Box<Failure>>>) {
+    pub(super) fn expiry_ended(
+        &mut self,
+        now: Time,
+        group: u32,
+        error: Option<RequestError<Box<AttemptError>>>,
+    ) {
         // The upgrade may have finished since the rejection, and clients may have renewed in the lease log.
         let main = self.group(MAIN).replica.as_ref();
         let lacks_log = main.is_some_and(|main| main.store().lease_log().is_none());

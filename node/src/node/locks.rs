@@ -4,14 +4,16 @@
 //! its key or its predecessor changes. If it ends without the lock, the node retries removing its key
 //! indefinitely, because calls often fail for lack of a leader.
 
-use super::calls::Owner;
-use super::tasks::{is_rejected_as, result_in};
-use super::{Caller, Failure, LockStep, MAIN, Node, Output};
-use crate::forward::{End, RETRY_DELAY};
-use crate::locks::{Step, Waiter, revision_of};
+use super::calls::CallOwner;
+use super::tasks::{applied_result, is_rejected_as};
+use super::{AttemptError, Caller, LockStep, MAIN, Node, Output};
+use crate::forward::{RETRY_DELAY, RequestError};
+use crate::locks::{Waiter, WaiterStep, revision_of};
 use crate::request::Reply;
 use raftwerk_core::Time;
-use raftwerk_kv::{Answer, Change, Command, KeyValue, Store, StoreError, Watch, Watchers, keys_of};
+use raftwerk_kv::{
+    Change, Command, CommandResult, KeyValue, Store, StoreError, Watch, Watchers, keys_of,
+};
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -96,13 +98,13 @@ impl<C: Caller> Node<C> {
     }
 
     /// Handles the result of [`LockStep::Read`].
-    pub(super) fn lock_read(&mut self, number: u64, revision: u64, found: &[KeyValue]) {
-        self.next_lock_step(number, |waiter| waiter.read(revision, found));
+    pub(super) fn on_lock_read(&mut self, number: u64, revision: u64, found: &[KeyValue]) {
+        self.next_lock_step(number, |waiter| waiter.on_read(revision, found));
     }
 
-    /// Handles the result of [`LockStep::Write`]: see [`Waiter::wrote`].
-    pub(super) fn lock_wrote(&mut self, number: u64, revision: Option<u64>) {
-        self.next_lock_step(number, |waiter| waiter.wrote(revision));
+    /// Handles the result of [`LockStep::Write`]: see [`Waiter::on_write`].
+    pub(super) fn on_lock_write(&mut self, number: u64, revision: Option<u64>) {
+        self.next_lock_step(number, |waiter| waiter.on_write(revision));
     }
 
     /// Ends a call. A write in progress must be reported first. The caller is dropped once the
@@ -134,11 +136,11 @@ impl<C: Caller> Node<C> {
             .waiters
             .iter()
             .find(|waiters| waiters.group == group);
-        in_group.map_or(0, |waiters| waiters.watchers.quiet())
+        in_group.map_or(0, |waiters| waiters.watchers.idle_count())
     }
 
     /// When [`advance_locks`](Self::advance_locks) is due.
-    pub(super) fn locks_due(&self) -> Time {
+    pub(super) fn locks_deadline(&self) -> Time {
         let is_behind =
             |waiters: &GroupWaiters| self[waiters.group].store().revision() != waiters.revision;
         if self.locks.waiters.iter().any(is_behind) {
@@ -158,7 +160,7 @@ impl<C: Caller> Node<C> {
             let replica = self.groups[waiters.group as usize].replica.as_ref();
             let store = replica.expect("stopping a replica wakes its calls").store();
             waiters.revision = store.revision();
-            waiters.watchers.note(store);
+            waiters.watchers.observe(store);
             due.extend(waiters.watchers.take_due().into_iter().map(|id| id / 2));
         }
         due.dedup();
@@ -169,7 +171,7 @@ impl<C: Caller> Node<C> {
         }
         self.locks
             .waiters
-            .retain(|waiters| waiters.watchers.quiet() > 0);
+            .retain(|waiters| waiters.watchers.idle_count() > 0);
         while let Some((_, number)) = self.locks.retries.pop_front_if(|(due, _)| *due <= now) {
             self.clean_up(number);
         }
@@ -184,7 +186,7 @@ impl<C: Caller> Node<C> {
             .filter(|(_, call)| call.group == group);
         for number in in_group.map(|(number, _)| *number).collect::<Vec<u64>>() {
             if self.stop_sleeping(number).is_some() {
-                self.next_lock_step(number, |waiter| waiter.woke(None));
+                self.next_lock_step(number, |waiter| waiter.on_wake(None));
             }
         }
         self.locks.waiters.retain(|waiters| waiters.group != group);
@@ -198,15 +200,17 @@ impl<C: Caller> Node<C> {
         };
         report(waiter);
         let (step, watches) = match waiter.step() {
-            Step::Read(range) => (LockStep::Read(range), None),
-            Step::Write(command) => (LockStep::Write(command), None),
-            Step::Watch { own, ahead, after } => {
+            WaiterStep::Read(range) => (LockStep::Read(range), None),
+            WaiterStep::Write(command) => (LockStep::Write(command), None),
+            WaiterStep::Watch { own, ahead, after } => {
                 let is_overwritten = waiter.is_overwritten();
                 let watches = [own, ahead].map(|keys| Watch::new(keys, after));
-                (LockStep::Sleeps { is_overwritten }, Some(watches))
+                (LockStep::Waiting { is_overwritten }, Some(watches))
             }
-            Step::Granted { revision, created } => (LockStep::Granted { revision, created }, None),
-            Step::Expired => (LockStep::Expired, None),
+            WaiterStep::Granted { revision, created } => {
+                (LockStep::Granted { revision, created }, None)
+            }
+            WaiterStep::Expired => (LockStep::Expired, None),
         };
         self.outputs.push_back(Output::Lock(number, Box::new(step)));
         self.is_dirty = true;
@@ -218,8 +222,8 @@ impl<C: Caller> Node<C> {
     /// Suspends a call until one of its watched keys changes, which may already have happened.
     fn sleep(&mut self, number: u64, mut watches: [Watch; 2]) {
         let LockCall { group, replica, .. } = *self.locks.calls[&number];
-        if !self.runs(group, replica) {
-            return self.next_lock_step(number, |waiter| waiter.woke(None));
+        if !self.is_running(group, replica) {
+            return self.next_lock_step(number, |waiter| waiter.on_wake(None));
         }
         let store = self.groups[group as usize]
             .replica
@@ -230,13 +234,13 @@ impl<C: Caller> Node<C> {
             .iter_mut()
             .find_map(|watch| first_change(watch, store))
         {
-            return self.next_lock_step(number, |waiter| waiter.woke(change.as_ref()));
+            return self.next_lock_step(number, |waiter| waiter.on_wake(change.as_ref()));
         }
         let all = &mut self.locks.waiters;
         if !all.iter().any(|waiters| waiters.group == group) {
             let revision = store.revision();
             let mut watchers = Watchers::default();
-            watchers.note(store);
+            watchers.observe(store);
             all.push(GroupWaiters {
                 group,
                 revision,
@@ -283,7 +287,7 @@ impl<C: Caller> Node<C> {
                 unreachable!("cleanup starts only after the call has ended")
             }
         };
-        self.write(Owner::Cleanup(number), group, command.clone());
+        self.write(CallOwner::Cleanup(number), group, command.clone());
     }
 
     /// Handles the result of a cleanup write: finishes, continues with the revocation, or schedules
@@ -292,7 +296,7 @@ impl<C: Caller> Node<C> {
         &mut self,
         now: Time,
         number: u64,
-        result: Result<Reply, End<Box<Failure>>>,
+        result: Result<Reply, RequestError<Box<AttemptError>>>,
     ) {
         let map = &self.placement.view().map;
         let call = self
@@ -300,15 +304,15 @@ impl<C: Caller> Node<C> {
             .calls
             .get_mut(&number)
             .expect("the call waits for its cleanup");
-        let result = result.map(result_in);
+        let result = result.map(applied_result);
         let has_moved = |group: u32| match &result {
-            Ok(answer) => *answer == Some(Answer::Refused(StoreError::Moved)),
+            Ok(answer) => *answer == Some(CommandResult::Rejected(StoreError::Moved)),
             Err(end) => is_rejected_as(end, ErrorKind::OldMap) || map.is_retired(group),
         };
-        let is_migration_error = |answer: &Answer| {
+        let is_migration_error = |answer: &CommandResult| {
             matches!(
                 answer,
-                Answer::Refused(StoreError::Sealed | StoreError::Moved)
+                CommandResult::Rejected(StoreError::Sealed | StoreError::Moved)
             )
         };
         let answer = result

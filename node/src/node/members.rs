@@ -1,13 +1,13 @@
-//! Membership changes of `main` at its leader, with availability checks ([`outlook`]).
+//! Membership changes of `main` at its leader, with availability checks ([`safety`]).
 //!
 //! A failed check may be temporary, so it is repeated for a while: an earlier change finishes, a
 //! new learner connects, or a live voter responds within an election timeout.
 
 use super::tasks::TaskId;
 use super::{AttemptId, Caller, Environment, MAIN, Node, Output, Recipient};
-use crate::forward::REQUEST;
-use crate::members::{Objection, outlook};
-use crate::placement::Ending;
+use crate::forward::REQUEST_TIMEOUT;
+use crate::members::{MembershipError, safety};
+use crate::placement::TaskOutcome;
 use crate::request::{AdminOutcome, AdminRequest, Reply, Request};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Outcome, Refusal, Span, Time};
@@ -26,7 +26,7 @@ const MAX_QUORUM_WAIT: Span = Span::millis(1_000);
 
 /// Who requested a change.
 #[derive(Clone)]
-pub(super) enum Asker<C> {
+pub(super) enum ChangeRequester<C> {
     Caller(C),
     Attempt(AttemptId),
     Task(TaskId),
@@ -34,10 +34,10 @@ pub(super) enum Asker<C> {
 
 /// A membership change in progress.
 #[derive(Clone)]
-pub(super) struct Examination<C> {
+pub(super) struct PendingMemberChange<C> {
     number: u64,
     request: ChangeRequest,
-    requester: Asker<C>,
+    requester: ChangeRequester<C>,
     requested_at: Time,
     /// Only later responses from voters count, because an earlier one may come from a node that has
     /// just died.
@@ -53,28 +53,32 @@ enum State {
     Ended(AdminOutcome),
 }
 
-impl<C> Examination<C> {
+impl<C> PendingMemberChange<C> {
     pub fn due(&self) -> Time {
         match (&self.state, &self.requester) {
             (State::Due(due), _) => *due,
             (State::Ended(_), _) => Time(0),
-            (State::Submitted, Asker::Task(_)) => self.requested_at + REQUEST,
+            (State::Submitted, ChangeRequester::Task(_)) => self.requested_at + REQUEST_TIMEOUT,
             // The core always completes it, and the caller has its own timeout.
-            (State::Submitted, Asker::Caller(_) | Asker::Attempt(_)) => Time::NEVER,
+            (State::Submitted, ChangeRequester::Caller(_) | ChangeRequester::Attempt(_)) => {
+                Time::NEVER
+            }
         }
     }
 
     /// How long to wait for this error to clear, or `None` if `force` overrides it.
-    fn max_wait(&self, err: &Objection, leader: &NodeView) -> Option<Span> {
+    fn max_wait(&self, err: &MembershipError, leader: &NodeView) -> Option<Span> {
         let timer = leader.check_quorum.unwrap_or_default();
         Some(match err {
-            Objection::SilentVoter(_) | Objection::NoMajority { .. } if self.request.force => {
+            MembershipError::UnreachableVoter(_) | MembershipError::NoMajority { .. }
+                if self.request.force =>
+            {
                 return None;
             }
-            Objection::NoMajority { .. } => {
+            MembershipError::NoMajority { .. } => {
                 Span(timer.due.saturating_sub(timer.set)).min(MAX_QUORUM_WAIT)
             }
-            Objection::SilentVoter(_) | Objection::Pending(_) => MAX_WAIT,
+            MembershipError::UnreachableVoter(_) | MembershipError::Pending(_) => MAX_WAIT,
             _ => Span(0),
         })
     }
@@ -83,11 +87,16 @@ impl<C> Examination<C> {
 impl<C: Caller> Node<C> {
     /// Changes the members of `main`, if this node leads it. Ends with an [`Output::MembersChanged`].
     pub(super) fn change_members(&mut self, now: Time, request: ChangeRequest, caller: C) {
-        self.begin_change(now, request, Asker::Caller(caller));
+        self.begin_change(now, request, ChangeRequester::Caller(caller));
     }
 
-    pub(super) fn begin_change(&mut self, now: Time, request: ChangeRequest, requester: Asker<C>) {
-        self.examinations.push(Examination {
+    pub(super) fn begin_change(
+        &mut self,
+        now: Time,
+        request: ChangeRequest,
+        requester: ChangeRequester<C>,
+    ) {
+        self.member_changes.push(PendingMemberChange {
             number: self.tasks.new_id().0,
             request,
             requester,
@@ -99,9 +108,9 @@ impl<C: Caller> Node<C> {
     }
 
     /// Handles the reply from the replica of `main`.
-    pub(super) fn change_replied(&mut self, number: u64, reply: &Reply) {
+    pub(super) fn on_member_change_reply(&mut self, number: u64, reply: &Reply) {
         let change = self
-            .examinations
+            .member_changes
             .iter_mut()
             .find(|change| change.number == number);
         if let (Some(change), Reply::Admin(outcome)) = (change, reply) {
@@ -110,16 +119,16 @@ impl<C: Caller> Node<C> {
     }
 
     /// Advances the changes that are due.
-    pub(super) fn examine_changes(&mut self, now: Time, env: &impl Environment) {
+    pub(super) fn advance_member_changes(&mut self, now: Time, env: &impl Environment) {
         let due: Vec<_> = self
-            .examinations
+            .member_changes
             .extract_if(.., |change| change.due() <= now)
             .collect();
         for mut change in due {
             let is_abandoned = match &change.requester {
-                Asker::Caller(caller) => caller.is_gone(now),
-                Asker::Attempt(attempt) => self.calls.is_abandoned(now, *attempt),
-                Asker::Task(_) => false,
+                ChangeRequester::Caller(caller) => caller.is_abandoned(now),
+                ChangeRequester::Attempt(attempt) => self.calls.is_abandoned(now, *attempt),
+                ChangeRequester::Task(_) => false,
             };
             if is_abandoned {
                 continue;
@@ -127,9 +136,9 @@ impl<C: Caller> Node<C> {
             change.state = match std::mem::replace(&mut change.state, State::Submitted) {
                 State::Due(_) => self.check_and_submit(now, &change, env),
                 // Another change came first, or this leader has only just been elected.
-                State::Ended(AdminOutcome::Refused(Refusal::ChangePending | Refusal::NotReady))
-                    if now.since(change.requested_at) < MAX_WAIT =>
-                {
+                State::Ended(AdminOutcome::Rejected(
+                    Refusal::ChangePending | Refusal::NotReady,
+                )) if now.since(change.requested_at) < MAX_WAIT => {
                     change.since = now + RECHECK_DELAY;
                     State::Due(change.since)
                 }
@@ -137,10 +146,10 @@ impl<C: Caller> Node<C> {
                     self.end_change(now, change.requester, outcome);
                     continue;
                 }
-                State::Submitted => State::Ended(AdminOutcome::Refused(Refusal::TimedOut)),
+                State::Submitted => State::Ended(AdminOutcome::Rejected(Refusal::TimedOut)),
             };
             self.is_dirty |= change.due() <= now;
-            self.examinations.push(change);
+            self.member_changes.push(change);
         }
     }
 
@@ -149,19 +158,20 @@ impl<C: Caller> Node<C> {
     fn check_and_submit(
         &mut self,
         now: Time,
-        change: &Examination<C>,
+        change: &PendingMemberChange<C>,
         env: &impl Environment,
     ) -> State {
         let main = &self[MAIN];
         let requested = &change.request.change;
         let leader = NodeView::of(main.raft(), main.store(), now.0, 0);
         if leader.role == Role::Leader
-            && let Err(err) = outlook::examine(&leader, requested, &env.used_ids(), change.since.0)
+            && let Err(err) =
+                safety::check_change(&leader, requested, &env.used_ids(), change.since.0)
             && let Some(timeout) = change.max_wait(&err, &leader)
         {
             return match now.since(change.requested_at) < timeout {
                 true => State::Due(now + RECHECK_DELAY),
-                false => State::Ended(AdminOutcome::Impossible(err)),
+                false => State::Ended(AdminOutcome::Invalid(err)),
             };
         }
         let request = Request::Admin(AdminRequest::Change(requested.clone()));
@@ -169,24 +179,24 @@ impl<C: Caller> Node<C> {
         State::Submitted
     }
 
-    fn end_change(&mut self, now: Time, requester: Asker<C>, outcome: AdminOutcome) {
+    fn end_change(&mut self, now: Time, requester: ChangeRequester<C>, outcome: AdminOutcome) {
         match (requester, outcome) {
-            (Asker::Attempt(attempt), outcome) => {
-                if let Some(caller) = self.replied(attempt, &Reply::Admin(outcome.clone())) {
+            (ChangeRequester::Attempt(attempt), outcome) => {
+                if let Some(caller) = self.on_reply(attempt, &Reply::Admin(outcome.clone())) {
                     self.outputs
                         .push_back(Output::MembersChanged(caller, outcome));
                 }
             }
-            (Asker::Caller(caller), outcome) => {
+            (ChangeRequester::Caller(caller), outcome) => {
                 self.outputs
                     .push_back(Output::MembersChanged(caller, outcome));
             }
-            (Asker::Task(task), AdminOutcome::Ended(end))
+            (ChangeRequester::Task(task), AdminOutcome::Completed(end))
                 if matches!(end.outcome, Outcome::Committed(_)) =>
             {
-                self.end_task(now, task, Ok(Ending::Done));
+                self.end_task(now, task, Ok(TaskOutcome::Done));
             }
-            (Asker::Task(task), _) => self.end_task(now, task, Ok(Ending::Failed)),
+            (ChangeRequester::Task(task), _) => self.end_task(now, task, Ok(TaskOutcome::Failed)),
         }
     }
 }

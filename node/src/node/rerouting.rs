@@ -1,10 +1,10 @@
 //! Requests that hit an outdated map, sealed keys or an unreachable replica wait here until another
 //! attempt may succeed. The service then routes them again, because only it knows their keys.
 
-use super::calls::Owner;
-use super::tasks::read_of_main;
+use super::calls::CallOwner;
+use super::tasks::main_read_barrier;
 use super::{Caller, Node, Output};
-use crate::forward::{FORWARD, REQUEST};
+use crate::forward::{FORWARD_TIMEOUT, REQUEST_TIMEOUT};
 use raftwerk_core::{Span, Time};
 use std::collections::VecDeque;
 
@@ -36,7 +36,7 @@ impl Rerouting {
         let remaining =
             Span(remaining.map_or(0, |remaining| remaining.0.saturating_sub(DEADLINE_MARGIN.0)));
         Rerouting {
-            give_up: now + remaining.clamp(REQUEST, MAX_WAIT),
+            give_up: now + remaining.clamp(REQUEST_TIMEOUT, MAX_WAIT),
             attempts: 0,
             was_unreachable: false,
         }
@@ -74,14 +74,14 @@ impl<C: Caller> Node<C> {
             generation,
         });
         if std::mem::take(&mut rerouted.rerouting.was_unreachable) {
-            rerouted.rerouting.give_up = rerouting.give_up.min(now + FORWARD);
+            rerouted.rerouting.give_up = rerouting.give_up.min(now + FORWARD_TIMEOUT);
             return self.pause(now + RECONNECT_DELAY, rerouted);
         }
-        self.begin_call(read_of_main(), Owner::Rerouted(rerouted));
+        self.begin_call(main_read_barrier(), CallOwner::Rerouted(rerouted));
     }
 
     /// Schedules a request's next attempt after its read of `main`.
-    pub(super) fn map_read(
+    pub(super) fn on_map_read(
         &mut self,
         now: Time,
         mut rerouted: Box<Rerouted<C>>,
@@ -94,7 +94,7 @@ impl<C: Caller> Node<C> {
         }
         let pause = match &self.view().map {
             map if map.generation > rerouted.generation => Span(0),
-            map if map.hand_over.is_some() => MIGRATION_RETRY_DELAY,
+            map if map.migration.is_some() => MIGRATION_RETRY_DELAY,
             // The replica that responded may lag slightly.
             _ => {
                 rerouted.rerouting.attempts += 1;
@@ -110,7 +110,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Releases the requests whose pause has elapsed.
-    pub(super) fn end_pauses(&mut self, now: Time) {
+    pub(super) fn resume_paused(&mut self, now: Time) {
         while let Some((_, rerouted)) = self.paused.pop_front_if(|(due, _)| *due <= now) {
             let can_retry = |rerouting: &Rerouting| {
                 rerouting.attempts < MAX_ATTEMPTS && now < rerouting.give_up

@@ -1,17 +1,17 @@
 //! Executes placement tasks and range map changes as ordinary calls.
 
-use super::calls::Owner;
-use super::members::Asker;
+use super::calls::CallOwner;
+use super::members::ChangeRequester;
 use super::{
-    Call, Caller, ChangeError, Copying, Environment, Failure, MAIN, Node, Options, Output,
-    OwnReplica,
+    AttemptError, Call, Caller, ChangeError, Environment, LocalReplicaPolicy, MAIN,
+    MigrationProgress, Node, NodeConfig, Output,
 };
-use crate::forward::{End, Executor, REQUEST, RetryWindow};
-use crate::placement::{Ending, JobId, Refusal, Task};
-use crate::request::{AdminOutcome, AdminRequest, Reply, Request, Subject, WriteOutcome};
+use crate::forward::{Executor, REQUEST_TIMEOUT, RequestError, RetryWindow};
+use crate::placement::{JobId, PlacementError, Task, TaskOutcome};
+use crate::request::{AdminOutcome, AdminRequest, ReadSubject, Reply, Request, WriteOutcome};
 use crate::settings::{Settings, hides_keys};
 use raftwerk_core::{Outcome, ReadPath, Time};
-use raftwerk_kv::{Answer, Command, HandOverStep, IMPORT_VERSION, StoreError};
+use raftwerk_kv::{Command, CommandResult, IMPORT_VERSION, MigrationStep, StoreError};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{RangeChange, RangeMap};
@@ -75,13 +75,13 @@ enum ProposalStep {
 }
 
 impl<C> Tasks<C> {
-    pub fn new(options: &Options) -> Tasks<C> {
+    pub fn new(options: &NodeConfig) -> Tasks<C> {
         Tasks {
             running: Vec::new(),
             operators: Vec::new(),
 
             last_id: 0,
-            piece_bytes: options.piece_bytes,
+            piece_bytes: options.chunk_bytes,
             migrates_new_ranges: options.placement.migrates_new_ranges,
         }
     }
@@ -94,9 +94,9 @@ impl<C> Tasks<C> {
 
 /// A read barrier: completes once this node has applied everything that `main` had committed when
 /// it started.
-pub(super) fn read_of_main() -> Call {
+pub(super) fn main_read_barrier() -> Call {
     let path = Some(ReadPath::Follower);
-    let subject = Subject::Store;
+    let subject = ReadSubject::Store;
     Call::new(MAIN, Request::Read { path, subject }, RetryWindow::Short)
 }
 
@@ -122,14 +122,14 @@ impl<C: Caller> Node<C> {
     /// Proposes a range map, which must be the next generation.
     pub(super) fn propose_map(&mut self, now: Time, map: RangeMap, caller: C) {
         let id = self.add_task(Purpose::Caller(caller), proposal(now, map));
-        self.begin_call(read_of_main(), Owner::Task(id));
+        self.begin_call(main_read_barrier(), CallOwner::Task(id));
     }
 
-    pub(super) fn notify_operator(&mut self, job: JobId, outcome: Result<(), Refusal>) {
+    pub(super) fn notify_operator(&mut self, job: JobId, outcome: Result<(), PlacementError>) {
         let outcome = outcome.map_err(|rejection| match rejection {
-            Refusal::Impossible(err) => ChangeError::Impossible(err),
-            Refusal::OldMap => ChangeError::OldMap,
-            Refusal::Failed => ChangeError::NotRead(End::NoLeader),
+            PlacementError::Impossible(err) => ChangeError::Impossible(err),
+            PlacementError::StaleMap => ChangeError::StaleMap,
+            PlacementError::Failed => ChangeError::ReadFailed(RequestError::NoLeader),
         });
         self.end_request(job, outcome);
     }
@@ -157,28 +157,32 @@ impl<C: Caller> Node<C> {
     pub(super) fn begin_task(&mut self, now: Time, job: JobId, task: Task, env: &impl Environment) {
         let purpose = Purpose::Job(job);
         match task {
-            Task::Look => {
-                let outcome = done_if(self.look(now, env));
-                self.placement.ended(now, job, outcome);
+            Task::RefreshView => {
+                let outcome = done_if(self.refresh_view(now, env));
+                self.placement.on_task_end(now, job, outcome);
             }
-            Task::ReadPiece { group, id, from } => {
+            Task::ReadChunk { group, id, from } => {
                 let bytes = self.tasks.piece_bytes;
                 let local = self.group(group).replica.as_ref();
-                let piece = local.and_then(|local| local.store().piece(id, from, bytes));
+                let piece = local.and_then(|local| local.store().migration_chunk(id, from, bytes));
                 if let Some(piece) = &piece {
-                    self.outputs.push_back(Output::Copying(Copying {
-                        hand_over: id,
-                        copied: from.keys.min(piece.keys),
-                        keys: piece.keys,
-                        key: piece.items.first().map(|item| item.key.clone()),
-                    }));
+                    self.outputs
+                        .push_back(Output::MigrationProgress(MigrationProgress {
+                            migration_id: id,
+                            copied: from.keys.min(piece.keys),
+                            keys: piece.keys,
+                            key: piece.items.first().map(|item| item.key.clone()),
+                        }));
                 }
-                self.placement
-                    .ended(now, job, piece.map_or(Ending::Failed, Ending::Piece));
+                self.placement.on_task_end(
+                    now,
+                    job,
+                    piece.map_or(TaskOutcome::Failed, TaskOutcome::Chunk),
+                );
             }
             Task::Confirm => {
                 let id = self.add_task(purpose, TaskState::Confirming);
-                self.begin_call(read_of_main(), Owner::Task(id));
+                self.begin_call(main_read_barrier(), CallOwner::Task(id));
             }
             // The job has just confirmed the map, so no read is needed.
             Task::Propose(map) => {
@@ -187,40 +191,44 @@ impl<C: Caller> Node<C> {
             }
             Task::Write(group, command) => {
                 let id = self.add_task(purpose, TaskState::Writing);
-                self.write(Owner::Task(id), group, command);
+                self.write(CallOwner::Task(id), group, command);
             }
             // Removing a node that still hosts replicas would lose them permanently.
             Task::ChangeMembers(MemberChange::Remove { id } | MemberChange::Replace { id, .. })
-                if self.view().map.held_by(id).next().is_some() =>
+                if self.view().map.groups_on(id).next().is_some() =>
             {
-                self.placement.ended(now, job, Ending::Failed);
+                self.placement.on_task_end(now, job, TaskOutcome::Failed);
             }
             Task::ChangeMembers(change) => {
                 let id = self.add_task(purpose, TaskState::Administering);
                 let force = false;
-                self.begin_change(now, ChangeRequest { change, force }, Asker::Task(id));
+                self.begin_change(
+                    now,
+                    ChangeRequest { change, force },
+                    ChangeRequester::Task(id),
+                );
             }
-            Task::HandOver(to) => {
+            Task::TransferLeadership(to) => {
                 let id = self.add_task(purpose, TaskState::Administering);
                 let request = Request::Admin(AdminRequest::Transfer(Some(to)));
                 let mut call = Call::new(MAIN, request, RetryWindow::Short);
                 // Do not forward: this leader decided on the transfer, and a new leader decides for
                 // itself.
-                call.policy.executor = Executor::LeaderHere;
-                self.begin_call(call, Owner::Task(id));
+                call.policy.executor = Executor::LocalLeader;
+                self.begin_call(call, CallOwner::Task(id));
             }
         }
     }
 
     /// Starts an internal write.
-    pub(super) fn write(&mut self, owner: Owner<C>, group: u32, command: Command) {
+    pub(super) fn write(&mut self, owner: CallOwner<C>, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let mut call = Call::new(group, Request::Write(entry.into()), RetryWindow::Short);
         let range = self.view().map.group(group);
         let serves =
             group == MAIN || range.is_some_and(|range| range.serving_on(self.id).is_some());
         if !serves || self.group(group).replica.is_none() {
-            call.replica = OwnReplica::None;
+            call.replica = LocalReplicaPolicy::None;
         }
         self.begin_call(call, owner);
     }
@@ -235,22 +243,22 @@ impl<C: Caller> Node<C> {
     }
 
     /// Handles the result of a task's call.
-    pub(super) fn task_replied(
+    pub(super) fn on_task_reply(
         &mut self,
         now: Time,
         task: TaskId,
-        result: Result<Reply, End<Box<Failure>>>,
+        result: Result<Reply, RequestError<Box<AttemptError>>>,
         env: &impl Environment,
     ) {
         let outcome = match (self.state(task), result) {
             (TaskState::Proposing(_), result) => return self.proposal_replied(now, task, result),
-            (TaskState::Confirming, Ok(_)) => Ok(done_if(self.look(now, env))),
-            (TaskState::Confirming, Err(end)) => Err(ChangeError::NotRead(end)),
-            (TaskState::CatchingUp, _) => Ok(Ending::Done),
+            (TaskState::Confirming, Ok(_)) => Ok(done_if(self.refresh_view(now, env))),
+            (TaskState::Confirming, Err(end)) => Err(ChangeError::ReadFailed(end)),
+            (TaskState::CatchingUp, _) => Ok(TaskOutcome::Done),
             (TaskState::Writing, result) => Ok(migration_step_outcome(result)),
             (TaskState::Administering, result) => Ok(done_if(matches!(
                 result,
-                Ok(Reply::Admin(AdminOutcome::Ended(end))) if matches!(end.outcome, Outcome::HandedOver(_))
+                Ok(Reply::Admin(AdminOutcome::Completed(end))) if matches!(end.outcome, Outcome::HandedOver(_))
             ))),
         };
         self.end_task(now, task, outcome);
@@ -261,7 +269,7 @@ impl<C: Caller> Node<C> {
         &mut self,
         now: Time,
         task: TaskId,
-        outcome: Result<Ending, ChangeError>,
+        outcome: Result<TaskOutcome, ChangeError>,
     ) {
         let running = self
             .tasks
@@ -273,15 +281,15 @@ impl<C: Caller> Node<C> {
                 // A failed task ends an operator's job, so report the error here.
                 let outcome = outcome.unwrap_or_else(|err| {
                     self.end_request(job, Err(err));
-                    Ending::Failed
+                    TaskOutcome::Failed
                 });
-                self.placement.ended(now, job, outcome);
+                self.placement.on_task_end(now, job, outcome);
                 self.is_dirty = true;
             }
             Purpose::Caller(caller) => {
                 let outcome = outcome.and_then(|outcome| match outcome {
-                    Ending::Done => Ok(()),
-                    _ => Err(ChangeError::OldMap),
+                    TaskOutcome::Done => Ok(()),
+                    _ => Err(ChangeError::StaleMap),
                 });
                 self.outputs
                     .push_back(Output::RangesChanged(caller, outcome));
@@ -303,7 +311,7 @@ impl<C: Caller> Node<C> {
         let current = &settings.ranges;
         let store = self[MAIN].store();
         if next.ranges.len() > current.ranges.len() && hides_keys(current, &next, store) {
-            return self.end_task(now, task, Ok(Ending::KeysExist));
+            return self.end_task(now, task, Ok(TaskOutcome::KeysExist));
         }
         // A range that is not created by a migration starts at revision 1.
         let has_new_group = next
@@ -311,18 +319,23 @@ impl<C: Caller> Node<C> {
             .iter()
             .any(|range| current.group(range.group).is_none());
         if has_new_group && store.revision() > 1 && self.tasks.migrates_new_ranges {
-            return self.end_task(now, task, Ok(Ending::HasHistory));
+            return self.end_task(now, task, Ok(TaskOutcome::HasHistory));
         }
         if !next.follows(current) {
-            return self.end_task(now, task, Ok(Ending::OldMap));
+            return self.end_task(now, task, Ok(TaskOutcome::StaleMap));
         }
-        let needs_newer_format = next.hand_overs > 0 && store.request_version() < IMPORT_VERSION;
+        let needs_newer_format =
+            next.migration_count > 0 && store.request_version() < IMPORT_VERSION;
         let proposal = self.proposal(task);
         if needs_newer_format && proposal.step != ProposalStep::RaisingLevel {
             // This changes nothing but the feature level: an older member would misread the new map.
             proposal.step = ProposalStep::RaisingLevel;
-            let step = HandOverStep::Drop { fence: false };
-            return self.write(Owner::Task(task), MAIN, Command::HandOver { id: 0, step });
+            let step = MigrationStep::Drop { fence: false };
+            return self.write(
+                CallOwner::Task(task),
+                MAIN,
+                Command::Migration { id: 0, step },
+            );
         }
         proposal.step = ProposalStep::Writing;
         let after = Settings {
@@ -331,7 +344,7 @@ impl<C: Caller> Node<C> {
         };
         let command = after.to_command();
         match command.validate() {
-            Ok(()) => self.write(Owner::Task(task), MAIN, command),
+            Ok(()) => self.write(CallOwner::Task(task), MAIN, command),
             Err(_) => self.end_task(now, task, Err(ChangeError::TooLarge)),
         }
     }
@@ -340,20 +353,20 @@ impl<C: Caller> Node<C> {
         &mut self,
         now: Time,
         task: TaskId,
-        result: Result<Reply, End<Box<Failure>>>,
+        result: Result<Reply, RequestError<Box<AttemptError>>>,
     ) {
         let proposal = self.proposal(task);
         let outcome = match (proposal.step, result) {
             (ProposalStep::Reading | ProposalStep::RaisingLevel, Ok(_)) => {
                 return self.propose(now, task);
             }
-            (ProposalStep::Reading, Err(end)) => Err(ChangeError::NotRead(end)),
-            (_, Err(end)) if is_rejected_as(&end, ErrorKind::OldMap) => Ok(Ending::OldMap),
-            (_, Err(end)) => Err(ChangeError::NotWritten(end)),
+            (ProposalStep::Reading, Err(end)) => Err(ChangeError::ReadFailed(end)),
+            (_, Err(end)) if is_rejected_as(&end, ErrorKind::OldMap) => Ok(TaskOutcome::StaleMap),
+            (_, Err(end)) => Err(ChangeError::WriteFailed(end)),
             (ProposalStep::Writing, Ok(reply)) => {
-                if let Some(Answer::Compared {
+                if let Some(CommandResult::Compared {
                     succeeded: true, ..
-                }) = result_in(reply)
+                }) = applied_result(reply)
                 {
                     *self.state(task) = TaskState::CatchingUp;
                 } else if now < proposal.until {
@@ -361,7 +374,7 @@ impl<C: Caller> Node<C> {
                 } else {
                     return self.end_task(now, task, Err(ChangeError::Overloaded));
                 }
-                return self.begin_call(read_of_main(), Owner::Task(task));
+                return self.begin_call(main_read_barrier(), CallOwner::Task(task));
             }
         };
         self.end_task(now, task, outcome);
@@ -372,49 +385,53 @@ fn proposal(now: Time, map: RangeMap) -> TaskState {
     TaskState::Proposing(Box::new(Proposal {
         map,
         step: ProposalStep::Reading,
-        until: now + REQUEST,
+        until: now + REQUEST_TIMEOUT,
     }))
 }
 
-fn done_if(is_done: bool) -> Ending {
+fn done_if(is_done: bool) -> TaskOutcome {
     if is_done {
-        Ending::Done
+        TaskOutcome::Done
     } else {
-        Ending::Failed
+        TaskOutcome::Failed
     }
 }
 
-pub(super) fn result_in(reply: Reply) -> Option<Answer> {
+pub(super) fn applied_result(reply: Reply) -> Option<CommandResult> {
     match reply {
-        Reply::Write(WriteOutcome::Applied(write)) => Some(write.answer),
+        Reply::Write(WriteOutcome::Applied(write)) => Some(write.result),
         _ => None,
     }
 }
 
 /// The outcome of writing a migration step.
-fn migration_step_outcome(result: Result<Reply, End<Box<Failure>>>) -> Ending {
-    match result.map(result_in) {
+fn migration_step_outcome(result: Result<Reply, RequestError<Box<AttemptError>>>) -> TaskOutcome {
+    match result.map(applied_result) {
         Err(end) if is_rejected_as(&end, ErrorKind::Restoring) => {
-            Ending::Answered(Answer::Refused(StoreError::Importing))
+            TaskOutcome::Applied(CommandResult::Rejected(StoreError::Importing))
         }
         // These clear once the previous migration ends, so they are no reason to abort.
-        Ok(Some(Answer::Refused(StoreError::Sealed | StoreError::Moved))) => Ending::Failed,
-        Ok(Some(answer)) => Ending::Answered(answer),
-        Ok(None) | Err(_) => Ending::Failed,
+        Ok(Some(CommandResult::Rejected(StoreError::Sealed | StoreError::Moved))) => {
+            TaskOutcome::Failed
+        }
+        Ok(Some(answer)) => TaskOutcome::Applied(answer),
+        Ok(None) | Err(_) => TaskOutcome::Failed,
     }
 }
 
 /// Whether a write was rejected with this error kind, locally or by a peer.
-pub(super) fn is_rejected_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
-    let End::Failed(failure) = end else {
+pub(super) fn is_rejected_as(end: &RequestError<Box<AttemptError>>, kind: ErrorKind) -> bool {
+    let RequestError::Failed(failure) = end else {
         return false;
     };
     match &**failure {
-        Failure::Reported(problem) => problem.error_kind() == kind,
-        Failure::Replied(Reply::Write(WriteOutcome::OldMap)) => kind == ErrorKind::OldMap,
-        Failure::Replied(Reply::Write(WriteOutcome::TooOld(_))) => kind == ErrorKind::TooOld,
+        AttemptError::Reported(problem) => problem.error_kind() == kind,
+        AttemptError::Replied(Reply::Write(WriteOutcome::StaleMap)) => kind == ErrorKind::OldMap,
+        AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(_))) => kind == ErrorKind::TooOld,
         // No other store result is a failure.
-        Failure::Replied(Reply::Write(WriteOutcome::Applied(_))) => kind == ErrorKind::Restoring,
+        AttemptError::Replied(Reply::Write(WriteOutcome::Applied(_))) => {
+            kind == ErrorKind::Restoring
+        }
         _ => false,
     }
 }

@@ -8,22 +8,22 @@ mod migration;
 mod rerouting;
 
 use super::*;
-use crate::forward::{End, RetryWindow};
+use crate::forward::{RequestError, RetryWindow};
 use crate::placement::{ReplicaStep, Timing};
 use crate::{Host, Input as ReplicaInput, Replica, Reply, Request, WriteOutcome};
 use raftwerk_core::{ClusterId, Config, Durable, HardState, Members, Message, Raft, Span};
-use raftwerk_kv::{Answer, Command, Store};
+use raftwerk_kv::{Command, CommandResult, Store};
 use raftwerk_wire::ranges::{KeyRange, RangeChange};
 
 #[derive(Clone, Copy, Debug)]
-enum Asker {
+enum TestCaller {
     Client,
     /// A forwarded attempt from the node at this index.
     Node(usize, AttemptId),
 }
 
-impl Caller for Asker {
-    fn is_gone(&self, _: Time) -> bool {
+impl Caller for TestCaller {
+    fn is_abandoned(&self, _: Time) -> bool {
         false
     }
 }
@@ -39,28 +39,28 @@ impl Host for TestHost {
 }
 
 #[derive(Default)]
-struct Rig {
-    nodes: Vec<Node<Asker>>,
+struct Cluster {
+    nodes: Vec<Node<TestCaller>>,
     now: Time,
     delays_apply: bool,
     /// Replicas reject stale reads until they have caught up.
     starting: bool,
     /// This node sends and receives nothing.
-    silent: Option<usize>,
+    isolated_node: Option<usize>,
     /// The Raft messages of this group are lost.
-    silent_group: Option<u32>,
+    isolated_group: Option<u32>,
     /// Messages in flight, as (sender index, group, message).
     messages: Vec<(usize, u32, Message)>,
-    answers: Vec<Result<Reply, End<Box<Failure>>>>,
+    results: Vec<Result<Reply, RequestError<Box<AttemptError>>>>,
     changes: Vec<Result<(), ChangeError>>,
     lock_steps: Vec<(u64, LockStep)>,
     rerouted: Vec<Option<Rerouting>>,
 }
 
-impl Rig {
-    fn new() -> Rig {
-        let mut cluster = Rig::boot(false);
-        cluster.until(|cluster| {
+impl Cluster {
+    fn new() -> Cluster {
+        let mut cluster = Cluster::boot(false);
+        cluster.run_until(|cluster| {
             cluster
                 .nodes
                 .iter()
@@ -70,16 +70,16 @@ impl Rig {
     }
 
     /// Nodes that have not elected a leader yet.
-    fn boot(starting: bool) -> Rig {
-        let mut cluster = Rig {
+    fn boot(starting: bool) -> Cluster {
+        let mut cluster = Cluster {
             starting,
-            ..Rig::default()
+            ..Cluster::default()
         };
         for id in 1..=3 {
-            let mut options = Options {
-                confirmed_for: Some(Span::millis(10_000)),
-                piece_bytes: 1_000,
-                ..Options::default()
+            let mut options = NodeConfig {
+                confirmation_ttl: Some(Span::millis(10_000)),
+                chunk_bytes: 1_000,
+                ..NodeConfig::default()
             };
             options.placement.id = id;
             options.placement.migrates_new_ranges = true;
@@ -99,17 +99,17 @@ impl Rig {
 
     fn start(&mut self, at: usize, group: u32, id: u64, durable: Durable) {
         let config = Config::demo(NodeId(id), ClusterId(u128::from(group) + 1), id);
-        let options = crate::Options {
+        let options = crate::ReplicaOptions {
             node: at as u64 + 1,
             group,
             needs_confirmed_map: group != MAIN,
             starting: self.starting,
-            ..crate::Options::server()
+            ..crate::ReplicaOptions::server()
         };
         let raft = Raft::boot(config, durable, self.now).unwrap();
         let mut replica = Replica::new(raft, Store::new(), options);
         if group == MAIN {
-            replica.keep_settings();
+            replica.track_settings();
         }
         self.nodes[at].handle(self.now, Input::Start(group, replica.into()));
     }
@@ -120,7 +120,7 @@ impl Rig {
 
     /// Steps the cluster until the condition holds. Fails after 20 simulated seconds.
     #[track_caller]
-    fn until(&mut self, condition: impl Fn(&Rig) -> bool) {
+    fn run_until(&mut self, condition: impl Fn(&Cluster) -> bool) {
         assert!((0..20_000).any(|_| {
             self.step();
             condition(self)
@@ -145,15 +145,15 @@ impl Rig {
     }
 
     fn is_connected(&self, from: usize, to: usize) -> bool {
-        self.silent
+        self.isolated_node
             .is_none_or(|silent| silent != from && silent != to)
     }
 
-    fn handle_output(&mut self, at: usize, output: Output<Asker>) {
+    fn handle_output(&mut self, at: usize, output: Output<TestCaller>) {
         match output {
             Output::Forward(attempt) => {
                 let to = attempt.node as usize - 1;
-                let caller = Asker::Node(at, attempt.id);
+                let caller = TestCaller::Node(at, attempt.id);
                 if self.is_connected(at, to) {
                     let call = Call::direct(attempt.group, attempt.request);
                     self.nodes[to].handle(self.now, Input::Call(call, caller));
@@ -164,12 +164,12 @@ impl Rig {
                     (0..3).flat_map(|to| reports.iter().map(move |report| (to, report)))
                 {
                     if to != at && self.is_connected(at, to) {
-                        self.nodes[to].hear(self.now, at as u64 + 1, report.clone());
+                        self.nodes[to].on_leader_report(self.now, at as u64 + 1, report.clone());
                     }
                 }
             }
             Output::Replica(range, step) => self.replica_step(at, &range, step),
-            Output::Ended(Asker::Client, end) => self.answers.push(Err(end)),
+            Output::Failed(TestCaller::Client, end) => self.results.push(Err(end)),
             Output::Rerouted(_, next) => self.rerouted.push(next),
             Output::Lock(number, step) => self.lock_steps.push((number, *step)),
             Output::RangesChanged(_, outcome) => self.changes.push(outcome),
@@ -181,7 +181,7 @@ impl Rig {
         match step {
             ReplicaStep::Create(_) => {}
             ReplicaStep::Start(id) => {
-                let entries = range.first_entries(id);
+                let entries = range.initial_entries(id);
                 let term = entries
                     .last()
                     .map(|entry| entry.id.term)
@@ -206,16 +206,16 @@ impl Rig {
             .iter()
             .filter(|sent| sent.1 == group && sent.2.to == id)
         {
-            if self.is_connected(*from, at) && self.silent_group != Some(group) {
+            if self.is_connected(*from, at) && self.isolated_group != Some(group) {
                 self.nodes[at].input(now, group, ReplicaInput::Message(message.clone()));
             }
         }
         let node = &mut self.nodes[at];
-        while node.step(now, group, Step::Queued, &mut TestHost) {}
+        while node.step(now, group, ReplicaWork::Queued, &mut TestHost) {}
         if now >= node[group].timer() {
             node.input(now, group, ReplicaInput::Deadline);
         }
-        node.step(now, group, Step::Flush, &mut TestHost);
+        node.step(now, group, ReplicaWork::Flush, &mut TestHost);
         let mut written = None;
         while let Some(output) = self.nodes[at].poll_replica(now, group, &mut TestHost) {
             let node = &mut self.nodes[at];
@@ -232,18 +232,18 @@ impl Rig {
                     node.step(
                         now,
                         group,
-                        Step::Apply(node[group].applicable()),
+                        ReplicaWork::Apply(node[group].applicable()),
                         &mut TestHost,
                     );
                 }
                 ReplicaOutput::Reply(mut caller, reply) => {
-                    if let Some(Asker::Node(from, attempt)) = caller {
+                    if let Some(TestCaller::Node(from, attempt)) = caller {
                         caller = self
                             .is_connected(at, from)
-                            .then(|| self.nodes[from].replied(attempt, &reply))
+                            .then(|| self.nodes[from].on_reply(attempt, &reply))
                             .flatten();
                     }
-                    self.answers.extend(caller.map(|_| Ok(reply)));
+                    self.results.extend(caller.map(|_| Ok(reply)));
                 }
                 _ => {}
             }
@@ -253,56 +253,56 @@ impl Rig {
         }
     }
 
-    fn begin_put(&mut self, at: usize, group: u32, key: &str) {
-        self.begin_write(at, group, Command::put(key, "1"));
+    fn start_put(&mut self, at: usize, group: u32, key: &str) {
+        self.start_write(at, group, Command::put(key, "1"));
     }
 
-    fn begin_write(&mut self, at: usize, group: u32, command: Command) {
+    fn start_write(&mut self, at: usize, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let call = Call::new(group, Request::Write(entry.into()), RetryWindow::Election);
         self.call(at, call);
     }
 
     fn call(&mut self, at: usize, call: Call) {
-        self.nodes[at].handle(self.now, Input::Call(call, Asker::Client));
+        self.nodes[at].handle(self.now, Input::Call(call, TestCaller::Client));
     }
 
     /// Runs until the next client result arrives.
-    fn answer(&mut self) -> Result<Answer, Failure> {
-        self.until(|cluster| !cluster.answers.is_empty());
-        match self.answers.remove(0) {
-            Ok(Reply::Write(WriteOutcome::Applied(write))) => Ok(write.answer),
-            Err(End::Failed(failure)) => Err(*failure),
+    fn next_result(&mut self) -> Result<CommandResult, AttemptError> {
+        self.run_until(|cluster| !cluster.results.is_empty());
+        match self.results.remove(0) {
+            Ok(Reply::Write(WriteOutcome::Applied(write))) => Ok(write.result),
+            Err(RequestError::Failed(failure)) => Err(*failure),
             other => panic!("{other:?}"),
         }
     }
 
     /// Requests a range change, and runs until every node has seen its migration finish.
-    fn change(&mut self, at: usize, change: RangeChange) {
-        self.nodes[at].change_ranges(self.now, change, Asker::Client);
-        self.until(|cluster| !cluster.changes.is_empty());
+    fn change_ranges(&mut self, at: usize, change: RangeChange) {
+        self.nodes[at].change_ranges(self.now, change, TestCaller::Client);
+        self.run_until(|cluster| !cluster.changes.is_empty());
         self.changes.remove(0).unwrap();
-        self.until(|cluster| {
+        self.run_until(|cluster| {
             cluster
                 .nodes
                 .iter()
-                .all(|node| node.view().map.hand_overs > 0)
+                .all(|node| node.view().map.migration_count > 0)
         });
         let generation = self.nodes[at].view().map.generation;
         let has_ended = |map: &raftwerk_wire::ranges::RangeMap| {
-            map.generation >= generation && map.hand_over.is_none()
+            map.generation >= generation && map.migration.is_none()
         };
-        self.until(|cluster| cluster.nodes.iter().all(|node| has_ended(&node.view().map)));
+        self.run_until(|cluster| cluster.nodes.iter().all(|node| has_ended(&node.view().map)));
     }
 }
 
 #[test]
 fn write_succeeds_at_any_node_and_leaves_no_timer() {
-    let mut cluster = Rig::new();
+    let mut cluster = Cluster::new();
     for at in 0..3 {
-        cluster.begin_put(at, MAIN, "a");
+        cluster.start_put(at, MAIN, "a");
         assert!(
-            matches!(cluster.answer(), Ok(Answer::Put { revision, .. }) if revision == at as u64 + 2)
+            matches!(cluster.next_result(), Ok(CommandResult::Put { revision, .. }) if revision == at as u64 + 2)
         );
     }
     cluster.step();
@@ -316,41 +316,47 @@ fn write_succeeds_at_any_node_and_leaves_no_timer() {
 
 #[test]
 fn write_to_isolated_leader_fails_after_election() {
-    let mut cluster = Rig::new();
+    let mut cluster = Cluster::new();
     let leader = cluster.leader();
     let started = cluster.now;
-    cluster.silent = Some(leader);
-    cluster.begin_put((leader + 1) % 3, MAIN, "a");
-    assert!(matches!(cluster.answer(), Err(Failure::Replaced)));
-    assert!(cluster.now.since(started) < crate::forward::FORWARD);
+    cluster.isolated_node = Some(leader);
+    cluster.start_put((leader + 1) % 3, MAIN, "a");
+    assert!(matches!(
+        cluster.next_result(),
+        Err(AttemptError::LeaderDeposed)
+    ));
+    assert!(cluster.now.since(started) < crate::forward::FORWARD_TIMEOUT);
 }
 
 #[test]
 fn pinned_read_rejects_other_replica() {
-    let mut cluster = Rig::new();
-    let replica = OwnReplica::Only(9);
+    let mut cluster = Cluster::new();
+    let replica = LocalReplicaPolicy::Only(9);
     cluster.call(
         0,
         Call {
             replica,
-            ..tasks::read_of_main()
+            ..tasks::main_read_barrier()
         },
     );
-    assert!(matches!(cluster.answer(), Err(Failure::Stopped(false))));
+    assert!(matches!(
+        cluster.next_result(),
+        Err(AttemptError::Stopped(false))
+    ));
 }
 
 #[test]
 fn keys_migrate_to_new_range_and_back() {
-    let mut cluster = Rig::new();
+    let mut cluster = Cluster::new();
     let follower = (cluster.leader() + 1) % 3;
     for key in ["b1", "b2", "z"] {
-        cluster.begin_put(follower, MAIN, key);
-        cluster.answer().unwrap();
+        cluster.start_put(follower, MAIN, key);
+        cluster.next_result().unwrap();
     }
     let name = "r".to_string();
     let from = "b".into();
     let to = "c".into();
-    cluster.change(
+    cluster.change_ranges(
         follower,
         RangeChange::Add {
             name: name.clone(),
@@ -358,23 +364,23 @@ fn keys_migrate_to_new_range_and_back() {
             to,
         },
     );
-    cluster.begin_put(follower, MAIN, "b3");
+    cluster.start_put(follower, MAIN, "b3");
     assert!(matches!(
-        cluster.answer(),
-        Err(Failure::Replied(Reply::Write(WriteOutcome::OldMap)))
+        cluster.next_result(),
+        Err(AttemptError::Replied(Reply::Write(WriteOutcome::StaleMap)))
     ));
     for at in 0..3 {
-        cluster.begin_put(at, 1, "b3");
-        cluster.answer().unwrap();
+        cluster.start_put(at, 1, "b3");
+        cluster.next_result().unwrap();
     }
-    let keys = |cluster: &Rig, group| {
+    let keys = |cluster: &Cluster, group| {
         Vec::from_iter(cluster.nodes.iter().map(|node| node[group].store().keys()))
     };
-    cluster.until(|cluster| keys(cluster, MAIN) == [1; 3] && keys(cluster, 1) == [3; 3]);
+    cluster.run_until(|cluster| keys(cluster, MAIN) == [1; 3] && keys(cluster, 1) == [3; 3]);
 
-    cluster.change(follower, RangeChange::Remove { name });
-    cluster.until(|cluster| keys(cluster, MAIN) == [4; 3]);
-    cluster.until(|cluster| {
+    cluster.change_ranges(follower, RangeChange::Remove { name });
+    cluster.run_until(|cluster| keys(cluster, MAIN) == [4; 3]);
+    cluster.run_until(|cluster| {
         cluster
             .nodes
             .iter()

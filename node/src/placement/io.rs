@@ -1,19 +1,19 @@
 //! Placement's options, tasks and outputs.
 
 use raftwerk_core::Span;
-use raftwerk_kv::{Answer, Command, Piece, PieceCursor};
+use raftwerk_kv::{ChunkCursor, Command, CommandResult, MigrationChunk};
 use raftwerk_wire::client::MemberChange;
-use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, Step};
+use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, ReconfigureStep};
 
 /// Placement's startup options.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct PlacementConfig {
     /// The node ID.
     pub id: u64,
     /// The node's zone, or empty.
     pub zone: String,
     /// The minimum cluster size, if autoscaling is enabled.
-    pub floor: Option<usize>,
+    pub min_nodes: Option<usize>,
     /// Ranges to add if they are missing, once this node leads `main`.
     pub ranges: Vec<RangeChange>,
     /// New ranges get a span, and take their interval from `main` in a migration. The playground does
@@ -55,7 +55,7 @@ pub struct MemberState {
     /// It votes in `main`.
     pub voter: bool,
     /// It has responded recently.
-    pub answers: bool,
+    pub is_reachable: bool,
 }
 
 /// Identifies a job, which is a sequence of tasks.
@@ -64,25 +64,25 @@ pub struct JobId(pub(super) u64);
 
 /// What placement needs its node to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Output {
-    /// Run a task, and report the outcome with [`Placement::ended`](super::Placement::ended). Every
+pub enum PlacementOutput {
+    /// Run a task, and report the outcome with [`Placement::on_task_end`](super::Placement::on_task_end). Every
     /// task must end, if only by timeout.
     Task(JobId, Task),
     /// Submit a step to the local leader of a range. Its next report shows the outcome.
-    Steer {
+    Reconfigure {
         /// The range.
         group: u32,
         /// The leader's replica ID.
         replica: u64,
         /// The membership change or leadership transfer.
-        step: Step,
+        step: ReconfigureStep,
     },
     /// Let the replica of this new range campaign, unless it has seen a term.
     Campaign(u32),
     /// Send these reports to all other nodes. They may be lost.
     Reports(Vec<LeaderReport>),
     /// An operator's request has finished.
-    Reply(JobId, Result<(), Refusal>),
+    Reply(JobId, Result<(), PlacementError>),
     /// Stop the node although it is still a member, for this reason.
     CannotLeave(JobId, &'static str),
     /// Log this at info level.
@@ -96,7 +96,7 @@ pub enum Output {
 pub enum Task {
     /// Pass the applied map to [`Placement::set_map`](super::Placement::set_map), and then the members to
     /// [`Placement::set_members`](super::Placement::set_members).
-    Look,
+    RefreshView,
     /// Wait until this node has applied everything that `main` has committed, then refresh the
     /// view.
     Confirm,
@@ -105,28 +105,28 @@ pub enum Task {
     /// Change the members of `main`.
     ChangeMembers(MemberChange),
     /// Transfer the leadership of `main` to this node.
-    HandOver(u64),
-    /// Execute a command in this group (0 is `main`). Ends with [`Ending::Answered`].
+    TransferLeadership(u64),
+    /// Execute a command in this group (0 is `main`). Ends with [`TaskOutcome::Applied`].
     Write(u32, Command),
-    /// Call [`Store::piece`](raftwerk_kv::Store::piece) at a replica on this node. Ends with
-    /// [`Ending::Piece`].
-    ReadPiece {
+    /// Call [`Store::migration_chunk`](raftwerk_kv::Store::migration_chunk) at a replica on this node. Ends with
+    /// [`TaskOutcome::Chunk`].
+    ReadChunk {
         /// Its group.
         group: u32,
         /// The migration ID.
         id: u64,
         /// Where the chunk starts.
-        from: PieceCursor,
+        from: ChunkCursor,
     },
 }
 
 /// The outcome of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum TaskOutcome {
     /// The task succeeded.
     Done,
     /// A concurrent change replaced the map first.
-    OldMap,
+    StaleMap,
     /// The proposed map has a new range where `main` has keys.
     KeysExist,
     /// The proposed map has a new range, whose revisions would be lower than those of `main`.
@@ -134,18 +134,18 @@ pub enum Ending {
     /// The task failed, or its outcome is unknown. The node has the error.
     Failed,
     /// The store's result.
-    Answered(Answer),
+    Applied(CommandResult),
     /// The chunk that was read.
-    Piece(Piece),
+    Chunk(MigrationChunk),
 }
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum PlacementError {
     /// The request is invalid, for this reason.
     Impossible(String),
     /// Concurrent map changes kept winning.
-    OldMap,
+    StaleMap,
     /// Its last task has failed.
     Failed,
 }

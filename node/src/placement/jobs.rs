@@ -4,11 +4,12 @@
 //! A job that changes the range map confirms the current map, decides, and proposes the next
 //! generation. It starts over if a concurrent change wins.
 
-use super::hand_over::{Attempt, Next};
-use super::{Ending, JobId, Output, Placement, Refusal, Task};
+use super::migration::{MigrationAttempt, NextAction};
+use super::{JobId, Placement, PlacementError, PlacementOutput, Task, TaskOutcome};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::{
-    Action, Decision, MAIN, NodeLabel, Phase, Progress, RangeChange, RangeChangeError,
+    Action, Decision, MAIN, MigrationEvent, MigrationPhase, NodeLabel, RangeChange,
+    RangeChangeError,
 };
 use raftwerk_wire::reason;
 
@@ -18,7 +19,7 @@ const KEYS_EXIST: &str = "keys exist in that interval, or a backup is being rest
 #[derive(Clone)]
 pub(super) struct Job {
     id: JobId,
-    purpose: Purpose,
+    purpose: JobKind,
     /// No retry starts after this time.
     retry_until: Time,
     /// The reason for the change that it proposed.
@@ -26,11 +27,11 @@ pub(super) struct Job {
 }
 
 #[derive(Clone)]
-pub(super) enum Purpose {
+pub(super) enum JobKind {
     /// Refresh the view, and start the jobs that are needed.
     Round,
-    /// Emit these [`Output::Steer`]s, if this map generation is still current.
-    Steer(u64, Vec<Output>),
+    /// Emit these [`PlacementOutput::Reconfigure`]s, if this map generation is still current.
+    Reconfigure(u64, Vec<PlacementOutput>),
     /// Update this node's label.
     Label,
     /// Label this node as leaving.
@@ -43,9 +44,9 @@ pub(super) enum Purpose {
     /// On the leader of `main`: make the next placement decision.
     Decide(DecisionStage),
     /// Run a phase of a key migration.
-    Keys(Attempt),
+    Migrate(MigrationAttempt),
     /// Write a migration's progress to the map, if it is still in this phase.
-    Record((u64, Phase), Progress),
+    RecordProgress((u64, MigrationPhase), MigrationEvent),
 }
 
 /// The progress of a placement decision.
@@ -61,15 +62,15 @@ pub(super) enum DecisionStage {
 }
 
 impl Placement {
-    /// Starts a job for an operator's request. It ends with [`Output::Reply`].
+    /// Starts a job for an operator's request. It ends with [`PlacementOutput::Reply`].
     pub fn request(&mut self, now: Time, change: RangeChange) -> JobId {
-        self.begin(now, Purpose::Request(change), Task::Confirm)
+        self.start_job(now, JobKind::Request(change), Task::Confirm)
     }
 
     /// Whether no change is in progress on this node.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        !self.has_job(|purpose| !matches!(purpose, Purpose::Round))
+        !self.has_job(|purpose| !matches!(purpose, JobKind::Round))
     }
 
     /// Advances a job after its task has ended.
@@ -77,44 +78,50 @@ impl Placement {
     /// # Panics
     ///
     /// If the job has no running task.
-    pub fn ended(&mut self, now: Time, id: JobId, result: Ending) {
+    pub fn on_task_end(&mut self, now: Time, id: JobId, result: TaskOutcome) {
         let at = self.jobs.iter().position(|job| job.id == id);
         let mut job = self.jobs.remove(at.expect("a task ends once"));
-        if let Purpose::Decide(DecisionStage::ChangingMain(decision)) = job.purpose {
+        if let JobKind::Decide(DecisionStage::ChangingMain(decision)) = job.purpose {
             return self.on_main_changed(now, decision, result);
         }
-        if let Purpose::Keys(attempt) = &mut job.purpose {
+        if let JobKind::Migrate(attempt) = &mut job.purpose {
             return match self.after_task(attempt, result) {
-                Next::Task(task) => self.run_task(job, task),
-                Next::Record(progress) => {
-                    let purpose = Purpose::Record(attempt.position(), progress);
-                    self.begin(now, purpose, Task::Confirm);
+                NextAction::Task(task) => self.run_task(job, task),
+                NextAction::Record(progress) => {
+                    let purpose = JobKind::RecordProgress(attempt.position(), progress);
+                    self.start_job(now, purpose, Task::Confirm);
                 }
-                Next::Nothing => {}
+                NextAction::Nothing => {}
             };
         }
         let outcome = match (result, job.proposed.take()) {
-            (Ending::Done, Some(reason)) => Ok(Some(reason)),
+            (TaskOutcome::Done, Some(reason)) => Ok(Some(reason)),
             // A newer map arrived after the view was refreshed.
-            (Ending::Done, None) if !self.knows_members => return self.run_task(job, Task::Look),
-            (Ending::Done, None) => return self.continue_job(now, job),
-            (Ending::OldMap, _) if now < job.retry_until => {
+            (TaskOutcome::Done, None) if !self.knows_members => {
+                return self.run_task(job, Task::RefreshView);
+            }
+            (TaskOutcome::Done, None) => return self.continue_job(now, job),
+            (TaskOutcome::StaleMap, _) if now < job.retry_until => {
                 return self.run_task(job, Task::Confirm);
             }
-            (Ending::OldMap, _) => Err(Refusal::OldMap),
-            (Ending::HasHistory, _) if matches!(job.purpose, Purpose::AddRange { .. }) => {
-                job.purpose = Purpose::AddRange { migrates: true };
+            (TaskOutcome::StaleMap, _) => Err(PlacementError::StaleMap),
+            (TaskOutcome::HasHistory, _) if matches!(job.purpose, JobKind::AddRange { .. }) => {
+                job.purpose = JobKind::AddRange { migrates: true };
                 return self.run_task(job, Task::Confirm);
             }
-            (Ending::KeysExist, _) => Err(Refusal::Impossible(KEYS_EXIST.to_string())),
-            (Ending::Failed | Ending::HasHistory | Ending::Answered(_) | Ending::Piece(_), _) => {
-                Err(Refusal::Failed)
-            }
+            (TaskOutcome::KeysExist, _) => Err(PlacementError::Impossible(KEYS_EXIST.to_string())),
+            (
+                TaskOutcome::Failed
+                | TaskOutcome::HasHistory
+                | TaskOutcome::Applied(_)
+                | TaskOutcome::Chunk(_),
+                _,
+            ) => Err(PlacementError::Failed),
         };
         self.finish(now, job, outcome);
     }
 
-    pub(super) fn has_job(&self, matches: fn(&Purpose) -> bool) -> bool {
+    pub(super) fn has_job(&self, matches: fn(&JobKind) -> bool) -> bool {
         self.jobs.iter().any(|job| matches(&job.purpose))
     }
 
@@ -123,7 +130,7 @@ impl Placement {
         JobId(self.last_job)
     }
 
-    pub(super) fn begin(&mut self, now: Time, purpose: Purpose, task: Task) -> JobId {
+    pub(super) fn start_job(&mut self, now: Time, purpose: JobKind, task: Task) -> JobId {
         let id = self.new_id();
         let job = Job {
             id,
@@ -136,7 +143,7 @@ impl Placement {
     }
 
     fn run_task(&mut self, job: Job, task: Task) {
-        self.outputs.push(Output::Task(job.id, task));
+        self.outputs.push(PlacementOutput::Task(job.id, task));
         self.jobs.push(job);
     }
 
@@ -164,7 +171,7 @@ impl Placement {
         };
         let new = match decision.as_mut().map(|decision| &mut decision.action) {
             Some(Action::Add(new)) => Some(new),
-            Some(Action::HandOverKeys(Progress::Begin(state))) => state.spare.as_mut(),
+            Some(Action::Migrate(MigrationEvent::Begin(state))) => state.spare.as_mut(),
             _ => None,
         };
         if let Some(new) = new {
@@ -181,57 +188,59 @@ impl Placement {
     }
 
     fn is_deciding(&self) -> bool {
-        self.has_job(|purpose| matches!(purpose, Purpose::Decide(_) | Purpose::AddRange { .. }))
+        self.has_job(|purpose| matches!(purpose, JobKind::Decide(_) | JobKind::AddRange { .. }))
     }
 
     /// Starts each kind of job that has work and is not already running.
     fn round(&mut self, now: Time) {
-        self.steer(now);
-        self.ask_to_leave(now);
-        self.hand_over_keys(now);
-        if self.relabel().is_some() && !self.has_job(|purpose| matches!(purpose, Purpose::Label)) {
-            self.begin(now, Purpose::Label, Task::Confirm);
+        self.reconfigure_ranges(now);
+        self.request_leave(now);
+        self.drive_migration(now);
+        if self.relabel().is_some() && !self.has_job(|purpose| matches!(purpose, JobKind::Label)) {
+            self.start_job(now, JobKind::Label, Task::Confirm);
         }
         if self.view.leader != Some(self.options.id) || self.is_deciding() {
             return;
         }
         if self.decide(now).is_some() {
-            self.begin(now, Purpose::Decide(DecisionStage::Start), Task::Confirm);
+            self.start_job(now, JobKind::Decide(DecisionStage::Start), Task::Confirm);
         }
         self.add_range(now);
     }
 
     fn add_range(&mut self, now: Time) {
-        if !self.options.ranges.is_empty() && self.view.map.hand_over.is_none() {
-            self.begin(now, Purpose::AddRange { migrates: false }, Task::Confirm);
+        if !self.options.ranges.is_empty() && self.view.map.migration.is_none() {
+            self.start_job(now, JobKind::AddRange { migrates: false }, Task::Confirm);
         }
     }
 
     /// With a refreshed or confirmed view, makes the job's decision and proposes the resulting map.
     fn continue_job(&mut self, now: Time, mut job: Job) {
         let decision_result = match &mut job.purpose {
-            Purpose::Round => return self.round(now),
-            Purpose::Steer(generation, steps) => {
+            JobKind::Round => return self.round(now),
+            JobKind::Reconfigure(generation, steps) => {
                 if *generation == self.view.map.generation {
                     self.outputs.append(steps);
                 }
                 return;
             }
-            Purpose::Label => Ok(self.relabel()),
-            Purpose::Leave => Ok(self.view.leave(self.options.id, self.floor_for_leaving())),
-            Purpose::Keys(_) => unreachable!("its tasks end in `after_task`"),
-            Purpose::Record(position, _) if !self.is_at(*position) => Ok(None),
-            Purpose::Record(_, progress) => Ok(self.view.map.record(progress.clone())),
-            Purpose::Request(change) => self.plan(change, true),
+            JobKind::Label => Ok(self.relabel()),
+            JobKind::Leave => Ok(self.view.leave(self.options.id, self.min_nodes())),
+            JobKind::Migrate(_) => unreachable!("its tasks end in `after_task`"),
+            JobKind::RecordProgress(position, _) if !self.is_in_phase(*position) => Ok(None),
+            JobKind::RecordProgress(_, progress) => {
+                Ok(self.view.map.migration_decision(progress.clone()))
+            }
+            JobKind::Request(change) => self.plan(change, true),
             // A later round tries again.
-            Purpose::AddRange { .. } if self.view.map.hand_over.is_some() => return,
-            Purpose::AddRange { migrates } => self.plan(&self.options.ranges[0], *migrates),
-            Purpose::Decide(DecisionStage::Recording(decision)) => Ok(Some(decision.clone())),
-            Purpose::Decide(DecisionStage::RangesOnly) => Ok(self.view.place()),
-            Purpose::Decide(_) => match self.decide(now) {
+            JobKind::AddRange { .. } if self.view.map.migration.is_some() => return,
+            JobKind::AddRange { migrates } => self.plan(&self.options.ranges[0], *migrates),
+            JobKind::Decide(DecisionStage::Recording(decision)) => Ok(Some(decision.clone())),
+            JobKind::Decide(DecisionStage::RangesOnly) => Ok(self.view.place()),
+            JobKind::Decide(_) => match self.decide(now) {
                 Some(decision) => match task_for_main(&decision) {
                     Some(task) => {
-                        job.purpose = Purpose::Decide(DecisionStage::ChangingMain(decision));
+                        job.purpose = JobKind::Decide(DecisionStage::ChangingMain(decision));
                         return self.run_task(job, task);
                     }
                     None => Ok(Some(decision)),
@@ -246,48 +255,48 @@ impl Placement {
                 let limit = self.options.max_replica_id.unwrap_or(u64::MAX);
                 if let Some(range) = map.ranges.iter().find(|range| range.last_replica > limit) {
                     let reason = format!("range {} has used all {limit} replica IDs", range.name);
-                    return self.finish(now, job, Err(Refusal::Impossible(reason)));
+                    return self.finish(now, job, Err(PlacementError::Impossible(reason)));
                 }
                 job.proposed = Some(decision.reason.to_string());
                 self.run_task(job, Task::Propose(map));
             }
             Ok(None) => self.finish(now, job, Ok(None)),
-            Err(err) => self.finish(now, job, Err(Refusal::Impossible(err.to_string()))),
+            Err(err) => self.finish(now, job, Err(PlacementError::Impossible(err.to_string()))),
         }
     }
 
-    fn on_main_changed(&mut self, now: Time, decision: Decision, result: Ending) {
-        let next = if result == Ending::Done {
-            if self.is_disk_full && matches!(decision.action, Action::HandOver(_)) {
-                self.next_hand_over = now + self.options.timing.dead_after;
+    fn on_main_changed(&mut self, now: Time, decision: Decision, result: TaskOutcome) {
+        let next = if result == TaskOutcome::Done {
+            if self.is_disk_full && matches!(decision.action, Action::TransferLeadership(_)) {
+                self.next_transfer = now + self.options.timing.dead_after;
             }
             DecisionStage::Recording(decision)
         } else {
             DecisionStage::RangesOnly
         };
-        self.begin(now, Purpose::Decide(next), Task::Confirm);
+        self.start_job(now, JobKind::Decide(next), Task::Confirm);
     }
 
     /// Ends a job. A successful `outcome` holds the reason for its change, if it made one.
-    fn finish(&mut self, now: Time, job: Job, outcome: Result<Option<String>, Refusal>) {
+    fn finish(&mut self, now: Time, job: Job, outcome: Result<Option<String>, PlacementError>) {
         let output = match (job.purpose, outcome) {
-            (Purpose::Request(_), outcome) => Output::Reply(job.id, outcome.map(drop)),
-            (Purpose::AddRange { .. }, outcome @ (Ok(_) | Err(Refusal::Impossible(_)))) => {
+            (JobKind::Request(_), outcome) => PlacementOutput::Reply(job.id, outcome.map(drop)),
+            (JobKind::AddRange { .. }, outcome @ (Ok(_) | Err(PlacementError::Impossible(_)))) => {
                 self.options.ranges.remove(0);
                 self.add_range(now);
-                let Err(Refusal::Impossible(reason)) = outcome else {
+                let Err(PlacementError::Impossible(reason)) = outcome else {
                     return;
                 };
-                Output::RangeNotAdded(reason)
+                PlacementOutput::RangeNotAdded(reason)
             }
-            (Purpose::Record(..), Ok(Some(reason))) => {
+            (JobKind::RecordProgress(..), Ok(Some(reason))) => {
                 self.next_round = now;
-                Output::Info(reason)
+                PlacementOutput::Info(reason)
             }
-            (Purpose::Decide(_), Ok(Some(reason))) => Output::Info(reason),
-            (Purpose::Leave, Ok(Some(_))) => {
-                Output::Info("leaving the cluster once this node's replicas have moved".to_string())
-            }
+            (JobKind::Decide(_), Ok(Some(reason))) => PlacementOutput::Info(reason),
+            (JobKind::Leave, Ok(Some(_))) => PlacementOutput::Info(
+                "leaving the cluster once this node's replicas have moved".to_string(),
+            ),
             _ => return,
         };
         self.outputs.push(output);
@@ -300,9 +309,11 @@ impl Placement {
     /// rotating, because no map update can report that a disk has space again.
     fn decide(&self, now: Time) -> Option<Decision> {
         let view = &self.view;
-        let is_stuck = self.is_disk_full && now >= self.next_hand_over;
-        let transfer = is_stuck.then(|| view.relieve(self.options.id)).flatten();
-        transfer.or_else(|| view.decide(self.options.floor))
+        let is_stuck = self.is_disk_full && now >= self.next_transfer;
+        let transfer = is_stuck
+            .then(|| view.transfer_from_full_disk(self.options.id))
+            .flatten();
+        transfer.or_else(|| view.decide(self.options.min_nodes))
     }
 
     /// The decision that updates this node's label, if it is out of date.
@@ -330,7 +341,7 @@ impl Placement {
 fn task_for_main(decision: &Decision) -> Option<Task> {
     match &decision.action {
         Action::Members(change) => Some(Task::ChangeMembers(change.clone())),
-        Action::HandOver(to) => Some(Task::HandOver(*to)),
+        Action::TransferLeadership(to) => Some(Task::TransferLeadership(*to)),
         _ => None,
     }
 }

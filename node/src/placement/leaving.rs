@@ -2,8 +2,8 @@
 //! The timeouts are generous, because its disk may be deleted next, followed by that of another
 //! node with the same ranges.
 
-use super::jobs::Purpose;
-use super::{JobId, Output, Placement, Task};
+use super::jobs::JobKind;
+use super::{JobId, Placement, PlacementOutput, Task};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::REPLICAS;
 
@@ -20,7 +20,7 @@ pub(super) struct Leaving {
 
 impl Placement {
     /// Begins to leave the cluster. The driver stops the node when it is removed, or at an
-    /// [`Output::CannotLeave`].
+    /// [`PlacementOutput::CannotLeave`].
     pub fn leave(&mut self, now: Time) -> JobId {
         let job = self.new_id();
         self.leaving = Some(Leaving {
@@ -32,12 +32,12 @@ impl Placement {
         job
     }
 
-    pub(super) fn floor_for_leaving(&self) -> usize {
-        self.options.floor.unwrap_or(REPLICAS)
+    pub(super) fn min_nodes(&self) -> usize {
+        self.options.min_nodes.unwrap_or(REPLICAS)
     }
 
     /// Call after refreshing the view. Requests the `leaving` label unless this node has it.
-    pub(super) fn ask_to_leave(&mut self, now: Time) {
+    pub(super) fn request_leave(&mut self, now: Time) {
         let Some(leaving) = self
             .leaving
             .as_mut()
@@ -57,15 +57,15 @@ impl Placement {
         }
         // Above the minimum size, a node that may not leave yet keeps serving until the others have
         // left.
-        if self.view.nodes.len() <= self.floor_for_leaving() {
+        if self.view.nodes.len() <= self.min_nodes() {
             self.give_up_leaving("too few nodes would remain");
-        } else if !self.has_job(|purpose| matches!(purpose, Purpose::Leave)) {
-            self.begin(now, Purpose::Leave, Task::Confirm);
+        } else if !self.has_job(|purpose| matches!(purpose, JobKind::Leave)) {
+            self.start_job(now, JobKind::Leave, Task::Confirm);
         }
     }
 
     /// Call in every round, even if the view cannot be refreshed.
-    pub(super) fn watch_leaving(&mut self, now: Time) {
+    pub(super) fn check_leave_timeouts(&mut self, now: Time) {
         let Some(leaving) = &self.leaving else {
             return;
         };
@@ -78,7 +78,7 @@ impl Placement {
 
     fn give_up_leaving(&mut self, reason: &'static str) {
         if let Some(job) = self.leaving.as_mut().and_then(|leaving| leaving.job.take()) {
-            self.outputs.push(Output::CannotLeave(job, reason));
+            self.outputs.push(PlacementOutput::CannotLeave(job, reason));
         }
     }
 }

@@ -4,7 +4,7 @@
 //! never created twice, because it would forget its vote, and one that the map does not list yet is
 //! left alone.
 
-use super::{Options, Output, Placement, of_group};
+use super::{Placement, PlacementConfig, PlacementOutput, group_entry};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::KeyRange;
 
@@ -22,7 +22,7 @@ pub enum ReplicaStep {
 
 /// The latest replica of a range on this node.
 #[derive(Clone, Default)]
-pub(super) struct Held {
+pub(super) struct HostedReplica {
     /// 0: there was none.
     pub id: u64,
     /// It is not destroyed.
@@ -41,12 +41,12 @@ enum Campaign {
     At(Time),
 }
 
-impl Held {
+impl HostedReplica {
     fn destroy(&mut self) -> ReplicaStep {
         let id = self.id;
-        *self = Held {
+        *self = HostedReplica {
             id,
-            ..Held::default()
+            ..HostedReplica::default()
         };
         ReplicaStep::Destroy(id)
     }
@@ -63,14 +63,14 @@ impl Placement {
     /// The next step toward the replicas that the map assigns to this node. Call again only after
     /// that step is done.
     pub fn next_replica_step(&mut self, now: Time) -> Option<(KeyRange, ReplicaStep)> {
-        for held in &mut self.held {
+        for held in &mut self.local_replicas {
             if held.is_running && held.campaign == Campaign::AfterStart {
                 held.campaign = Campaign::At(now + self.options.timing.round);
             }
         }
         let (range, step) = self.retire().or_else(|| {
             self.view.map.groups().find_map(|range| {
-                let held = of_group(&mut self.held, range.group);
+                let held = group_entry(&mut self.local_replicas, range.group);
                 reconcile(range, held, &self.options).map(|step| (range.clone(), step))
             })
         })?;
@@ -82,7 +82,7 @@ impl Placement {
     fn retire(&mut self) -> Option<(KeyRange, ReplicaStep)> {
         let map = &self.view.map;
         let is_gone = |group| map.is_retired(group);
-        let mut all = (1..).zip(&mut self.held);
+        let mut all = (1..).zip(&mut self.local_replicas);
         let (group, held) = all.find(|(group, held)| held.is_live && is_gone(*group))?;
         let range = KeyRange {
             group,
@@ -93,10 +93,10 @@ impl Placement {
     }
 
     pub(super) fn campaign(&mut self, now: Time) {
-        for (group, held) in (1..).zip(&mut self.held) {
+        for (group, held) in (1..).zip(&mut self.local_replicas) {
             if held.campaign_due().is_some_and(|due| due <= now) {
                 held.campaign = Campaign::None;
-                self.outputs.push(Output::Campaign(group));
+                self.outputs.push(PlacementOutput::Campaign(group));
             }
         }
     }
@@ -104,8 +104,12 @@ impl Placement {
 
 /// The next step for one range: destroy a retired replica, or create and then start the assigned
 /// one.
-fn reconcile(range: &KeyRange, held: &mut Held, options: &Options) -> Option<ReplicaStep> {
-    let assigned = range.on(options.id);
+fn reconcile(
+    range: &KeyRange,
+    held: &mut HostedReplica,
+    options: &PlacementConfig,
+) -> Option<ReplicaStep> {
+    let assigned = range.replica_on(options.id);
     let has_retired = range.has_retired(held.id);
     if held.is_live && has_retired {
         return Some(held.destroy());
@@ -113,7 +117,7 @@ fn reconcile(range: &KeyRange, held: &mut Held, options: &Options) -> Option<Rep
     let id = assigned?.id;
     if id > held.id {
         let is_preferred_leader = id <= range.founders && id == range.preferred;
-        *held = Held {
+        *held = HostedReplica {
             id,
             is_live: true,
             is_running: false,

@@ -1,20 +1,20 @@
 //! Reconfigures the ranges that this node leads. Each step waits for a map confirmation, because
 //! acting on a stale map could undo a replica move.
 
-use super::jobs::Purpose;
-use super::{Output, Placement, Task};
+use super::jobs::JobKind;
+use super::{Placement, PlacementOutput, Task};
 use raftwerk_core::Time;
 
 impl Placement {
     /// Collects the next step of each range that this node leads. Returning leadership to the
     /// preferred replica is delayed by `return_after`.
-    pub(super) fn steer(&mut self, now: Time) {
-        if self.has_job(|purpose| matches!(purpose, Purpose::Steer(..))) {
+    pub(super) fn reconfigure_ranges(&mut self, now: Time) {
+        if self.has_job(|purpose| matches!(purpose, JobKind::Reconfigure(..))) {
             return;
         }
-        let before = std::mem::take(&mut self.returning);
+        let before = std::mem::take(&mut self.misplaced_since);
         let mut steps = Vec::new();
-        for report in self.own_reports() {
+        for report in self.local_reports() {
             let group = report.group;
             let replica = report.replica;
             let Some(step) = self.view.next_step(&report) else {
@@ -25,19 +25,19 @@ impl Placement {
                 let known = before.iter().find(|(other, _)| *other == group);
                 let since = known.map_or(now, |(_, since)| *since);
                 if now.since(since) < self.options.timing.return_after {
-                    self.returning.push((group, since));
+                    self.misplaced_since.push((group, since));
                     continue;
                 }
             }
-            steps.push(Output::Steer {
+            steps.push(PlacementOutput::Reconfigure {
                 group,
                 replica,
                 step,
             });
         }
         if !steps.is_empty() {
-            let purpose = Purpose::Steer(self.view.map.generation, steps);
-            self.begin(now, purpose, Task::Confirm);
+            let purpose = JobKind::Reconfigure(self.view.map.generation, steps);
+            self.start_job(now, purpose, Task::Confirm);
         }
     }
 }

@@ -12,9 +12,9 @@ struct Harness {
     /// The committed map.
     map: RangeMap,
     /// The outcome of every proposal.
-    proposal_outcome: Ending,
+    proposal_outcome: TaskOutcome,
     /// All outputs except view refreshes, confirmations and proposals.
-    outputs: Vec<Output>,
+    outputs: Vec<PlacementOutput>,
 }
 
 fn add(name: &str, from: &str, to: &str) -> RangeChange {
@@ -26,7 +26,7 @@ fn add(name: &str, from: &str, to: &str) -> RangeChange {
 
 impl Harness {
     fn new(ranges: Vec<RangeChange>) -> Harness {
-        let options = Options {
+        let options = PlacementConfig {
             id: 1,
             ranges,
             timing: Timing {
@@ -34,13 +34,13 @@ impl Harness {
                 dead_after: Span::millis(10_000),
                 ..Timing::default()
             },
-            ..Options::default()
+            ..PlacementConfig::default()
         };
         Harness {
             node: Placement::new(options),
             now: Time(0),
             map: RangeMap::default(),
-            proposal_outcome: Ending::Done,
+            proposal_outcome: TaskOutcome::Done,
             outputs: Vec::new(),
         }
     }
@@ -51,25 +51,29 @@ impl Harness {
         self.node.advance(self.now);
         while let Some(output) = self.node.poll() {
             self.now = self.now + Span::millis(1);
-            let Output::Task(job, task) = output.clone() else {
+            let PlacementOutput::Task(job, task) = output.clone() else {
                 self.outputs.push(output);
                 continue;
             };
-            let mut outcome = Ending::Done;
+            let mut outcome = TaskOutcome::Done;
             match task {
-                Task::Look | Task::Confirm => self.refresh_view(),
-                Task::Propose(map) if self.proposal_outcome == Ending::Done => self.map = map,
+                Task::RefreshView | Task::Confirm => self.refresh_view(),
+                Task::Propose(map) if self.proposal_outcome == TaskOutcome::Done => self.map = map,
                 Task::Propose(_) => outcome = self.proposal_outcome.clone(),
                 _ => self.outputs.push(output),
             }
-            self.node.ended(self.now, job, outcome);
+            self.node.on_task_end(self.now, job, outcome);
         }
     }
 
     fn refresh_view(&mut self) {
         let voter = true;
         let answers = true;
-        let members = [1, 2, 3].map(|id| MemberState { id, voter, answers });
+        let members = [1, 2, 3].map(|id| MemberState {
+            id,
+            voter,
+            is_reachable: answers,
+        });
         self.node.set_map(&self.map);
         let generation = self.map.generation;
         self.node
@@ -91,17 +95,20 @@ fn rejected_startup_range_does_not_block_the_next() {
             .eq(["a", "c"])
     );
     assert!(
-        matches!(&harness.outputs[..], [Output::RangeNotAdded(reason)] if reason.contains("overlaps"))
+        matches!(&harness.outputs[..], [PlacementOutput::RangeNotAdded(reason)] if reason.contains("overlaps"))
     );
 }
 
 #[test]
 fn request_gives_up_after_repeated_conflicts() {
     let mut harness = Harness::new(Vec::new());
-    harness.proposal_outcome = Ending::OldMap;
+    harness.proposal_outcome = TaskOutcome::StaleMap;
     let job = harness.node.request(harness.now, add("a", "a", "b"));
     harness.round();
-    assert_eq!(harness.outputs, [Output::Reply(job, Err(Refusal::OldMap))]);
+    assert_eq!(
+        harness.outputs,
+        [PlacementOutput::Reply(job, Err(PlacementError::StaleMap))]
+    );
     assert!(harness.now >= Time(100_000) && harness.node.is_idle());
     assert_eq!(harness.node.deadline(), Time::NEVER);
 }
@@ -110,21 +117,21 @@ fn request_gives_up_after_repeated_conflicts() {
 fn full_disk_transfers_are_rate_limited() {
     let mut harness = Harness::new(vec![add("a", "a", "b")]);
     harness.round();
-    harness.proposal_outcome = Ending::Failed;
+    harness.proposal_outcome = TaskOutcome::Failed;
     harness.node.set_disk_full(true);
     (0..5).for_each(|_| harness.round());
     assert!(matches!(
         harness.outputs[..],
-        [Output::Task(_, Task::HandOver(2))]
+        [PlacementOutput::Task(_, Task::TransferLeadership(2))]
     ));
     // Leadership has returned, and another disk may have space by now.
     harness.now = harness.now + Span::millis(10_000);
     (0..5).for_each(|_| harness.round());
     assert!(matches!(
         harness.outputs[..],
-        [_, Output::Task(_, Task::HandOver(2))]
+        [_, PlacementOutput::Task(_, Task::TransferLeadership(2))]
     ));
-    harness.proposal_outcome = Ending::Done;
+    harness.proposal_outcome = TaskOutcome::Done;
     harness.round();
     assert!(harness.map.label(1).full);
 }
@@ -136,10 +143,18 @@ fn stale_members_force_a_view_refresh() {
     let job = harness
         .node
         .request(harness.now, RangeChange::Drain { node: 2 });
-    assert_eq!(harness.node.poll(), Some(Output::Task(job, Task::Confirm)));
+    assert_eq!(
+        harness.node.poll(),
+        Some(PlacementOutput::Task(job, Task::Confirm))
+    );
     harness.refresh_view();
     harness.map.generation += 1;
     harness.node.set_map(&harness.map);
-    harness.node.ended(harness.now, job, Ending::Done);
-    assert_eq!(harness.node.poll(), Some(Output::Task(job, Task::Look)));
+    harness
+        .node
+        .on_task_end(harness.now, job, TaskOutcome::Done);
+    assert_eq!(
+        harness.node.poll(),
+        Some(PlacementOutput::Task(job, Task::RefreshView))
+    );
 }

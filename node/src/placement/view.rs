@@ -1,13 +1,13 @@
 //! A node's view of the cluster: the applied range map, member health, and leader reports. Any of
 //! it may be stale.
 
-use super::{MemberState, Output, Placement, of_group};
+use super::{MemberState, Placement, PlacementOutput, group_entry};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::{Health, HealthTracker, LeaderReport, NodeState, RangeMap, RangesView};
 
 /// Metadata of a range's latest leader report.
 #[derive(Clone, Default)]
-pub(super) struct Heard {
+pub(super) struct ReportState {
     /// Kept after the report expires, so that a deposed leader's reports stay rejected.
     term: u64,
     expires_at: Time,
@@ -27,11 +27,11 @@ impl Placement {
         if map.generation <= self.view.map.generation {
             return;
         }
-        if !self.has_rounds() {
+        if !self.is_active() {
             // While placement was inactive, health was sampled too rarely to mean anything.
             self.health.clear();
         }
-        if map.hand_over.is_some() && map.hand_over != self.view.map.hand_over {
+        if map.migration.is_some() && map.migration != self.view.map.migration {
             // Requests may be waiting for its next step.
             self.next_round = Time(0);
         }
@@ -55,10 +55,15 @@ impl Placement {
         let new_tracker = HealthTracker::new(timing.stable_after, timing.dead_after);
         let before = std::mem::take(&mut self.health);
         self.view.nodes.clear();
-        for &MemberState { id, voter, answers } in members {
+        for &MemberState {
+            id,
+            voter,
+            is_reachable: answers,
+        } in members
+        {
             let known = before.iter().find(|(node, _)| *node == id);
             let mut tracker = known.map_or(new_tracker, |(_, tracker)| *tracker);
-            let mut health = tracker.look(now, answers);
+            let mut health = tracker.observe(now, answers);
             if self.view.map.label(id).full {
                 health = health.max(Health::Alive);
             }
@@ -72,7 +77,7 @@ impl Placement {
 
     /// When the next round is due. Its reports have to be fresh by then.
     pub(crate) fn next_round(&self) -> Time {
-        if self.has_rounds() {
+        if self.is_active() {
             self.next_round
         } else {
             Time::NEVER
@@ -85,8 +90,8 @@ impl Placement {
     }
 
     /// Stores a local or remote leader's report. Returns false if a later term is known.
-    pub fn hear(&mut self, now: Time, node: u64, report: LeaderReport) -> bool {
-        let heard = of_group(&mut self.heard, report.group);
+    pub fn on_leader_report(&mut self, now: Time, node: u64, report: LeaderReport) -> bool {
+        let heard = group_entry(&mut self.last_reports, report.group);
         if report.term < heard.term {
             return false;
         }
@@ -95,7 +100,7 @@ impl Placement {
             // Report immediately: other nodes are waiting for a leader to forward requests to.
             self.next_round = now;
         }
-        *heard = Heard {
+        *heard = ReportState {
             term: report.term,
             expires_at: now + self.options.timing.report_lifetime,
             is_local,
@@ -111,26 +116,27 @@ impl Placement {
 
     /// Stops resending a range's report, because the local replica no longer leads.
     pub fn stop_reporting(&mut self, group: u32) {
-        of_group(&mut self.heard, group).is_local = false;
+        group_entry(&mut self.last_reports, group).is_local = false;
     }
 
     /// The reports of the ranges that this node leads.
-    pub(super) fn own_reports(&self) -> Vec<LeaderReport> {
-        let is_local = |report: &&LeaderReport| self.heard[report.group as usize - 1].is_local;
+    pub(super) fn local_reports(&self) -> Vec<LeaderReport> {
+        let is_local =
+            |report: &&LeaderReport| self.last_reports[report.group as usize - 1].is_local;
         self.view.reports.iter().filter(is_local).cloned().collect()
     }
 
     pub(super) fn send_reports(&mut self, now: Time) {
         self.expire_reports(now);
-        let local = self.own_reports();
+        let local = self.local_reports();
         if !local.is_empty() {
-            self.outputs.push(Output::Reports(local));
+            self.outputs.push(PlacementOutput::Reports(local));
         }
     }
 
     fn expire_reports(&mut self, now: Time) {
         let is_fresh =
-            |report: &LeaderReport| now < self.heard[report.group as usize - 1].expires_at;
+            |report: &LeaderReport| now < self.last_reports[report.group as usize - 1].expires_at;
         self.view.reports.retain(is_fresh);
     }
 }

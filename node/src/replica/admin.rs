@@ -2,8 +2,8 @@
 
 use super::Replica;
 use crate::host::{Accepted, Host};
-use crate::members::{self, Objection};
-use crate::request::{AdminEnd, AdminOutcome, AdminRequest, Reply};
+use crate::members::{self, MembershipError};
+use crate::request::{AdminOutcome, AdminRequest, AdminResult, Reply};
 use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, Members, NodeId, Outcome, Refusal, Span, Ticket, Time};
@@ -24,7 +24,7 @@ pub(super) struct PendingTransfer<C> {
 }
 
 impl<C> Replica<C> {
-    pub(super) fn administer(
+    pub(super) fn handle_admin(
         &mut self,
         now: Time,
         request: AdminRequest,
@@ -35,7 +35,7 @@ impl<C> Replica<C> {
             return self.start_admin(now, request, caller, host);
         };
         if self.pending_transfer.is_some() {
-            let rejection = AdminOutcome::Refused(Refusal::Transferring);
+            let rejection = AdminOutcome::Rejected(Refusal::Transferring);
             return self.reply(caller, Reply::Admin(rejection));
         }
         let commit = self.raft.view().commit();
@@ -45,7 +45,7 @@ impl<C> Replica<C> {
             commit,
             deadline: now + MAX_TRANSFER_DELAY,
         });
-        self.count_leases(now);
+        self.tick_leases(now);
         self.resume_transfer(now, host);
     }
 
@@ -57,12 +57,12 @@ impl<C> Replica<C> {
         let ready = self.pending_transfer.take_if(|transfer| {
             let view = self.raft.view();
             let knows_ttls =
-                self.leases.counts_for(view.term().0) && transfer.commit <= self.applied;
+                self.leases.is_authoritative(view.term().0) && transfer.commit <= self.applied;
             let has_ttls = view.role() == Role::Leader && self.store.leases().next().is_some();
             knows_ttls || !has_ttls || now >= transfer.deadline
         });
         if let Some(PendingTransfer { caller, to, .. }) = ready {
-            self.hand_over_leases(now, host);
+            self.checkpoint_ttls(now, host);
             self.start_admin(now, AdminRequest::Transfer(to), caller, host);
         }
     }
@@ -78,12 +78,12 @@ impl<C> Replica<C> {
     }
 
     pub(super) fn end_admin(&mut self, ticket: Ticket, outcome: Outcome) {
-        let end = AdminEnd {
+        let end = AdminResult {
             outcome,
             members: Box::new(self.current_members()),
             term: self.raft.view().term().0,
         };
-        self.finish(ticket, Reply::Admin(AdminOutcome::Ended(end)));
+        self.finish(ticket, Reply::Admin(AdminOutcome::Completed(end)));
     }
 
     fn submit_admin(
@@ -97,7 +97,7 @@ impl<C> Replica<C> {
             AdminRequest::Transfer(to) => {
                 let to = to.map(NodeId).or_else(|| self.successor(now, host));
                 let result = self.raft.transfer(now, ticket, to);
-                result.map_err(AdminOutcome::Refused)?;
+                result.map_err(AdminOutcome::Rejected)?;
                 return Ok(Accepted::Transfer);
             }
             AdminRequest::Reconfigure(target) => *target,
@@ -110,17 +110,17 @@ impl<C> Replica<C> {
             }
         };
         let result = self.raft.reconfigure(now, ticket, target);
-        result.map_err(AdminOutcome::Refused)?;
+        result.map_err(AdminOutcome::Rejected)?;
         Ok(Accepted::Change)
     }
 
     /// Only the leader's membership is authoritative, so a follower redirects instead.
-    fn reject_change(&self, err: Objection) -> AdminOutcome {
+    fn reject_change(&self, err: MembershipError) -> AdminOutcome {
         let view = self.raft.view();
         if view.role() == Role::Leader {
-            return AdminOutcome::Impossible(err);
+            return AdminOutcome::Invalid(err);
         }
-        AdminOutcome::Refused(Refusal::NotLeader {
+        AdminOutcome::Rejected(Refusal::NotLeader {
             hint: view.leader(),
             term: view.term(),
         })
@@ -132,13 +132,17 @@ impl<C> Replica<C> {
     }
 
     /// The members after a change, if all of them can read the log.
-    fn members_after(&self, change: &MemberChange, host: &impl Host) -> Result<Members, Objection> {
+    fn members_after(
+        &self,
+        change: &MemberChange,
+        host: &impl Host,
+    ) -> Result<Members, MembershipError> {
         let current = self.current_members();
-        let target = members::target(&current, change, |id| host.is_used(id))?;
+        let target = members::apply_change(&current, change, |id| host.is_used(id))?;
         let all = target.all().into_iter();
         let mut new = all.filter(|id| !current.contains(*id));
         match new.find(|id| host.is_too_old(*id)) {
-            Some(old) => Err(Objection::TooOld(old.0)),
+            Some(old) => Err(MembershipError::TooOld(old.0)),
             None => Ok(target),
         }
     }

@@ -6,8 +6,8 @@ use crate::request::{AppliedWrite, WriteOutcome};
 use crate::settings::Settings;
 use crate::waiting::RequestState;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
-use raftwerk_kv::{Answer, Command, DecodedEntry, Store};
-use raftwerk_wire::entries::damaged;
+use raftwerk_kv::{Command, CommandResult, DecodedEntry, Store};
+use raftwerk_wire::entries::first_corrupt;
 use std::sync::Arc;
 
 impl<C> Replica<C> {
@@ -42,14 +42,14 @@ impl<C> Replica<C> {
             if decoded
                 .as_ref()
                 .is_some_and(|(_, decoded)| decoded.command().is_none())
-                && let Some(id) = damaged([entry])
+                && let Some(id) = first_corrupt([entry])
             {
-                self.halted = Some(Halt::Damaged(id));
+                self.halted = Some(Halt::Corrupt(id));
                 return;
             }
             self.leases.enter_term(entry.id.term.0, &self.store, now);
             let Some((command, decoded)) = decoded else {
-                self.snapshots.logged += entry.size();
+                self.snapshots.log_bytes += entry.size();
                 continue;
             };
             let LogId { term, index } = entry.id;
@@ -64,21 +64,21 @@ impl<C> Replica<C> {
                     load_settings(&mut self.settings, &self.store);
                 }
                 host.applied(&self.store, command, &answer);
-                if matches!(answer, Answer::Malformed) {
+                if matches!(answer, CommandResult::Malformed) {
                     self.halted = Some(Halt::Unreadable(entry.id));
                     return;
                 }
-                self.leases.applied(&self.store, command, &answer, now);
+                self.leases.on_applied(&self.store, command, &answer, now);
                 WriteOutcome::Applied(AppliedWrite {
-                    answer,
+                    result: answer,
                     term: term.0,
                     index: index.0,
                     leader: self.options.node,
                 })
             } else {
-                WriteOutcome::OldMap
+                WriteOutcome::StaleMap
             };
-            self.snapshots.logged += entry.size();
+            self.snapshots.log_bytes += entry.size();
             // Drop the committed writes that a snapshot has skipped.
             while self.committed.pop_front_if(|one| one.0 < index).is_some() {}
             if let Some((_, ticket)) = self.committed.pop_front_if(|write| write.0 == index)
@@ -120,14 +120,14 @@ fn execute(
     command: &[u8],
     decoded: DecodedEntry,
     host: &mut impl Host,
-) -> Answer {
+) -> CommandResult {
     if let Some(mut watches) = host.watches() {
-        watches.prepare(store, index, command);
+        watches.before_apply(store, index, command);
     }
 
     let answer = host.execute(store, index, decoded);
     if let Some(mut watches) = host.watches() {
-        watches.note(store);
+        watches.after_apply(store);
     }
 
     answer
@@ -147,7 +147,7 @@ pub(super) struct LastSent(Vec<(NodeId, Index)>);
 
 impl LastSent {
     /// Records a message's entries. Returns the first retransmitted entry that is corrupt.
-    pub fn damaged_repeat(&mut self, message: &Message) -> Option<LogId> {
+    pub fn corrupt_retransmission(&mut self, message: &Message) -> Option<LogId> {
         let Body::Append { entries, .. } = &message.body else {
             return None;
         };
@@ -157,11 +157,11 @@ impl LastSent {
             return None;
         };
         let before = std::mem::replace(sent, last.max(*sent));
-        damaged(entries.iter().take_while(|entry| entry.id.index <= before))
+        first_corrupt(entries.iter().take_while(|entry| entry.id.index <= before))
     }
 
     /// Call on a leader change, after which earlier sends are irrelevant.
-    pub fn forget(&mut self) {
+    pub fn clear(&mut self) {
         self.0.clear();
     }
 }

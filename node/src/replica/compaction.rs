@@ -15,7 +15,8 @@ impl<C> Replica<C> {
             return;
         };
         retention.bytes = retention.bytes.min(self.history_limit);
-        self.compactor.note(retention, now, self.store.revision());
+        self.compactor
+            .observe(retention, now, self.store.revision());
         if self.raft.view().role() != Role::Leader {
             // The pending compaction entry may be lost.
             self.compacting = Index(0);
@@ -24,12 +25,13 @@ impl<C> Replica<C> {
         {
             let entry = Request::from(Command::Compact { revision }).encode();
             if let Some(current) = self.raft.view().membership()
-                && let Ok(entry) = host.in_common_form(entry.into(), &current.members, &self.store)
-                && self.propose_own(now, entry.to_vec(), Accepted::Compaction(cause), host)
+                && let Ok(entry) =
+                    host.negotiate_format(entry.into(), &current.members, &self.store)
+                && self.propose_internal(now, entry.to_vec(), Accepted::Compaction(cause), host)
             {
                 self.compacting = self.raft.view().last().index;
             } else {
-                self.compactor.refused();
+                self.compactor.on_rejected();
             }
         }
     }

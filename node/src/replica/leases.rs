@@ -5,16 +5,16 @@ use super::Replica;
 use crate::host::{Accepted, Host};
 use raftwerk_core::Time;
 use raftwerk_core::trace::Role;
-use raftwerk_kv::{Command, LeaseLog, LeaseNote, LeaseStep, Request};
+use raftwerk_kv::{Command, LeaseCheckpoint, LeaseLog, LeaseStep, Request};
 
 impl<C> Replica<C> {
     /// Updates the lease clock with this member's role and last leader contact.
-    pub(super) fn count_leases(&mut self, now: Time) {
+    pub(super) fn tick_leases(&mut self, now: Time) {
         let view = self.raft.view();
         let leader_term = (view.role() == Role::Leader).then_some(view.term().0);
         let contact = leader_term.map(|_| now).or(view.leader_heard());
         let election_timeout = view.config().timing.election_min;
-        self.leases.turn(leader_term, contact, election_timeout);
+        self.leases.tick(leader_term, contact, election_timeout);
         // A leader without a quorum cannot renew either, and its expiries would commit after the outage.
         let contact = view.check_quorum().map(|timer| timer.set).or(contact);
         self.leases
@@ -24,7 +24,7 @@ impl<C> Replica<C> {
 
     /// Proposes the revocation of expired leases. If the entry is lost, the next leader expires
     /// them.
-    pub(super) fn end_leases(&mut self, now: Time, host: &mut impl Host) {
+    pub(super) fn expire_leases(&mut self, now: Time, host: &mut impl Host) {
         let Some(cutoff) = self.expiry_cutoff(now) else {
             return;
         };
@@ -36,8 +36,8 @@ impl<C> Replica<C> {
         let revoke = Command::RevokeLeases {
             leases: leases.clone(),
         };
-        if !self.propose_own(now, Request::from(revoke).encode(), Accepted::Leases, host) {
-            self.leases.again(leases);
+        if !self.propose_internal(now, Request::from(revoke).encode(), Accepted::Leases, host) {
+            self.leases.requeue(leases);
         }
     }
 
@@ -70,31 +70,31 @@ impl<C> Replica<C> {
         }
         let step = LeaseStep::Release;
         let release = Request::from(Command::SharedLeases { step, leases });
-        if !self.propose_own(now, release.encode(), Accepted::Leases, host) {
+        if !self.propose_internal(now, release.encode(), Accepted::Leases, host) {
             self.leases.rewind_lease_log();
         }
     }
 
     /// Proposes the checkpoint that renewals are waiting for, or the first one of this term.
-    pub(super) fn note_renewals(&mut self, now: Time, host: &mut impl Host) {
-        self.propose_checkpoint(now, self.leases.due_note(), host);
+    pub(super) fn checkpoint_renewals(&mut self, now: Time, host: &mut impl Host) {
+        self.propose_checkpoint(now, self.leases.pending_checkpoint(), host);
     }
 
     /// Logs the remaining TTLs for the next leader.
-    pub(super) fn hand_over_leases(&mut self, now: Time, host: &mut impl Host) {
-        self.propose_checkpoint(now, self.leases.times_left(self.applied.0, now), host);
+    pub(super) fn checkpoint_ttls(&mut self, now: Time, host: &mut impl Host) {
+        self.propose_checkpoint(now, self.leases.ttl_checkpoint(self.applied.0, now), host);
     }
 
     fn propose_checkpoint(
         &mut self,
         now: Time,
-        checkpoint: Option<LeaseNote>,
+        checkpoint: Option<LeaseCheckpoint>,
         host: &mut impl Host,
     ) {
         if let Some(checkpoint) = checkpoint
-            && self.propose_own(now, checkpoint.encode(), Accepted::Leases, host)
+            && self.propose_internal(now, checkpoint.encode(), Accepted::Leases, host)
         {
-            self.leases.proposed(&checkpoint);
+            self.leases.on_proposed(&checkpoint);
         }
     }
 }

@@ -52,7 +52,7 @@ impl<C> Replica<C> {
         let bytes = bytes.min(self.configured_snapshot_bytes);
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads
         // it, and a leader keeps it for a lagging peer.
-        let is_log_too_large = self.snapshots.logged > usage.headroom.max(bytes);
+        let is_log_too_large = self.snapshots.log_bytes > usage.headroom.max(bytes);
         self.snapshots.wanted |= is_log_too_large && now >= self.snapshots.retry_at;
         let is_changed = bytes != self.raft.view().config().limits.snapshot_bytes;
         if is_changed && self.halted.is_none() {

@@ -49,7 +49,7 @@ impl<C> Replica<C> {
 
     /// A range leader's next heartbeat time, rounded down to a multiple of the interval. All groups
     /// on a node then send together, with one wake-up and one write per connection.
-    pub(super) fn shared_beat(&self) -> Time {
+    pub(super) fn aligned_heartbeat(&self) -> Time {
         let view = self.raft.view();
         match view.heartbeat() {
             Some(timer) if self.options.group != 0 => {

@@ -3,12 +3,12 @@
 
 use super::Replica;
 use crate::host::{Accepted, Host};
-use crate::request::{ReadError, ReadPermit, Reply, Subject};
+use crate::request::{ReadError, ReadPermit, ReadSubject, Reply};
 use crate::waiting::RequestState;
 use raftwerk_core::{Index, ReadPath, Refusal, Ticket, Time};
 
 impl<C> Replica<C> {
-    /// A lease's remaining TTL in seconds. Only valid with a permit for [`Subject::LeaseTimes`].
+    /// A lease's remaining TTL in seconds. Only valid with a permit for [`ReadSubject::LeaseTtls`].
     #[must_use]
     pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
         self.leases.seconds_left(lease, now)
@@ -27,7 +27,7 @@ impl<C> Replica<C> {
         &mut self,
         now: Time,
         path: ReadPath,
-        subject: Subject,
+        subject: ReadSubject,
         caller: C,
         host: &mut impl Host,
     ) {
@@ -44,7 +44,7 @@ impl<C> Replica<C> {
 
     /// Permits a stale read, once the store has caught up with its state before the restart. Until
     /// then, an existing key could be reported as missing.
-    pub(super) fn read_stale(&mut self, now: Time, subject: Subject, caller: C) {
+    pub(super) fn read_stale(&mut self, now: Time, subject: ReadSubject, caller: C) {
         let age = self.raft.staleness(now);
         // The staleness is known once everything that a leader reported as committed is applied.
         self.starting &= age.is_none();
@@ -66,7 +66,7 @@ impl<C> Replica<C> {
                 index,
                 lease,
             };
-            self.due_at(ticket, index);
+            self.complete_at(ticket, index);
         }
     }
 
@@ -76,7 +76,7 @@ impl<C> Replica<C> {
     pub(super) fn serve_read(
         &mut self,
         now: Time,
-        subject: Subject,
+        subject: ReadSubject,
         permit: ReadPermit,
         caller: C,
         host: &mut impl Host,
@@ -91,13 +91,14 @@ impl<C> Replica<C> {
         }
     }
 
-    fn permit(&mut self, now: Time, subject: Subject, permit: ReadPermit, caller: C) {
+    fn permit(&mut self, now: Time, subject: ReadSubject, permit: ReadPermit, caller: C) {
         // The core completes a confirmed read even after stepping down. That is safe for the store,
         // but lease deadlines now belong to another leader.
-        if subject != Subject::Store && !self.leases.counts_for(self.raft.view().term().0) {
+        if subject != ReadSubject::Store && !self.leases.is_authoritative(self.raft.view().term().0)
+        {
             return self.reject_read(caller, Refusal::LeaderLost);
         }
-        if let Subject::Renewal(id) = subject
+        if let ReadSubject::Renewal(id) = subject
             && let Some(lease) = self.store.lease(id)
             && !self.leases.renew(&lease, now)
         {
@@ -112,13 +113,13 @@ impl<C> Replica<C> {
 
     /// Retries the renewals that wait for a commit or a leader change. A lease has ended only once
     /// its expiry commits, because the next leader might otherwise keep it.
-    pub(super) fn retry_late_renewals(&mut self, now: Time) {
+    pub(super) fn retry_waiting_renewals(&mut self, now: Time) {
         for (caller, id, permit) in std::mem::take(&mut self.late_renewals) {
-            self.permit(now, Subject::Renewal(id), permit, caller);
+            self.permit(now, ReadSubject::Renewal(id), permit, caller);
         }
     }
 
     fn reject_read(&mut self, caller: C, err: Refusal) {
-        self.reply(caller, Reply::Read(Err(ReadError::Refused(err))));
+        self.reply(caller, Reply::Read(Err(ReadError::Rejected(err))));
     }
 }

@@ -6,7 +6,7 @@
 use super::Replica;
 use super::applying::load_settings;
 use crate::host::Host;
-use crate::schedule::{Schedule, is_worth_it};
+use crate::snapshot_schedule::{SnapshotSchedule, is_log_large_enough};
 use raftwerk_core::{Index, LogId, SnapshotMeta, Span, Time};
 use raftwerk_kv::Store;
 
@@ -18,17 +18,17 @@ const RETRY_DELAY: Span = Span::millis(10_000);
 
 /// The snapshots that are due or in progress.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SnapshotWork {
+pub(super) struct SnapshotState {
     /// A snapshot is due now.
     pub wanted: bool,
     /// A snapshot is due when this schedule says so.
-    schedule: Option<Schedule>,
+    schedule: Option<SnapshotSchedule>,
     /// The size of the entries applied since the last snapshot began.
-    pub logged: u64,
+    pub log_bytes: u64,
     /// The size of the entries that the snapshot in progress covers. It counts again if that fails.
     bytes_in_snapshot: u64,
     /// A snapshot is being written.
-    pub taking: bool,
+    pub in_progress: bool,
     /// The last entry of the snapshot that has to replace the store next.
     pub installing: Option<LogId>,
     /// While a snapshot is postponed: the value of `logged` at which to evict next.
@@ -37,11 +37,11 @@ pub(super) struct SnapshotWork {
     pub retry_at: Time,
 }
 
-impl SnapshotWork {
+impl SnapshotState {
     pub fn failed(&mut self, now: Time) {
-        self.taking = false;
+        self.in_progress = false;
         self.retry_at = now + RETRY_DELAY;
-        self.logged += self.bytes_in_snapshot;
+        self.log_bytes += self.bytes_in_snapshot;
     }
 }
 
@@ -52,18 +52,19 @@ impl<C> Replica<C> {
         let snapshots = &mut self.snapshots;
         let schedule = snapshots.schedule.as_mut();
         snapshots.wanted |= schedule.is_some_and(|schedule| schedule.is_due(self.applied, now));
-        snapshots.wanted |=
-            self.raft.view().needs_snapshot() && !snapshots.taking && now >= snapshots.retry_at;
+        snapshots.wanted |= self.raft.view().needs_snapshot()
+            && !snapshots.in_progress
+            && now >= snapshots.retry_at;
         // A halted replica's store may be ahead of its applied index.
-        if !snapshots.wanted || snapshots.taking || self.halted.is_some() {
+        if !snapshots.wanted || snapshots.in_progress || self.halted.is_some() {
             return None;
         }
         // `None` while a received snapshot is being installed.
         let meta = self.raft.snapshot_meta(self.applied)?;
         snapshots.wanted = false;
         snapshots.schedule = None;
-        snapshots.taking = true;
-        snapshots.bytes_in_snapshot = std::mem::take(&mut snapshots.logged);
+        snapshots.in_progress = true;
+        snapshots.bytes_in_snapshot = std::mem::take(&mut snapshots.log_bytes);
         snapshots.evict_at = None;
         Some(meta)
     }
@@ -90,7 +91,7 @@ impl<C> Replica<C> {
         let last = self.snapshots.installing.take();
         let last = last.expect("the core has requested an install");
         self.applied = last.index;
-        self.snapshots.logged = 0;
+        self.snapshots.log_bytes = 0;
         self.snapshots.evict_at = None;
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
@@ -103,15 +104,15 @@ impl<C> Replica<C> {
 
     /// Schedules the snapshot that the core has requested, unless the log is still small relative
     /// to the store.
-    pub(super) fn snapshot_is_due(&mut self, at_least: Index) {
+    pub(super) fn on_snapshot_requested(&mut self, at_least: Index) {
         let state = self.store.present_bytes() + self.store.history_bytes();
         // The core repeats the request after the log has grown by its limit again.
-        if !is_worth_it(self.snapshots.logged, state) {
+        if !is_log_large_enough(self.snapshots.log_bytes, state) {
             self.snapshots.evict_at = Some(0);
             return;
         }
         if self.options.stagger_snapshots {
-            let schedule = || Schedule::new(self.raft.view(), at_least);
+            let schedule = || SnapshotSchedule::new(self.raft.view(), at_least);
             self.snapshots.schedule.get_or_insert_with(schedule);
         } else {
             self.snapshots.wanted = true;
@@ -121,10 +122,12 @@ impl<C> Replica<C> {
     /// Keeps the in-memory log of a large store as short as that of a small one.
     pub(super) fn evict_log(&mut self) {
         let snapshots = &mut self.snapshots;
-        let is_due =
-            !snapshots.taking && snapshots.evict_at.is_some_and(|at| snapshots.logged >= at);
+        let is_due = !snapshots.in_progress
+            && snapshots
+                .evict_at
+                .is_some_and(|at| snapshots.log_bytes >= at);
         if is_due && !self.raft.evict_applied() {
-            snapshots.evict_at = Some(snapshots.logged + EVICTION_INTERVAL_BYTES);
+            snapshots.evict_at = Some(snapshots.log_bytes + EVICTION_INTERVAL_BYTES);
         }
     }
 

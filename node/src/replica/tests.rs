@@ -5,14 +5,14 @@ mod backlog;
 use super::*;
 use crate::admission::PeerSet;
 use crate::apply_budget::{ApplyBudget, Execution};
-use crate::members::Objection;
-use crate::request::{AdminOutcome, AdminRequest, AppliedWrite, Subject, WriteOutcome};
+use crate::members::MembershipError;
+use crate::request::{AdminOutcome, AdminRequest, AppliedWrite, ReadSubject, WriteOutcome};
 use crate::settings::Settings;
 use raftwerk_core::{
     Body, ClusterId, Config, Durable, Entry, EntryBody, Members, Payload, ReadPath, Refusal, Round,
     Span, Standing, Term,
 };
-use raftwerk_kv::{Answer, Command};
+use raftwerk_kv::{Command, CommandResult};
 use raftwerk_wire::client::MemberChange;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 struct TestHost {
     full: bool,
     is_executing: bool,
-    turn: Option<ApplyBudget>,
+    budget: Option<ApplyBudget>,
     /// How many commands the replica has decoded and offered for execution.
     offered: u64,
 }
@@ -41,26 +41,26 @@ impl Host for TestHost {
         entry: &raftwerk_kv::DecodedEntry,
     ) -> bool {
         self.offered += 1;
-        let fits = |turn: &mut ApplyBudget| turn.place(store, entry) == Execution::Now;
-        !self.is_executing && self.turn.as_mut().is_none_or(fits)
+        let fits = |turn: &mut ApplyBudget| turn.schedule(store, entry) == Execution::Now;
+        !self.is_executing && self.budget.as_mut().is_none_or(fits)
     }
 }
 
-struct Rig {
+struct Harness {
     replica: Replica<()>,
     host: TestHost,
     now: Time,
     unsynced: Option<WriteSeq>,
 }
 
-impl Rig {
-    fn new(options: Options) -> Rig {
+impl Harness {
+    fn new(options: ReplicaOptions) -> Harness {
         let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
         let mut config = Config::demo(NodeId(1), ClusterId(1), 1);
         config.switches.lease_reads = true;
         config.switches.snapshots = true;
         let raft = Raft::boot(config, durable, Time(0)).unwrap();
-        Rig {
+        Harness {
             replica: Replica::new(raft, Store::new(), options),
             host: TestHost::default(),
             now: Time(0),
@@ -68,18 +68,18 @@ impl Rig {
         }
     }
 
-    fn leading(options: Options) -> Rig {
-        let mut harness = Rig::new(options);
+    fn leading(options: ReplicaOptions) -> Harness {
+        let mut harness = Harness::new(options);
         harness.elect();
         harness
     }
 
     /// A leader that has granted lease 7 for ten seconds.
-    fn with_lease() -> Rig {
-        let mut harness = Rig::leading(Options::default());
+    fn with_lease() -> Harness {
+        let mut harness = Harness::leading(ReplicaOptions::default());
         let lease = 7;
         let seconds = 10;
-        harness.ask(Request::Write(encoded(Command::GrantLease {
+        harness.call(Request::Write(encoded(Command::GrantLease {
             lease,
             seconds,
         })));
@@ -139,7 +139,7 @@ impl Rig {
         self.serve()
     }
 
-    fn ask(&mut self, request: Request) -> Option<Reply> {
+    fn call(&mut self, request: Request) -> Option<Reply> {
         self.request(request);
         self.run()
     }
@@ -155,7 +155,7 @@ impl Rig {
     fn renew_late(&mut self) {
         self.now = self.now + Span::millis(10_000);
         self.drain();
-        self.request(read(Subject::Renewal(7)));
+        self.request(read(ReadSubject::Renewal(7)));
         self.drain();
         assert_eq!(self.serve(), None, "the expiry is not committed yet");
         assert_eq!(self.replica.late_renewals.len(), 1);
@@ -164,7 +164,7 @@ impl Rig {
     /// Serves a confirmed read whose leader lease expires at `end`.
     fn read_under_lease(&mut self, end: Time) -> Option<Reply> {
         let ticket = self.replica.accepted(Accepted::Read, &mut self.host);
-        let reading = RequestState::Reading(Subject::Store);
+        let reading = RequestState::Reading(ReadSubject::Store);
         self.replica.waiting.push(ticket, (), reading);
         self.replica.confirm(ticket, Index(2), Some(end));
         self.serve()
@@ -179,7 +179,7 @@ fn put() -> Request {
     Request::Write(encoded(Command::put("x", "1")))
 }
 
-fn read(subject: Subject) -> Request {
+fn read(subject: ReadSubject) -> Request {
     let path = Some(ReadPath::Leader);
     Request::Read { path, subject }
 }
@@ -209,20 +209,20 @@ fn is_permitted(reply: &Option<Reply>) -> bool {
     matches!(reply, Some(Reply::Read(Ok(_))))
 }
 
-const LEADER_LOST: Reply = Reply::Read(Err(ReadError::Refused(Refusal::LeaderLost)));
+const LEADER_LOST: Reply = Reply::Read(Err(ReadError::Rejected(Refusal::LeaderLost)));
 
 #[test]
 fn write_and_read_wait_for_apply() {
     let node = 5;
     let last_ticket = 40;
-    let mut harness = Rig::leading(Options {
+    let mut harness = Harness::leading(ReplicaOptions {
         node,
         last_ticket,
-        ..Options::default()
+        ..ReplicaOptions::default()
     });
     harness.request(put());
     harness.sync();
-    harness.request(read(Subject::Store));
+    harness.request(read(ReadSubject::Store));
     harness.sync();
     assert_eq!(harness.serve(), None);
     let tickets: Vec<u64> = harness.replica.waiting().map(|waiter| waiter.0.0).collect();
@@ -230,7 +230,7 @@ fn write_and_read_wait_for_apply() {
     let revision = 2;
     let previous = None;
     let written = WriteOutcome::Applied(AppliedWrite {
-        answer: Answer::Put { revision, previous },
+        result: CommandResult::Put { revision, previous },
         term: 1,
         index: 3,
         leader: 5,
@@ -242,8 +242,8 @@ fn write_and_read_wait_for_apply() {
 
 #[test]
 fn write_after_range_creation_is_rejected() {
-    let mut harness = Rig::leading(Options::default());
-    harness.replica.keep_settings();
+    let mut harness = Harness::leading(ReplicaOptions::default());
+    harness.replica.track_settings();
     let mut settings = Settings::default();
     settings.ranges.generation = 1;
     settings
@@ -258,7 +258,10 @@ fn write_after_range_creation_is_rejected() {
         });
     let value = serde_json::to_vec(&settings).unwrap().into();
     harness.propose_unchecked(encoded(Command::SetSettings { expect: 0, value }));
-    assert_eq!(harness.ask(put()), Some(Reply::Write(WriteOutcome::OldMap)));
+    assert_eq!(
+        harness.call(put()),
+        Some(Reply::Write(WriteOutcome::StaleMap))
+    );
     assert_eq!(harness.replica.store().revision(), 1);
     assert_eq!(harness.replica.settings().unwrap().revision, 1);
 }
@@ -267,24 +270,24 @@ fn write_after_range_creation_is_rejected() {
 /// retired its group or its replica ID.
 #[test]
 fn range_pauses_without_confirmed_map() {
-    let mut harness = Rig::leading(Options {
+    let mut harness = Harness::leading(ReplicaOptions {
         group: 1,
         needs_confirmed_map: true,
-        ..Options::default()
+        ..ReplicaOptions::default()
     });
-    let assert_paused = |harness: &mut Rig| {
+    let assert_paused = |harness: &mut Harness| {
         let hint = None;
         let term = Term(1);
         let rejection = Refusal::NotLeader { hint, term };
         assert_eq!(
-            harness.ask(put()),
-            Some(Reply::Write(WriteOutcome::Refused(rejection)))
+            harness.call(put()),
+            Some(Reply::Write(WriteOutcome::Rejected(rejection)))
         );
-        let rejected = Reply::Read(Err(ReadError::Refused(rejection)));
-        assert_eq!(harness.ask(read(Subject::Store)), Some(rejected));
+        let rejected = Reply::Read(Err(ReadError::Rejected(rejection)));
+        assert_eq!(harness.call(read(ReadSubject::Store)), Some(rejected));
         let path = None;
-        let subject = Subject::Store;
-        assert!(is_permitted(&harness.ask(Request::Read { path, subject })));
+        let subject = ReadSubject::Store;
+        assert!(is_permitted(&harness.call(Request::Read { path, subject })));
         let vote = message(1, Term(9), Body::VoteReply { granted: false });
         harness.replica.input(harness.now, Input::Message(vote));
         assert_eq!(harness.replica.raft().view().term(), term);
@@ -292,7 +295,7 @@ fn range_pauses_without_confirmed_map() {
     assert_paused(&mut harness);
     let until = harness.now + Span::millis(1);
     harness.replica.confirm_map(until, Arc::default);
-    assert!(is_applied(&harness.ask(put())));
+    assert!(is_applied(&harness.call(put())));
     harness.now = until;
     assert_paused(&mut harness);
 
@@ -315,21 +318,21 @@ fn range_pauses_without_confirmed_map() {
 
 #[test]
 fn range_heartbeats_are_aligned() {
-    let mut harness = Rig::leading(Options {
+    let mut harness = Harness::leading(ReplicaOptions {
         group: 1,
-        ..Options::default()
+        ..ReplicaOptions::default()
     });
     let interval = harness.replica.raft().view().config().timing.heartbeat;
     assert_ne!(harness.now.0 % interval.0, 0);
     harness.now = harness.replica.deadline();
     assert_eq!(harness.now.0 % interval.0, 0);
     harness.replica.input(harness.now, Input::Deadline);
-    assert_eq!(harness.replica.shared_beat(), harness.now + interval);
+    assert_eq!(harness.replica.aligned_heartbeat(), harness.now + interval);
 }
 
 #[test]
 fn removed_node_leaves_unless_removal_is_lost() {
-    let harness = Rig::leading(Options::default());
+    let harness = Harness::leading(ReplicaOptions::default());
     let now = harness.now;
     let view = harness.replica.raft().view();
     let timeout = view.config().timing.election_max;
@@ -349,9 +352,9 @@ fn removed_node_leaves_unless_removal_is_lost() {
 
 #[test]
 fn transfer_does_not_overtake_batched_writes() {
-    let mut harness = Rig::leading(Options {
+    let mut harness = Harness::leading(ReplicaOptions {
         batch_writes: true,
-        ..Options::default()
+        ..ReplicaOptions::default()
     });
     for _ in 0..2 {
         harness.request(put());
@@ -362,70 +365,73 @@ fn transfer_does_not_overtake_batched_writes() {
     harness.request(Request::Admin(AdminRequest::Transfer(None)));
     harness.drain();
     assert_eq!(harness.replica.waiting_count(), 2);
-    let rejected = AdminOutcome::Refused(Refusal::NoTarget);
+    let rejected = AdminOutcome::Rejected(Refusal::NoTarget);
     assert_eq!(harness.serve(), Some(Reply::Admin(rejected)));
 }
 
 #[test]
 fn only_leader_validates_membership_change() {
     let remove = || Request::Admin(AdminRequest::Change(MemberChange::Remove { id: 1 }));
-    let mut harness = Rig::new(Options::default());
+    let mut harness = Harness::new(ReplicaOptions::default());
     assert!(matches!(
-        harness.ask(remove()),
-        Some(Reply::Admin(AdminOutcome::Refused(
+        harness.call(remove()),
+        Some(Reply::Admin(AdminOutcome::Rejected(
             Refusal::NotLeader { .. }
         )))
     ));
     harness.elect();
-    let impossible = AdminOutcome::Impossible(Objection::LastVoter(1));
-    assert_eq!(harness.ask(remove()), Some(Reply::Admin(impossible)));
+    let impossible = AdminOutcome::Invalid(MembershipError::LastVoter(1));
+    assert_eq!(harness.call(remove()), Some(Reply::Admin(impossible)));
 }
 
 #[test]
 fn full_disk_rejects_only_local_writes() {
-    let mut harness = Rig::new(Options {
+    let mut harness = Harness::new(ReplicaOptions {
         forwarding: true,
-        ..Options::default()
+        ..ReplicaOptions::default()
     });
     harness.host.full = true;
     assert!(matches!(
-        harness.ask(put()),
-        Some(Reply::Write(WriteOutcome::Refused(
+        harness.call(put()),
+        Some(Reply::Write(WriteOutcome::Rejected(
             Refusal::NotLeader { .. }
         )))
     ));
     harness.elect();
     assert_eq!(
-        harness.ask(put()),
+        harness.call(put()),
         Some(Reply::Write(WriteOutcome::NoSpace))
     );
-    assert!(is_permitted(&harness.ask(read(Subject::Store))));
+    assert!(is_permitted(&harness.call(read(ReadSubject::Store))));
     assert_eq!(harness.replica.begin_snapshot(harness.now), None);
     harness.replica.input(harness.now, Input::DiskFull);
     assert!(harness.replica.begin_snapshot(harness.now).is_some());
     harness.host.full = false;
-    assert!(is_applied(&harness.ask(put())));
+    assert!(is_applied(&harness.call(put())));
 }
 
 #[test]
 fn a_starting_replica_serves_no_stale_read_before_it_has_caught_up() {
     let path = None;
-    let subject = Subject::Store;
-    let mut harness = Rig::new(Options {
+    let subject = ReadSubject::Store;
+    let mut harness = Harness::new(ReplicaOptions {
         starting: true,
-        ..Options::default()
+        ..ReplicaOptions::default()
     });
     let starting = Reply::Read(Err(ReadError::Starting));
-    assert_eq!(harness.ask(Request::Read { path, subject }), Some(starting));
+    assert_eq!(
+        harness.call(Request::Read { path, subject }),
+        Some(starting)
+    );
     harness.elect();
-    assert!(is_permitted(&harness.ask(Request::Read { path, subject })));
+    assert!(is_permitted(&harness.call(Request::Read { path, subject })));
 }
 
 /// A paused leader must not serve from an expired lease. This node still leads, so a repeated read
 /// succeeds.
 #[test]
 fn expired_leader_lease_does_not_serve_read() {
-    let mut harness = Rig::leading(Options::default());
+    let mut harness = Harness::leading(ReplicaOptions::default());
     assert!(is_permitted(
         &harness.read_under_lease(harness.now + Span(1))
     ));
@@ -440,12 +446,12 @@ fn expired_leader_lease_does_not_serve_read() {
 
 #[test]
 fn lease_expires_one_ttl_after_last_renewal() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     for _ in 0..3 {
         harness.now = harness.now + Span::millis(9_000);
         // The first renewal waits for its checkpoint.
         let reply = harness
-            .ask(read(Subject::Renewal(7)))
+            .call(read(ReadSubject::Renewal(7)))
             .or_else(|| harness.run());
         assert!(is_permitted(&reply));
         assert_eq!(harness.replica.seconds_left(7, harness.now), 10);
@@ -457,7 +463,7 @@ fn lease_expires_one_ttl_after_last_renewal() {
 
 #[test]
 fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     let lease = 7;
     let seconds = 10;
     let leases = vec![lease];
@@ -476,7 +482,7 @@ fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
 
 #[test]
 fn a_lease_still_expires_after_a_rejected_revocation() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     let revoke = Command::RevokeLeases { leases: vec![7] };
     let unknown_session = raftwerk_kv::Request::tagged(99, 1, revoke);
     harness.request(Request::Write(unknown_session.encode().into()));
@@ -489,7 +495,7 @@ fn a_lease_still_expires_after_a_rejected_revocation() {
 
 #[test]
 fn continuous_rejected_revocations_do_not_defer_an_expiry() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     let revoke = Command::RevokeLeases { leases: vec![7] };
     let entry = raftwerk_kv::Request::tagged(99, 1, revoke).encode();
     harness.now = harness.now + Span::millis(10_000);
@@ -504,20 +510,24 @@ fn continuous_rejected_revocations_do_not_defer_an_expiry() {
 
 #[test]
 fn deposed_leader_serves_no_lease_reads() {
-    for subject in [Subject::Renewal(7), Subject::LeaseTimes, Subject::Store] {
-        let mut harness = Rig::with_lease();
+    for subject in [
+        ReadSubject::Renewal(7),
+        ReadSubject::LeaseTtls,
+        ReadSubject::Store,
+    ] {
+        let mut harness = Harness::with_lease();
         harness.request(read(subject));
         harness.drain();
         harness.step_down();
         let reply = harness.serve();
-        assert_eq!(is_permitted(&reply), subject == Subject::Store);
-        assert_eq!(reply == Some(LEADER_LOST), subject != Subject::Store);
+        assert_eq!(is_permitted(&reply), subject == ReadSubject::Store);
+        assert_eq!(reply == Some(LEADER_LOST), subject != ReadSubject::Store);
     }
 }
 
 #[test]
 fn late_renewal_waits_for_expiry_to_commit() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     harness.renew_late();
     assert!(is_permitted(&harness.run()));
     assert_eq!(harness.replica.store().lease(7), None);
@@ -525,7 +535,7 @@ fn late_renewal_waits_for_expiry_to_commit() {
 
 #[test]
 fn a_late_renewal_is_retried_if_the_leader_steps_down_first() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     harness.renew_late();
     harness.step_down();
     assert_eq!(harness.serve(), Some(LEADER_LOST));
@@ -533,7 +543,7 @@ fn a_late_renewal_is_retried_if_the_leader_steps_down_first() {
 
 #[test]
 fn a_late_renewal_of_a_caller_that_is_gone_is_dropped() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     harness.renew_late();
     harness.replica.drop_abandoned(|()| true);
     assert_eq!(harness.run(), None);
@@ -541,21 +551,21 @@ fn a_late_renewal_of_a_caller_that_is_gone_is_dropped() {
 
 #[test]
 fn corrupt_write_is_rejected() {
-    let mut harness = Rig::leading(Options::default());
-    let reply = harness.ask(Request::Write(corrupt_command()));
-    assert_eq!(reply, Some(Reply::Write(WriteOutcome::Damaged)));
+    let mut harness = Harness::leading(ReplicaOptions::default());
+    let reply = harness.call(Request::Write(corrupt_command()));
+    assert_eq!(reply, Some(Reply::Write(WriteOutcome::Corrupt)));
     assert_eq!(harness.replica.raft().view().last().index, Index(2));
-    assert!(is_applied(&harness.ask(put())));
+    assert!(is_applied(&harness.call(put())));
 }
 
 #[test]
 fn corrupt_entry_halts_replica() {
-    let mut harness = Rig::leading(Options::default());
+    let mut harness = Harness::leading(ReplicaOptions::default());
     harness.propose_unchecked(corrupt_command());
-    assert_eq!(harness.ask(put()), None);
+    assert_eq!(harness.call(put()), None);
     assert_eq!(
         harness.replica.halted(),
-        Some(Halt::Damaged(LogId::new(1, 3)))
+        Some(Halt::Corrupt(LogId::new(1, 3)))
     );
     assert_eq!(harness.replica.store().revision(), 1);
 }
@@ -563,7 +573,7 @@ fn corrupt_entry_halts_replica() {
 /// The corrupt entry at the end is a probe: the replica halts as soon as it verifies that far.
 #[test]
 fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
-    let mut harness = Rig::leading(Options::default());
+    let mut harness = Harness::leading(ReplicaOptions::default());
     (0..1_000).for_each(|_| harness.request(put()));
     harness.propose_unchecked(corrupt_command());
     harness.sync();
@@ -576,21 +586,21 @@ fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
         .next()
         .unwrap()
         .size();
-    let logged = harness.replica.snapshots.logged;
+    let logged = harness.replica.snapshots.log_bytes;
     for slices in 1..=100 {
         assert_eq!(harness.replica.halted(), None);
-        harness.host.turn = Some(ApplyBudget::new(10));
+        harness.host.budget = Some(ApplyBudget::new(10));
         harness.replica.apply(harness.now, to, &mut harness.host);
         assert_eq!(harness.replica.store().revision(), 1 + 10 * slices);
         assert!(harness.host.offered <= 11 * slices);
         assert_eq!(
-            harness.replica.snapshots.logged,
+            harness.replica.snapshots.log_bytes,
             logged + 10 * slices * size
         );
     }
     assert_eq!(
         harness.replica.halted(),
-        Some(Halt::Damaged(LogId::new(1, to.0)))
+        Some(Halt::Corrupt(LogId::new(1, to.0)))
     );
 }
 
@@ -599,11 +609,11 @@ fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
 #[test]
 fn newer_entry_halts_replica_without_snapshot() {
     for content in [&[9, 0, 6][..], &[3, 0, 99, 1]] {
-        let mut harness = Rig::leading(Options::default());
+        let mut harness = Harness::leading(ReplicaOptions::default());
         harness.request(put());
-        harness.propose_unchecked(raftwerk_kv::Request::sealed(content.to_vec()).into());
+        harness.propose_unchecked(raftwerk_kv::Request::with_checksum(content.to_vec()).into());
         harness.replica.input(harness.now, Input::DiskFull);
-        assert_eq!(harness.ask(put()), None);
+        assert_eq!(harness.call(put()), None);
         let halt = Halt::Unreadable(LogId::new(1, 4));
         assert_eq!(harness.replica.halted(), Some(halt));
         assert_eq!(harness.replica.store().revision(), 2);
@@ -629,7 +639,7 @@ fn corrupt_entry_is_detected_on_retransmission() {
             commit: Index(0),
             standing: Standing::default(),
         };
-        sent.damaged_repeat(&message(to, Term(1), body))
+        sent.corrupt_retransmission(&message(to, Term(1), body))
     };
     let intact = || encoded(Command::put("x", "1"));
     assert_eq!(send(2, vec![intact()]), None);
@@ -653,24 +663,24 @@ fn corrupt_entry_is_detected_on_retransmission() {
 fn only_a_leader_compacts_and_one_step_at_a_time() {
     let time = Some(Span::millis(100));
     let bytes = u64::MAX;
-    let mut harness = Rig::leading(Options {
+    let mut harness = Harness::leading(ReplicaOptions {
         retention: Some(crate::Retention {
             time,
             bytes,
             ceiling: u64::MAX,
         }),
-        ..Options::default()
+        ..ReplicaOptions::default()
     });
-    let first = raftwerk_kv::Request::raised(&encoded(Command::put("x", "1")), 6).unwrap();
-    assert!(is_applied(&harness.ask(Request::Write(first.into()))));
-    let entries = |harness: &Rig| harness.replica.raft().view().last().index.0;
+    let first = raftwerk_kv::Request::upgrade_format(&encoded(Command::put("x", "1")), 6).unwrap();
+    assert!(is_applied(&harness.call(Request::Write(first.into()))));
+    let entries = |harness: &Harness| harness.replica.raft().view().last().index.0;
     let before = entries(&harness);
     for _ in 0..5 {
         harness.now = harness.now + Span::millis(100);
         harness.drain();
     }
     assert_eq!(entries(&harness), before + 1);
-    assert!(is_applied(&harness.ask(put())));
+    assert!(is_applied(&harness.call(put())));
     assert_eq!(harness.replica.store().oldest_revision(), 2);
     harness.step_down();
     for _ in 0..5 {
@@ -696,14 +706,14 @@ fn snapshot_threshold_follows_memory_limit() {
     config.switches.snapshots = true;
     let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
     let raft = Raft::boot(config, durable, Time(0)).unwrap();
-    let mut harness = Rig::new(Options::default());
-    harness.replica = Replica::new(raft, Store::new(), Options::default());
+    let mut harness = Harness::new(ReplicaOptions::default());
+    harness.replica = Replica::new(raft, Store::new(), ReplicaOptions::default());
     harness.elect();
     for _ in 0..20 {
         let put = Command::put("x", vec![7; 50_000]);
-        assert!(is_applied(&harness.ask(Request::Write(encoded(put)))));
+        assert!(is_applied(&harness.call(Request::Write(encoded(put)))));
     }
-    let fit = |harness: &mut Rig, headroom| {
+    let fit = |harness: &mut Harness, headroom| {
         let usage = MemoryUsage {
             headroom,
             replicas: 2,
@@ -731,13 +741,13 @@ fn snapshot_threshold_follows_memory_limit() {
 
 #[test]
 fn the_log_before_a_failed_snapshot_still_counts() {
-    let mut harness = Rig::with_lease();
-    let logged = harness.replica.snapshots.logged;
+    let mut harness = Harness::with_lease();
+    let logged = harness.replica.snapshots.log_bytes;
     assert!(logged > 0);
-    harness.replica.input(harness.now, Input::SnapshotDamaged);
+    harness.replica.input(harness.now, Input::SnapshotCorrupt);
     assert!(harness.replica.begin_snapshot(harness.now).is_some());
     harness.replica.input(harness.now, Input::SnapshotFailed);
-    assert_eq!(harness.replica.snapshots.logged, logged);
+    assert_eq!(harness.replica.snapshots.log_bytes, logged);
 }
 
 #[test]

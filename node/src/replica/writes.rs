@@ -42,9 +42,9 @@ impl<C> Replica<C> {
         host: &mut impl Host,
     ) -> Result<Ticket, WriteOutcome> {
         if !Request::is_intact(&command) {
-            return Err(WriteOutcome::Damaged);
+            return Err(WriteOutcome::Corrupt);
         }
-        self.check_not_paused(now).map_err(WriteOutcome::Refused)?;
+        self.check_not_paused(now).map_err(WriteOutcome::Rejected)?;
         let view = self.raft.view();
         let is_leader = view.role() == Role::Leader;
         // A full disk rejects only client writes. Replication, entries that free space, and lease
@@ -57,26 +57,26 @@ impl<C> Replica<C> {
         }
         let command = match view.membership() {
             Some(membership) if is_leader => host
-                .in_common_form(command, &membership.members, &self.store)
+                .negotiate_format(command, &membership.members, &self.store)
                 .map_err(WriteOutcome::TooOld)?,
             _ => command,
         };
         let revoked = Request::revoked_leases(&command);
         if revoked.iter().any(|lease| self.leases.is_deferred(*lease)) {
-            return Err(WriteOutcome::Refused(Refusal::Overloaded));
+            return Err(WriteOutcome::Rejected(Refusal::Overloaded));
         }
         let proposed = self.raft.propose(now, self.next_ticket(), command);
-        proposed.map_err(WriteOutcome::Refused)?;
+        proposed.map_err(WriteOutcome::Rejected)?;
         for lease in revoked {
             // Start this term's leader state first, or the next call would discard the record.
-            self.count_leases(now);
+            self.tick_leases(now);
             self.leases.revoking(lease, self.raft.view().last().index.0);
         }
         Ok(self.accepted(Accepted::Write, host))
     }
 
     /// Proposes an internal entry that has no caller. Returns whether it was appended.
-    pub(super) fn propose_own(
+    pub(super) fn propose_internal(
         &mut self,
         now: Time,
         command: Vec<u8>,
@@ -91,7 +91,7 @@ impl<C> Replica<C> {
     }
 
     /// Handles the core's outcome of a write or admin request.
-    pub(super) fn settle(&mut self, ticket: Ticket, outcome: Outcome) {
+    pub(super) fn on_settled(&mut self, ticket: Ticket, outcome: Outcome) {
         match (self.waiting.state(ticket), outcome) {
             // Internal entries have no caller.
             (None, _) => {}
@@ -99,7 +99,7 @@ impl<C> Replica<C> {
             (Some(state), Outcome::Committed(id)) => {
                 *state = RequestState::Committed(id);
                 self.committed.push_back((id.index, ticket));
-                self.due_at(ticket, id.index);
+                self.complete_at(ticket, id.index);
             }
             (Some(_), Outcome::Lost) => self.finish(ticket, Reply::Write(WriteOutcome::Lost)),
             (Some(_), _) => self.finish(ticket, Reply::Write(WriteOutcome::Unknown)),

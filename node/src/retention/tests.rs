@@ -13,7 +13,7 @@ impl Leader {
     fn new(retention: Retention) -> Leader {
         let mut store = Store::new();
         let first = Request::from(Command::delete("none")).encode();
-        store.apply(1, 0, &Request::raised(&first, 6).unwrap());
+        store.apply(1, 0, &Request::upgrade_format(&first, 6).unwrap());
         Leader {
             retention,
             compactor: Compactor::default(),
@@ -40,7 +40,7 @@ impl Leader {
     fn tick(&mut self, second: u64) -> Option<(u64, CompactionCause)> {
         let now = Time(second * 1_000_000);
         self.compactor
-            .note(self.retention, now, self.store.revision());
+            .observe(self.retention, now, self.store.revision());
         let (revision, cause) = self.compactor.next(self.retention, &self.store)?;
         self.apply(Command::Compact { revision });
         Some((revision, cause))

@@ -1,6 +1,6 @@
 //! Open watches, tested on a bare store.
 
-use super::uncompacted::{WATCH_COMPACTIONS, WATCH_GRACE_BYTES};
+use super::store_copies::{WATCH_COMPACTIONS, WATCH_GRACE_BYTES};
 use super::*;
 use raftwerk_kv::{Command, Request, Update};
 
@@ -41,9 +41,9 @@ fn apply_and_publish(
     for command in commands {
         let index = store.applied() + 1;
         let entry = Request::from(command).encode();
-        watches.prepare(store, index, &entry);
+        watches.before_apply(store, index, &entry);
         store.apply(index, 0, &entry);
-        watches.note(store);
+        watches.after_apply(store);
     }
     watches.publish(store).wake
 }
@@ -206,5 +206,5 @@ fn a_write_wakes_one_of_ten_thousand() {
     watchers
         .iter_mut()
         .for_each(|watcher| watches.close(watcher.id, &mut watcher.watch));
-    assert_eq!((watches.keys().len(), watches.waiting.quiet()), (0, 0));
+    assert_eq!((watches.keys().len(), watches.waiting.idle_count()), (0, 0));
 }

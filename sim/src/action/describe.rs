@@ -86,9 +86,11 @@ impl fmt::Display for Action {
                     t!("action.learners", learners = node_list(learners))
                 )
             }
-            Action::Ask { client, node, op } => f.write_str(&t!("action.asks", client, node, op)),
+            Action::Request { client, node, op } => {
+                f.write_str(&t!("action.asks", client, node, op))
+            }
             Action::Propose { node, .. } => f.write_str(&t!("action.proposes_change_ranges", node)),
-            Action::Confirm(node) => f.write_str(&t!("action.map_confirmed", node)),
+            Action::ConfirmMap(node) => f.write_str(&t!("action.map_confirmed", node)),
             Action::CutOff(group) => f.write_str(&t!("action.cut_off", nodes = node_list(group))),
             Action::Rejoin(group) => f.write_str(&t!("action.rejoin", nodes = node_list(group))),
             Action::FailDisk(node) => f.write_str(&t!("action.disk_will_fail_write", node)),
@@ -108,23 +110,27 @@ impl fmt::Display for Action {
             }
             Action::Timeouts(Some(timeouts)) => f.write_str(&t!("action.timeouts", timeouts)),
             Action::Timeouts(None) => f.write_str(t!("action.timeouts_reset")),
-            Action::RunClock { node, rate } => {
+            Action::SetClockRate { node, rate } => {
                 let rate = format!("{}.{:06}", rate / 1_000_000, rate % 1_000_000);
                 f.write_str(&t!("action.clock_rate", node, rate))
             }
             Action::FillDisk { node, left } => {
                 f.write_str(&t!("action.disk_bytes_left", node, left))
             }
-            Action::Rot { node, before: 0 } => f.write_str(&t!("action.corrupt_last", node)),
-            Action::Rot { node, before } => f.write_str(&t!("action.corrupt_record", node, before)),
+            Action::CorruptRecord { node, before: 0 } => {
+                f.write_str(&t!("action.corrupt_last", node))
+            }
+            Action::CorruptRecord { node, before } => {
+                f.write_str(&t!("action.corrupt_record", node, before))
+            }
             Action::Misdirect { node, before } => f.write_str(&t!(
                 "action.misdirect",
                 node,
                 offset = before.saturating_add(1)
             )),
             Action::LoseWrite(node) => f.write_str(&t!("action.next_write_lost", node)),
-            Action::RotVote(node) => f.write_str(&t!("action.corrupt_vote", node)),
-            Action::RotSnapshot(node) => f.write_str(&t!("action.corrupt_snapshot", node)),
+            Action::CorruptVote(node) => f.write_str(&t!("action.corrupt_vote", node)),
+            Action::CorruptSnapshot(node) => f.write_str(&t!("action.corrupt_snapshot", node)),
             Action::Clog { from, to } => f.write_str(&t!("action.clogged", from, to)),
             Action::Unclog { from, to } => f.write_str(&t!("action.releases_messages", from, to)),
             Action::Wipe(node) => f.write_str(&t!("action.disk_wiped_machine_comes", node)),
@@ -139,7 +145,7 @@ impl fmt::Display for Action {
 impl Action {
     /// Explains the action's effect, unless its name already does.
     #[must_use]
-    pub fn meaning(&self) -> Option<&'static str> {
+    pub fn explanation(&self) -> Option<&'static str> {
         match self {
             Action::Clog { .. } => Some(t!("action.about_clog")),
             Action::Unclog { .. } => Some(t!("action.about_unclog")),

@@ -3,7 +3,7 @@
 //! Most entries are range maps of several kilobytes, and only a few would fit in a run link. A
 //! proposed map differs little from the node's applied map, so only the delta is encoded.
 
-use crate::recording::{seal, unseal};
+use crate::recording::{decode_token, encode_token};
 use raftwerk_core::Payload;
 use raftwerk_kv::{Command, Request, Store};
 
@@ -35,7 +35,7 @@ pub fn token(entry: &[u8], store: &Store) -> String {
             literal.extend(field);
         }
     }
-    seal(postcard::to_allocvec(&segments).expect("segments are serializable"))
+    encode_token(postcard::to_allocvec(&segments).expect("segments are serializable"))
 }
 
 /// Decodes an entry, if a node with this store could have proposed it. Decoding against other
@@ -44,7 +44,7 @@ pub fn from_token(token: &str, store: &Store) -> Option<Payload> {
     let settings = settings_in(store);
     let mut entry = Vec::new();
     for (offset, length, literal) in
-        postcard::from_bytes::<Vec<Segment>>(&unseal(token).ok()?).ok()?
+        postcard::from_bytes::<Vec<Segment>>(&decode_token(token).ok()?).ok()?
     {
         entry.extend(settings.get(offset..)?.get(..length)?);
         entry.extend(literal);
@@ -55,7 +55,7 @@ pub fn from_token(token: &str, store: &Store) -> Option<Payload> {
     let Request { session, command } = Request::decode(&entry).ok()?;
     let is_node_proposal = matches!(
         command,
-        Command::HandOver { .. } | Command::SetSettings { .. }
+        Command::Migration { .. } | Command::SetSettings { .. }
     );
     (is_node_proposal && session.is_none() && Request::is_intact(&entry)).then(|| entry.into())
 }

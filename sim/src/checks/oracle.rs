@@ -20,8 +20,8 @@ pub use mvcc::ModelChange;
 
 use crate::shared::SharedList;
 use raftwerk_kv::{
-    Answer, Command, Compare, Expect, KeyValue, Keys, LeaseStep, MAX_SESSIONS, Operation,
-    OperationAnswer, Payload, RangeResult, Relation, Request, SessionTag, Store, StoreError,
+    Command, CommandResult, Compare, Expect, KeyValue, Keys, LeaseStep, MAX_SESSIONS, Operation,
+    OperationResult, Payload, RangeResult, Relation, Request, SessionTag, Store, StoreError,
     Target, Transaction,
 };
 use std::collections::BTreeMap;
@@ -46,7 +46,7 @@ pub(super) struct ExecutedRequest {
     /// The entry that executed it. Later duplicates only repeat the response.
     pub index: u64,
     pub command: Command,
-    pub answer: Answer,
+    pub answer: CommandResult,
 }
 
 /// A client session, as the reference store tracks it.
@@ -63,9 +63,9 @@ struct Session {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ExpectedResponse {
     /// The request was executed now.
-    First(Answer),
+    First(CommandResult),
     /// The request was executed earlier, or cannot be: this response is repeated.
-    Again(Answer),
+    Again(CommandResult),
 }
 
 /// The reference store and its history.
@@ -109,7 +109,12 @@ impl Default for Oracle {
 impl Oracle {
     /// Executes the next committed command. `actual` is the real store's response, which is used
     /// only where the result depends on a migration.
-    pub fn execute(&mut self, index: u64, request: Request, actual: &Answer) -> ExpectedResponse {
+    pub fn execute(
+        &mut self,
+        index: u64,
+        request: Request,
+        actual: &CommandResult,
+    ) -> ExpectedResponse {
         self.start_versions_if_needed(&request.command);
         let is_sealed = self.last_step > 0 && is_rejected_as_sealed(&request.command, actual);
         let Some(tag) = request.session else {
@@ -120,7 +125,7 @@ impl Oracle {
         };
         // Each request of a session executes at most once. A retry gets the cached response.
         let Some(session) = self.sessions.get_mut(&tag.session) else {
-            return ExpectedResponse::Again(Answer::UnknownSession);
+            return ExpectedResponse::Again(CommandResult::UnknownSession);
         };
         session.used = index;
         let last = session.newest.as_ref().map_or(0, |newest| newest.sequence);
@@ -129,7 +134,7 @@ impl Oracle {
                 return ExpectedResponse::Again(newest.answer.clone());
             }
             _ if last >= tag.sequence => {
-                return ExpectedResponse::Again(Answer::StaleSequence { last });
+                return ExpectedResponse::Again(CommandResult::StaleSequence { last });
             }
             _ if is_sealed => return ExpectedResponse::Again(actual.clone()),
             _ => {}
@@ -148,21 +153,23 @@ impl Oracle {
 
     /// Executes a command, without session handling. Commands whose result depends on other groups
     /// return the real store's response.
-    fn perform(&mut self, index: u64, command: &Command, actual: &Answer) -> Answer {
+    fn perform(&mut self, index: u64, command: &Command, actual: &CommandResult) -> CommandResult {
         let next_revision = self.revision + 1;
         match command {
-            _ if self.last_step > 0 && matches!(actual, Answer::Refused(StoreError::Moved)) => {
+            _ if self.last_step > 0
+                && matches!(actual, CommandResult::Rejected(StoreError::Moved)) =>
+            {
                 actual.clone()
             }
             Command::Put { key, value } => {
                 let previous = self.change(index, next_revision, key, Some(value), 0);
                 let revision = self.revision;
-                Answer::Put { revision, previous }
+                CommandResult::Put { revision, previous }
             }
             Command::Delete { key } => {
                 let previous = self.change(index, next_revision, key, None, 0);
                 let revision = self.revision;
-                Answer::Deleted { revision, previous }
+                CommandResult::Deleted { revision, previous }
             }
             Command::CompareAndSet { key, expect, value } => {
                 let succeeded = match (expect, self.item(key)) {
@@ -176,17 +183,17 @@ impl Oracle {
                 }
                 let revision = self.revision;
                 let current = self.item(key).cloned();
-                Answer::Compared {
+                CommandResult::Compared {
                     succeeded,
                     revision,
                     current,
                 }
             }
             Command::OpenSession => self.open(index, actual),
-            Command::HandOver { .. } | Command::Import { .. } => actual.clone(),
+            Command::Migration { .. } | Command::Import { .. } => actual.clone(),
             Command::CloseSession { session } => match self.sessions.remove(session) {
-                Some(_) => Answer::SessionClosed,
-                None => Answer::UnknownSession,
+                Some(_) => CommandResult::SessionClosed,
+                None => CommandResult::UnknownSession,
             },
             Command::Transaction(transaction) if migration::is_conflict_search(transaction) => {
                 actual.clone()
@@ -207,11 +214,11 @@ impl Oracle {
     }
 
     /// Replaces the settings if `expect` is their current revision.
-    fn set_settings(&mut self, index: u64, expect: u64, value: &Payload) -> Answer {
+    fn set_settings(&mut self, index: u64, expect: u64, value: &Payload) -> CommandResult {
         let succeeded = expect == self.settings.len() as u64;
         self.settings
             .extend(succeeded.then(|| (index, value.clone())));
-        Answer::Compared {
+        CommandResult::Compared {
             succeeded,
             revision: self.revision,
             current: None,
@@ -225,7 +232,7 @@ impl Oracle {
 
     /// Supports only the transactions that simulated clients send: they compare and read single
     /// keys, and are not nested.
-    fn transact(&mut self, index: u64, transaction: &Transaction) -> Answer {
+    fn transact(&mut self, index: u64, transaction: &Transaction) -> CommandResult {
         let next_revision = self.revision + 1;
         let succeeded = transaction
             .compares
@@ -237,7 +244,7 @@ impl Oracle {
             &transaction.failure
         };
         if self.lacks_lease(operations) {
-            return Answer::Refused(StoreError::NoSuchLease);
+            return CommandResult::Rejected(StoreError::NoSuchLease);
         }
         let answers = operations.iter().map(|operation| match operation {
             Operation::Put(put) => {
@@ -245,7 +252,7 @@ impl Oracle {
                 let kept = || self.item(&put.key).map(|item| item.value.clone());
                 let value = put.value.clone().or_else(kept);
                 let previous = self.change(index, next_revision, &put.key, value.as_ref(), lease);
-                OperationAnswer::Put {
+                OperationResult::Put {
                     revision: self.revision,
                     previous: previous.filter(|_| put.previous),
                 }
@@ -259,11 +266,11 @@ impl Oracle {
                     items,
                 };
                 let revision = self.revision;
-                OperationAnswer::Range { revision, found }
+                OperationResult::Range { revision, found }
             }
             Operation::Delete { keys, previous } => {
                 let deleted = self.remove(index, next_revision, |item| keys.contains(&item.key));
-                OperationAnswer::Deleted {
+                OperationResult::Deleted {
                     revision: self.revision,
                     count: deleted.len() as u64,
                     previous: if *previous { deleted } else { Vec::new() },
@@ -271,7 +278,7 @@ impl Oracle {
             }
             other => panic!("no client of the simulator sends {other:?}"),
         });
-        Answer::Transaction {
+        CommandResult::Transaction {
             answers: answers.collect(),
             succeeded,
             revision: self.revision,
@@ -303,7 +310,7 @@ impl Oracle {
     }
 
     /// Opens a session. At the session limit, it evicts the least recently used one.
-    fn open(&mut self, index: u64, actual: &Answer) -> Answer {
+    fn open(&mut self, index: u64, actual: &CommandResult) -> CommandResult {
         if self.sessions.len() >= MAX_SESSIONS {
             let age = |(id, session): (&u64, &Session)| (session.used, *id);
             if let Some((_, oldest)) = self.sessions.iter().map(age).min() {
@@ -312,7 +319,9 @@ impl Oracle {
         }
         // After a migration, a store may choose any free ID.
         let session = match *actual {
-            Answer::SessionOpened { session } if self.last_step > 0 && !self.is_open(session) => {
+            CommandResult::SessionOpened { session }
+                if self.last_step > 0 && !self.is_open(session) =>
+            {
                 session
             }
             _ => index,
@@ -328,7 +337,7 @@ impl Oracle {
                 newest,
             },
         );
-        Answer::SessionOpened { session }
+        CommandResult::SessionOpened { session }
     }
 
     /// Sets or removes a key at this revision, which may be new; returns the previous content.
@@ -513,7 +522,7 @@ mod tests {
                 // Leave gaps in the indexes, as no-op and membership entries do.
                     let index = 2 * at as u64 + 1;
                     let expected = store.apply(index, 0, &request.encode());
-                let response = oracle.execute(index, request, &Answer::Malformed);
+                let response = oracle.execute(index, request, &CommandResult::Malformed);
                 let (ExpectedResponse::First(answer) | ExpectedResponse::Again(answer)) = response;
                     prop_assert_eq!(answer, expected);
                     history.push((index, store.clone()));

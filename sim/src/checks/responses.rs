@@ -4,7 +4,7 @@ use super::oracle::ExpectedResponse;
 use super::{Check, Checks, is_rejected_as_sealed};
 use crate::text::t;
 use raftwerk_core::LogId;
-use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
+use raftwerk_kv::{Command, CommandResult, KeyValue, Request, SessionTag};
 use raftwerk_wire::view::show_bytes;
 
 /// A write and the response that its client received.
@@ -12,7 +12,7 @@ use raftwerk_wire::view::show_bytes;
 pub(crate) struct WriteResponse<'a> {
     /// The entry named in the response.
     pub id: LogId,
-    pub answer: &'a Answer,
+    pub answer: &'a CommandResult,
     /// `None` without a session, and while one is being opened.
     pub tag: Option<SessionTag>,
     pub command: &'a Command,
@@ -38,7 +38,14 @@ pub(crate) struct ReadResponse<'a> {
 impl Checks {
     /// Checks that an applied command yields the same state on every node, and the correct
     /// response.
-    pub fn on_apply(&mut self, node: u64, index: u64, digest: u64, entry: &[u8], answer: &Answer) {
+    pub fn on_apply(
+        &mut self,
+        node: u64,
+        index: u64,
+        digest: u64,
+        entry: &[u8],
+        answer: &CommandResult,
+    ) {
         match self.ledger.digest(index) {
             None => {
                 self.ledger.set_digest(index, digest);
@@ -59,9 +66,9 @@ impl Checks {
     }
 
     /// Runs once per index, since equal digests imply equal responses.
-    fn execute(&mut self, node: u64, index: u64, entry: &[u8], answer: &Answer) {
+    fn execute(&mut self, node: u64, index: u64, entry: &[u8], answer: &CommandResult) {
         let Ok(request) = Request::decode(entry) else {
-            if *answer != Answer::Malformed {
+            if *answer != CommandResult::Malformed {
                 let detail = format!("S{node} returns {answer:?} for malformed entry {index}");
                 self.fail(Check::Linearizable, detail);
             }
@@ -132,7 +139,7 @@ impl Checks {
     fn on_opened(&mut self, write: &WriteResponse) {
         let index = write.id.index.0;
         let opened = match *write.answer {
-            Answer::SessionOpened { session } => self.oracle.opened_at(session),
+            CommandResult::SessionOpened { session } => self.oracle.opened_at(session),
             _ => None,
         };
         if opened != Some(index) || index <= write.floor {
@@ -148,7 +155,7 @@ impl Checks {
     fn on_sessionless(&mut self, write: &WriteResponse) {
         let index = write.id.index.0;
         let is_stored = match (write.command, write.answer) {
-            (Command::Put { key, value }, Answer::Put { revision, .. }) => self
+            (Command::Put { key, value }, CommandResult::Put { revision, .. }) => self
                 .oracle
                 .item_at(key, index)
                 .is_some_and(|item| item.value == *value && item.mod_revision == *revision),
@@ -168,7 +175,7 @@ impl Checks {
     fn on_executed(&mut self, write: &WriteResponse, tag: SessionTag) {
         let SessionTag { session, sequence } = tag;
         let is_session_expired =
-            *write.answer == Answer::UnknownSession && !self.oracle.is_open(session);
+            *write.answer == CommandResult::UnknownSession && !self.oracle.is_open(session);
         let problem = match self.oracle.executed(tag) {
             Some(executed) if executed.answer != *write.answer => {
                 let expected = &executed.answer;
@@ -255,16 +262,16 @@ impl Checks {
 }
 
 /// Formats a write response for a violation message.
-fn describe_response(answer: &Answer) -> String {
+fn describe_response(answer: &CommandResult) -> String {
     let before = |previous: &Option<KeyValue>| match previous {
         Some(item) => format!("\"{}\" before", show_bytes(&item.value)),
         None => "nothing before".to_string(),
     };
     match answer {
-        Answer::Put { revision, previous } => {
+        CommandResult::Put { revision, previous } => {
             format!("revision {revision}, {}", before(previous))
         }
-        Answer::Deleted { revision, previous } => {
+        CommandResult::Deleted { revision, previous } => {
             format!("deleted as revision {revision}, {}", before(previous))
         }
         other => format!("{other:?}"),

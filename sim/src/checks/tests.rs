@@ -53,7 +53,7 @@ fn stable_cluster_with_seed(seed: u64) -> (World, u64) {
 
 fn send_request(world: &mut World, node: u64, op: Op) {
     world
-        .act(&Action::Ask {
+        .act(&Action::Request {
             client: 1,
             node,
             op,
@@ -189,7 +189,7 @@ fn detects_diverged_state_machine() {
     let replica = world.node(node as usize - 1).replica().unwrap();
     let mut store = replica.store().clone();
     store.apply(1, 0, b"junk");
-    let options = raftwerk_node::Options::default();
+    let options = raftwerk_node::ReplicaOptions::default();
     let replica = raftwerk_node::Replica::new(replica.raft().clone(), store, options);
     let now = world.now();
     let start = raftwerk_node::node::Input::Start(0, replica.into());

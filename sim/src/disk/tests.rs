@@ -14,7 +14,7 @@ const LOSES_UNSYNCED: DiskModel = DiskModel {
     keep_per_million: 0,
     tear_per_million: 0,
     reorder_per_million: 0,
-    lies: 0,
+    volatile_syncs: 0,
 };
 const TEARS_WRITES: DiskModel = DiskModel {
     keep_per_million: MILLION,

@@ -35,7 +35,7 @@ impl BurstInjector {
     pub fn draw(&mut self, now: u64, plan: &Bursts, state: ClusterState) -> Option<(Fault, u64)> {
         let rng = &mut self.stream;
         if self.remaining == 0 {
-            self.remaining = rng.within(2, plan.most.max(2));
+            self.remaining = rng.within(2, plan.max_faults.max(2));
             self.is_restart_burst = rng.weighted(&[plan.restart, plan.transfer])? == 0;
         }
         self.remaining -= 1;
@@ -69,7 +69,7 @@ mod tests {
             pause_min: 1_000_000,
             pause_max: 2_000_000,
             gap_max: 10,
-            most: 5,
+            max_faults: 5,
             restart: 1,
             transfer: 1,
         };

@@ -64,7 +64,7 @@ impl ChurnInjector {
         let rng = &mut self.stream;
         self.next = now + rng.within(churn.pause_min.max(1), churn.pause_max);
         let nodes = state.nodes;
-        let class = rng.weighted(&[churn.transfer, churn.one, churn.many])?;
+        let class = rng.weighted(&[churn.transfer, churn.change_one, churn.change_many])?;
         let leader_choice = rng.bits();
         let node = rng.within(1, nodes);
         let role_choice = rng.below(4);
@@ -198,8 +198,8 @@ mod tests {
             pause_min: 10,
             pause_max: 20,
             transfer: 1,
-            one: 1,
-            many: 1,
+            change_one: 1,
+            change_many: 1,
         };
         let mut plan = ChurnInjector::new(&setup);
         let mut state = ClusterState {

@@ -110,7 +110,7 @@ impl Default for FaultCounts {
 
 impl FaultCounts {
     /// Iterates over (class name, count).
-    pub fn each(&self) -> impl Iterator<Item = (&'static str, u64)> {
+    pub fn by_class(&self) -> impl Iterator<Item = (&'static str, u64)> {
         ALL.iter()
             .map(|(class, name)| (*name, self.0[*class as usize]))
     }
@@ -187,8 +187,8 @@ mod tests {
         total.count(Class::Busy);
         assert!(other.count_if(Class::Busy, true) && !other.count_if(Class::Busy, false));
         total.add(&other);
-        let busy = total.each().find(|(name, _)| *name == "busy host");
+        let busy = total.by_class().find(|(name, _)| *name == "busy host");
         assert_eq!(busy, Some(("busy host", 2)));
-        assert_eq!(total.each().map(|(_, count)| count).sum::<u64>(), 2);
+        assert_eq!(total.by_class().map(|(_, count)| count).sum::<u64>(), 2);
     }
 }

@@ -29,7 +29,7 @@ impl ClogInjector {
         let rng = &mut self.stream;
         let nodes = state.nodes;
         self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
-        let duration = rng.within(plan.lasts_min, plan.lasts_max);
+        let duration = rng.within(plan.duration_min, plan.duration_max);
         let targets_leader = rng.below(2) == 0;
         let random_node = rng.within(1, nodes);
         let node = state
@@ -57,8 +57,8 @@ mod tests {
         setup.faults.clogs = Clogs {
             pause_min: 10,
             pause_max: 20,
-            lasts_min: 5,
-            lasts_max: 7,
+            duration_min: 5,
+            duration_max: 7,
         };
         let mut plan = ClogInjector::new(&setup);
         let state = ClusterState {

@@ -18,7 +18,7 @@ pub(super) struct CorruptionInjector {
 impl CorruptionInjector {
     pub fn new(setup: &Setup) -> CorruptionInjector {
         let plan = &setup.faults.corruption;
-        let mut stream = Stream::new(setup.seed, Purpose::Rot, 0);
+        let mut stream = Stream::new(setup.seed, Purpose::Corruption, 0);
         let next =
             super::first_fault_time(&mut stream, plan.is_on(), plan.pause_min, plan.pause_max);
         CorruptionInjector { next, stream }
@@ -29,7 +29,7 @@ impl CorruptionInjector {
         let rng = &mut self.stream;
         self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
         let CorruptionPlan {
-            rot,
+            bit_rot: rot,
             misdirected,
             lost,
             vote,

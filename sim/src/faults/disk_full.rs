@@ -35,8 +35,8 @@ impl DiskFullInjector {
     ) -> Option<(Fault, u64)> {
         let rng = &mut self.stream;
         self.next = now + rng.within(plan.fill_pause_min.max(1), plan.fill_pause_max);
-        let duration = rng.within(plan.lasts_min, plan.lasts_max);
-        let targets_leader = rng.chance(plan.aim_per_million);
+        let duration = rng.within(plan.duration_min, plan.duration_max);
+        let targets_leader = rng.chance(plan.target_leader_per_million);
         let random_node = rng.within(1, state.nodes);
         let free_bytes = rng.within(0, plan.fill_left_max);
         let node = state

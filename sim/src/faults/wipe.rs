@@ -30,7 +30,7 @@ pub(crate) struct WipeInjector {
 impl WipeInjector {
     pub fn new(setup: &Setup) -> WipeInjector {
         let plan = &setup.faults;
-        let is_enabled = plan.wiped > 0 && setup.newcomers > 0;
+        let is_enabled = plan.wiped > 0 && setup.spares > 0;
         WipeInjector {
             wipe_at: if is_enabled { plan.wiped_at } else { NEVER },
             poll_at: NEVER,

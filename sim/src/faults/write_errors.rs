@@ -30,7 +30,7 @@ impl WriteErrorInjector {
     pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<(u64, u64)> {
         let rng = &mut self.stream;
         self.next = now + rng.within(plan.fail_pause_min.max(1), plan.fail_pause_max);
-        let duration = rng.within(plan.lasts_min, plan.lasts_max);
+        let duration = rng.within(plan.duration_min, plan.duration_max);
         let node = rng.within(1, state.nodes);
         (state.down < plan.max_down).then_some((node, duration))
     }

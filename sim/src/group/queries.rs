@@ -2,7 +2,7 @@
 
 use super::Group;
 use crate::checks::{ModelChange, Violation};
-use crate::clients::{Client, Ending, FinishedOperation};
+use crate::clients::{Client, FinishedOperation, OperationOutcome};
 use crate::{Counts, Op, Setup, TimedAction};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Time};
@@ -29,7 +29,7 @@ impl Group {
 
     /// The names of all checks that have failed so far, in order.
     #[must_use]
-    pub fn broken_checks(&self) -> Vec<&'static str> {
+    pub fn failed_checks(&self) -> Vec<&'static str> {
         self.checks.broken()
     }
 
@@ -93,7 +93,10 @@ impl Group {
     #[must_use]
     pub fn responder(&self, client: u64) -> Option<u64> {
         let last = self.client(client)?.done.back()?;
-        let answered = matches!(last.ending, Ending::Written(_) | Ending::Read { .. });
+        let answered = matches!(
+            last.outcome,
+            OperationOutcome::Written(_) | OperationOutcome::Read { .. }
+        );
         answered.then_some(last.node)
     }
 
@@ -101,7 +104,12 @@ impl Group {
     #[must_use]
     pub fn last_had_no_response(&self, client: u64) -> bool {
         let last = self.client(client).and_then(|client| client.done.back());
-        last.is_some_and(|last| matches!(last.ending, Ending::Failed(_) | Ending::Unknown(_)))
+        last.is_some_and(|last| {
+            matches!(
+                last.outcome,
+                OperationOutcome::Failed(_) | OperationOutcome::Unknown(_)
+            )
+        })
     }
 
     pub(crate) fn client(&self, client: u64) -> Option<&Client> {
@@ -111,7 +119,7 @@ impl Group {
 
     /// Whether no client waits and no node has an open request.
     #[must_use]
-    pub fn is_quiet(&self) -> bool {
+    pub fn has_no_pending_requests(&self) -> bool {
         self.clients.iter().all(|client| client.current.is_none())
             && self.checks.open_tickets() == 0
     }
@@ -150,7 +158,7 @@ impl Group {
 
     /// A client's pending operation and its start time.
     #[must_use]
-    pub fn open_operation(&self, client: u64) -> Option<(&Op, u64)> {
+    pub fn pending_operation(&self, client: u64) -> Option<(&Op, u64)> {
         let current = self.client(client)?.current.as_ref()?;
         Some((&current.op, current.started))
     }
@@ -160,7 +168,7 @@ impl Group {
     /// # Panics
     /// If there is no such node.
     #[must_use]
-    pub fn own_time(&self, node: u64, at: Time) -> Time {
+    pub fn local_time(&self, node: u64, at: Time) -> Time {
         self.nodes[node as usize - 1].time(at.0)
     }
 

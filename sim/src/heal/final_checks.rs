@@ -78,7 +78,7 @@ fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
             }
             if let Some(op) = ops.pop_front() {
                 pending[client as usize] = Some(op.clone());
-                let _ = world.act(&Action::Ask { client, node, op });
+                let _ = world.act(&Action::Request { client, node, op });
                 return false;
             }
         }

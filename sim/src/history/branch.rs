@@ -61,7 +61,11 @@ impl<S: Simulation> Branch<S> {
 
     /// Stores the trace events of the last step.
     pub fn trace(&mut self, world: &S) {
-        for event in world.as_world().into_iter().flat_map(World::fresh_events) {
+        for event in world
+            .as_world()
+            .into_iter()
+            .flat_map(World::last_step_events)
+        {
             self.events.push(event);
         }
     }

@@ -1,11 +1,11 @@
 //! The messages of a recorded run, from sending to delivery or loss.
 //!
-//! Storing them during the run would dominate memory use. Instead, [`Messages`] reconstructs them
+//! Storing them during the run would dominate memory use. Instead, [`MessageCache`] reconstructs them
 //! on demand by replaying a copy of the world.
 
 use super::{History, replay_event};
 use crate::world::World;
-use raftwerk_wire::view::{ClientFlight, EventView, Flight, NodeCondition};
+use raftwerk_wire::view::{EventView, InFlightClientMessage, InFlightMessage, NodeCondition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ const MAX_MESSAGES: usize = 24_000;
 
 /// A message as the UI displays it.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Sent {
+pub enum MessageInFlight {
     /// From node to node.
-    Peer(Flight),
+    Peer(InFlightMessage),
     /// From a client to a node, or back.
-    Client(ClientFlight),
+    Client(InFlightClientMessage),
 }
 
 /// The delivery or loss of a message.
@@ -29,25 +29,25 @@ pub struct MessageOutcome {
     /// The time in microseconds.
     pub time: u64,
     /// Whether the message reached a running node.
-    pub heard: bool,
+    pub delivered: bool,
 }
 
 /// A message and its outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TracedMessage {
     /// The message. It keeps its scheduled arrival time even if it is lost.
-    pub sent: Sent,
+    pub message: MessageInFlight,
     /// The event that sent the message, or `None` if the replay started later.
-    pub left: Option<u64>,
+    pub sent_in_event: Option<u64>,
     /// `None` while the message is in flight.
-    pub end: Option<MessageOutcome>,
+    pub outcome: Option<MessageOutcome>,
     /// A heartbeat, or the reply to one.
-    pub routine: bool,
+    pub is_heartbeat: bool,
 }
 
 /// A cache of one branch's reconstructed messages.
 #[derive(Clone, Debug)]
-pub struct Messages {
+pub struct MessageCache {
     run: Arc<()>,
     branch: usize,
     replay_world: World,
@@ -61,26 +61,28 @@ pub struct Messages {
     newest: u64,
 }
 
-impl Sent {
+impl MessageInFlight {
     fn id(&self) -> u64 {
         match self {
-            Sent::Peer(flight) => flight.id,
-            Sent::Client(flight) => flight.id,
+            MessageInFlight::Peer(flight) => flight.id,
+            MessageInFlight::Client(flight) => flight.id,
         }
     }
 
     fn due(&self) -> Option<u64> {
         match self {
-            Sent::Peer(flight) => flight.due,
-            Sent::Client(flight) => flight.due,
+            MessageInFlight::Peer(flight) => flight.due,
+            MessageInFlight::Client(flight) => flight.due,
         }
     }
 
     /// Updates the fields that can change in flight.
     fn update(&mut self, new_due: Option<u64>, is_lost: bool) {
         let (due, held, lost) = match self {
-            Sent::Peer(flight) => (&mut flight.due, &mut flight.held, &mut flight.lost),
-            Sent::Client(flight) => (&mut flight.due, &mut flight.held, &mut flight.lost),
+            MessageInFlight::Peer(flight) => (&mut flight.due, &mut flight.held, &mut flight.lost),
+            MessageInFlight::Client(flight) => {
+                (&mut flight.due, &mut flight.held, &mut flight.lost)
+            }
         };
         *due = new_due;
         *held = new_due.is_none();
@@ -88,20 +90,20 @@ impl Sent {
     }
 
     fn is_heartbeat(&self) -> bool {
-        matches!(self, Sent::Peer(flight) if flight.content.kind == "Append" && flight.content.entries == 0)
+        matches!(self, MessageInFlight::Peer(flight) if flight.content.kind == "Append" && flight.content.entries == 0)
     }
 
     fn is_accepted(&self) -> bool {
-        matches!(self, Sent::Peer(flight)
+        matches!(self, MessageInFlight::Peer(flight)
             if flight.content.kind == "AppendReply" && flight.content.accepted == Some(true))
     }
 }
 
-impl Messages {
+impl MessageCache {
     /// Creates an empty cache.
     #[must_use]
-    pub fn new(history: &History) -> Messages {
-        let mut messages = Messages {
+    pub fn new(history: &History) -> MessageCache {
+        let mut messages = MessageCache {
             run: history.run.clone(),
             branch: history.branch(),
             replay_world: history.world.clone(),
@@ -117,7 +119,7 @@ impl Messages {
 
     /// Whether this cache belongs to the history's current branch.
     #[must_use]
-    pub fn are_of(&self, history: &History) -> bool {
+    pub fn belongs_to(&self, history: &History) -> bool {
         self.branch == history.branch() && Arc::ptr_eq(&self.run, &history.run)
     }
 
@@ -164,39 +166,43 @@ impl Messages {
                 let flight = flights[at];
                 let cut = replay_world.network.is_cut(flight.from, flight.to);
                 message
-                    .sent
+                    .message
                     .update(flight.arrival_time(), flight.lost || cut);
             } else {
-                let heard = message.sent.due() == Some(time)
-                    && reaches_receiver(replay_world, &message.sent);
-                message.end = Some(MessageOutcome { event, time, heard });
-                delivered_heartbeat |= heard && message.sent.is_heartbeat();
+                let heard = message.message.due() == Some(time)
+                    && reaches_receiver(replay_world, &message.message);
+                message.outcome = Some(MessageOutcome {
+                    event,
+                    time,
+                    delivered: heard,
+                });
+                delivered_heartbeat |= heard && message.message.is_heartbeat();
             }
             found.is_ok()
         });
         // Add the messages that this event sent.
         let (peers, clients) = replay_world.flights(self.newest, |_| false);
-        let clients = clients.into_iter().map(Sent::Client);
-        for sent in peers.into_iter().map(Sent::Peer).chain(clients) {
+        let clients = clients.into_iter().map(MessageInFlight::Client);
+        for sent in peers.into_iter().map(MessageInFlight::Peer).chain(clients) {
             let id = sent.id();
             let routine = sent.is_heartbeat() || delivered_heartbeat && sent.is_accepted();
             let left = (!is_start).then_some(event);
             self.in_flight.push(id);
             let message = TracedMessage {
-                sent,
-                left,
-                end: None,
-                routine,
+                message: sent,
+                sent_in_event: left,
+                outcome: None,
+                is_heartbeat: routine,
             };
             let message_entry = messages.entry(id).or_insert(message);
             if !is_start {
-                message_entry.left = left;
-                message_entry.routine = routine;
+                message_entry.sent_in_event = left;
+                message_entry.is_heartbeat = routine;
             }
         }
         let newest = flights.last().map_or(0, |flight| flight.id);
         self.newest = self.newest.max(newest);
-        let landmarks = replay_world.fresh_events().iter();
+        let landmarks = replay_world.last_step_events().iter();
         let landmarks = landmarks.filter(|event| event.event.kind.is_landmark());
         self.events
             .extend(landmarks.map(|event| (event.id, event.clone())));
@@ -228,10 +234,12 @@ impl Messages {
 }
 
 /// Whether an arriving message reaches a running receiver.
-fn reaches_receiver(world: &World, sent: &Sent) -> bool {
+fn reaches_receiver(world: &World, sent: &MessageInFlight) -> bool {
     let (lost, node) = match sent {
-        Sent::Peer(flight) => (flight.lost, Some(flight.to)),
-        Sent::Client(flight) => (flight.lost, (!flight.content.reply).then_some(flight.node)),
+        MessageInFlight::Peer(flight) => (flight.lost, Some(flight.to)),
+        MessageInFlight::Client(flight) => {
+            (flight.lost, (!flight.content.reply).then_some(flight.node))
+        }
     };
     let runs = |node| {
         let condition = world.node_status(node).map(|(_, _, condition)| condition);
@@ -243,9 +251,15 @@ fn reaches_receiver(world: &World, sent: &Sent) -> bool {
 impl History {
     /// Caches the messages of the events in `(from, to]`, replaying at most `max_events` events.
     /// Returns the number replayed, which is 0 once the range is cached.
-    pub fn read_messages(&self, cache: &mut Messages, from: u64, to: u64, max_events: u64) -> u64 {
-        if !cache.are_of(self) || cache.by_id.len() > MAX_MESSAGES {
-            *cache = Messages::new(self);
+    pub fn read_messages(
+        &self,
+        cache: &mut MessageCache,
+        from: u64,
+        to: u64,
+        max_events: u64,
+    ) -> u64 {
+        if !cache.belongs_to(self) || cache.by_id.len() > MAX_MESSAGES {
+            *cache = MessageCache::new(self);
         }
         let to = to.min(self.end());
         for played in 0..max_events {
@@ -260,7 +274,7 @@ impl History {
                 cache.restart_at(snapshot);
             }
             let position = cache.replay_world.events();
-            replay_event(&mut cache.replay_world, self.act_at(position));
+            replay_event(&mut cache.replay_world, self.action_at(position));
             cache.record_step(false);
             cache.mark_cached(position);
         }

@@ -29,7 +29,7 @@ impl History {
             }
             if self
                 .world
-                .fresh_events()
+                .last_step_events()
                 .iter()
                 .any(|event| event.event.kind.is_landmark())
             {
@@ -78,13 +78,13 @@ impl History {
         let actions = self
             .ancestry()
             .flat_map(|(branch, last)| branch.actions.range(..last.min(until)).rev());
-        let requests = actions.filter(|(_, (_, action))| matches!(action, Action::Ask { .. }));
+        let requests = actions.filter(|(_, (_, action))| matches!(action, Action::Request { .. }));
         let landmark = |(position, (time, action)): (&u64, &(u64, Action))| Landmark {
             time: *time,
             position: position + 1,
             kind: LandmarkKind::Request,
             text: action.to_string(),
-            what: Some(action.clone()),
+            action: Some(action.clone()),
         };
         let mut requests = Vec::from_iter(requests.take(count).map(landmark));
         requests.reverse();
@@ -212,7 +212,7 @@ impl<S: Simulation> History<S> {
     pub fn next_time(&self) -> Option<u64> {
         let position = self.position();
         if position < self.end()
-            && let Some((at, _)) = self.act_at(position)
+            && let Some((at, _)) = self.action_at(position)
         {
             return Some(at);
         }

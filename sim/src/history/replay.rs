@@ -1,7 +1,7 @@
 //! Converts between a history and its recording.
 
 use super::{History, MAX_POSITION, Simulation};
-use crate::recording::{Line, Moment, RecordedAction, Recording, Remark};
+use crate::recording::{RecordedAction, RecordedBranch, Recording, Remark, SavedPosition};
 use crate::run::{PANIC, Run};
 use crate::world::World;
 
@@ -33,13 +33,13 @@ impl<S: Simulation> History<S> {
     #[must_use]
     pub fn recording_with<T>(&self, setup: T) -> Recording<T, S::Action> {
         let index_of = |id| self.branches.iter().position(|branch| branch.id == id);
-        let to_recorded = |branch: &super::Branch<S>| Line {
+        let to_recorded = |branch: &super::Branch<S>| RecordedBranch {
             from: branch.parent.and_then(index_of).map(|at| (at, branch.fork)),
             actions: (branch.actions.iter())
                 .map(|(position, (at, what))| RecordedAction {
                     event: position + 1,
                     at: *at,
-                    what: what.clone(),
+                    action: what.clone(),
                 })
                 .collect(),
             remarks: (branch.remarks.iter())
@@ -52,7 +52,7 @@ impl<S: Simulation> History<S> {
         };
         Recording {
             branches: self.branches.iter().map(to_recorded).collect(),
-            here: Moment {
+            position: SavedPosition {
                 branch: self.current,
                 event: Some(self.position()),
                 at: self.now(),
@@ -88,7 +88,7 @@ impl<S: Simulation> History<S> {
             let remarks = remarks.map(|remark| (remark.event, remark.text.clone()));
             history.branches[history.current].remarks.extend(remarks);
         }
-        let here = &recording.here;
+        let here = &recording.position;
         history.switch(here.branch);
         if let Some(event) = here.event {
             history.play_to(event.min(last));
@@ -120,7 +120,7 @@ impl<S: Simulation> History<S> {
                 return;
             }
             // Like every replay, skip actions that are not possible.
-            let _ = self.act(action.what.clone(), action.at);
+            let _ = self.act(action.action.clone(), action.at);
         }
     }
 

@@ -1,7 +1,7 @@
 //! The interface between a [`History`](super::History) and the simulation that it records.
 
 use crate::action::{Action, ActionError};
-use crate::timeline::Subject;
+use crate::timeline::MarkSubject;
 use crate::world::World;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;
@@ -50,7 +50,7 @@ pub trait Simulation: Clone {
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))>;
 
     /// The timeline marks of the last event. `action` is set if that event was an action.
-    fn marks(&self, action: Option<&Self::Action>) -> Vec<Subject>;
+    fn marks(&self, action: Option<&Self::Action>) -> Vec<MarkSubject>;
 
     /// If this is a single Raft group, its trace, elections and commits are recorded too.
     fn as_world(&self) -> Option<&World> {
@@ -101,11 +101,11 @@ impl Simulation for World {
         (1..).map_while(|node| Some((node, self.node_status(node)?)))
     }
 
-    fn marks(&self, action: Option<&Action>) -> Vec<Subject> {
-        use Action::{Ask, Confirm, Propose};
+    fn marks(&self, action: Option<&Action>) -> Vec<MarkSubject> {
+        use Action::{ConfirmMap, Propose, Request};
         match action {
-            None | Some(Ask { .. } | Propose { .. } | Confirm(_)) => Vec::new(),
-            Some(fault) => vec![Subject::Fault(fault.clone())],
+            None | Some(Request { .. } | Propose { .. } | ConfirmMap(_)) => Vec::new(),
+            Some(fault) => vec![MarkSubject::Fault(fault.clone())],
         }
     }
 

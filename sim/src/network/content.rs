@@ -2,7 +2,7 @@
 
 use crate::machine::Packet;
 use raftwerk_core::{Lane, LogId, Message, Payload, Refusal, SnapshotMeta};
-use raftwerk_kv::{Answer, KeyValue};
+use raftwerk_kv::{CommandResult, KeyValue};
 use raftwerk_wire::client::ReadMode;
 
 /// Where a message comes from or goes to.
@@ -77,7 +77,7 @@ pub(crate) struct Reply {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ReplyBody {
     /// Committed as this entry, with this response.
-    Done { id: LogId, answer: Answer },
+    Done { id: LogId, answer: CommandResult },
     /// Served from the state at `applied`, with read index `read_index`.
     Read {
         item: Option<KeyValue>,

@@ -2,7 +2,7 @@
 //!
 //! An iteration applies one batch. A command executed in the background takes its own batch.
 
-use raftwerk_kv::{Answer, DecodedEntry, Store};
+use raftwerk_kv::{CommandResult, DecodedEntry, Store};
 use raftwerk_node::apply_budget::{ApplyBudget, Execution};
 
 /// Low enough that the simulator's small commands can fill or exceed an iteration's budget.
@@ -30,7 +30,7 @@ impl ApplyLimiter {
     }
 
     pub fn begin(&mut self) {
-        self.budget.begin();
+        self.budget.reset();
         self.work = 0;
     }
 
@@ -40,14 +40,14 @@ impl ApplyLimiter {
         if self.background_index == Some(index) {
             return true;
         }
-        let execution = self.budget.place(store, entry);
+        let execution = self.budget.schedule(store, entry);
         self.background_index = (execution == Execution::Background).then_some(index);
         execution == Execution::Now
     }
 
     /// Whether this iteration has deferred entries to the next.
     pub fn is_executing(&self) -> bool {
-        self.background_index.is_some() || self.budget.is_over()
+        self.background_index.is_some() || self.budget.is_exhausted()
     }
 
     /// Drops the background entry after a snapshot has superseded it.
@@ -56,7 +56,7 @@ impl ApplyLimiter {
     }
 
     /// Executes an entry. Work is measured from the MVCC history, not from the store's estimate.
-    pub fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+    pub fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         let before = kept_changes(store);
         let answer = store.apply_decoded(index, 0, entry);
         if self.background_index.take().is_none()

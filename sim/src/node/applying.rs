@@ -5,7 +5,7 @@ use crate::node_events::NodeEvent;
 use crate::queue::NEVER;
 use crate::setup::HostModel;
 use raftwerk_core::{Index, SnapshotMeta};
-use raftwerk_node::node::Step;
+use raftwerk_node::node::ReplicaWork;
 
 impl Node {
     /// When the current batch is done.
@@ -87,7 +87,7 @@ impl NodeMut<'_> {
             // A replica that is installing here lacks its snapshot, which a check has already
             // reported.
             if !replica.is_installing() {
-                process.step(now, host.group, Step::Apply(to), &mut host);
+                process.step(now, host.group, ReplicaWork::Apply(to), &mut host);
                 // Entries that the host deferred belong to the next batch.
                 if host
                     .apply_limiter()
@@ -111,6 +111,11 @@ impl NodeMut<'_> {
         if let Some(apply_limiter) = host.apply_limiter() {
             apply_limiter.drop_background_entry();
         }
-        process.step(now, host.group, Step::Install(store.into()), &mut host);
+        process.step(
+            now,
+            host.group,
+            ReplicaWork::Install(store.into()),
+            &mut host,
+        );
     }
 }

@@ -8,11 +8,11 @@ use crate::machine::{RequestId, Served};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::node_events::{HostState, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
-use raftwerk_kv::{Answer, DecodedEntry, Store};
-use raftwerk_node::node::{self, Call, Input, Recipient, ReplicaOutput, Step};
+use raftwerk_kv::{CommandResult, DecodedEntry, Store};
+use raftwerk_node::node::{self, Call, Input, Recipient, ReplicaOutput, ReplicaWork};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as runtime, Accepted, Host, ReadError, Replica};
-use raftwerk_node::{Request, RequestState, Subject, WriteOutcome};
+use raftwerk_node::{ReadSubject, Request, RequestState, WriteOutcome};
 use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
@@ -52,7 +52,7 @@ pub(crate) enum Caller {
 }
 
 impl node::Caller for Caller {
-    fn is_gone(&self, now: Time) -> bool {
+    fn is_abandoned(&self, now: Time) -> bool {
         matches!(self, Caller::Workload { until, .. } if now >= *until)
     }
 }
@@ -102,7 +102,7 @@ impl Host for CheckedHost<'_> {
 
     /// Servers encode migration steps in the newest format. The playground's saved runs need the
     /// old format.
-    fn in_common_form(
+    fn negotiate_format(
         &mut self,
         mut command: Payload,
         members: &raftwerk_core::Members,
@@ -115,7 +115,7 @@ impl Host for CheckedHost<'_> {
         if self.state.is_none() || !Request::is_migration(&command) {
             return Ok(command);
         }
-        Ok(Request::raised(&command, MIGRATED_VERSION).map_or(command, Payload::from))
+        Ok(Request::upgrade_format(&command, MIGRATED_VERSION).map_or(command, Payload::from))
     }
 
     fn accepted(&mut self, raft: &Raft, ticket: Ticket, accepted: Accepted) {
@@ -154,7 +154,7 @@ impl Host for CheckedHost<'_> {
         apply_limiter.is_none_or(|apply_limiter| apply_limiter.can_execute(store, index, entry))
     }
 
-    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         match self.apply_limiter() {
             Some(apply_limiter) => apply_limiter.execute(store, index, entry),
             None => store.apply_decoded(index, 0, entry),
@@ -163,7 +163,7 @@ impl Host for CheckedHost<'_> {
 
     /// Passes each applied command to the checks, which compare it with the other nodes and the
     /// oracle.
-    fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
+    fn applied(&mut self, store: &Store, command: &[u8], answer: &CommandResult) {
         if let Some(work) = self
             .apply_limiter()
             .and_then(|apply_limiter| apply_limiter.excess())
@@ -175,7 +175,10 @@ impl Host for CheckedHost<'_> {
         let digest = store.digest();
         self.checks
             .on_apply(self.node, index, digest, command, answer);
-        if matches!(answer, Answer::Staged { .. } | Answer::Imported { .. }) {
+        if matches!(
+            answer,
+            CommandResult::Staged { .. } | CommandResult::Imported { .. }
+        ) {
             self.checks.on_migration(store);
         }
         let applied = || NodeEvent::Applied(command.into(), answer.clone());
@@ -216,7 +219,7 @@ impl NodeMut<'_> {
             RequestBody::Write(command) => (Request::Write(command), None),
             RequestBody::Read { key, mode } => {
                 let path = mode.path();
-                let subject = Subject::Store;
+                let subject = ReadSubject::Store;
                 (Request::Read { path, subject }, Some(key))
             }
         };
@@ -236,7 +239,7 @@ impl NodeMut<'_> {
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));
         // A classic run has no process loop to consume the resulting output.
         while !is_driven && process.poll().is_some() {}
-        process.step(now, host.group, Step::Queued, &mut host);
+        process.step(now, host.group, ReplicaWork::Queued, &mut host);
         Some(())
     }
 
@@ -308,7 +311,7 @@ impl NodeMut<'_> {
                     age: permit.age.map(|age| age.0),
                 }
             }
-            runtime::Reply::Read(Err(ReadError::Refused(reason))) => ReplyBody::Refused(reason),
+            runtime::Reply::Read(Err(ReadError::Rejected(reason))) => ReplyBody::Refused(reason),
             runtime::Reply::Read(Err(ReadError::Starting | ReadError::Unauthorized)) => {
                 ReplyBody::Refused(Refusal::NotReady)
             }
@@ -361,15 +364,15 @@ fn write_reply(outcome: WriteOutcome) -> ReplyBody {
     match outcome {
         WriteOutcome::Applied(write) => ReplyBody::Done {
             id: LogId::new(write.term, write.index),
-            answer: write.answer,
+            answer: write.result,
         },
-        WriteOutcome::Refused(reason) => ReplyBody::Refused(reason),
+        WriteOutcome::Rejected(reason) => ReplyBody::Refused(reason),
         WriteOutcome::NoSpace => ReplyBody::Refused(Refusal::Overloaded),
         WriteOutcome::Lost
-        | WriteOutcome::Damaged
+        | WriteOutcome::Corrupt
         | WriteOutcome::TooOld(_)
         | WriteOutcome::Unauthorized => ReplyBody::Lost,
-        WriteOutcome::OldMap => ReplyBody::OldMap,
+        WriteOutcome::StaleMap => ReplyBody::OldMap,
         WriteOutcome::Unknown => ReplyBody::Unknown,
     }
 }

@@ -37,7 +37,7 @@ impl MachineState {
 impl Cluster {
     /// Updates the operator and the writers with what the world has reported since the last call.
     pub(super) fn process_notices(&mut self) {
-        for notice in std::mem::take(&mut self.world.sharding.notices) {
+        for notice in std::mem::take(&mut self.group.sharding.notices) {
             match notice {
                 Notice::Crashed(node) => {
                     let machine = &mut self.machines[node as usize - 1];
@@ -68,7 +68,7 @@ impl Cluster {
                 } => self.writers.on_migration_switched(
                     source,
                     target,
-                    self.world.sharding.maps.at(index),
+                    self.group.sharding.maps.at(index),
                 ),
                 Notice::Recovered(group) => self.writers.on_range_recovered(group),
             }
@@ -99,7 +99,7 @@ impl Cluster {
 
     /// Switches a machine off when its removal is committed.
     pub(super) fn switch_off_removed_machines(&mut self) {
-        let members = self.world.members();
+        let members = self.group.members();
         for id in 1..=self.machines.len() as u64 {
             let machine = &mut self.machines[id as usize - 1];
             if self.is_membership_delegated || members.contains(NodeId(id)) {
@@ -123,13 +123,13 @@ impl Cluster {
             machine.request = machine.request.filter(|_| is_up);
             is_waiting |= machine.request.is_some();
         }
-        let newest = self.world(MAIN).newest_leader();
+        let newest = self.group(MAIN).newest_leader();
         let Some(leader) = newest.filter(|node| self.is_idle_leader(*node)) else {
             return;
         };
         let mut others = self.machines.iter();
         let joining = others.find(|machine| {
-            !machine.has_joined && self.is_up(machine.id) && self.world.reaches(machine.id, leader)
+            !machine.has_joined && self.is_up(machine.id) && self.group.reaches(machine.id, leader)
         });
         let joining = joining.map(|machine| machine.id);
         let machine = &mut self.machines[leader as usize - 1];
@@ -137,7 +137,7 @@ impl Cluster {
             let url = String::new();
             let force = false;
             let change = MemberChange::Add { id, url };
-            self.world.send_input(
+            self.group.send_input(
                 leader,
                 Input::ChangeMembers(ChangeRequest { change, force }.into(), Caller::Discard),
             );
@@ -145,7 +145,7 @@ impl Cluster {
         }
         if let Some(change) = self.requests.first().filter(|_| !is_waiting) {
             self.request_count += 1;
-            self.world.send_input(
+            self.group.send_input(
                 leader,
                 Input::ChangeRanges(change.clone().into(), Caller::Operator(self.request_count)),
             );
@@ -181,14 +181,14 @@ impl Cluster {
         self.view().place().is_some_and(|decision| {
             let mut map = self.view().map.clone();
             map.apply(&decision);
-            let limit = self.world.setup.max_id();
+            let limit = self.group.setup.max_id();
             map.ranges.iter().any(|range| range.last_replica > limit)
         })
     }
 
     /// Whether a node leads `main`, and is not busy with members or a transfer.
     pub(super) fn is_idle_leader(&self, node: u64) -> bool {
-        let main = self.world(MAIN);
+        let main = self.group(MAIN);
         let Some((raft, store)) = main.raft(node).zip(main.store(node)) else {
             return false;
         };

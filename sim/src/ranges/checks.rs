@@ -8,7 +8,7 @@
 //! write, retired ranges have no replicas, and placement has converged.
 
 use super::writers::Receipt;
-use super::{Cluster, ClusterError, Event, FLOOR, MachineState};
+use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState};
 use crate::node::Stage;
 use raftwerk_kv::Store;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
@@ -17,7 +17,7 @@ impl Cluster {
     /// Checks the invariants that must hold after every tick.
     pub(super) fn check(&self) -> Result<(), ClusterError> {
         self.check_lost_groups()?;
-        for group in &self.world.group.all {
+        for group in &self.group.group.all {
             let number = group.number;
             if let Some(violation) = group.violation() {
                 return Err(ClusterError::Violation(format!(
@@ -51,11 +51,11 @@ impl Cluster {
     /// Whether every group has a leader, and no leader will change anything unless something
     /// happens.
     #[must_use]
-    pub fn is_at_rest(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.busy_reason().is_none()
     }
 
-    /// The first unmet condition of [`is_at_rest`](Self::is_at_rest).
+    /// The first unmet condition of [`is_at_rest`](Self::is_idle).
     fn busy_reason(&self) -> Option<&'static str> {
         let view = self.view();
         let is_idle_and_known = |machine: &MachineState| {
@@ -64,7 +64,7 @@ impl Cluster {
             } else {
                 Health::Dead
             };
-            let process = &self.world.machines[machine.id as usize - 1].process;
+            let process = &self.group.machines[machine.id as usize - 1].process;
             let is_idle = process.as_ref().is_none_or(|process| process.is_idle());
             let is_busy = machine.is_stopping || (self.is_up(machine.id) && !is_idle);
             view.health(machine.id) == health && !is_busy
@@ -77,15 +77,15 @@ impl Cluster {
             "`main` has no leader"
         } else if !self.requests.is_empty() {
             "a range change stays queued"
-        } else if view.map.hand_over.is_some() {
+        } else if view.map.migration.is_some() {
             "a key migration does not end"
-        } else if self.world.is_forwarding() {
+        } else if self.group.is_forwarding() {
             "a forwarded call does not end"
         } else if view.map.generation != self.map().generation {
             "the leader of `main` has a stale range map"
         } else if !view.map.ranges.iter().all(is_converged) {
             "the members of a range do not converge"
-        } else if view.decide(Some(FLOOR)).is_some() {
+        } else if view.decide(Some(MIN_NODES)).is_some() {
             "placement does not complete its next step"
         } else if !view
             .leader
@@ -190,7 +190,7 @@ impl Cluster {
         let map = self.map();
         let knows_all_migrations = |(node, _)| {
             let known = &self.view_of(node).map;
-            known.hand_overs == map.hand_overs && known.hand_over.is_none()
+            known.migration_count == map.migration_count && known.migration.is_none()
         };
         self.nodes()
             .all(|node| knows_all_migrations(node) && !self.has_retired_replica(node.0))
@@ -199,7 +199,7 @@ impl Cluster {
     /// Whether a node still has a replica of a range that no longer exists.
     #[must_use]
     pub fn has_retired_replica(&self, node: u64) -> bool {
-        let groups = self.world.group.all.iter();
+        let groups = self.group.group.all.iter();
         let retired =
             groups.filter(|group| group.lost_at.is_none() && self.map().is_retired(group.number));
         let mut replicas = retired.flat_map(|group| &group.nodes);
@@ -211,7 +211,7 @@ impl Cluster {
     /// Whether every replica has every acknowledged write to its group.
     fn has_all_writes(&self) -> bool {
         self.writers.receipts.iter().all(|receipt| {
-            let world = self.world(receipt.group);
+            let world = self.group(receipt.group);
             let has_write = |store: &Store| {
                 let item = store.get(receipt.key.as_bytes());
                 item.is_some_and(|item| item.mod_revision >= receipt.revision)
@@ -221,7 +221,7 @@ impl Cluster {
                     .nodes()
                     .all(|(id, _)| world.store(id).is_some_and(has_write));
             };
-            let mut holders = range.target().into_iter();
+            let mut holders = range.target_voters().into_iter();
             holders.all(|id| world.store(id).is_some_and(has_write))
         })
     }
@@ -234,31 +234,31 @@ impl Cluster {
         let serving: Vec<u64> = self
             .nodes()
             .map(|(id, _)| id)
-            .filter(|id| map.label(*id).serves())
+            .filter(|id| map.label(*id).accepts_replicas())
             .collect();
         let is_placed = |range: &KeyRange| {
             let holders = serving
                 .iter()
-                .filter(|node| range.on(**node).is_some())
+                .filter(|node| range.replica_on(**node).is_some())
                 .count();
-            let voters = self.world(range.group).members().voters;
+            let voters = self.group(range.group).members().voters;
             // A range does not grow from one replica to two.
             (holders == REPLICAS.min(serving.len()) || (holders == 1 && serving.len() == 2))
                 && range.replicas.len() == holders.max(1)
-                && voters.iter().map(|id| id.0).eq(range.target())
+                && voters.iter().map(|id| id.0).eq(range.target_voters())
         };
-        let loads = || serving.iter().map(|node| map.held_by(*node).count());
+        let loads = || serving.iter().map(|node| map.groups_on(*node).count());
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
         let is_unconstrained =
-            self.world.initial_setup.zones == Some(0) && map.ranges.iter().all(may_move);
-        let voters = self.world(0).members().voters.len();
+            self.group.initial_setup.zones == Some(0) && map.ranges.iter().all(may_move);
+        let voters = self.group(0).members().voters.len();
         let problem = if !map.ranges.iter().all(is_placed) {
             "a range has the wrong replicas"
         } else if is_unconstrained && loads().max() > loads().min().map(|min| min + 1) {
             "the replicas are not spread evenly"
-        } else if nodes >= FLOOR && (voters.is_multiple_of(2) || voters + 1 < nodes.min(7)) {
+        } else if nodes >= MIN_NODES && (voters.is_multiple_of(2) || voters + 1 < nodes.min(7)) {
             "the voters do not follow the nodes"
-        } else if nodes < FLOOR.min(self.world.initial_setup.nodes as usize) {
+        } else if nodes < MIN_NODES.min(self.group.initial_setup.nodes as usize) {
             "too few nodes are left"
         } else {
             return Ok(());
@@ -292,7 +292,7 @@ mod tests {
             failure_after(|cluster| cluster.writers.receipts[0].revision += 1).contains("is lost")
         );
         assert!(
-            failure_after(|cluster| cluster.world.group.all[1].nodes[0].stage = Stage::Destroyed)
+            failure_after(|cluster| cluster.group.group.all[1].nodes[0].stage = Stage::Destroyed)
                 .contains("was destroyed")
         );
     }

@@ -74,7 +74,7 @@ impl Cluster {
         match event {
             Event::Change(change) => self.requests.push(change),
             Event::Join => {
-                if self.machines.len() as u64 == self.world.setup.max_id() {
+                if self.machines.len() as u64 == self.group.setup.max_id() {
                     return Err(ActionError::TooManyMachines);
                 }
                 let id = self.machines.len() as u64 + 1;
@@ -87,7 +87,7 @@ impl Cluster {
             Event::Stop(node) => {
                 let machine = self.require_running(node)?;
                 if !std::mem::replace(&mut machine.is_stopping, true) {
-                    self.world
+                    self.group
                         .send_input(node, Input::Leave(Caller::Decommission));
                 }
             }
@@ -121,12 +121,12 @@ impl Cluster {
                         | Action::Unclog { .. }
                         | Action::StallDisk(_)
                         | Action::ResumeDisk(_)
-                        | Action::RunClock { .. }
+                        | Action::SetClockRate { .. }
                         | Action::JumpClock { .. }
-                        | Action::Rot { .. }
+                        | Action::CorruptRecord { .. }
                         | Action::Misdirect { .. }
                         | Action::LoseWrite(_)
-                        | Action::RotSnapshot(_)
+                        | Action::CorruptSnapshot(_)
                 );
                 if !is_supported || !self.apply_action(action) {
                     return Err(ActionError::FaultNotPossible);
@@ -134,7 +134,7 @@ impl Cluster {
             }
             Event::Host(node, action) => {
                 self.require_machine(node)?;
-                if !self.world.act_on_host(node, action) {
+                if !self.group.act_on_host(node, action) {
                     return Err(ActionError::NoEffect);
                 }
                 self.process_notices();
@@ -151,13 +151,13 @@ impl Cluster {
 
     /// Returns false if the action is not possible now.
     pub(super) fn apply_action(&mut self, action: Action) -> bool {
-        let has_acted = self.world.act(&action).is_ok();
+        let has_acted = self.group.act(&action).is_ok();
         self.process_notices();
         has_acted
     }
 
     fn start(&mut self, node: u64) {
-        self.apply_action(match self.world.main_host(node).condition {
+        self.apply_action(match self.group.main_host(node).condition {
             Crashed => Action::Restart(node),
             Frozen => Action::Thaw(node),
             _ => return,
@@ -176,17 +176,17 @@ impl Cluster {
     pub fn heal(&mut self) {
         self.writers.rate = 0;
         // `Action::StopFaults` would also start the machines that were removed.
-        let model = &mut self.world.network.model;
+        let model = &mut self.group.network.model;
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
         self.cut_off.clear();
-        if !self.world.cuts().is_empty() || !self.world.network.clogged().is_empty() {
+        if !self.group.cuts().is_empty() || !self.group.network.clogged().is_empty() {
             self.partition();
         }
         for (node, _) in Vec::from_iter(self.nodes()) {
             self.apply_action(Action::ResumeDisk(node));
-            if self.world.main_host(node).clock.drifts() {
-                self.apply_action(Action::RunClock {
+            if self.group.main_host(node).clock.drifts() {
+                self.apply_action(Action::SetClockRate {
                     node,
                     rate: MILLION,
                 });
@@ -198,7 +198,7 @@ impl Cluster {
     /// The default split point: the median key, shortened to its first letter if possible.
     fn default_split_key(&self, name: &str) -> Option<String> {
         let range = self.map().named(name)?;
-        let keys = self.world(range.group).keys(usize::MAX);
+        let keys = self.group(range.group).keys(usize::MAX);
         let key = keys.get(keys.len() / 2)?;
         let split_key = key.get(..1).filter(|letter| **letter > *range.from);
         Some(split_key.unwrap_or(key).to_string()).filter(|at| *at > range.from)

@@ -8,7 +8,7 @@ impl Cluster {
     /// returns them. Prefers machines that are already down, and then the leader of `main`.
     pub fn heal_majority(&mut self) -> Vec<u64> {
         let mut nodes = Vec::from_iter(self.nodes().map(|(id, _)| id));
-        let leader = self.world(0).newest_leader();
+        let leader = self.group(0).newest_leader();
         nodes.sort_by_key(|id| (self.is_up(*id), leader != Some(*id)));
         self.heal();
         let mut down = Vec::new();
@@ -27,12 +27,12 @@ impl Cluster {
         let is_down = |node| {
             down.contains(&node)
                 || self.machine(node).is_gone
-                || self.world.is_excluded(node)
-                || self.world.main_host(node).has_lost_disk
+                || self.group.is_excluded(node)
+                || self.group.main_host(node).has_lost_disk
         };
         let mut groups = self
             .groups()
-            .map(|number| self.world(number))
+            .map(|number| self.group(number))
             .filter(|group| !self.map().is_retired(group.number));
         // Before its first commit, only the map may know a range's members.
         let can_start = |range: &KeyRange| {
@@ -41,7 +41,7 @@ impl Cluster {
                 .iter()
                 .filter(|replica| replica.id <= range.founders);
             let running = initial.clone().filter(|replica| !is_down(replica.node));
-            self.world(range.group).committed() > 0 || 2 * running.count() > initial.count()
+            self.group(range.group).committed() > 0 || 2 * running.count() > initial.count()
         };
         self.map().groups().all(can_start)
             && groups.all(|group| {

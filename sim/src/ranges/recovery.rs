@@ -7,8 +7,8 @@ use super::{Cluster, ClusterError};
 use crate::machine::MAP_CONFIRMATION_TTL;
 use crate::node::{Caller, Stage};
 use crate::setup::MILLION;
-use crate::{Action, Ending, Group, GroupView, Op};
-use raftwerk_kv::Answer;
+use crate::{Action, Group, GroupView, Op, OperationOutcome};
+use raftwerk_kv::CommandResult;
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
@@ -18,19 +18,19 @@ const STALE_CLIENT: u64 = 1;
 impl Cluster {
     /// Makes a running node propose a map, as it does for an operator's recovery.
     pub fn propose(&mut self, node: u64, map: RangeMap) {
-        self.world
+        self.group
             .send_input(node, Input::ProposeMap(map.into(), Caller::Discard));
     }
 
     /// The groups that a range has lost, oldest first.
-    pub fn lost_worlds(&self, group: u32) -> impl Iterator<Item = GroupView<'_>> {
+    pub fn lost_groups(&self, group: u32) -> impl Iterator<Item = GroupView<'_>> {
         self.lost()
             .filter(move |lost| lost.number == group)
-            .map(|lost| self.world.group_at(lost.index))
+            .map(|lost| self.group.group_at(lost.index))
     }
 
     fn lost(&self) -> impl Iterator<Item = &Group> {
-        self.world
+        self.group
             .group
             .all
             .iter()
@@ -44,7 +44,7 @@ impl Cluster {
                 .filter(|group| group.is_idle(STALE_CLIENT))
                 .map(|group| group.index),
         ) {
-            self.world.in_group(index, |world| {
+            self.group.in_group(index, |world| {
                 let leader = world.leaders().next().map(|leader| leader.0);
                 let node = leader
                     .or_else(|| (1..=world.setup.nodes).find(|id| world.raft(*id).is_some()))?;
@@ -52,7 +52,7 @@ impl Cluster {
                 let value = world.now.to_string();
                 let client = STALE_CLIENT;
                 let op = Op::Put { key, value };
-                world.act(&Action::Ask { client, node, op }).ok()
+                world.act(&Action::Request { client, node, op }).ok()
             });
         }
     }
@@ -94,7 +94,12 @@ fn check_writes(lost: &Group) -> Result<(), ClusterError> {
     let is_late = lost
         .lost_at
         .is_some_and(|at| last.started > at + confirmation_ttl);
-    if is_late && matches!(last.ending, Ending::Written(Answer::Put { .. })) {
+    if is_late
+        && matches!(
+            last.outcome,
+            OperationOutcome::Written(CommandResult::Put { .. })
+        )
+    {
         let number = lost.number;
         let node = lost.nodes[last.node as usize - 1].machine;
         return Err(ClusterError::Violation(format!(

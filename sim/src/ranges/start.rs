@@ -18,14 +18,14 @@ impl Cluster {
         let mut cluster = Cluster::new(Setup::playground(nodes, 1), 0);
         cluster.writers.rate = 250_000;
         let add = |[name, from, to]: &[&str; 3]| Event::add(name, from, to);
-        cluster.after_rest(RANGES.iter().take(ranges).map(add).collect());
-        cluster.after_rest(Vec::new());
+        cluster.act_when_idle(RANGES.iter().take(ranges).map(add).collect());
+        cluster.act_when_idle(Vec::new());
         cluster
     }
 
     /// Waits until placement is idle, and then performs the actions that are possible.
-    pub fn after_rest(&mut self, events: Vec<Event>) {
-        self.run_until(&Cluster::is_at_rest);
+    pub fn act_when_idle(&mut self, events: Vec<Event>) {
+        self.run_until(&Cluster::is_idle);
         for event in events {
             let _ = self.act(event);
         }

@@ -4,8 +4,8 @@
 //! after a rejection.
 
 use super::Cluster;
-use crate::{Ending, Op};
-use raftwerk_kv::{Answer, Keys};
+use crate::{Op, OperationOutcome};
+use raftwerk_kv::{CommandResult, Keys};
 use raftwerk_wire::ranges::{DNS_PREFIX, RangeMap};
 
 /// The number of concurrent writes. Each writer uses the same client ID in every group.
@@ -28,7 +28,7 @@ pub struct Route {
     /// The group; 0 is `main`.
     pub group: u32,
     /// The group's replica on the contacted node, if that replica serves clients.
-    pub own: Option<u64>,
+    pub local_replica: Option<u64>,
     /// The replica that is most likely to get a write to the leader.
     pub leader: u64,
 }
@@ -96,14 +96,14 @@ impl Cluster {
         let Ok(Some(range)) = view.map.route(&[Keys::One(key.as_bytes().into())]) else {
             return Route {
                 group: 0,
-                own: Some(node),
+                local_replica: Some(node),
                 leader: node,
             };
         };
         let report = view.report(range.group);
         Route {
             group: range.group,
-            own: range.serving_on(node).map(|replica| replica.id),
+            local_replica: range.serving_on(node).map(|replica| replica.id),
             leader: report.map_or(range.replicas[0].id, |report| report.replica),
         }
     }
@@ -145,8 +145,8 @@ impl Cluster {
         let writer = self.writers.waiting.iter().position(Option::is_none)?;
         // The lab's ledger identifies a write by its value. The playground keeps its released
         // values.
-        let is_unique = self.world.setup.clients > super::OWN_CLIENTS;
-        let number = self.world.now / 1_000 + u64::from(is_unique) * writer as u64;
+        let is_unique = self.group.setup.clients > super::WRITER_CLIENTS;
+        let number = self.group.now / 1_000 + u64::from(is_unique) * writer as u64;
         let value = value.unwrap_or_else(|| number.to_string());
         let route = self.route(node, &key);
         let group = route.group;
@@ -162,7 +162,7 @@ impl Cluster {
         };
         let client = writer as u64 + 1;
         let node = route.leader;
-        let request_count = self.ask(group, client, node, op);
+        let request_count = self.send_request(group, client, node, op);
         request_count.then(|| {
             self.writers.waiting[writer] = Some(Write {
                 group,
@@ -177,7 +177,7 @@ impl Cluster {
     fn end_write(&mut self, writer: usize) -> Option<()> {
         let client = writer as u64 + 1;
         let group = self.writers.waiting[writer].as_ref()?.group;
-        let world = self.world.group_at(self.world(group).index);
+        let world = self.group.group_at(self.group(group).index);
         // A range that has given all its keys away stays sealed until it is retired.
         let has_keys = || group == 0 || self.map().ranges.iter().any(|range| range.group == group);
         let is_sealed_forever = world.is_rejected_as_sealed(client) && !has_keys();
@@ -185,11 +185,11 @@ impl Cluster {
         let Write {
             value, mut receipt, ..
         } = self.writers.waiting[writer].take_if(|_| has_ended)?;
-        let answer = || match &world.last_operation(client)?.ending {
-            Ending::Written(answer) => Some(answer),
+        let answer = || match &world.last_operation(client)?.outcome {
+            OperationOutcome::Written(answer) => Some(answer),
             _ => None,
         };
-        if !is_sealed_forever && let Answer::Put { revision, .. } = *answer()? {
+        if !is_sealed_forever && let CommandResult::Put { revision, .. } = *answer()? {
             self.totals.written += 1;
             receipt.revision = revision;
             let mut receipts = self.writers.receipts.iter_mut();
@@ -205,6 +205,6 @@ impl Cluster {
             // sessions, so an earlier attempt may have been executed, and this is a new write.
             return self.begin_write(world.last_operation(client)?.node, receipt.key);
         }
-        self.send_write(self.world(0).newest_leader()?, receipt.key, Some(value))
+        self.send_write(self.group(0).newest_leader()?, receipt.key, Some(value))
     }
 }

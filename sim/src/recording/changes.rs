@@ -127,7 +127,7 @@ mod tests {
         #[cfg(feature = "sabotage")]
         {
             let setup = result.unwrap();
-            let description = setup.switched_off().unwrap();
+            let description = setup.describe_mutant().unwrap();
             assert!(
                 description.starts_with("A rule is switched off on S2. A vote is sent before"),
                 "{description}"

@@ -1,6 +1,6 @@
 //! The reasons for which a saved run cannot be opened.
 
-use super::{MAX_TOKEN, too_large};
+use super::{MAX_TOKEN, too_large_message};
 use crate::text::t;
 use std::fmt;
 
@@ -50,7 +50,7 @@ impl fmt::Display for RecordingError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match self {
             Self::Empty => t!("run.empty").into(),
-            Self::FileTooLarge(bytes) => too_large(*bytes),
+            Self::FileTooLarge(bytes) => too_large_message(*bytes),
             Self::TokenTooLong => format!("A run in a link has at most {MAX_TOKEN} characters."),
             Self::InvalidEncoding => t!("run.encoding").into(),
             Self::InvalidToken => t!("run.invalid").into(),

@@ -108,7 +108,7 @@ fn invalid_recordings_are_explained() {
     let token = sample_recording().to_token();
     let newer = format!("3{}", &token[1..]);
     let mut missing_branch = sample_recording();
-    missing_branch.here.branch = 9;
+    missing_branch.position.branch = 9;
     let mut too_long = sample_recording();
     too_long.branches[1].end = u64::MAX;
     let large = vec![b' '; MAX_FILE + 1];
@@ -139,11 +139,11 @@ fn recording_flattens_to_run() {
     let actions: Vec<String> = run
         .actions
         .iter()
-        .map(|timed| timed.what.to_string())
+        .map(|timed| timed.action.to_string())
         .collect();
     assert_eq!(actions, ["S3 crashes"]);
     let history = History::of_run(&run);
-    assert_eq!(history.hash() as u32, recording.here.hash);
+    assert_eq!(history.hash() as u32, recording.position.hash);
 }
 
 /// Most fields are optional in a hand-written file.
@@ -159,7 +159,7 @@ fn manual_example_parses() {
     let history = History::of(&recording);
     assert!(history.now() <= 900_000 && history.next_time() > Some(900_000));
     let crashed = &history.recording().branches[0].actions[0];
-    assert_eq!((crashed.at, &crashed.what), (300_000, &Action::Crash(1)));
+    assert_eq!((crashed.at, &crashed.action), (300_000, &Action::Crash(1)));
 }
 
 #[test]
@@ -167,8 +167,8 @@ fn v1_file_is_still_read() {
     let file = r#"{"setup": {"nodes": 3, "seed": 7}, "until": 900000, "claim": null,
         "acts": [{"at": 300000, "what": {"Crash": 1}}]}"#;
     let recording = Recording::from_file(file.as_bytes()).unwrap();
-    assert_eq!(recording.branches[0].actions[0].what, Action::Crash(1));
-    assert_eq!(recording.here.at, 900_000);
+    assert_eq!(recording.branches[0].actions[0].action, Action::Crash(1));
+    assert_eq!(recording.position.at, 900_000);
 }
 
 /// Version 1 links were released.
@@ -176,5 +176,5 @@ fn v1_file_is_still_read() {
 fn v1_link_is_still_read() {
     let link = "http://127.0.0.1:7878/?mode=playground#run=1AwcCe30B4KcSAAGg9zYA";
     let recording = Recording::from_token(link).unwrap();
-    assert_eq!(recording.branches[0].actions[0].what, Action::Crash(1));
+    assert_eq!(recording.branches[0].actions[0].action, Action::Crash(1));
 }

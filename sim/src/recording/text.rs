@@ -18,7 +18,7 @@ pub fn decode(bytes: &[u8]) -> Option<String> {
 }
 
 /// Strips a surrounding Markdown code fence.
-pub fn unfenced(text: &str) -> &str {
+pub fn strip_code_fence(text: &str) -> &str {
     const FENCE: &str = "```";
     let text = text.trim();
     let inside = text
@@ -31,14 +31,14 @@ pub fn unfenced(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::{decode, unfenced};
+    use super::{decode, strip_code_fence};
 
     #[test]
     fn markdown_fences_are_stripped() {
         for text in ["{}", " {}\r\n", "```json\n{}\n```\n", "```\r\n{}\r\n```"] {
-            assert_eq!(unfenced(text), "{}");
+            assert_eq!(strip_code_fence(text), "{}");
         }
-        assert_eq!(unfenced("```"), "```");
+        assert_eq!(strip_code_fence("```"), "```");
     }
 
     #[test]

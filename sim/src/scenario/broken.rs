@@ -1,17 +1,17 @@
 //! A scenario in which every node breaks a rule, and its variant in which they all follow the rule.
 
 use super::ScenarioError;
-use super::file::{File, Step};
+use super::file::{ScenarioFile, Step};
 use crate::setup::Setup;
 use serde::Deserialize;
 
 /// Appended to a scenario ID to name the variant without the mutant.
-pub const KEPT: &str = "-kept";
+pub const WITHOUT_MUTANT_SUFFIX: &str = "-kept";
 
 /// The `broken` object of a scenario file. The scenario's ID names the mutant.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Broken {
+pub struct MutantScenario {
     /// The mutant's source changes, most relevant first.
     pub source: Vec<Source>,
     /// The ID of the last step that is the same without the mutant.
@@ -30,23 +30,23 @@ pub struct Source {
     pub lines: Vec<String>,
 }
 
-impl File {
+impl ScenarioFile {
     /// The variant without the mutant, in which the shared steps have no captions. Returns `None`
     /// if the scenario has no mutant or `same_until` names no step.
     #[must_use]
-    pub fn with_its_rule(&self) -> Option<File> {
+    pub fn without_mutant(&self) -> Option<ScenarioFile> {
         let mut file = self.clone();
         let broken = file.broken.take()?;
         let is_last = |step: &Step| step.id.as_ref() == Some(&broken.same_until);
         file.steps
             .truncate(self.steps.iter().position(is_last)? + 1);
         for step in &mut file.steps {
-            step.say = None;
+            step.caption = None;
             step.task = None;
             step.expect.clear();
         }
         file.steps.extend(broken.kept);
-        file.id += KEPT;
+        file.id += WITHOUT_MUTANT_SUFFIX;
         Some(file)
     }
 }

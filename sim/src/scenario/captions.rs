@@ -1,35 +1,35 @@
 //! A scenario's localized text. Expressions in braces are replaced with values from the run.
 //!
-//! A [`Quote`] stores the text key and the captured values, so the reader can switch languages
+//! A [`CapturedText`] stores the text key and the captured values, so the reader can switch languages
 //! later.
 
 use super::error::{ScenarioError, syntax_error};
-use super::expression::{Expression, Facts};
-use super::file::File;
+use super::expression::{EvalContext, Expression};
+use super::file::ScenarioFile;
 
 /// A text key with the values captured when it was shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Quote {
+pub struct CapturedText {
     /// The text key.
     pub key: String,
     /// The expressions in braces with their values.
     pub values: Vec<(String, String)>,
 }
 
-impl File {
+impl ScenarioFile {
     /// Looks up a text, falling back to English.
     #[must_use]
     pub fn text<'a>(&'a self, language: &str, key: &str) -> Option<&'a str> {
         let languages = [language, "en"];
         let mut texts = languages
             .iter()
-            .filter_map(|language| self.words.get(*language)?.get(key));
+            .filter_map(|language| self.texts.get(*language)?.get(key));
         texts.next().map(String::as_str)
     }
 
     /// Renders a text with its values, falling back to English.
     #[must_use]
-    pub fn quoted(&self, language: &str, quote: &Quote) -> String {
+    pub fn render(&self, language: &str, quote: &CapturedText) -> String {
         let text = self.text(language, &quote.key).unwrap_or(&quote.key);
         let mut quoted = String::new();
         for (literal, placeholder) in split_placeholders(text).unwrap_or_default() {
@@ -47,14 +47,14 @@ impl File {
     ///
     /// # Errors
     /// A placeholder cannot be evaluated in this run.
-    pub fn quote(&self, key: &str, facts: Facts) -> Result<Quote, ScenarioError> {
+    pub fn capture(&self, key: &str, facts: EvalContext) -> Result<CapturedText, ScenarioError> {
         let text = self.text("en", key).unwrap_or(key);
         let mut values = Vec::new();
         for placeholder in placeholders(text)? {
             let value = Expression::parse(placeholder)?.value(facts)?;
             values.push((placeholder.to_string(), value.to_string()));
         }
-        Ok(Quote {
+        Ok(CapturedText {
             key: key.to_string(),
             values,
         })

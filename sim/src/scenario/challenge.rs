@@ -3,14 +3,14 @@
 //! The verdict is never stored. An [`Attempt`] derives it by replaying the run, so a shared link
 //! shows a challenge as solved only if the actions in it solve the challenge.
 
-use super::{Expression, Facts, File, Line, Step, Trace};
+use super::{CommandText, EvalContext, Expression, ScenarioFile, Step, Trace};
 use crate::history::{History, replay_event};
 use crate::{Action, World};
 use raftwerk_wire::text::in_english;
 use serde::Deserialize;
 
 /// Appended to a challenge's ID to name the lesson that shows its solution.
-pub const SOLUTION: &str = "-solution";
+pub const SOLUTION_SUFFIX: &str = "-solution";
 /// An attempt fails after this many events, which bounds the time to verify a link.
 const MAX_EVENTS: u64 = 20_000;
 /// The commands that a challenge allows by default. Disks, clocks and membership are off limits.
@@ -72,21 +72,21 @@ impl Challenge {
     /// Whether the reader may take this action.
     #[must_use]
     pub fn allows(&self, action: &Action) -> bool {
-        let line = Line(action).to_string();
+        let line = CommandText(action).to_string();
         let command = line.split(' ').next().unwrap_or_default();
         ALLOWED.contains(&command) && !self.forbid.iter().any(|other| other == command)
     }
 }
 
-impl File {
+impl ScenarioFile {
     /// The lesson that walks through this challenge's solution.
     #[must_use]
-    pub fn solution(&self) -> Option<File> {
+    pub fn solution(&self) -> Option<ScenarioFile> {
         let mut file = self.clone();
         let challenge = file.challenge.as_mut()?;
         file.steps.append(&mut challenge.solution);
         challenge.goals.clear();
-        file.id += SOLUTION;
+        file.id += SOLUTION_SUFFIX;
         Some(file)
     }
 }
@@ -160,7 +160,7 @@ impl Attempt {
 
     /// Replays one event and evaluates the challenge after it. Returns the verdict if this ends it.
     fn step(&mut self, challenge: &Challenge, history: &History) -> Option<Verdict> {
-        let action = history.act_at(self.world.events());
+        let action = history.action_at(self.world.events());
         let allowed = action
             .as_ref()
             .is_none_or(|(_, action)| challenge.allows(action));
@@ -173,11 +173,11 @@ impl Attempt {
         if !allowed {
             return Some(Verdict::Invalid);
         }
-        for event in self.world.fresh_events() {
-            self.trace.note(event);
+        for event in self.world.last_step_events() {
+            self.trace.record(event);
         }
         let view = in_english(|| self.world.view(self.world.now()));
-        let facts = Facts {
+        let facts = EvalContext {
             view: &view,
             trace: &self.trace,
         };

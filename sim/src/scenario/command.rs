@@ -38,7 +38,7 @@ mod show;
 use super::error::{ScenarioError, syntax_error};
 use crate::action::{Action, Op};
 use raftwerk_wire::view::{LinkQuality, Timeouts};
-pub use show::Line;
+pub use show::CommandText;
 use std::fmt;
 
 /// Selects messages by kind and link.
@@ -54,7 +54,7 @@ pub struct Pattern {
 
 /// An action on a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Verb {
+pub enum MessageAction {
     /// Drop the message.
     Drop,
     /// Deliver the message now.
@@ -73,11 +73,11 @@ pub enum Command {
     /// A single action.
     Act(Action),
     /// Applies to every matching message in flight, oldest first.
-    Each(Verb, Pattern),
+    Each(MessageAction, Pattern),
     /// Applies to the oldest matching message in flight.
-    Next(Verb, Pattern),
+    Next(MessageAction, Pattern),
     /// An action on every matching message from now on.
-    Always(Verb, Pattern),
+    Always(MessageAction, Pattern),
     /// Cancels all `always` commands.
     Never,
     /// An action that must be rejected and have no effect.
@@ -146,24 +146,24 @@ pub const COMMANDS: &[&str] = &[
     "refused members 1: 1 2",
 ];
 
-impl Verb {
-    const ALL: [(Verb, &'static str); 5] = [
-        (Verb::Drop, "drop"),
-        (Verb::Deliver, "deliver"),
-        (Verb::Double, "double"),
-        (Verb::Hold, "hold"),
-        (Verb::Release, "release"),
+impl MessageAction {
+    const ALL: [(MessageAction, &'static str); 5] = [
+        (MessageAction::Drop, "drop"),
+        (MessageAction::Deliver, "deliver"),
+        (MessageAction::Double, "double"),
+        (MessageAction::Hold, "hold"),
+        (MessageAction::Release, "release"),
     ];
 
     /// The command keyword.
     #[must_use]
     pub fn name(self) -> &'static str {
-        let found = Verb::ALL.iter().find(|(verb, _)| *verb == self);
+        let found = MessageAction::ALL.iter().find(|(verb, _)| *verb == self);
         found.map_or("", |(_, name)| name)
     }
 
-    fn parse(word: &str) -> Option<Verb> {
-        let found = Verb::ALL.iter().find(|(_, name)| *name == word);
+    fn parse(word: &str) -> Option<MessageAction> {
+        let found = MessageAction::ALL.iter().find(|(_, name)| *name == word);
         found.map(|(verb, _)| *verb)
     }
 
@@ -171,11 +171,11 @@ impl Verb {
     #[must_use]
     pub fn on(self, id: u64) -> Action {
         match self {
-            Verb::Drop => Action::Drop(id),
-            Verb::Deliver => Action::Deliver(id),
-            Verb::Double => Action::Duplicate(id),
-            Verb::Hold => Action::Hold(id),
-            Verb::Release => Action::Release(id),
+            MessageAction::Drop => Action::Drop(id),
+            MessageAction::Deliver => Action::Deliver(id),
+            MessageAction::Double => Action::Duplicate(id),
+            MessageAction::Hold => Action::Hold(id),
+            MessageAction::Release => Action::Release(id),
         }
     }
 }
@@ -183,7 +183,7 @@ impl Verb {
 impl Pattern {
     /// Whether a message matches.
     #[must_use]
-    pub fn fits(&self, kind: &str, from: u64, to: u64) -> bool {
+    pub fn matches(&self, kind: &str, from: u64, to: u64) -> bool {
         self.kind.as_ref().is_none_or(|expected| expected == kind)
             && self.from.is_none_or(|expected| expected == from)
             && self.to.is_none_or(|expected| expected == to)
@@ -259,7 +259,7 @@ impl Command {
             ["next", verb, kind, link] => pattern(verb, kind, link)
                 .map(|(verb, pattern)| Command::Next(verb, pattern))
                 .map_err(fail),
-            [verb, kind, link] if Verb::parse(verb).is_some() => pattern(verb, kind, link)
+            [verb, kind, link] if MessageAction::parse(verb).is_some() => pattern(verb, kind, link)
                 .map(|(verb, pattern)| Command::Each(verb, pattern))
                 .map_err(fail),
             _ => Action::parse(line).map(Command::Act),
@@ -267,9 +267,9 @@ impl Command {
     }
 }
 
-fn pattern(verb: &str, kind: &str, link: &str) -> Result<(Verb, Pattern), ScenarioError> {
+fn pattern(verb: &str, kind: &str, link: &str) -> Result<(MessageAction, Pattern), ScenarioError> {
     let hint = "write drop, deliver, double, hold or release";
-    let verb = Verb::parse(verb)
+    let verb = MessageAction::parse(verb)
         .ok_or_else(|| syntax_error(format!("{verb:?} is not an action on messages; {hint}")))?;
     Ok((verb, Pattern::parse(kind, link)?))
 }
@@ -304,12 +304,13 @@ impl Action {
             "ask" => parse_request(rest),
             "clock-rate" => parse_node_and_amount(rest).map(|(node, rate)| {
                 let rate = u32::try_from(rate).unwrap_or(u32::MAX);
-                Action::RunClock { node, rate }
+                Action::SetClockRate { node, rate }
             }),
             "fill-disk" => {
                 parse_node_and_amount(rest).map(|(node, left)| Action::FillDisk { node, left })
             }
-            "rot" => parse_node_and_amount(rest).map(|(node, before)| Action::Rot { node, before }),
+            "rot" => parse_node_and_amount(rest)
+                .map(|(node, before)| Action::CorruptRecord { node, before }),
             "misdirect" => {
                 parse_node_and_amount(rest).map(|(node, before)| Action::Misdirect { node, before })
             }
@@ -321,8 +322,8 @@ impl Action {
             "clock-ahead" => {
                 parse_node_and_amount(rest).map(|(node, by)| Action::JumpClock { node, by })
             }
-            verb if Verb::parse(verb).is_some() => parse_message_id(rest).map(|id| {
-                let verb = Verb::parse(verb).unwrap_or(Verb::Deliver);
+            verb if MessageAction::parse(verb).is_some() => parse_message_id(rest).map(|id| {
+                let verb = MessageAction::parse(verb).unwrap_or(MessageAction::Deliver);
                 verb.on(id)
             }),
             verb => parse_node_action(verb, rest),
@@ -348,10 +349,10 @@ fn parse_node_action(verb: &str, rest: &str) -> Result<Action, ScenarioError> {
         "free-disk" => Action::FreeDisk,
         "wipe" => Action::Wipe,
         "join" => Action::Join,
-        "confirm" => Action::Confirm,
+        "confirm" => Action::ConfirmMap,
         "lose-write" => Action::LoseWrite,
-        "rot-vote" => Action::RotVote,
-        "rot-snapshot" => Action::RotSnapshot,
+        "rot-vote" => Action::CorruptVote,
+        "rot-snapshot" => Action::CorruptSnapshot,
         "isolate" => Action::Isolate,
         "reconnect" => Action::Reconnect,
         _ => {
@@ -451,7 +452,7 @@ fn parse_request(text: &str) -> Result<Action, ScenarioError> {
     let (client, node) = route
         .split_once(" at ")
         .ok_or_else(|| syntax_error(usage))?;
-    Ok(Action::Ask {
+    Ok(Action::Request {
         client: number(client.trim())?,
         node: number(node.trim())?,
         op: Op::parse(rest)?,

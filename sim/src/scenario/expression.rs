@@ -70,7 +70,7 @@ pub enum Value {
     /// A string.
     Text(String),
     /// True or false.
-    Truth(bool),
+    Bool(bool),
     /// The value does not exist now.
     None,
 }
@@ -84,7 +84,7 @@ pub struct Segment {
 
 /// The evaluation context: the current view and the trace.
 #[derive(Clone, Copy)]
-pub struct Facts<'a> {
+pub struct EvalContext<'a> {
     /// The cluster now.
     pub view: &'a ClusterView,
     /// All events so far.
@@ -96,7 +96,7 @@ impl fmt::Display for Value {
         match self {
             Value::Number(number) => write!(f, "{number}"),
             Value::Text(text) => f.write_str(text),
-            Value::Truth(truth) => write!(f, "{truth}"),
+            Value::Bool(truth) => write!(f, "{truth}"),
             Value::None => f.write_str("none"),
         }
     }
@@ -116,9 +116,9 @@ impl Expression {
     ///
     /// # Errors
     /// The result is not a boolean, or a comparison has mismatched types.
-    pub fn holds(&self, facts: Facts) -> Result<bool, ScenarioError> {
+    pub fn holds(&self, facts: EvalContext) -> Result<bool, ScenarioError> {
         match self.value(facts)? {
-            Value::Truth(truth) => Ok(truth),
+            Value::Bool(truth) => Ok(truth),
             other => Err(evaluation_error(format!(
                 "the result is {other}, which is neither true nor false"
             ))),
@@ -129,12 +129,12 @@ impl Expression {
     ///
     /// # Errors
     /// A comparison has mismatched types, or a path does not exist in this world.
-    pub fn value(&self, facts: Facts) -> Result<Value, ScenarioError> {
+    pub fn value(&self, facts: EvalContext) -> Result<Value, ScenarioError> {
         Ok(match self {
-            Expression::Or(left, right) => Value::Truth(left.holds(facts)? || right.holds(facts)?),
-            Expression::And(left, right) => Value::Truth(left.holds(facts)? && right.holds(facts)?),
-            Expression::Not(operand) => Value::Truth(!operand.holds(facts)?),
-            Expression::Compare(left, operator, right) => Value::Truth(compare(
+            Expression::Or(left, right) => Value::Bool(left.holds(facts)? || right.holds(facts)?),
+            Expression::And(left, right) => Value::Bool(left.holds(facts)? && right.holds(facts)?),
+            Expression::Not(operand) => Value::Bool(!operand.holds(facts)?),
+            Expression::Compare(left, operator, right) => Value::Bool(compare(
                 &left.value(facts)?,
                 *operator,
                 &right.value(facts)?,
@@ -176,13 +176,19 @@ impl Expression {
 impl Expression {
     /// The current value of each path in the expression, to explain a failed expectation.
     #[must_use]
-    pub fn sides(&self, facts: Facts) -> Vec<String> {
+    pub fn describe_operands(&self, facts: EvalContext) -> Vec<String> {
         match self {
-            Expression::Or(left, right) | Expression::And(left, right) => {
-                [left.sides(facts), right.sides(facts)].concat()
-            }
-            Expression::Not(operand) => operand.sides(facts),
-            Expression::Compare(left, _, right) => [left.sides(facts), right.sides(facts)].concat(),
+            Expression::Or(left, right) | Expression::And(left, right) => [
+                left.describe_operands(facts),
+                right.describe_operands(facts),
+            ]
+            .concat(),
+            Expression::Not(operand) => operand.describe_operands(facts),
+            Expression::Compare(left, _, right) => [
+                left.describe_operands(facts),
+                right.describe_operands(facts),
+            ]
+            .concat(),
             Expression::Value(_) => Vec::new(),
             Expression::Nodes(text, _) => {
                 let found = self.value(facts);
@@ -259,7 +265,7 @@ fn parse_numbered(name: &str, letter: char) -> Option<u64> {
 }
 
 /// Evaluates a path. Its first segment selects a node, a client or a value of the whole cluster.
-fn resolve(segments: &[Segment], facts: Facts) -> Result<Value, ScenarioError> {
+fn resolve(segments: &[Segment], facts: EvalContext) -> Result<Value, ScenarioError> {
     let [first, rest @ ..] = segments else {
         return Ok(Value::None);
     };
@@ -292,8 +298,8 @@ fn resolve(segments: &[Segment], facts: Facts) -> Result<Value, ScenarioError> {
         }
         "flying" => {
             let pattern = Pattern::read(first.arguments.first().map_or("any *->*", |text| text))?;
-            let fits = |flight: &&raftwerk_wire::view::Flight| {
-                pattern.fits(&flight.content.kind, flight.from, flight.to)
+            let fits = |flight: &&raftwerk_wire::view::InFlightMessage| {
+                pattern.matches(&flight.content.kind, flight.from, flight.to)
             };
             count(view.flights.iter().filter(fits).count())
         }
@@ -357,7 +363,7 @@ fn node_field(
     };
     let argument = || field.arguments.first().map_or("", String::as_str);
     Ok(match field.name.as_str() {
-        "up" => Value::Truth(card.condition == NodeCondition::Up),
+        "up" => Value::Bool(card.condition == NodeCondition::Up),
         "condition" => text(match card.condition {
             NodeCondition::Up => "up",
             NodeCondition::Crashed => "crashed",
@@ -459,7 +465,7 @@ fn client_field(view: &ClusterView, id: u64, rest: &[Segment]) -> Result<Value, 
     let last = client.done.last();
     let field = rest.first().map_or("", |segment| segment.name.as_str());
     Ok(match field {
-        "waiting" => Value::Truth(client.current.is_some()),
+        "waiting" => Value::Bool(client.current.is_some()),
         "done" => count(client.done.len()),
         "outcome" => last
             .and_then(|last| last.outcome.as_deref())

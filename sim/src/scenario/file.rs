@@ -3,7 +3,7 @@
 //! A scenario is a JSON file. Loading it performs every check that does not require running it.
 //! Each error names the file, the step and the fix.
 
-use super::broken::{Broken, break_rule};
+use super::broken::{MutantScenario, break_rule};
 use super::captions::placeholders;
 use super::challenge::{ALLOWED, Challenge};
 use super::command::Command;
@@ -57,7 +57,7 @@ impl Topic {
 /// The content of a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct File {
+pub struct ScenarioFile {
     /// The scenario ID, which matches the file name.
     pub id: String,
     /// The lesson's category.
@@ -75,7 +75,7 @@ pub struct File {
     /// The number of nodes, counted from the last, that start outside the cluster.
     #[serde(default)]
     #[serde(rename = "newcomers")]
-    pub newcomers: u64,
+    pub spares: u64,
     /// The number of initial members, counted from the last, that are learners.
     #[serde(default)]
     pub learners: u64,
@@ -101,16 +101,16 @@ pub struct File {
     /// The node names used in the paper's figure, in order.
     #[serde(default)]
     pub names: Vec<String>,
-    /// Texts by language and key ([`super::Quote`]). English and a `title` are required; every
+    /// Texts by language and key ([`super::CapturedText`]). English and a `title` are required; every
     /// other language has the same keys and values.
     #[serde(rename = "words")]
-    pub words: BTreeMap<String, Captions>,
+    pub texts: BTreeMap<String, Captions>,
     /// The steps, in order.
     pub steps: Vec<Step>,
     /// Set if every node runs the mutant that the ID names. The `harm` text describes the
     /// consequence.
     #[serde(default)]
-    pub broken: Option<Broken>,
+    pub broken: Option<MutantScenario>,
     /// Goals for the reader to reach after the steps.
     pub challenge: Option<Challenge>,
     /// Whether the lesson is about an implementation detail.
@@ -142,7 +142,7 @@ pub struct Times {
     pub attempt_timeout: u64,
     /// A client's overall timeout.
     #[serde(rename = "give_up")]
-    pub give_up: u64,
+    pub operation_timeout: u64,
     /// Maximum clock drift in ppm. Defaults to the playground's.
     pub drift_ppm: Option<u64>,
 }
@@ -155,7 +155,7 @@ impl Default for Times {
             election: (150, 300),
             heartbeat: 50,
             attempt_timeout: 600,
-            give_up: 5_000,
+            operation_timeout: 5_000,
             drift_ppm: None,
         }
     }
@@ -176,13 +176,13 @@ pub struct Step {
     pub commands: Vec<String>,
     /// Text key of the caption shown after the commands.
     #[serde(rename = "say")]
-    pub say: Option<String>,
+    pub caption: Option<String>,
     /// Text key of a prompt that asks the reader to perform the step's only command.
     #[serde(rename = "deed")]
     pub task: Option<String>,
     /// A question to the reader, shown after the text.
     #[serde(rename = "ask")]
-    pub ask: Option<Ask>,
+    pub question: Option<QuestionSpec>,
     /// Conditions that must hold after the commands. Required with a caption, to verify its claims.
     pub expect: Vec<String>,
     /// A branch that forks here. After it ends, the scenario continues from this step.
@@ -192,7 +192,7 @@ pub struct Step {
 /// A question to the reader.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Ask {
+pub struct QuestionSpec {
     /// Key of the question.
     pub question: String,
     /// Answers to choose from.
@@ -209,10 +209,10 @@ pub struct Choice {
     pub text: String,
     /// A condition that holds if and only if this answer is correct.
     #[serde(rename = "right")]
-    pub right: String,
+    pub correct_if: String,
     /// Text key of the explanation for a wrong answer.
     #[serde(default, rename = "why")]
-    pub why: Option<String>,
+    pub explanation: Option<String>,
 }
 
 /// An alternative continuation that the reader can explore.
@@ -270,13 +270,13 @@ impl When {
     }
 }
 
-impl File {
+impl ScenarioFile {
     /// Parses and validates a scenario. `name` is the file name for error messages.
     ///
     /// # Errors
     /// One message per problem, naming the file and the step.
-    pub fn read(name: &str, text: &str) -> Result<File, Vec<String>> {
-        let file: File = serde_json::from_str(text).map_err(|err| {
+    pub fn read(name: &str, text: &str) -> Result<ScenarioFile, Vec<String>> {
+        let file: ScenarioFile = serde_json::from_str(text).map_err(|err| {
             vec![format!(
                 "{name}: {err}. See docs/learn/writing-lessons.md for the format"
             )]
@@ -291,7 +291,7 @@ impl File {
         if let Err(problems) = file.setup() {
             errors.extend(problems.iter().map(|problem| format!("{name}: {problem}")));
         }
-        let Some(english) = file.words.get("en") else {
+        let Some(english) = file.texts.get("en") else {
             errors.push(format!("{name}: there are no texts in \"en\""));
             return Err(errors);
         };
@@ -309,7 +309,7 @@ impl File {
         if let Some(broken) = &file.broken {
             validator.require_text("broken", "harm");
             validator.steps("kept step", &broken.kept);
-            if file.with_its_rule().is_none() {
+            if file.without_mutant().is_none() {
                 let id = &broken.same_until;
                 validator.report("broken", format!("no step has the id {id:?}"));
             }
@@ -326,7 +326,7 @@ impl File {
                 "{name}: the text {key:?} is not used; use or remove it"
             ));
         }
-        for (language, words) in &file.words {
+        for (language, words) in &file.texts {
             errors.extend(translation_errors(name, language, english, words));
         }
         if errors.is_empty() {
@@ -340,7 +340,7 @@ impl File {
     ///
     /// # Errors
     /// The text is not a scenario.
-    pub fn trusted(text: &str) -> Result<File, ScenarioError> {
+    pub fn parse_trusted(text: &str) -> Result<ScenarioFile, ScenarioError> {
         serde_json::from_str(text).map_err(|err| ScenarioError::InvalidFile(err.to_string()))
     }
 
@@ -355,7 +355,7 @@ impl File {
         setup.clients = self.clients;
         setup = setup.with_autopilot(self.autopilot);
         setup.learners = self.learners;
-        setup.newcomers = self.newcomers;
+        setup.spares = self.spares;
         let ms = |ms: u64| ms.saturating_mul(1_000);
         let times = &self.times;
         let network = &mut setup.network;
@@ -368,7 +368,7 @@ impl File {
         setup.timing.heartbeat = Span(ms(times.heartbeat));
         setup.timing.transfer_limit = Span(ms(times.election.1));
         setup.client_timeouts.attempt = ms(times.attempt_timeout);
-        setup.client_timeouts.operation = ms(times.give_up);
+        setup.client_timeouts.operation = ms(times.operation_timeout);
         setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
         if self.broken.is_some() {
             errors.extend(break_rule(&mut setup, &self.id).err().map(String::from));
@@ -457,7 +457,8 @@ struct Validator<'a, 'w> {
 impl<'a> Validator<'a, '_> {
     fn challenge(&mut self, challenge: &'a Challenge, setup: &[Step]) {
         let location = "challenge";
-        let pauses = |step: &Step| step.say.is_some() || step.task.is_some() || step.ask.is_some();
+        let pauses =
+            |step: &Step| step.caption.is_some() || step.task.is_some() || step.question.is_some();
         if challenge.goals.is_empty() || setup.iter().position(pauses) != setup.len().checked_sub(1)
         {
             self.report(
@@ -517,10 +518,10 @@ impl<'a> Validator<'a, '_> {
         for expect in &step.expect {
             self.report_error(location, Expression::parse(expect).map(drop));
         }
-        for key in step.say.iter().chain(&step.task) {
+        for key in step.caption.iter().chain(&step.task) {
             self.require_text(location, key);
         }
-        if step.say.is_some() && step.expect.is_empty() {
+        if step.caption.is_some() && step.expect.is_empty() {
             let message = "a text needs an `expect`: what must be true while it is read";
             self.report(location, message);
         }
@@ -535,20 +536,20 @@ impl<'a> Validator<'a, '_> {
                 self.report(location, message);
             }
         }
-        let Some(ask) = &step.ask else { return };
+        let Some(ask) = &step.question else { return };
         self.require_text(location, &ask.question);
         for choice in &ask.choices {
             self.require_text(location, &choice.text);
             choice
-                .why
+                .explanation
                 .iter()
                 .for_each(|key| self.require_text(location, key));
-            self.report_error(location, Expression::parse(&choice.right).map(drop));
+            self.report_error(location, Expression::parse(&choice.correct_if).map(drop));
         }
         let id = &ask.answer_at;
         let message = match siblings.iter().find(|step| step.id.as_ref() == Some(id)) {
             None => format!("no step here has the id {id:?}"),
-            Some(answer) if answer.ask.is_some() => {
+            Some(answer) if answer.question.is_some() => {
                 format!("the question at {id:?} would hide the answer to this one; ask it later")
             }
             Some(_) => return,

@@ -14,7 +14,7 @@ mod progress;
 
 use super::challenge::Attempt;
 use super::error::ScenarioError;
-use super::file::File;
+use super::file::ScenarioFile;
 use super::player::{Directive, Note, Player};
 use super::tempo::Tempo;
 use crate::action::Action;
@@ -24,15 +24,15 @@ use std::sync::Arc;
 
 /// The result of one step of a lesson.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pace {
+pub enum Advance {
     /// An event happened.
     Played,
     /// There is a caption to read, or the lesson is waiting for the reader to act.
     Stop,
     /// The next event lies beyond the allowed time.
-    Later,
+    NotDue,
     /// The lesson does not control playback at this position.
-    Free,
+    Uncontrolled,
 }
 
 /// The status of a lesson.
@@ -41,9 +41,9 @@ pub enum LessonStatus {
     /// In progress.
     Running,
     /// Finished.
-    Over,
+    Finished,
     /// Failed, with the reason.
-    Stuck(String),
+    Failed(String),
 }
 
 /// A note and the position at which it was shown.
@@ -68,7 +68,7 @@ struct ForkPoint {
 /// A lesson in progress.
 #[derive(Clone, Debug)]
 pub struct Lesson {
-    file: Arc<File>,
+    file: Arc<ScenarioFile>,
     player: Player,
     branch: usize,
     /// The player's pending directive.
@@ -92,7 +92,7 @@ impl Lesson {
     ///
     /// # Errors
     /// The setup is invalid, which cannot happen for a validated file.
-    pub fn begin(file: Arc<File>) -> Result<(Lesson, History), ScenarioError> {
+    pub fn begin(file: Arc<ScenarioFile>) -> Result<(Lesson, History), ScenarioError> {
         let setup = file
             .setup()
             .map_err(|errors| ScenarioError::InvalidFile(errors.join("; ")))?;
@@ -111,14 +111,14 @@ impl Lesson {
             status: LessonStatus::Running,
             attempt: None,
         };
-        while lesson.advance(&mut history, u64::MAX) == Pace::Played {}
+        while lesson.advance(&mut history, u64::MAX) == Advance::Played {}
         if lesson
             .file
             .challenge
             .as_ref()
             .is_some_and(|challenge| !challenge.goals.is_empty())
         {
-            if let LessonStatus::Stuck(reason) = lesson.status {
+            if let LessonStatus::Failed(reason) = lesson.status {
                 return Err(ScenarioError::Diverged(reason));
             }
             lesson.attempt = Some(Attempt::new(&history));
@@ -147,46 +147,46 @@ impl Lesson {
     }
 
     /// Plays one event, if it is due at or before `until` (microseconds).
-    pub fn advance(&mut self, history: &mut History, until: u64) -> Pace {
+    pub fn advance(&mut self, history: &mut History, until: u64) -> Advance {
         if self.is_challenge() {
             return match history.run_until(until, 1) {
-                0 => Pace::Later,
-                _ if self.check_goals(history) => Pace::Stop,
-                _ => Pace::Played,
+                0 => Advance::NotDue,
+                _ if self.check_goals(history) => Advance::Stop,
+                _ => Advance::Played,
             };
         }
         if history.branch() != self.branch {
-            return Pace::Free;
+            return Advance::Uncontrolled;
         }
         if history.position() < history.end() {
             if history.next_time().is_none_or(|next| next > until) || !history.forward() {
-                return Pace::Later;
+                return Advance::NotDue;
             }
             let current = history.position();
             let mut captions = self.captions(u64::MAX);
             return if captions.any(|(position, _)| position == current) {
-                Pace::Stop
+                Advance::Stop
             } else {
-                Pace::Played
+                Advance::Played
             };
         }
         match self.status {
             LessonStatus::Running => self.extend_run(history, until),
-            _ => Pace::Free,
+            _ => Advance::Uncontrolled,
         }
     }
 
     /// Executes the next directive at the end of the branch.
-    fn extend_run(&mut self, history: &mut History, until: u64) -> Pace {
+    fn extend_run(&mut self, history: &mut History, until: u64) -> Advance {
         if self.awaits_reader {
-            return Pace::Stop;
+            return Advance::Stop;
         }
         loop {
             if let Some(pace) = self.prepare(history) {
                 return pace;
             }
             let Some(directive) = self.directive.take() else {
-                return Pace::Free;
+                return Advance::Uncontrolled;
             };
             if !self.is_tempo_planned {
                 self.plan_tempo(history.world(), &directive);
@@ -194,33 +194,33 @@ impl Lesson {
             match directive {
                 Directive::Act(at, _) if at > until => {
                     self.directive = Some(directive);
-                    return Pace::Later;
+                    return Advance::NotDue;
                 }
                 Directive::Act(at, action) => match history.act(action, at) {
-                    Ok(()) => return Pace::Played,
-                    Err(err) => self.status = LessonStatus::Stuck(err.to_string()),
+                    Ok(()) => return Advance::Played,
+                    Err(err) => self.status = LessonStatus::Failed(err.to_string()),
                 },
                 Directive::Step if history.next_time().is_none_or(|next| next > until) => {
                     self.directive = Some(Directive::Step);
-                    return Pace::Later;
+                    return Advance::NotDue;
                 }
-                Directive::Step if history.forward() => return Pace::Played,
+                Directive::Step if history.forward() => return Advance::Played,
                 Directive::Step => {
-                    self.status = LessonStatus::Stuck("there are no more events".to_string());
+                    self.status = LessonStatus::Failed("there are no more events".to_string());
                 }
                 // `prepare` has already offered the fork.
                 Directive::Fork(_) => {}
-                Directive::End => self.status = LessonStatus::Over,
+                Directive::End => self.status = LessonStatus::Finished,
             }
             if self.status != LessonStatus::Running {
-                return Pace::Free;
+                return Advance::Uncontrolled;
             }
         }
     }
 
     /// Fetches the next directive without executing it. Returns `Some` if there is a caption to
     /// read first or the lesson has failed.
-    fn prepare(&mut self, history: &History) -> Option<Pace> {
+    fn prepare(&mut self, history: &History) -> Option<Advance> {
         while self.directive.is_none() {
             match self.player.next(history.world()) {
                 // Offer the fork alongside the current caption.
@@ -233,8 +233,8 @@ impl Lesson {
                 }),
                 Ok(directive) => self.directive = Some(directive),
                 Err(err) => {
-                    self.status = LessonStatus::Stuck(err.to_string());
-                    return Some(Pace::Free);
+                    self.status = LessonStatus::Failed(err.to_string());
+                    return Some(Advance::Uncontrolled);
                 }
             }
         }
@@ -242,10 +242,10 @@ impl Lesson {
             return None;
         }
         if self.directive == Some(Directive::End) {
-            self.status = LessonStatus::Over;
+            self.status = LessonStatus::Finished;
         }
         self.is_tempo_planned = false;
-        Some(Pace::Stop)
+        Some(Advance::Stop)
     }
 
     /// Takes new notes from the player; returns whether there were any.
@@ -275,7 +275,7 @@ impl Lesson {
             let is_notable = match next {
                 Ok(Directive::Act(at, action)) => world.act_at(&action, at).is_ok(),
                 Ok(Directive::Step) if world.step() => {
-                    let mut events = world.fresh_events().iter();
+                    let mut events = world.last_step_events().iter();
                     events.any(|event| event.event.kind.is_landmark())
                 }
                 Ok(Directive::Fork(_)) => false,
@@ -297,7 +297,7 @@ impl Lesson {
     /// The simulated time reached from `from` after `elapsed` microseconds of playback, or `None`
     /// if no speed is set there.
     #[must_use]
-    pub fn reach(&self, history: &History, from: u64, elapsed: u64) -> Option<u64> {
+    pub fn time_after(&self, history: &History, from: u64, elapsed: u64) -> Option<u64> {
         let is_on_branch = history.branch() == self.branch;
         self.tempo.reach(from, elapsed).filter(|_| is_on_branch)
     }
@@ -348,11 +348,10 @@ impl Lesson {
     /// Records the reader's answer to the current question.
     pub fn choose(&mut self, history: &History, choice: usize) {
         let position = history.position();
-        let question = self
-            .notes_shown
-            .iter_mut()
-            .rev()
-            .find(|shown| shown.position <= position && matches!(shown.note, Note::Ask(..)));
+        let question =
+            self.notes_shown.iter_mut().rev().find(|shown| {
+                shown.position <= position && matches!(shown.note, Note::Question(..))
+            });
         if let Some(shown) = question {
             shown.chosen = Some(choice);
         }
@@ -362,7 +361,7 @@ impl Lesson {
     ///
     /// # Errors
     /// There is no such fork, or the branch limit has been reached.
-    pub fn take(&mut self, history: &mut History, name: &str) -> Result<(), ScenarioError> {
+    pub fn take_fork(&mut self, history: &mut History, name: &str) -> Result<(), ScenarioError> {
         let fork = self.forks.iter().find(|fork| fork.name == name);
         let fork = fork.ok_or(ScenarioError::NoSuchFork)?.clone();
         history.switch(fork.branch);

@@ -6,11 +6,11 @@
 //!
 //! A step's caption and expectations apply to the state right after its commands.
 
-use super::captions::Quote;
-use super::command::{Command, Pattern, Verb};
+use super::captions::CapturedText;
+use super::command::{Command, MessageAction, Pattern};
 use super::error::ScenarioError;
-use super::expression::{Expression, Facts};
-use super::file::{Ask, File, Fork, Step, When};
+use super::expression::{EvalContext, Expression};
+use super::file::{Fork, QuestionSpec, ScenarioFile, Step, When};
 use super::trace::Trace;
 use crate::action::Action;
 use crate::world::World;
@@ -38,19 +38,19 @@ pub enum Directive {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// A caption.
-    Say(Quote),
+    Caption(CapturedText),
     /// A question with its choices, in order, each with the reason why it is wrong.
-    Ask(Quote, Vec<(Quote, Option<Quote>)>),
+    Question(CapturedText, Vec<(CapturedText, Option<CapturedText>)>),
     /// The right choice of the last question.
-    Right(usize),
+    CorrectChoice(usize),
     /// A prompt to perform the action in the next directive.
-    Task(Quote),
+    Task(CapturedText),
 }
 
 /// A running scenario.
 #[derive(Clone, Debug)]
 pub struct Player {
-    file: Arc<File>,
+    file: Arc<ScenarioFile>,
     steps: Arc<Vec<Step>>,
     /// The index of the current step.
     step_index: usize,
@@ -61,12 +61,12 @@ pub struct Player {
     trace_start: usize,
     commands: VecDeque<Command>,
     /// Messages that the current command has yet to process.
-    targets: VecDeque<(Verb, u64)>,
+    targets: VecDeque<(MessageAction, u64)>,
     /// The active `always` commands.
-    rules: Vec<(Verb, Pattern)>,
+    rules: Vec<(MessageAction, Pattern)>,
     /// The last message checked against the `always` commands.
     last_checked_message: u64,
-    open_questions: Vec<Ask>,
+    open_questions: Vec<QuestionSpec>,
     trace: Trace,
     /// The last event in the trace.
     recorded: Option<u64>,
@@ -79,7 +79,7 @@ pub struct Player {
 impl Player {
     /// Starts a scenario.
     #[must_use]
-    pub fn new(file: Arc<File>) -> Player {
+    pub fn new(file: Arc<ScenarioFile>) -> Player {
         let steps = Arc::new(file.steps.clone());
         Player {
             file,
@@ -126,9 +126,9 @@ impl Player {
 
     /// The number of remaining captions.
     #[must_use]
-    pub fn texts_ahead(&self) -> usize {
+    pub fn remaining_captions(&self) -> usize {
         let remaining = self.steps.iter().skip(self.step_index);
-        remaining.filter(|step| step.say.is_some()).count()
+        remaining.filter(|step| step.caption.is_some()).count()
     }
 
     /// The one-based number of the current step.
@@ -154,8 +154,8 @@ impl Player {
             return;
         }
         self.recorded = Some(world.events());
-        for event in world.fresh_events() {
-            let line = self.trace.note(event);
+        for event in world.last_step_events() {
+            let line = self.trace.record(event);
             self.lines.push(line.text.clone());
         }
     }
@@ -198,13 +198,14 @@ impl Player {
         if self.rules.is_empty() {
             return None;
         }
-        for flight in world.peer_flights() {
+        for flight in world.peer_messages() {
             if flight.id <= self.last_checked_message {
                 continue;
             }
             self.last_checked_message = flight.id;
-            let fits =
-                |(_, pattern): &&(Verb, Pattern)| pattern.fits(flight.kind, flight.from, flight.to);
+            let fits = |(_, pattern): &&(MessageAction, Pattern)| {
+                pattern.matches(flight.kind, flight.from, flight.to)
+            };
             if let Some((verb, _)) = self.rules.iter().find(fits) {
                 return Some(verb.on(flight.id));
             }
@@ -279,19 +280,19 @@ impl Player {
         command: Command,
         world: &World,
     ) -> Result<Option<Action>, ScenarioError> {
-        let matching_ids = |verb: Verb, pattern: &Pattern| -> Vec<u64> {
+        let matching_ids = |verb: MessageAction, pattern: &Pattern| -> Vec<u64> {
             // A held message is not held again; only a held one can be released.
             let is_eligible = |held: bool| match verb {
-                Verb::Hold => !held,
-                Verb::Release => held,
+                MessageAction::Hold => !held,
+                MessageAction::Release => held,
                 _ => true,
             };
             let flights = world
-                .peer_flights()
+                .peer_messages()
                 .into_iter()
                 .filter(|flight| is_eligible(flight.held));
             let matching =
-                flights.filter(|flight| pattern.fits(flight.kind, flight.from, flight.to));
+                flights.filter(|flight| pattern.matches(flight.kind, flight.from, flight.to));
             matching.map(|flight| flight.id).collect()
         };
         match command {
@@ -322,7 +323,7 @@ impl Player {
             Command::Always(verb, pattern) => {
                 if self.rules.is_empty() {
                     self.last_checked_message =
-                        world.peer_flights().last().map_or(0, |flight| flight.id);
+                        world.peer_messages().last().map_or(0, |flight| flight.id);
                 }
                 self.lines
                     .push(format!("> from now on, {} {pattern}", verb.name()));
@@ -356,17 +357,17 @@ impl Player {
                 )));
             }
         }
-        if let Some(key) = &step.say {
+        if let Some(key) = &step.caption {
             let caption = self.quote(key, world)?;
-            self.notes.push(Note::Say(caption));
+            self.notes.push(Note::Caption(caption));
         }
         for ask in self.open_questions.clone() {
             if step.id.as_deref() == Some(&ask.answer_at) {
                 let right = self.correct_choice(&ask, world)?;
-                self.notes.push(Note::Right(right));
+                self.notes.push(Note::CorrectChoice(right));
             }
         }
-        if let Some(ask) = &step.ask {
+        if let Some(ask) = &step.question {
             self.ask(ask, world)?;
         }
         self.step_ended_at = self.command_time(world);
@@ -375,26 +376,29 @@ impl Player {
         Ok(())
     }
 
-    fn ask(&mut self, ask: &Ask, world: &World) -> Result<(), ScenarioError> {
+    fn ask(&mut self, ask: &QuestionSpec, world: &World) -> Result<(), ScenarioError> {
         let mut choices = Vec::new();
         for choice in &ask.choices {
-            let explanation = choice.why.as_ref().map(|key| self.quote(key, world));
+            let explanation = choice
+                .explanation
+                .as_ref()
+                .map(|key| self.quote(key, world));
             choices.push((self.quote(&choice.text, world)?, explanation.transpose()?));
         }
         let question = self.quote(&ask.question, world)?;
-        self.notes.push(Note::Ask(question, choices));
+        self.notes.push(Note::Question(question, choices));
         self.open_questions.push(ask.clone());
         Ok(())
     }
 
     /// Determines the correct answer from the run. Every wrong answer must have an explanation.
-    fn correct_choice(&self, ask: &Ask, world: &World) -> Result<usize, ScenarioError> {
+    fn correct_choice(&self, ask: &QuestionSpec, world: &World) -> Result<usize, ScenarioError> {
         let mut right = Vec::new();
         let question = &ask.question;
         for (index, choice) in ask.choices.iter().enumerate() {
-            if self.holds(&Expression::parse(&choice.right)?, world)? {
+            if self.holds(&Expression::parse(&choice.correct_if)?, world)? {
                 right.push(index);
-            } else if choice.why.is_none() {
+            } else if choice.explanation.is_none() {
                 let text = &choice.text;
                 return Err(ScenarioError::Diverged(format!(
                     "the question {question:?} does not say why {text:?} is wrong"
@@ -413,7 +417,7 @@ impl Player {
     /// The values on both sides of a comparison, to explain a failed expectation.
     fn sides(&self, expression: &Expression, world: &World) -> String {
         let view = world.view(world.now());
-        let actual = expression.sides(self.facts(&view));
+        let actual = expression.describe_operands(self.facts(&view));
         let ms = world.now() / 1_000;
         format!("{} at {ms} ms", actual.join(", "))
     }
@@ -423,15 +427,15 @@ impl Player {
         expression.holds(self.facts(&view))
     }
 
-    fn facts<'a>(&'a self, view: &'a ClusterView) -> Facts<'a> {
-        Facts {
+    fn facts<'a>(&'a self, view: &'a ClusterView) -> EvalContext<'a> {
+        EvalContext {
             view,
             trace: &self.trace,
         }
     }
 
-    fn quote(&self, key: &str, world: &World) -> Result<Quote, ScenarioError> {
+    fn quote(&self, key: &str, world: &World) -> Result<CapturedText, ScenarioError> {
         let view = world.view(world.now());
-        self.file.quote(key, self.facts(&view))
+        self.file.capture(key, self.facts(&view))
     }
 }

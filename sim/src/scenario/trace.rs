@@ -86,7 +86,7 @@ fn strip_wrappers(text: &str) -> String {
 
 impl Trace {
     /// Records an event and returns its line.
-    pub fn note(&mut self, event: &EventView) -> &Line {
+    pub fn record(&mut self, event: &EventView) -> &Line {
         let at = self.events.len();
         self.events.push(Line::of(event));
         &self.events[at]

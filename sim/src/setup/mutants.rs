@@ -6,7 +6,7 @@ impl Setup {
     /// Describes the disabled rule and the affected nodes in two sentences. `None` if no mutant is
     /// active, as in every build without the `sabotage` feature.
     #[must_use]
-    pub fn switched_off(&self) -> Option<String> {
+    pub fn describe_mutant(&self) -> Option<String> {
         #[cfg(feature = "sabotage")]
         {
             use crate::text::{CATALOG, t};

@@ -11,16 +11,16 @@ pub struct FaultPlan {
     pub pause_max: u64,
     /// Shortest time until a fault is undone, microseconds.
     #[serde(rename = "lasts_min")]
-    pub lasts_min: u64,
+    pub duration_min: u64,
     /// Longest time until a fault is undone, microseconds.
     #[serde(rename = "lasts_max")]
-    pub lasts_max: u64,
+    pub duration_max: u64,
     /// Maximum number of nodes that are crashed or frozen at once. Also limits stalled disks.
     #[serde(rename = "most_down")]
     pub max_down: u64,
     /// The rate of single-node faults that target the leader.
     #[serde(rename = "aim_per_million")]
-    pub aim_per_million: u32,
+    pub target_leader_per_million: u32,
     /// Weight of crashes, which lose all or most unsynced writes (see [`DiskModel`]).
     pub crash: u32,
     /// Weight of freezes.
@@ -71,10 +71,10 @@ pub struct FaultPlan {
     pub fill_left_max: u64,
     /// The node that fails permanently, until full healing; 0 for none.
     #[serde(default, rename = "gone")]
-    pub gone: u64,
+    pub permanent_failure: u64,
     /// The time of the permanent failure, microseconds.
     #[serde(default, rename = "gone_at")]
-    pub gone_at: u64,
+    pub permanent_failure_at: u64,
     /// Links that clog.
     #[serde(default)]
     pub clogs: Clogs,
@@ -82,7 +82,7 @@ pub struct FaultPlan {
     #[serde(default, rename = "rots")]
     pub corruption: CorruptionPlan,
     /// The node whose disk is wiped; 0 for none. Its machine returns as a spare node, see
-    /// [`Setup::newcomers`](super::Setup::newcomers).
+    /// [`Setup::spares`](super::Setup::spares).
     #[serde(default)]
     pub wiped: u64,
     /// The time of the wipe, microseconds. It is postponed until the cluster can tolerate it.
@@ -102,10 +102,10 @@ pub struct Churn {
     pub transfer: u32,
     /// Weight of changes that add, remove, promote or demote one node.
     #[serde(rename = "one")]
-    pub one: u32,
+    pub change_one: u32,
     /// Weight of changes to a randomly drawn membership.
     #[serde(rename = "many")]
-    pub many: u32,
+    pub change_many: u32,
 }
 
 /// Bytes of the disk that are reserved for writes that a node cannot reject (pitfall D7).
@@ -122,7 +122,7 @@ pub struct Bursts {
     pub gap_max: u64,
     /// Maximum number of events in a burst.
     #[serde(rename = "most")]
-    pub most: u64,
+    pub max_faults: u64,
     /// Weight of restart bursts.
     pub restart: u32,
     /// Weight of leadership transfer bursts.
@@ -146,13 +146,13 @@ pub struct CorruptionPlan {
     pub pause_max: u64,
     /// Weight of bit rot in a log record.
     #[serde(rename = "rot")]
-    pub rot: u32,
+    pub bit_rot: u32,
     /// Weight of misdirected writes.
     pub misdirected: u32,
     /// Weight of lost writes.
     pub lost: u32,
     /// Weight of hard state corruptions. Each needs a spare node, see
-    /// [`Setup::newcomers`](super::Setup::newcomers).
+    /// [`Setup::spares`](super::Setup::spares).
     #[serde(default)]
     pub vote: u32,
     /// Weight of snapshot corruptions.
@@ -166,7 +166,7 @@ impl CorruptionPlan {
     pub fn is_on(&self) -> bool {
         self.pause_max > 0
             && [
-                self.rot,
+                self.bit_rot,
                 self.misdirected,
                 self.lost,
                 self.vote,
@@ -186,10 +186,10 @@ pub struct Clogs {
     pub pause_max: u64,
     /// Shortest duration of a clog, microseconds.
     #[serde(rename = "lasts_min")]
-    pub lasts_min: u64,
+    pub duration_min: u64,
     /// Longest duration of a clog, microseconds.
     #[serde(rename = "lasts_max")]
-    pub lasts_max: u64,
+    pub duration_max: u64,
 }
 
 impl Clogs {
@@ -225,13 +225,13 @@ impl Churn {
     /// Whether admin requests are enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {
-        self.pause_max > 0 && (self.transfer > 0 || self.changes())
+        self.pause_max > 0 && (self.transfer > 0 || self.changes_membership())
     }
 
     /// Whether membership changes are enabled.
     #[must_use]
-    pub fn changes(&self) -> bool {
-        self.pause_max > 0 && (self.one > 0 || self.many > 0)
+    pub fn changes_membership(&self) -> bool {
+        self.pause_max > 0 && (self.change_one > 0 || self.change_many > 0)
     }
 }
 

@@ -131,17 +131,22 @@ mod tests {
         assert!((50..90).contains(&with_snapshots.count()));
         let has_autopilot = setups.iter().filter(|setup| setup.autopilot.is_some());
         assert!((5..50).contains(&has_autopilot.clone().count()));
-        assert!(has_autopilot.clone().any(|setup| setup.faults.gone > 0));
         assert!(
             has_autopilot
                 .clone()
-                .any(|setup| setup.faults.churn.changes())
+                .any(|setup| setup.faults.permanent_failure > 0)
+        );
+        assert!(
+            has_autopilot
+                .clone()
+                .any(|setup| setup.faults.churn.changes_membership())
         );
         let drift = setups.iter().filter(|setup| setup.faults.clocks.is_on());
         assert!((15..50).contains(&drift.clone().count()));
         assert!(drift.clone().any(|setup| setup.faults.clocks.jump_max > 0));
-        let changes_members =
-            |setup: &&Setup| setup.faults.churn.changes() || setup.faults.gone > 0;
+        let changes_members = |setup: &&Setup| {
+            setup.faults.churn.changes_membership() || setup.faults.permanent_failure > 0
+        };
         let corruption = setups
             .iter()
             .filter(|setup| setup.faults.corruption.is_on());

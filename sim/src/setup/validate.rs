@@ -58,11 +58,11 @@ impl Setup {
             "nodes must be from 1 to 9",
         );
         errors.require(
-            self.learners.saturating_add(self.newcomers) < self.nodes,
+            self.learners.saturating_add(self.spares) < self.nodes,
             "at least one node must vote",
         );
         errors.require(
-            faults.gone <= self.nodes,
+            faults.permanent_failure <= self.nodes,
             "the node that fails permanently must exist",
         );
         errors.require(
@@ -107,7 +107,7 @@ impl Setup {
         let bursts = &faults.bursts;
         [
             ("fault pause", faults.pause_min, faults.pause_max),
-            ("fault length", faults.lasts_min, faults.lasts_max),
+            ("fault length", faults.duration_min, faults.duration_max),
             (
                 "pause between stalls",
                 faults.stall_pause_min,
@@ -143,8 +143,8 @@ impl Setup {
             ),
             (
                 "time a link is clogged",
-                faults.clogs.lasts_min,
-                faults.clogs.lasts_max,
+                faults.clogs.duration_min,
+                faults.clogs.duration_max,
             ),
             (
                 "pause between full disks",
@@ -165,7 +165,7 @@ impl Setup {
             ("loss", network.loss_per_million),
             ("duplication", network.duplicate_per_million),
             ("reordering", network.reorder_per_million),
-            ("strangers", network.strangers_per_million),
+            ("strangers", network.foreign_per_million),
             ("writes kept in a crash", disk.keep_per_million),
             ("torn writes", disk.tear_per_million),
             ("writes out of order", disk.reorder_per_million),
@@ -192,7 +192,7 @@ impl Setup {
             "a snapshot chunk must have between 1 byte and 16 MiB",
         );
         errors.require(
-            self.disk.lies <= MAX_VOLATILE_SYNCS,
+            self.disk.volatile_syncs <= MAX_VOLATILE_SYNCS,
             "disks can lie about at most 64 syncs",
         );
         errors.require(

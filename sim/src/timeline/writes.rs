@@ -26,7 +26,7 @@ pub(crate) struct Writes(VecDeque<Write>);
 impl Writes {
     /// Call after each event.
     pub fn record(&mut self, world: &World) {
-        for event in world.fresh_events().iter().map(|view| &view.event) {
+        for event in world.last_step_events().iter().map(|view| &view.event) {
             let Some(raft) = world.node(event.node.0 as usize - 1).raft() else {
                 continue;
             };
@@ -61,7 +61,11 @@ impl Writes {
 
     /// The recorded entries, oldest first.
     pub fn entries(&self) -> Vec<EntryView> {
-        Vec::from_iter(self.0.iter().map(|write| EntryView::briefly(&write.entry)))
+        Vec::from_iter(
+            self.0
+                .iter()
+                .map(|write| EntryView::abbreviated(&write.entry)),
+        )
     }
 
     /// Forgets what happened after `position`.

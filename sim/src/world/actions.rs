@@ -13,7 +13,7 @@ use crate::node::Caller;
 use crate::setup::MILLION;
 use raftwerk_core::trace::Timer;
 use raftwerk_core::{Members, NodeId, ReadPath};
-use raftwerk_node::{Input, Request, Subject};
+use raftwerk_node::{Input, ReadSubject, Request};
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
 
 impl World {
@@ -86,7 +86,7 @@ impl World {
         let model = &mut self.network.model;
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
-        model.strangers_per_million = 0;
+        model.foreign_per_million = 0;
         self.network.overrides.set(None, None);
         self.network.heal();
         self.network.unclog_all(&mut self.queue, self.now);
@@ -153,14 +153,14 @@ impl World {
             }
             Action::FreeDisk(node) => self.nodes[*node as usize - 1].disk.free_bytes = None,
             Action::Wipe(node) => self.wipe(*node),
-            Action::Rot { node, before } => self.corrupt_record(*node, *before),
+            Action::CorruptRecord { node, before } => self.corrupt_record(*node, *before),
             Action::Misdirect { node, before } => {
                 self.corrupt_next_write(*node, NextWrite::Misdirected(*before));
             }
             Action::LoseWrite(node) => self.corrupt_next_write(*node, NextWrite::Lost),
-            Action::RotVote(node) => self.corrupt_vote(*node),
-            Action::RotSnapshot(node) => self.corrupt_snapshot(*node),
-            Action::RunClock { node, rate } => self.run_clock(*node, *rate),
+            Action::CorruptVote(node) => self.corrupt_vote(*node),
+            Action::CorruptSnapshot(node) => self.corrupt_snapshot(*node),
+            Action::SetClockRate { node, rate } => self.run_clock(*node, *rate),
             Action::Join(node) => self.join(*node),
             Action::Link { ends, quality } => self.network.overrides.set(*ends, *quality),
             Action::Timeouts(timeouts) => self.set_timeouts(timeouts.as_ref()),
@@ -172,12 +172,12 @@ impl World {
                 let entry = entry.expect("validation has decoded the entry");
                 self.request(*node, Request::Write(entry), Caller::Discard);
             }
-            Action::Confirm(node) => {
+            Action::ConfirmMap(node) => {
                 let path = Some(ReadPath::Follower);
-                let subject = Subject::Store;
+                let subject = ReadSubject::Store;
                 self.request(*node, Request::Read { path, subject }, Caller::Discard);
             }
-            Action::Ask { client, node, op } => {
+            Action::Request { client, node, op } => {
                 let client_index = *client as usize - 1;
                 let (client, mut env) = self.group.client_at(client_index, self.now);
                 if let Some((node, request)) = client.start(&mut env, *node, op.clone()) {
@@ -241,7 +241,7 @@ impl World {
     pub(super) fn run_clock(&mut self, node: u64, rate: u32) {
         let node_index = node as usize - 1;
         self.group.nodes[node_index].clock.set_rate(self.now, rate);
-        self.mirror_to_ranges(node, |node| Action::RunClock { node, rate });
+        self.mirror_to_ranges(node, |node| Action::SetClockRate { node, rate });
         self.schedule_node(node_index);
     }
 

@@ -29,7 +29,7 @@ impl Roster {
         let Some(levels) = &mut self.levels else {
             return Ok(command);
         };
-        let command = levels.in_common_form(command, members, store.request_version())?;
+        let command = levels.negotiate_format(command, members, store.request_version())?;
         self.proposals
             .push((Request::version_of(&command), members.clone()));
         Ok(command)

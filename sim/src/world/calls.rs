@@ -9,10 +9,12 @@ use crate::action::{self, Action};
 use crate::node::Caller;
 use raftwerk_core::{Members, NodeId, Time};
 use raftwerk_kv::KeyValue;
-use raftwerk_node::forward::End;
+use raftwerk_node::forward::RequestError;
 use raftwerk_node::locks::Waiter;
-use raftwerk_node::members::target;
-use raftwerk_node::node::{Call, Failure, Input, LockStep, OwnReplica, Step, Work};
+use raftwerk_node::members::apply_change;
+use raftwerk_node::node::{
+    AttemptError, Call, Input, LocalReplicaPolicy, LockStep, ReplicaWork, Work,
+};
 use raftwerk_node::{AdminRequest, Request};
 
 use raftwerk_wire::view::NodeCondition;
@@ -21,7 +23,7 @@ use raftwerk_wire::view::NodeCondition;
 #[derive(Clone, Debug)]
 pub enum CallEvent {
     /// The call with this number has failed.
-    Ended(u64, End<Box<Failure>>),
+    Ended(u64, RequestError<Box<AttemptError>>),
     /// The lock waiter with this number requests a step.
     Lock(u64, LockStep),
 }
@@ -89,7 +91,7 @@ impl World {
             return false;
         }
         call.group = node.group;
-        call.replica = OwnReplica::Only(node.id);
+        call.replica = LocalReplicaPolicy::Only(node.id);
         let caller = Caller::Workload {
             group: self.index,
             number,
@@ -100,7 +102,7 @@ impl World {
     }
 
     /// Passes an input to a lock waiter, if its node is running.
-    pub fn tell_lock(&mut self, node: u64, number: u64, input: LockInput) {
+    pub fn send_lock_input(&mut self, node: u64, number: u64, input: LockInput) {
         let machine = self.nodes[node as usize - 1].machine;
         let group = self.number;
         let number = (self.index as u64) << LOCK_NUMBER_BITS | number;
@@ -111,8 +113,8 @@ impl World {
                 waiter: waiter.into(),
                 caller: Caller::Discard,
             },
-            LockInput::Read(revision, items) => Input::LockRead(number, revision, items),
-            LockInput::Wrote(revision) => Input::LockWrote(number, revision),
+            LockInput::Read(revision, items) => Input::LockReadDone(number, revision, items),
+            LockInput::Wrote(revision) => Input::LockWriteDone(number, revision),
             LockInput::Leave => Input::LeaveLock(number),
         };
         self.send_input(machine, input);
@@ -177,14 +179,14 @@ impl World {
                 node,
                 entry: action::entry::token(entry, self.store(node)?),
             },
-            Request::Read { .. } => Action::Confirm(node),
+            Request::Read { .. } => Action::ConfirmMap(node),
             // No action can express a guard. Only the workloads of `raftwerk-lab` use one.
             Request::Guarded(..) => return None,
             Request::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
             Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
             Request::Admin(AdminRequest::Change(change)) => {
                 let active = &self.raft(node)?.view().membership()?.members;
-                reconfigure(node, &target(active, change, |_| false).ok()?)
+                reconfigure(node, &apply_change(active, change, |_| false).ok()?)
             }
         })
     }
@@ -196,7 +198,7 @@ impl World {
             .node_mut(node_index)
             .hosted()
             .is_some_and(|(process, mut host)| {
-                process.step(now, host.group, Step::Queued, &mut host)
+                process.step(now, host.group, ReplicaWork::Queued, &mut host)
             })
         {
             return false;

@@ -30,7 +30,7 @@ impl World {
         self.nodes[node as usize - 1].corrupt_snapshot();
     }
 
-    /// Handles a node whose hard state is unreadable at startup (`WalError::Suspect` in the
+    /// Handles a node whose hard state is unreadable at startup (`WalError::Unrecoverable` in the
     /// server). Its past votes are unknown, so it must never use its ID again: with a guessed or
     /// empty hard state it could vote twice. The disk is wiped, and the machine starts as a new
     /// node.

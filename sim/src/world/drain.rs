@@ -6,7 +6,7 @@ use crate::network::{Content, Endpoint, Reply};
 use crate::node_events::NodeEvent;
 use raftwerk_core::{Fence, Output, Raft, Time};
 use raftwerk_node::Input;
-use raftwerk_node::node::{ReplicaOutput, Step};
+use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
 use raftwerk_wire::view::EventView;
 
 impl World {
@@ -57,7 +57,7 @@ impl World {
 
         // First let the replica pass the requests that it has batched to its core.
         if let Some((process, mut host)) = self.node_mut(node_index).hosted()
-            && process.step(now, group, Step::Flush, &mut host)
+            && process.step(now, group, ReplicaWork::Flush, &mut host)
         {
             self.after_input(node_index, cause);
         }

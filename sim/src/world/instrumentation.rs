@@ -103,7 +103,7 @@ impl World {
     ///
     /// # Panics
     /// If there is no such node.
-    pub fn let_disk_lie(&mut self, node: u64, syncs: u32) {
+    pub fn set_volatile_syncs(&mut self, node: u64, syncs: u32) {
         let disk = &mut self.nodes[node as usize - 1].disk;
         *disk = std::mem::take(disk).with_volatile_cache(syncs);
     }

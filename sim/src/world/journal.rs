@@ -22,10 +22,7 @@ impl World {
     pub(super) fn record_action(&mut self, action: Action) {
         let time = self.now - self.created_at;
         if let Some(journal) = &mut self.journal {
-            journal.push(TimedAction {
-                at: time,
-                what: action,
-            });
+            journal.push(TimedAction { at: time, action });
         }
     }
 
@@ -50,17 +47,17 @@ impl World {
             Fault::TimeOut(node) => Action::TimeOut(node),
             Fault::Stall(node) => Action::StallDisk(node),
             Fault::FailDisk(node) => Action::FailDisk(node),
-            Fault::Rate(node, rate) => Action::RunClock { node, rate },
+            Fault::Rate(node, rate) => Action::SetClockRate { node, rate },
             Fault::Jump(node, by) => Action::JumpClock { node, by },
             // Recorded in `send_admin_request`, because the action depends on the leader's
             // membership.
             Fault::Admin(_) | Fault::BurstTransfer(_) | Fault::Replace(_) => return,
             Fault::Wipe(node) => Action::Wipe(node),
-            Fault::Rot(node, before) => Action::Rot { node, before },
+            Fault::Rot(node, before) => Action::CorruptRecord { node, before },
             Fault::Misdirect(node, before) => Action::Misdirect { node, before },
             Fault::LoseWrite(node) => Action::LoseWrite(node),
-            Fault::RotVote(node) => Action::RotVote(node),
-            Fault::RotSnapshot(node) => Action::RotSnapshot(node),
+            Fault::RotVote(node) => Action::CorruptVote(node),
+            Fault::RotSnapshot(node) => Action::CorruptSnapshot(node),
         };
         self.record_action(action);
     }

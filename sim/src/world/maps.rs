@@ -4,7 +4,7 @@ use super::Notice;
 use crate::Group;
 use crate::ranges::ClusterError;
 use raftwerk_node::settings::Settings;
-use raftwerk_wire::ranges::{Phase, RangeMap};
+use raftwerk_wire::ranges::{MigrationPhase, RangeMap};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Maps {
@@ -57,10 +57,10 @@ impl Maps {
         }
         let moving = |map: &RangeMap| map.ranges.iter().filter(|range| range.moving > 0).count();
         let begins_move = moving(&next) > moving(map);
-        if let (Some(before), Some(state)) = (&map.hand_over, &next.hand_over) {
+        if let (Some(before), Some(state)) = (&map.migration, &next.migration) {
             match state.phase {
                 phase if phase == before.phase => {}
-                Phase::Switched => {
+                MigrationPhase::Switched => {
                     notices.push(Notice::Switched {
                         source: state.source,
                         target: state.target,

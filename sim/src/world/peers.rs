@@ -10,8 +10,8 @@ use crate::machine::{PEER_TIMEOUT, Packet, RequestId, Served};
 use crate::network::{Content, Endpoint, Envelope};
 use crate::node::{Caller, MAX_INBOX};
 use raftwerk_kv::Store;
-use raftwerk_node::forward::{End, Executor, Outcome, Pending, RetryWindow};
-use raftwerk_node::node::{Attempt, AttemptId, AttemptResult, Call, Failure, Input};
+use raftwerk_node::forward::{AttemptOutcome, Executor, Pending, RequestError, RetryWindow};
+use raftwerk_node::node::{Attempt, AttemptError, AttemptId, AttemptResult, Call, Input};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::LeaderReport;
@@ -51,7 +51,7 @@ impl World {
         let machine = &mut self.machines[from as usize - 1];
         let connection = &mut machine.peers.entry(to).or_default().connection;
         if is_down || (connection.is_none() && !can_connect) {
-            return self.fail(from, attempt.id, Outcome::NotExecuted);
+            return self.fail(from, attempt.id, AttemptOutcome::NotExecuted);
         }
         let (connection, pending) = connection.get_or_insert_with(|| {
             machine.connections += 1;
@@ -60,7 +60,7 @@ impl World {
         let id = RequestId {
             sender: from,
             connection: *connection,
-            id: pending.sent(attempt.id),
+            id: pending.register(attempt.id),
         };
         let packet = Packet::Request(id, attempt.group, attempt.request);
         if !machine
@@ -101,20 +101,25 @@ impl World {
     }
 
     /// Tells a peer that its forwarded request has failed.
-    pub(super) fn reject(&mut self, machine: u64, id: RequestId, end: End<Box<Failure>>) {
+    pub(super) fn reject(
+        &mut self,
+        machine: u64,
+        id: RequestId,
+        end: RequestError<Box<AttemptError>>,
+    ) {
         let result = match end {
-            End::Failed(failure) => match *failure {
-                Failure::Replied(reply) => Ok(Box::new(Served {
+            RequestError::Failed(failure) => match *failure {
+                AttemptError::Replied(reply) => Ok(Box::new(Served {
                     replica: 0,
                     reply,
                     store: Store::new(),
                 })),
-                Failure::Stopped(false) | Failure::Retired | Failure::Outside => {
-                    Err(Outcome::NotExecuted)
-                }
-                _ => Err(Outcome::Unknown),
+                AttemptError::Stopped(false)
+                | AttemptError::Retired
+                | AttemptError::NotAdmitted => Err(AttemptOutcome::NotExecuted),
+                _ => Err(AttemptOutcome::Unknown),
             },
-            End::NoLeader | End::NotLeader(_) => Err(Outcome::NotExecuted),
+            RequestError::NoLeader | RequestError::NotLeader(_) => Err(AttemptOutcome::NotExecuted),
         };
         self.send_in_order(machine, id.sender, Packet::Response(id, result));
     }
@@ -184,7 +189,7 @@ impl World {
             }
             Packet::Request(id, group, request) => {
                 let mut call = Call::new(group, request, RetryWindow::Short);
-                call.policy.executor = Executor::LeaderHere;
+                call.policy.executor = Executor::LocalLeader;
                 machine
                     .process_mut()?
                     .handle(now, Input::Call(call, Caller::Forwarded(id)));
@@ -194,7 +199,7 @@ impl World {
                 let attempt = connection
                     .filter(|(number, _)| *number == id.connection)?
                     .1
-                    .replied(id.id)?;
+                    .take(id.id)?;
                 match result {
                     Ok(served) => {
                         let caller = machine
@@ -219,15 +224,15 @@ impl World {
         let peer = self.machines[from as usize - 1].peers.get_mut(&to);
         if let Some((_, mut pending)) = peer.and_then(|peer| peer.connection.take()) {
             pending
-                .ended()
-                .for_each(|attempt| self.fail(from, attempt, Outcome::Unknown));
+                .drain()
+                .for_each(|attempt| self.fail(from, attempt, AttemptOutcome::Unknown));
         }
     }
 
     /// Tells a process that its forwarding attempt has failed.
-    fn fail(&mut self, machine: u64, attempt: AttemptId, outcome: Outcome) {
+    fn fail(&mut self, machine: u64, attempt: AttemptId, outcome: AttemptOutcome) {
         let kind = match outcome {
-            Outcome::Unknown => ErrorKind::OutcomeUnknown,
+            AttemptOutcome::Unknown => ErrorKind::OutcomeUnknown,
             _ => ErrorKind::NoLeader,
         };
         if let Some(process) = self.process(machine) {

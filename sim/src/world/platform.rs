@@ -7,8 +7,8 @@ use crate::network::{Content, Endpoint, Envelope};
 use crate::node::Caller;
 use raftwerk_core::Message;
 use raftwerk_node::Reply;
-use raftwerk_node::admission::{Admission, Disks};
-use raftwerk_node::node::{Call, Input, Options};
+use raftwerk_node::admission::{Admission, PeerDiskIds};
+use raftwerk_node::node::{Call, Input, NodeConfig};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::Replica;
@@ -24,7 +24,7 @@ use std::rc::Rc;
 #[expect(unused_variables, reason = "the default hooks do nothing")]
 pub trait Platform: Any {
     /// A process is about to start with these options.
-    fn start_process(&mut self, world: &mut World, machine: u64, options: &mut Options) -> bool {
+    fn start_process(&mut self, world: &mut World, machine: u64, options: &mut NodeConfig) -> bool {
         true
     }
 
@@ -114,11 +114,11 @@ pub enum HostAction {
 #[derive(Clone, Debug)]
 pub enum Handshake {
     /// These peer disk IDs are now durable.
-    Met(Disks),
+    DiskIdsStored(PeerDiskIds),
     /// This peer has accepted the node.
-    Greeted(u64),
+    Accepted(u64),
     /// This peer knows the node by a different disk ID. The flag is whether the peer is the leader.
-    SaidForgot(u64, bool),
+    DataLossReported(u64, bool),
 }
 
 /// Open files cannot be copied, so a copy of a world continues without platforms.
@@ -286,9 +286,11 @@ impl World {
     /// Reports the result of a handshake to a machine's process.
     pub fn handshake(&mut self, machine: u64, result: Handshake) {
         let input = match result {
-            Handshake::Met(disks) => Input::Met(disks, Caller::Discard),
-            Handshake::Greeted(peer) => Input::Greeted(peer),
-            Handshake::SaidForgot(peer, peer_is_leader) => Input::SaidForgot(peer, peer_is_leader),
+            Handshake::DiskIdsStored(disks) => Input::PeerDisksPersisted(disks, Caller::Discard),
+            Handshake::Accepted(peer) => Input::HandshakeAccepted(peer),
+            Handshake::DataLossReported(peer, peer_is_leader) => {
+                Input::DataLossReported(peer, peer_is_leader)
+            }
         };
         self.send_input(machine, input);
     }

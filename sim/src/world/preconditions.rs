@@ -31,7 +31,7 @@ impl World {
                 let is_crashed = self.require_present(id)?.condition == Crashed;
                 ensure(is_crashed, ActionError::NotCrashed(id))
             }
-            Action::Freeze(id) | Action::Confirm(id) => self.require_running(id).map(drop),
+            Action::Freeze(id) | Action::ConfirmMap(id) => self.require_running(id).map(drop),
             Action::Thaw(id) => {
                 let is_frozen = self.require_node(id)?.condition == Frozen;
                 ensure(is_frozen, ActionError::NotFrozen(id))
@@ -47,7 +47,7 @@ impl World {
                 ensure(is_leader, ActionError::NoHeartbeatTimer(id))
             }
             Action::Timeouts(timeouts) => self.validate_timeouts(timeouts.as_ref()),
-            Action::RunClock { node, rate } => {
+            Action::SetClockRate { node, rate } => {
                 self.require_node(node)?;
                 ensure(
                     (1..=MAX_CLOCK_RATE).contains(&rate),
@@ -85,11 +85,11 @@ impl World {
                 ensure(is_limited, ActionError::DiskNotFull(id))
             }
             Action::Wipe(id) => self.validate_wipe(id),
-            Action::Rot { node, .. } | Action::Misdirect { node, .. } | Action::LoseWrite(node) => {
-                self.validate_log_corruption(node)
-            }
-            Action::RotVote(id) => self.validate_vote_corruption(id),
-            Action::RotSnapshot(id) => self.validate_snapshot_corruption(id),
+            Action::CorruptRecord { node, .. }
+            | Action::Misdirect { node, .. }
+            | Action::LoseWrite(node) => self.validate_log_corruption(node),
+            Action::CorruptVote(id) => self.validate_vote_corruption(id),
+            Action::CorruptSnapshot(id) => self.validate_snapshot_corruption(id),
 
             Action::Isolate(id) | Action::Reconnect(id) => self.require_node(id).map(drop),
             Action::Cut { from, to } | Action::Restore { from, to } => self.validate_link(from, to),
@@ -147,7 +147,7 @@ impl World {
                 let decoded = store.and_then(|store| action::entry::from_token(entry, store));
                 ensure(decoded.is_some(), ActionError::StaleProposal(node))
             }
-            Action::Ask {
+            Action::Request {
                 client,
                 node,
                 ref op,

@@ -171,8 +171,8 @@ impl World {
             Output::Replica(range, step) => self.step_replica(machine, &range, step),
             Output::Forward(attempt) => self.forward(machine, attempt),
             Output::Reports(reports) => self.send_reports(machine, &reports),
-            Output::Ended(Caller::Forwarded(request), end) => self.reject(machine, request, end),
-            Output::Ended(Caller::Workload { group, number, .. }, end) => self.group.all[group]
+            Output::Failed(Caller::Forwarded(request), end) => self.reject(machine, request, end),
+            Output::Failed(Caller::Workload { group, number, .. }, end) => self.group.all[group]
                 .call_events
                 .push(CallEvent::Ended(number, end)),
             Output::Lock(number, step) => {
@@ -193,7 +193,7 @@ impl World {
                 };
                 self.respond(machine, caller, served);
             }
-            Output::Copying(copying) => self.notify(Notice::Copying(copying)),
+            Output::MigrationProgress(copying) => self.notify(Notice::Copying(copying)),
             // The other outputs are for the server's logs, handlers and sockets.
             _ => {}
         }

@@ -42,7 +42,7 @@ impl World {
 
     /// Trace events of the last step; empty unless the world is traced.
     #[must_use]
-    pub fn fresh_events(&self) -> &[EventView] {
+    pub fn last_step_events(&self) -> &[EventView] {
         &self.step_events
     }
 

@@ -16,9 +16,9 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct SnapshotFiles<'a> {
     /// The snapshot that a restart would load.
-    pub in_force: Option<(&'a SnapshotMeta, &'a [u8])>,
+    pub active: Option<(&'a SnapshotMeta, &'a [u8])>,
     /// The local snapshot that is being written.
-    pub own: Option<(&'a SnapshotMeta, &'a [u8])>,
+    pub local: Option<(&'a SnapshotMeta, &'a [u8])>,
     /// Fully received snapshots that are neither active nor discarded.
     pub received: Vec<(&'a SnapshotMeta, &'a [u8])>,
 }
@@ -46,8 +46,8 @@ impl World {
         let (own, received) = node.snapshots.unsynced();
         let staged = node.disk.device().staged.iter();
         SnapshotFiles {
-            in_force: node.disk.snapshot().map(file),
-            own: own.map(file),
+            active: node.disk.snapshot().map(file),
+            local: own.map(file),
             received: staged.chain(received).map(file).collect(),
         }
     }

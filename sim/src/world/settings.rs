@@ -115,7 +115,7 @@ impl World {
     pub(super) fn join(&mut self, node: u64) {
         let setup = Arc::make_mut(&mut self.setup);
         setup.nodes = node;
-        setup.newcomers += 1;
+        setup.spares += 1;
         let node_index = self.nodes.len();
         let is_driven = self.machines[0].is_driven;
         let machine = Machine {

@@ -10,7 +10,7 @@ use crate::Action;
 use crate::network::Endpoint;
 use crate::node::{Caller, Node, Presence, Stage};
 use raftwerk_core::{Durable, HardState};
-use raftwerk_node::node::{ChangeError, Copying, Input};
+use raftwerk_node::node::{ChangeError, Input, MigrationProgress};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::Replica;
@@ -31,7 +31,7 @@ pub(crate) enum Notice {
     Crashed(u64),
     MembersChanged(u64),
     RangesChanged(u64, Caller, Result<(), ChangeError>),
-    Copying(Copying),
+    Copying(MigrationProgress),
     /// The map at this log index moves keys to another group.
     Switched {
         source: u32,
@@ -142,11 +142,11 @@ impl World {
             // A recovered range starts from one replica. IDs up to `range.lost` belong to the lost
             // group.
             setup.nodes = 1;
-            setup.gone = (2 << range.lost) - 1;
+            setup.dead_replicas = (2 << range.lost) - 1;
         }
         if setup.as_server || setup.has_migrations {
             setup.group = range.group;
-            setup.born = self.now;
+            setup.created_at = self.now;
         }
         let index = self.add_group(&setup);
         let group = &mut self.group.all[index];
@@ -161,7 +161,7 @@ impl World {
         if id > self.setup.nodes {
             let setup = Arc::make_mut(&mut self.setup);
             setup.nodes = id;
-            setup.newcomers += 1;
+            setup.spares += 1;
             self.record_action(Action::Join(id));
             // In a replay, the new node would inherit the leader's cuts.
             if !std::mem::take(&mut self.recorded_cuts).is_empty() {
@@ -226,7 +226,7 @@ impl World {
     pub(super) fn mark_destroyed(&mut self, replica: u64) {
         self.nodes[replica as usize - 1].stage = Stage::Destroyed;
         if self.setup.has_migrations {
-            Arc::make_mut(&mut self.setup).gone |= 1 << replica;
+            Arc::make_mut(&mut self.setup).dead_replicas |= 1 << replica;
         }
     }
 
@@ -285,7 +285,7 @@ fn initial_log(range: &KeyRange, id: u64) -> Durable {
     if id <= range.lost {
         return Durable::default();
     }
-    let entries = range.first_entries(id);
+    let entries = range.initial_entries(id);
     // As in the server, a log must not be ahead of its term.
     let term = entries
         .last()

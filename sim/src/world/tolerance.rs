@@ -5,7 +5,7 @@ use super::World;
 use crate::action::ActionError;
 use crate::faults::{survive_any, survives_without};
 use crate::node::{Node, Presence};
-use crate::ranges::FLOOR;
+use crate::ranges::MIN_NODES;
 use raftwerk_core::{Members, NodeId};
 
 /// A fault or request whose effect on the quorums is being evaluated.
@@ -122,7 +122,7 @@ impl World {
     /// one first. In runs with membership requests, healing restarts the node, so it does not count
     /// as lost.
     fn will_be_lost(&self, node: u64, memberships: &[&Members]) -> bool {
-        let is_failure_permanent = !self.setup.faults.churn.changes();
+        let is_failure_permanent = !self.setup.faults.churn.changes_membership();
         let is_voter = memberships
             .iter()
             .any(|members| members.is_voter(NodeId(node)));
@@ -133,7 +133,7 @@ impl World {
     }
 
     /// If both requests and an autopilot change the membership, checks that any voter set of the
-    /// autopilot's target size keeps a quorum. Placement may demote voters down to [`FLOOR`].
+    /// autopilot's target size keeps a quorum. Placement may demote voters down to [`MIN_NODES`].
     fn smallest_voter_set_survives(
         &self,
         memberships: &[&Members],
@@ -141,10 +141,10 @@ impl World {
         abstaining: usize,
     ) -> bool {
         if self.machines.iter().any(|machine| machine.is_driven) {
-            return survive_any(FLOOR as u64, abstaining as u64);
+            return survive_any(MIN_NODES as u64, abstaining as u64);
         }
         let policy = self.setup.autopilot.as_ref();
-        let Some(policy) = policy.filter(|_| self.setup.faults.churn.changes()) else {
+        let Some(policy) = policy.filter(|_| self.setup.faults.churn.changes_membership()) else {
             return true;
         };
         let nodes = (1..=self.setup.nodes).map(NodeId);

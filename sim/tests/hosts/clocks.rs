@@ -31,7 +31,7 @@ fn clock_jump_fires_election_timer_once() {
     while world.next_time() == Some(before) {
         world.step();
         let follower_events = world
-            .fresh_events()
+            .last_step_events()
             .iter()
             .filter(|event| event.event.node.0 == follower);
         for event in follower_events {
@@ -56,7 +56,7 @@ fn slow_clock_stretches_election_timeout() {
     let timeout = |timer: TimerView| timer.due - timer.set;
     let node = follower;
     let rate = 500_000;
-    act(&mut world, Action::RunClock { node, rate });
+    act(&mut world, Action::SetClockRate { node, rate });
     act(&mut world, Action::Isolate(follower));
     act(&mut world, Action::TimeOut(follower));
     let timer = self::node(&world, follower)
@@ -81,7 +81,7 @@ fn extreme_clock_rates_are_rejected() {
     let (mut world, node) = stable_cluster();
     for rate in [0, 20_000_000] {
         let message = world
-            .act(&Action::RunClock { node, rate })
+            .act(&Action::SetClockRate { node, rate })
             .unwrap_err()
             .to_string();
         assert!(message.contains("parts of a million"), "{message}");

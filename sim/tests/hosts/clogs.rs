@@ -5,7 +5,10 @@ use super::{act, node, run};
 use raftwerk_sim::{Action, Clogs, Op, Setup, World, heal};
 
 fn injected(world: &World, name: &str) -> u64 {
-    let found = world.injected().each().find(|(class, _)| *class == name);
+    let found = world
+        .injected()
+        .by_class()
+        .find(|(class, _)| *class == name);
     found.expect("the fault class exists").1
 }
 
@@ -34,7 +37,7 @@ fn clog_holds_messages_and_releases_them_together() {
         let op = Op::Put { key, value };
         let client = 1;
         let node = leader;
-        act(&mut world, Action::Ask { client, node, op });
+        act(&mut world, Action::Request { client, node, op });
         run(&mut world, 300_000);
     }
     assert_eq!(
@@ -123,8 +126,8 @@ fn random_clogs_are_tolerated_and_healed() {
         setup.faults.clogs = Clogs {
             pause_min: 20_000,
             pause_max: 100_000,
-            lasts_min: 100_000,
-            lasts_max: 3_000_000,
+            duration_min: 100_000,
+            duration_max: 3_000_000,
         };
         setup.workload.pause_max = 50_000;
         setup.workload.keys = 3;

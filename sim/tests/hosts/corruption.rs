@@ -8,7 +8,10 @@ use raftwerk_sim::{Action, CorruptionPlan, FaultPlan, Op, Setup, World, heal};
 use raftwerk_wire::view::NodeCondition;
 
 fn injected(world: &World, name: &str) -> u64 {
-    let found = world.injected().each().find(|(class, _)| *class == name);
+    let found = world
+        .injected()
+        .by_class()
+        .find(|(class, _)| *class == name);
     found.expect("the fault class exists").1
 }
 
@@ -18,7 +21,7 @@ fn put(world: &mut World, leader: u64, value: u64) {
     let client = 1;
     let node = leader;
     let op = Op::Put { key, value };
-    act(world, Action::Ask { client, node, op });
+    act(world, Action::Request { client, node, op });
     run(world, 300_000);
     assert_eq!(
         world.responder(1),
@@ -30,7 +33,7 @@ fn put(world: &mut World, leader: u64, value: u64) {
 /// Nodes that take snapshots often and keep none of the entries that a snapshot covers.
 fn setup(nodes: u64, newcomers: u64) -> Setup {
     let mut setup = Setup::playground(nodes, 1);
-    setup.newcomers = newcomers;
+    setup.spares = newcomers;
     setup.limits.snapshot_entries = 4;
     setup.limits.retained_entries = 0;
     setup
@@ -50,7 +53,7 @@ fn stable_cluster(setup: &Setup, writes: u64) -> (World, u64, u64) {
 #[test]
 fn d9_node_with_corrupt_vote_returns_under_new_id() {
     let (mut world, leader, follower) = stable_cluster(&setup(4, 1), 3);
-    act(&mut world, Action::RotVote(follower));
+    act(&mut world, Action::CorruptVote(follower));
     run(&mut world, 1_000_000);
     let condition = world.node_status(follower).expect("the node exists").2;
     assert_eq!(
@@ -59,7 +62,10 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
         "a running node does not read its hard state"
     );
     let third = 1 + 2 + 3 - leader - follower;
-    let message = world.act(&Action::RotVote(third)).unwrap_err().to_string();
+    let message = world
+        .act(&Action::CorruptVote(third))
+        .unwrap_err()
+        .to_string();
     assert!(message.contains("no new node left"), "{message}");
     act(&mut world, Action::Crash(follower));
     act(&mut world, Action::Restart(follower));
@@ -81,7 +87,7 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
 #[test]
 fn new_term_repairs_corrupt_hard_state() {
     let (mut world, leader, follower) = stable_cluster(&setup(4, 1), 1);
-    act(&mut world, Action::RotVote(follower));
+    act(&mut world, Action::CorruptVote(follower));
     act(&mut world, Action::Isolate(leader));
     run(&mut world, 5_000_000);
     act(&mut world, Action::Heal);
@@ -107,7 +113,7 @@ fn d9_nodes_with_corrupt_votes_are_replaced() {
             pause_min: 1_000_000,
             pause_max: 2_000_000,
             gap_max: 200_000,
-            most: 3,
+            max_faults: 3,
             restart: 1,
             transfer: 0,
         },
@@ -128,7 +134,7 @@ fn d9_nodes_with_corrupt_votes_are_replaced() {
 #[test]
 fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     let (mut world, leader, follower) = stable_cluster(&setup(3, 0), 12);
-    act(&mut world, Action::RotSnapshot(follower));
+    act(&mut world, Action::CorruptSnapshot(follower));
     act(&mut world, Action::Crash(follower));
     act(&mut world, Action::Isolate(leader));
     act(&mut world, Action::Restart(follower));
@@ -160,7 +166,7 @@ fn d3_leader_replaces_corrupt_snapshot_before_sending() {
     let (mut world, leader, follower) = stable_cluster(&setup(3, 0), 2);
     act(&mut world, Action::Crash(follower));
     (0..12).for_each(|value| put(&mut world, leader, value));
-    act(&mut world, Action::RotSnapshot(leader));
+    act(&mut world, Action::CorruptSnapshot(leader));
     act(&mut world, Action::Restart(follower));
     run(&mut world, 5_000_000);
     assert_eq!(injected(&world, "rotten snapshot found"), 1);
@@ -202,7 +208,7 @@ fn d3_snapshot_corrupted_in_transfer_is_not_loaded() {
         node(&world, follower).applied < leader_applied,
         "the transfer is still in progress"
     );
-    act(&mut world, Action::RotSnapshot(leader));
+    act(&mut world, Action::CorruptSnapshot(leader));
     run(&mut world, 20_000_000);
     assert_eq!(injected(&world, "rotten snapshot found"), 1);
     assert_eq!(node(&world, follower).applied, node(&world, leader).applied);

@@ -11,7 +11,7 @@ fn condition(world: &World, id: u64) -> NodeCondition {
 
 fn send_request(world: &mut World, node: u64, op: Op) {
     let client = 1;
-    act(world, Action::Ask { client, node, op });
+    act(world, Action::Request { client, node, op });
 }
 
 fn put(value: &str) -> Op {
@@ -32,7 +32,10 @@ fn stable_cluster() -> (World, u64) {
 }
 
 fn injected(world: &World, name: &str) -> u64 {
-    let found = world.injected().each().find(|(class, _)| *class == name);
+    let found = world
+        .injected()
+        .by_class()
+        .find(|(class, _)| *class == name);
     found.expect("the fault class exists").1
 }
 
@@ -137,7 +140,7 @@ fn restart_and_transfer_bursts_occur_and_are_tolerated() {
             pause_min: 100_000,
             pause_max: 500_000,
             gap_max: 20_000,
-            most: 40,
+            max_faults: 40,
             restart,
             transfer,
         };

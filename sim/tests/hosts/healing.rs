@@ -43,7 +43,7 @@ fn slow_store_gets_time_to_replay_its_log() {
         let key = "x".to_string();
         let value = value.to_string();
         let op = Op::Put { key, value };
-        act(&mut world, Action::Ask { client, node, op });
+        act(&mut world, Action::Request { client, node, op });
         run(&mut world, 2_000_000);
     }
     heal(&mut world);

@@ -19,7 +19,7 @@ fn stable_cluster(setup: &Setup) -> (World, u64) {
 }
 
 fn send_request(world: &mut World, client: u64, node: u64, op: Op) {
-    let action = Action::Ask { client, node, op };
+    let action = Action::Request { client, node, op };
     world.act(&action).expect("the client is idle");
 }
 
@@ -49,7 +49,7 @@ fn busy_host_batches_inputs_into_one_write() {
         let appended = |event: &&raftwerk_wire::view::EventView| {
             matches!(event.event.kind, Kind::AppendedCommand { .. })
         };
-        let count = world.fresh_events().iter().filter(appended).count();
+        let count = world.last_step_events().iter().filter(appended).count();
         if count > largest_batch && before == 0 {
             largest_batch = count;
             writing = node(&world, leader).disk.writing;
@@ -128,7 +128,7 @@ fn d8_leader_with_stalled_disk_transfers_leadership() {
     let until = world.now() + 3_000_000;
     while world.now() < until {
         assert!(world.step());
-        transferred |= world.fresh_events().iter().any(|event| {
+        transferred |= world.last_step_events().iter().any(|event| {
             let kind = &event.event.kind;
             matches!(
                 kind,
@@ -249,8 +249,8 @@ fn write_error_stops_the_node() {
     for seed in 0..10 {
         let mut setup = Setup::random(seed);
         setup.faults = FaultPlan {
-            lasts_min: 100_000,
-            lasts_max: 400_000,
+            duration_min: 100_000,
+            duration_max: 400_000,
             max_down: 1,
             fail_pause_min: 200_000,
             fail_pause_max: 800_000,
@@ -276,12 +276,12 @@ fn write_error_stops_the_node() {
 #[test]
 fn messages_from_other_clusters_are_ignored() {
     let mut setup = Setup::playground(3, 5);
-    setup.network.strangers_per_million = 1_000_000;
+    setup.network.foreign_per_million = 1_000_000;
     let mut world = World::traced(&setup);
     let mut ignored = 0;
     let mut terms = std::collections::BTreeSet::new();
     while world.now() < 5_000_000 && world.step() {
-        for view in world.fresh_events() {
+        for view in world.last_step_events() {
             let message = format!("{:?}", view.event.kind);
             ignored += usize::from(message.contains("WrongAddress"));
             terms.insert(view.event.term);

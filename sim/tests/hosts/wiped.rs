@@ -10,7 +10,7 @@ use raftwerk_sim::{Action, FaultPlan, Setup, World, heal};
 fn setup() -> Setup {
     Setup {
         nodes: 4,
-        newcomers: 1,
+        spares: 1,
         ..Setup::playground(4, 1)
     }
 }
@@ -83,9 +83,7 @@ fn x5_unsurvivable_faults_are_not_injected() {
 #[cfg(feature = "sabotage")]
 #[test]
 fn d9_reusing_wiped_id_violates_safety() {
-    let setups = (0..400)
-        .map(Setup::random)
-        .filter(|setup| setup.newcomers > 0);
+    let setups = (0..400).map(Setup::random).filter(|setup| setup.spares > 0);
     let is_unsafe = |mut setup: Setup| {
         setup.host_mutant = Some(raftwerk_sim::HostMutant::NewId);
         let mut world = World::new(&setup);

@@ -2,7 +2,7 @@
 
 use crate::meter::bounded;
 use raftwerk_api::etcd::snapshot::to_backup;
-use raftwerk_disk::backup::{Bad, Digest, Preamble, Reader, Sha256};
+use raftwerk_disk::backup::{BackupError, Digest, Preamble, Reader, Sha256};
 use raftwerk_kv::KeyValue;
 use std::io::Cursor;
 
@@ -38,7 +38,7 @@ pub fn etcd(bytes: &[u8]) -> bool {
         .is_ok_and(|backup| read(backup).is_ok())
 }
 
-fn read(bytes: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
+fn read(bytes: &[u8]) -> Result<(Preamble, Vec<KeyValue>), BackupError> {
     let mut backup = Reader::open(bytes)?;
     let mut items = Vec::new();
     while let Some(item) = backup.next_key()? {

@@ -8,8 +8,8 @@ use crate::meter::bounded;
 use raftwerk_disk::older_versions;
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_wire::frame::{self, Incoming};
-use raftwerk_wire::record::{self, Change, HEADER_BYTES, Header, Kind, Record, Start};
-use raftwerk_wire::snapshot::Head;
+use raftwerk_wire::record::{self, Change, FileStart, HEADER_BYTES, Header, Record, RecordKind};
+use raftwerk_wire::snapshot::SnapshotHeader;
 
 /// The allocation limit, as a multiple of the input size. A list preallocates at most one entry per
 /// remaining input byte. The factor of two covers reallocation and nesting.
@@ -40,7 +40,7 @@ fn encode(incoming: &Incoming) -> Vec<u8> {
     match incoming {
         Incoming::Hello(hello) => hello.encode(),
         Incoming::Chunk(chunk) => chunk.encode(),
-        Incoming::Got(got) => got.encode(),
+        Incoming::ChunkAck(got) => got.encode(),
         Incoming::Leaders(reports) => frame::encode_leaders(reports),
         Incoming::Message(frame) => {
             let group = frame.group;
@@ -59,7 +59,7 @@ pub fn record(bytes: &[u8]) -> bool {
         header.body(bytes).map(<[u8]>::len)
     });
     let mut repaired = bytes.to_vec();
-    mend_record(&mut repaired);
+    repair_record(&mut repaired);
     let Some(header) = Header::read(&repaired) else {
         return false;
     };
@@ -67,14 +67,18 @@ pub fn record(bytes: &[u8]) -> bool {
         return false;
     };
     match header.kind {
-        Kind::Record => round_trips::<Record>(header.kind, body),
-        Kind::Change => round_trips::<Change>(header.kind, body) || is_older(header.kind, body),
-        Kind::Open => round_trips::<Start>(header.kind, body) || is_older(header.kind, body),
+        RecordKind::Record => round_trips::<Record>(header.kind, body),
+        RecordKind::Change => {
+            round_trips::<Change>(header.kind, body) || is_older(header.kind, body)
+        }
+        RecordKind::Open => {
+            round_trips::<FileStart>(header.kind, body) || is_older(header.kind, body)
+        }
     }
 }
 
 /// Whether `body` decodes as a `T`. If so, asserts that it round-trips.
-fn round_trips<T>(kind: Kind, body: &[u8]) -> bool
+fn round_trips<T>(kind: RecordKind, body: &[u8]) -> bool
 where
     T: serde::Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug,
 {
@@ -94,9 +98,9 @@ where
 }
 
 /// Whether `body` decodes in an older WAL format.
-fn is_older(kind: Kind, body: &[u8]) -> bool {
+fn is_older(kind: RecordKind, body: &[u8]) -> bool {
     match kind {
-        Kind::Open => bounded(body, MAX_EXPANSION, |body| {
+        RecordKind::Open => bounded(body, MAX_EXPANSION, |body| {
             older_versions::records::read_start(1, body)
         })
         .is_some(),
@@ -116,7 +120,8 @@ pub fn snapshot(bytes: &[u8]) -> bool {
     if let Some(head) = bytes.get(16..).and_then(|rest| rest.get(..length)) {
         repaired[12..16].copy_from_slice(&crc32fast::hash(head).to_le_bytes());
     }
-    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, Head::read));
+    let decoded =
+        [bytes, &repaired].map(|bytes| bounded(bytes, MAX_EXPANSION, SnapshotHeader::read));
     for (head, start) in decoded.iter().flatten() {
         let encoded_again = head
             .encode()
@@ -126,7 +131,7 @@ pub fn snapshot(bytes: &[u8]) -> bool {
             "re-encoding should not grow the input"
         );
         assert_eq!(
-            Head::read(&encoded_again).as_ref(),
+            SnapshotHeader::read(&encoded_again).as_ref(),
             Ok(&(head.clone(), encoded_again.len()))
         );
     }
@@ -134,7 +139,7 @@ pub fn snapshot(bytes: &[u8]) -> bool {
 }
 
 /// Repairs the checksums of the first record. Returns its length if it is complete.
-pub fn mend_record(bytes: &mut [u8]) -> Option<usize> {
+pub fn repair_record(bytes: &mut [u8]) -> Option<usize> {
     let (head, rest) = bytes.split_at_mut_checked(HEADER_BYTES)?;
     let length = u32::from_le_bytes([head[12], head[13], head[14], head[15]]) as usize;
     if let Some(body) = rest.get(..length) {
@@ -150,7 +155,7 @@ pub fn mend_record(bytes: &mut [u8]) -> Option<usize> {
 /// identically.
 pub fn request(bytes: &[u8]) -> bool {
     let payload = &bytes[..bytes.len().saturating_sub(4)];
-    let sealed = check_request(&Request::sealed(payload.to_vec()));
+    let sealed = check_request(&Request::with_checksum(payload.to_vec()));
     check_request(bytes) | sealed
 }
 
@@ -163,7 +168,7 @@ fn check_request(bytes: &[u8]) -> bool {
     };
     assert!(Request::is_intact(bytes));
     let encoded = request.encode_with(detail);
-    let raised = Request::raised(&encoded, bytes[0].max(4));
+    let raised = Request::upgrade_format(&encoded, bytes[0].max(4));
     assert!(
         encoded == bytes || raised.as_deref() == Some(bytes) || bytes[0] == 1,
         "the first version is still read"

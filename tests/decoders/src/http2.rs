@@ -1,12 +1,12 @@
 //! A fuzz target that feeds a client's bytes through the complete HTTP/2 server.
 
-use crate::meter::most_held;
+use crate::meter::measure_peak;
 use axum::body::{Body, to_bytes};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryStreamExt};
 use http::Request;
-use raftwerk_net::grpc::{Head, Messages, Responses};
+use raftwerk_net::grpc::{CallHeaders, Messages, Responses};
 use raftwerk_net::http2::{Service, serve};
 use std::future::pending;
 use std::io;
@@ -24,21 +24,21 @@ const MESSAGE_BYTES: usize = 20_000;
 struct Echo;
 
 impl Service for Echo {
-    fn call(&self, _: Head, requests: Messages) -> Responses {
+    fn call(&self, _: CallHeaders, requests: Messages) -> Responses {
         Box::pin(requests.map_ok(Into::into))
     }
 
-    fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response> {
+    fn handle(&self, request: Request<Body>) -> BoxFuture<'_, Response> {
         let (head, body) = request.into_parts();
         let body = to_bytes(body, MESSAGE_BYTES).map(Result::unwrap_or_default);
         async { (head.headers, body.await).into_response() }.boxed()
     }
 
-    fn most_streams(&self) -> usize {
+    fn max_streams(&self) -> usize {
         4
     }
 
-    fn most_message_bytes(&self) -> usize {
+    fn max_message_bytes(&self) -> usize {
         MESSAGE_BYTES
     }
 
@@ -85,7 +85,7 @@ pub fn connection(bytes: &[u8]) -> bool {
     let mut output = Vec::new();
     let socket = join(input, &mut output);
     let (ended, held) =
-        most_held(|| runtime.block_on(serve(socket, PREFACE.into(), Echo, pending())));
+        measure_peak(|| runtime.block_on(serve(socket, PREFACE.into(), Echo, pending())));
     // One HPACK byte can reference a 4 KiB header, which the echo repeats.
     assert!(
         held <= (1 << 20) + 16_384 * bytes.len(),

@@ -4,12 +4,12 @@
 //! input, opening must not panic. It either fails or returns a usable log, possibly marked suspect,
 //! and reopening gives the same log.
 
-use crate::binary::mend_record;
+use crate::binary::repair_record;
 use crate::meter::bounded;
 use raftwerk_core::{ClusterId, LogId, NodeId};
-use raftwerk_disk::older_versions::note::{NOTE, Note};
+use raftwerk_disk::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use raftwerk_disk::wal::{Files, Groups, LogFile, Sizes, WATERMARK, Wal};
-use raftwerk_wire::record::{self, FORMAT, Header, Opening};
+use raftwerk_wire::record::{self, FORMAT, FileIdentity, Header};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 const WATERMARK_BYTES: usize = 16;
 
 /// The identity of the node that owns the WAL.
-pub const OPENING: Opening = Opening {
+pub const OPENING: FileIdentity = FileIdentity {
     format: FORMAT,
     cluster: ClusterId(77),
     node: NodeId(1),
@@ -35,9 +35,9 @@ type Content = Arc<Mutex<Vec<u8>>>;
 
 /// An in-memory directory. Clones share its contents.
 #[derive(Clone, Debug, Default)]
-pub struct Memory(Arc<Mutex<BTreeMap<String, Content>>>);
+pub struct MemoryDir(Arc<Mutex<BTreeMap<String, Content>>>);
 
-/// An open file in a [`Memory`] directory.
+/// An open file in a [`MemoryDir`] directory.
 #[derive(Debug)]
 pub struct MemoryFile(Content);
 
@@ -45,7 +45,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("nothing panics while holding it")
 }
 
-impl Files for Memory {
+impl Files for MemoryDir {
     type File = MemoryFile;
 
     fn names(&self) -> io::Result<Vec<String>> {
@@ -84,7 +84,7 @@ impl Files for Memory {
         Ok(())
     }
 
-    fn room(&self) -> Option<u64> {
+    fn free_space(&self) -> Option<u64> {
         None
     }
 }
@@ -119,7 +119,7 @@ impl LogFile for MemoryFile {
     }
 }
 
-impl Memory {
+impl MemoryDir {
     fn put(&self, name: &str, bytes: &[u8]) {
         let content = Arc::new(Mutex::new(bytes.to_vec()));
         lock(&self.0).insert(name.to_string(), content);
@@ -127,8 +127,8 @@ impl Memory {
 
     /// Unpacks a fuzz input into a directory.
     #[must_use]
-    pub fn of(input: &[u8]) -> Memory {
-        let files = Memory::default();
+    pub fn of(input: &[u8]) -> MemoryDir {
+        let files = MemoryDir::default();
         let (watermark, rest) = input.split_at(input.len().min(WATERMARK_BYTES));
         files.put(WATERMARK, watermark);
         let (length, rest) = rest.split_at(rest.len().min(4));
@@ -169,7 +169,7 @@ fn repair_checksums(mut bytes: &mut [u8]) {
     while bytes.len() >= 8 {
         let length = match bytes[..8] {
             [0, 0, 0, 0, 0, 0, 0, 0] => Some(8),
-            _ => mend_record(bytes),
+            _ => repair_record(bytes),
         };
         let Some(length) = length else { break };
         bytes = &mut bytes[length..];
@@ -187,7 +187,7 @@ pub fn log(bytes: &[u8]) -> bool {
 }
 
 fn open(input: &[u8]) -> bool {
-    open_and_reopen(input, Memory::of)
+    open_and_reopen(input, MemoryDir::of)
 }
 
 /// Decodes a suspect node's marker file, alone and next to an intact WAL.
@@ -196,16 +196,16 @@ pub fn note(bytes: &[u8]) -> bool {
     if let Some((payload, sum)) = repaired.split_last_chunk_mut::<4>() {
         *sum = record::checksum(payload).to_le_bytes();
     }
-    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, 2, Note::decode));
+    let decoded = [bytes, &repaired].map(|bytes| bounded(bytes, 2, SuspectRecord::decode));
     for note in decoded.iter().flatten() {
-        assert_eq!(Note::decode(&note.bytes()).as_ref(), Some(note));
+        assert_eq!(SuspectRecord::decode(&note.encode()).as_ref(), Some(note));
     }
-    let log = crate::samples::whole_log();
+    let log = crate::samples::intact_log();
     for bytes in [bytes, &repaired] {
         // Opening with a marker rewrites the WAL, so the memory limit is based on both.
         open_and_reopen(&[&log, bytes].concat(), |_| {
-            let files = Memory::of(&log);
-            files.put(NOTE, bytes);
+            let files = MemoryDir::of(&log);
+            files.put(SUSPECT_FILE, bytes);
             files
         });
     }
@@ -214,8 +214,8 @@ pub fn note(bytes: &[u8]) -> bool {
 
 /// Opens the directory that `unpack` builds from the input, checks the log's invariants, and
 /// reopens it.
-fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> Memory) -> bool {
-    let groups = |wal: &Wal<Memory>| -> Groups {
+fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> MemoryDir) -> bool {
+    let groups = |wal: &Wal<MemoryDir>| -> Groups {
         let all = wal.groups();
         all.map(|(group, state)| (group, state.clone())).collect()
     };

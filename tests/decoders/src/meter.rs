@@ -52,7 +52,7 @@ unsafe impl GlobalAlloc for Meter {
 }
 
 /// Runs `work` and returns its result with its peak additional memory.
-pub fn most_held<T>(work: impl FnOnce() -> T) -> (T, usize) {
+pub fn measure_peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = HELD.with(|held| {
         let now = held.get().0;
         held.set((now, now));
@@ -72,7 +72,7 @@ const BASE_ALLOWANCE: usize = 4 << 10;
 ///
 /// The decoder exceeds that limit.
 pub fn bounded<T>(input: &[u8], times: usize, decode: impl FnOnce(&[u8]) -> T) -> T {
-    let (decoded, peak) = most_held(|| decode(input));
+    let (decoded, peak) = measure_peak(|| decode(input));
     let limit = BASE_ALLOWANCE + times * input.len();
     assert!(
         peak <= limit,

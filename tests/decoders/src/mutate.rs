@@ -4,13 +4,13 @@ use raftwerk_core::rng::Rng;
 
 /// A seeded random number generator.
 #[derive(Clone, Debug)]
-pub struct Luck(Rng);
+pub struct Random(Rng);
 
-impl Luck {
+impl Random {
     /// Creates a generator from a seed.
     #[must_use]
-    pub fn new(seed: u64) -> Luck {
-        Luck(Rng::new(seed))
+    pub fn new(seed: u64) -> Random {
+        Random(Rng::new(seed))
     }
 
     /// Returns 64 random bits.
@@ -39,7 +39,7 @@ const BOUNDARY_VALUES: [u64; 9] = [
 
 /// Returns a random sample with one to four mutations.
 #[must_use]
-pub fn mutate(samples: &[Vec<u8>], random: &mut Luck) -> Vec<u8> {
+pub fn mutate(samples: &[Vec<u8>], random: &mut Random) -> Vec<u8> {
     let mut bytes = samples[random.below(samples.len())].clone();
     for _ in 0..=random.below(4) {
         mutate_once(&mut bytes, samples, random);
@@ -49,7 +49,7 @@ pub fn mutate(samples: &[Vec<u8>], random: &mut Luck) -> Vec<u8> {
 
 /// Applies one mutation: truncate, insert a byte, splice from another sample, delete, duplicate,
 /// overwrite with a boundary value, or flip a bit.
-fn mutate_once(bytes: &mut Vec<u8>, samples: &[Vec<u8>], random: &mut Luck) {
+fn mutate_once(bytes: &mut Vec<u8>, samples: &[Vec<u8>], random: &mut Random) {
     let offset = random.below(bytes.len() + 1);
     match random.below(10) {
         0 => bytes.truncate(offset),

@@ -20,7 +20,7 @@ mod store;
 mod words;
 
 pub use client::{bodies, reports};
-pub use disk::{files, logs, notes, records, snapshots, whole_log};
+pub use disk::{files, intact_log, logs, notes, records, snapshots};
 pub use http2::connections;
 pub use peers::frames;
 pub use runs::{runs, scenarios};

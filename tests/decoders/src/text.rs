@@ -2,21 +2,21 @@
 //! query strings.
 
 use crate::meter::bounded;
-use raftwerk_api::query::{self, Query};
+use raftwerk_api::query::{self, QueryParams};
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
 use raftwerk_native::play::Cluster;
 use raftwerk_net::client::events::EventReader;
 use raftwerk_net::proxy::take_node;
 use raftwerk_node::admission::UsedIds;
-use raftwerk_sim::scenario::File;
+use raftwerk_sim::scenario::ScenarioFile;
 use raftwerk_sim::{Recording, World};
 use raftwerk_wire::client::{
     Item, ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
     Transferred, WriteResult,
 };
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
-use raftwerk_wire::observe::{Chaos, FromSupervisor, Report};
+use raftwerk_wire::observe::{Chaos, Report, SupervisorEvent};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::transaction::{Txn, TxnResult};
 use raftwerk_wire::watch::WatchUpdate;
@@ -43,7 +43,7 @@ fn json<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) -> Op
 
 /// The events that the web UI receives from a node or the supervisor.
 pub fn observe(bytes: &[u8]) -> bool {
-    json::<FromSupervisor>(bytes).is_some() | json::<Report>(bytes).is_some()
+    json::<SupervisorEvent>(bytes).is_some() | json::<Report>(bytes).is_some()
 }
 
 /// Request and response bodies.
@@ -144,7 +144,7 @@ pub fn query(bytes: &[u8]) -> bool {
         );
         assert!(node.is_some() || rest.len() <= text.len() + 1);
     }
-    let Ok(query) = bounded(bytes, 64, |_| Query::parse(text, &NAMES)) else {
+    let Ok(query) = bounded(bytes, 64, |_| QueryParams::parse(text, &NAMES)) else {
         return false;
     };
     for name in NAMES {
@@ -162,7 +162,7 @@ pub fn scenario(bytes: &[u8]) -> bool {
         return false;
     };
     // The limit is high because each error message lists the valid alternatives.
-    bounded(bytes, 2_000, |_| File::read("cold-start", text)).is_ok()
+    bounded(bytes, 2_000, |_| ScenarioFile::read("cold-start", text)).is_ok()
 }
 
 /// A saved run, as a file or a URL token. An accepted run must round-trip as a token and must be
@@ -179,7 +179,7 @@ pub fn run(bytes: &[u8]) -> bool {
     for act in run.actions.iter().take(100) {
         (0..5).for_each(|_| _ = world.step());
         // An action may be rejected; it must only not panic.
-        let _ = world.act(&act.what);
+        let _ = world.act(&act.action);
     }
     (0..300).for_each(|_| _ = world.step());
     true

@@ -5,12 +5,12 @@ use crate::layout::Layout;
 use crate::meter::bounded;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use raftwerk_api::session;
-use raftwerk_disk::snapshots::folder::{parse, snap, staged};
+use raftwerk_disk::snapshots::directory::{active_name, parse, staged_name};
 use raftwerk_disk::wal::{segment_name, segment_number};
 use raftwerk_native::cli::{cluster_id, member};
-use raftwerk_native::ui::takes;
+use raftwerk_native::ui::accepts_encoding;
 use raftwerk_net::client;
-use raftwerk_net::etag::names_tag;
+use raftwerk_net::etag::matches_tag;
 use raftwerk_net::guard::{Guard, is_local, same_origin};
 use std::net::Ipv4Addr;
 
@@ -42,7 +42,10 @@ pub fn header(bytes: &[u8]) -> bool {
     let guard = Guard::new(Ipv4Addr::LOCALHOST.into(), []);
     let found = bounded(bytes, 64, |_| {
         let tag = text(header::IF_NONE_MATCH);
-        _ = (takes(&headers, "gzip"), names_tag(tag, "\"tag\""));
+        _ = (
+            accepts_encoding(&headers, "gzip"),
+            matches_tag(tag, "\"tag\""),
+        );
         (
             session(&headers).ok(),
             guard.check(&Method::PUT, &headers).is_ok(),
@@ -95,8 +98,8 @@ pub fn name(bytes: &[u8]) -> bool {
     });
     let canonical = match found {
         (Some(first), None, None) => segment_name(first),
-        (None, Some(last), None) => snap(last),
-        (None, None, Some(last)) => staged(last),
+        (None, Some(last), None) => active_name(last),
+        (None, None, Some(last)) => staged_name(last),
         (None, None, None) => return false,
         more => panic!("{text:?} names several files: {more:?}"),
     };

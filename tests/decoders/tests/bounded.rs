@@ -6,7 +6,7 @@
 //! seed.
 
 use raftwerk_decoders::meter::{self, Meter};
-use raftwerk_decoders::mutate::{Luck, mutate};
+use raftwerk_decoders::mutate::{Random, mutate};
 use raftwerk_decoders::{TARGETS, Target};
 use raftwerk_wire::frame::PROTOCOL;
 use std::fs;
@@ -139,7 +139,7 @@ fn mutations_do_no_harm() {
         samples.retain(|(name, bytes)| !is_obsolete(target, name, bytes));
         let samples: Vec<Vec<u8>> = samples.into_iter().map(|(_, bytes)| bytes).collect();
         assert!(!samples.is_empty(), "{}: no samples", target.name);
-        let mut rng = Luck::new((seed << 8) | target_index as u64);
+        let mut rng = Random::new((seed << 8) | target_index as u64);
         let mut accepted = 0;
         for input in 0..inputs {
             let bytes = mutate(&samples, &mut rng);
@@ -174,7 +174,7 @@ fn the_fuzzer_has_every_target() {
 
 #[test]
 fn noise_does_no_harm() {
-    let mut rng = Luck::new(7);
+    let mut rng = Random::new(7);
     for target in TARGETS {
         for input in 0..500 {
             let length = rng.below(200);
@@ -186,7 +186,7 @@ fn noise_does_no_harm() {
 
 #[test]
 fn the_meter_counts() {
-    let (bytes, peak) = meter::most_held(|| vec![0u8; 10_000].len() + vec![0u8; 5_000].len());
+    let (bytes, peak) = meter::measure_peak(|| vec![0u8; 10_000].len() + vec![0u8; 5_000].len());
     assert_eq!(bytes, 15_000);
     assert!((10_000..=15_100).contains(&peak), "{peak}");
     let greedy = catch_unwind(|| meter::bounded(b"x", 2, |_| drop(vec![0u8; 1 << 20])));

@@ -18,65 +18,65 @@ pub struct Cluster {
     temp_dir: tempfile::TempDir,
     program: String,
     /// The number of initial members. Nodes with higher IDs join.
-    pub first: usize,
+    pub initial_members: usize,
     /// The `--join` URLs of joining nodes.
-    pub through: String,
+    pub join_urls: String,
     /// The cluster ID, which is unique per test.
     pub cluster: String,
     /// Per-node overrides of the binary.
     pub programs: BTreeMap<u64, String>,
     /// The advertised URLs of nodes that are behind a proxy.
-    pub behind: BTreeMap<u64, String>,
+    pub proxy_urls: BTreeMap<u64, String>,
     /// The open-file limit, as arguments to `ulimit`.
-    pub files: Option<String>,
+    pub file_limit: Option<String>,
     /// `http`, or `https` if the flags provide certificates.
     pub scheme: &'static str,
     /// Additional flags for every node.
     pub flags: Vec<String>,
     /// Nodes that were permanently removed.
-    pub gone: Vec<u64>,
+    pub removed: Vec<u64>,
 }
 
 impl Cluster {
     /// Starts `count` nodes of `program` with additional flags.
     pub fn start(program: &str, count: usize, flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::down(program, count, flags);
+        let mut cluster = Cluster::stopped(program, count, flags);
         cluster.ids().into_iter().for_each(|id| cluster.restart(id));
         cluster
     }
 
     /// Creates a cluster without starting its nodes.
-    pub fn down(program: &str, count: usize, flags: &[&str]) -> Cluster {
-        let ports = Vec::from_iter((0..count).map(|_| Port::of_node()));
+    pub fn stopped(program: &str, count: usize, flags: &[&str]) -> Cluster {
+        let ports = Vec::from_iter((0..count).map(|_| Port::for_node()));
         Cluster {
             processes: BTreeMap::new(),
             temp_dir: tempfile::tempdir().expect("the data directory should be created"),
             program: program.to_string(),
-            first: count,
-            through: String::new(),
+            initial_members: count,
+            join_urls: String::new(),
             cluster: format!("{:x}{:04x}", std::process::id(), ports[0].number),
             programs: BTreeMap::new(),
-            behind: BTreeMap::new(),
-            files: None,
+            proxy_urls: BTreeMap::new(),
+            file_limit: None,
             scheme: "http",
             flags: flags.iter().map(ToString::to_string).collect(),
-            gone: Vec::new(),
+            removed: Vec::new(),
             ports,
             etcd_ports: Vec::new(),
         }
     }
 
     /// Creates an etcd cluster without starting its members.
-    pub fn of_etcd(program: &str, count: usize) -> Cluster {
-        let mut cluster = Cluster::down(program, count, &[]);
-        cluster.etcd_ports = Vec::from_iter((0..count).map(|_| Port::of_node()));
+    pub fn etcd(program: &str, count: usize) -> Cluster {
+        let mut cluster = Cluster::stopped(program, count, &[]);
+        cluster.etcd_ports = Vec::from_iter((0..count).map(|_| Port::for_node()));
         cluster
     }
 
     /// Stores the data under this directory, because the system's temporary directory may be in
     /// memory.
     #[must_use]
-    pub fn below(mut self, temp_dir: &Path) -> Cluster {
+    pub fn with_data_root(mut self, temp_dir: &Path) -> Cluster {
         assert!(self.processes.is_empty(), "a node was started");
         self.temp_dir =
             tempfile::tempdir_in(temp_dir).expect("the data directory should be created");
@@ -85,7 +85,7 @@ impl Cluster {
 
     /// The IDs of all nodes that were not permanently removed.
     pub fn ids(&self) -> Vec<u64> {
-        Vec::from_iter((1..=self.ports.len() as u64).filter(|id| !self.gone.contains(id)))
+        Vec::from_iter((1..=self.ports.len() as u64).filter(|id| !self.removed.contains(id)))
     }
 
     /// The binary that a node runs.
@@ -115,8 +115,8 @@ impl Cluster {
 
     /// Starts a new node that joins through the node `through`. Returns its ID.
     pub fn join(&mut self, through: u64) -> u64 {
-        self.through = self.url(through);
-        self.ports.push(Port::of_node());
+        self.join_urls = self.url(through);
+        self.ports.push(Port::for_node());
         let id = self.ports.len() as u64;
         self.restart(id);
         id
@@ -124,8 +124,8 @@ impl Cluster {
 
     /// Starts a stopped node on its existing data.
     pub fn restart(&mut self, id: u64) {
-        assert!(!self.runs(id), "node {id} is still running");
-        let mut command = match &self.files {
+        assert!(!self.is_running(id), "node {id} is still running");
+        let mut command = match &self.file_limit {
             None => Command::new(self.program(id)),
             Some(files) => {
                 let mut shell = Command::new("sh");
@@ -149,12 +149,13 @@ impl Cluster {
             .args(["node", "--exit-with-parent", "--cluster", &self.cluster])
             .args(["--id", &id.to_string()])
             .args(["--listen", self.url(id).trim_start_matches("http://")]);
-        if id <= self.first as u64 {
-            let advertised = |id| self.behind.get(&id).cloned().unwrap_or(self.url(id));
-            let members = (1..=self.first as u64).map(|id| format!("{id}={}", advertised(id)));
+        if id <= self.initial_members as u64 {
+            let advertised = |id| self.proxy_urls.get(&id).cloned().unwrap_or(self.url(id));
+            let members =
+                (1..=self.initial_members as u64).map(|id| format!("{id}={}", advertised(id)));
             command.args(["--initial-cluster", &Vec::from_iter(members).join(",")]);
         } else {
-            command.args(["--advertise", &self.url(id), "--join", &self.through]);
+            command.args(["--advertise", &self.url(id), "--join", &self.join_urls]);
         }
         command.arg("--data").arg(self.data(id));
     }
@@ -187,9 +188,9 @@ impl Cluster {
     }
 
     /// Assigns a new port to a stopped node.
-    pub fn move_away(&mut self, id: u64) {
-        assert!(!self.runs(id), "node {id} is still running");
-        self.ports[id as usize - 1] = Port::of_node();
+    pub fn change_port(&mut self, id: u64) {
+        assert!(!self.is_running(id), "node {id} is still running");
+        self.ports[id as usize - 1] = Port::for_node();
     }
 
     /// The latest process of a node.
@@ -198,8 +199,8 @@ impl Cluster {
     }
 
     /// Whether a node's process is running.
-    pub fn runs(&mut self, id: u64) -> bool {
-        self.processes.contains_key(&id) && self.process(id).must_run().is_ok()
+    pub fn is_running(&mut self, id: u64) -> bool {
+        self.processes.contains_key(&id) && self.process(id).ensure_running().is_ok()
     }
 
     /// Sends SIGKILL and waits until the node has exited.

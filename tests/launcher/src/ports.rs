@@ -27,7 +27,7 @@ impl Port {
 
     /// Reserves a port for a node. Ports rotate, so that a late request from one test does not
     /// reach the next.
-    pub fn of_node() -> Port {
+    pub fn for_node() -> Port {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         // Spread out the starting points of different processes.
         let start = std::process::id().wrapping_mul(997) as u16;

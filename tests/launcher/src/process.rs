@@ -51,14 +51,14 @@ impl Process {
     }
 
     /// The exit status, or `None` if the process is still running.
-    pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
+    pub fn exit_status(&mut self) -> Result<Option<ExitStatus>> {
         self.status = self.child.try_wait()?;
         Ok(self.status)
     }
 
     /// Returns an error with the process's output if it has exited.
-    pub fn must_run(&mut self) -> Result<()> {
-        if let Some(status) = self.ended()? {
+    pub fn ensure_running(&mut self) -> Result<()> {
+        if let Some(status) = self.exit_status()? {
             bail!("{} ended ({status}):\n{}", self.name, self.output());
         }
         Ok(())
@@ -90,7 +90,7 @@ mod tests {
         let mut command = Command::new("sleep");
         command.arg("600");
         let mut process = Process::start(command, &dir.path().join("log")).unwrap();
-        process.must_run().unwrap();
+        process.ensure_running().unwrap();
         process.signal(Signal::STOP).unwrap();
         let pid = pid(process.id()).unwrap();
         drop(process);
@@ -104,7 +104,7 @@ mod tests {
         command.args(["-c", "echo the reason >&2; exit 3"]);
         let mut process = Process::start(command, &dir.path().join("log")).unwrap();
         process.child.wait().unwrap();
-        let error = process.must_run().unwrap_err().to_string();
+        let error = process.ensure_running().unwrap_err().to_string();
         assert!(error.contains("the reason"), "{error}");
     }
 }

@@ -27,7 +27,7 @@ async fn main() -> Result<()> {
 
 /// Runs the UI and reads its own frame statistics.
 async fn case(url: &str, messages: u64) -> Result<Value> {
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(url).await?;
     browser.find("[data-node='1']").await?;
     let stage = browser.script("return performance.now()").await?;

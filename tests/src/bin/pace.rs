@@ -9,7 +9,7 @@ use http::Request;
 use http_body_util::BodyExt;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use raftwerk_tests::{BOUND, Browser, Raftwerk, Viewport, binary, free_port};
+use raftwerk_tests::{Browser, Raftwerk, Viewport, WAIT_TIMEOUT, binary, free_port};
 use serde_json::{Value, json};
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -50,7 +50,7 @@ async fn main() -> Result<()> {
     let port = free_port()?.to_string();
     let _play = Raftwerk::start(&["play", "--no-open", "--port", &port, "--data", "{dir}/data"])?;
     let mut bench = Bench {
-        browser: Browser::open(Viewport::DESK).await?,
+        browser: Browser::open(Viewport::DESKTOP).await?,
         address: format!("127.0.0.1:{port}"),
         node: String::new(),
         seconds: seconds.parse()?,
@@ -155,7 +155,7 @@ impl Bench {
                 let response = client.request(request.body(String::new())?).await?;
                 anyhow::Ok(response.into_body().collect().await?.to_bytes())
             };
-            let status: Value = serde_json::from_slice(&timeout(BOUND, answer).await??)?;
+            let status: Value = serde_json::from_slice(&timeout(WAIT_TIMEOUT, answer).await??)?;
             commits.extend(status[field].as_u64().map(|commit| (asked, commit)));
             tokio::time::sleep(PAUSE).await;
         }

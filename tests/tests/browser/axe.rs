@@ -104,7 +104,7 @@ struct Inspector {
 impl Inspector {
     async fn new() -> Result<Inspector> {
         Ok(Inspector {
-            browser: Browser::open(Viewport::DESK).await?,
+            browser: Browser::open(Viewport::DESKTOP).await?,
             axe: axe_core()?,
             found: Vec::new(),
         })
@@ -201,8 +201,8 @@ async fn no_state_of_a_live_cluster_shuts_people_out() -> Result<()> {
     let mut put = Command::new(raftwerk_tests::binary()?);
     put.args(["put", "city", "Basel", "--endpoint", &url]);
     until_true("a write", async || Ok(put.output()?.status.success())).await?;
-    crate::late::cli(&url, &["put", "city", "Bern"])?;
-    crate::late::cli(&url, &["put", "user/1", "Ada"])?;
+    crate::history::cli(&url, &["put", "city", "Bern"])?;
+    crate::history::cli(&url, &["put", "user/1", "Ada"])?;
     let mut inspector = Inspector::new().await?;
     for theme in ["light", "dark"] {
         let prefer = [("prefers-color-scheme", theme)];

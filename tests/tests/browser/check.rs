@@ -25,7 +25,7 @@ async fn failure_viewer_shows_the_rule_and_logs() -> Result<()> {
         .env_remove("WAYLAND_DISPLAY");
     let mut checker = Process::start(command, &directory.path().join("log"))?;
     let url = until("the viewer's URL", async || {
-        checker.must_run()?;
+        checker.ensure_running()?;
         Ok(checker
             .output()
             .split_whitespace()
@@ -34,7 +34,7 @@ async fn failure_viewer_shows_the_rule_and_logs() -> Result<()> {
     })
     .await?;
 
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&url).await?;
     browser
         .wait_for_text("#violation", "AppendEntries 3")
@@ -67,11 +67,11 @@ async fn failure_viewer_shows_the_rule_and_logs() -> Result<()> {
     browser.press("ArrowRight").await?;
     browser.wait_for_text("#caption", "Step 1 of").await?;
     browser.find("[data-role=candidate]").await?;
-    browser.must_be_quiet().await?;
+    browser.ensure_no_console_errors().await?;
 
     checker.signal(Signal::INT)?;
     ensure!(
-        until("the checker's exit", async || checker.ended())
+        until("the checker's exit", async || checker.exit_status())
             .await?
             .code()
             == Some(1)

@@ -1,6 +1,6 @@
 //! The console of a live cluster: health, curves, tables, and the kill of a leader under load.
 
-use crate::late::{cli, cluster as play, leader};
+use crate::history::{cli, cluster as play, leader};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{
     Browser, Raftwerk, Signal, Viewport, artifact, cluster, free_port, until, until_true,
@@ -79,7 +79,7 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
     browser.screenshot(&artifact("console-phone.png")).await?;
 
     // A newly opened console has the charts of the surviving nodes, and the event markers.
-    browser.resize(Viewport::DESK).await?;
+    browser.resize(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     browser
         .wait_for_text("#health", &format!("S{first} does not respond"))
@@ -133,7 +133,7 @@ async fn without_contact_the_page_claims_no_connection_and_no_leader() -> Result
 async fn writes_that_are_gone_or_changed_are_named() -> Result<()> {
     let (_play, url) = play()?;
     until("a leader", async || Ok(leader(&url).ok())).await?;
-    let mut browser = open(&url, Viewport::DESK).await?;
+    let mut browser = open(&url, Viewport::DESKTOP).await?;
     let keys = start_load(&browser, &url).await?;
     let (folder, _) = keys[0].rsplit_once('/').context("a folder")?;
     let lease = folder.strip_prefix(LOAD).context("a lease")?;
@@ -148,7 +148,7 @@ async fn writes_that_are_gone_or_changed_are_named() -> Result<()> {
         .wait_for_text("#drill-result", "(number 2, 4)")
         .await?;
     ensure!(load_keys(&url)?.is_empty(), "the load has left keys");
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -163,7 +163,7 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     cli(&url, &["put", "alive/<b>web1", "here", "--lease", &lease])?;
     cli(&url, &["access", "add-user", "root", "secret"])?;
     cli(&url, &["access", "grant", "root", "root"])?;
-    let mut browser = open(&url, Viewport::DESK).await?;
+    let mut browser = open(&url, Viewport::DESKTOP).await?;
     browser
         .script("new EventSource('v1/watch?prefix=jobs/')")
         .await?;
@@ -171,7 +171,7 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.wait_for_text("#leases", "alive/<b>web1").await?;
     browser.wait_for_text("#users", "not enabled").await?;
     browser.find("a#to-poll[href='poll']").await?;
-    browser.must_be_quiet().await?;
+    browser.ensure_no_console_errors().await?;
 
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     cli(&url, &["access", "enable"])?;
@@ -195,7 +195,7 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
 #[tokio::test]
 async fn a_node_refuses_too_many_calls_for_figures_and_the_console_recovers() -> Result<()> {
     let (nodes, ports) = cluster()?;
-    let browser = open(&format!("http://127.0.0.1:{}", ports[0]), Viewport::DESK).await?;
+    let browser = open(&format!("http://127.0.0.1:{}", ports[0]), Viewport::DESKTOP).await?;
     nodes.signal(3, Signal::STOP);
     let call = |_| -> Result<TcpStream> {
         let mut stream = TcpStream::connect(("127.0.0.1", ports[0]))?;
@@ -224,7 +224,7 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
     let add = ["range", "add", "users", "u..v"];
     until_true("a range", async || Ok(cli(&url, &add).is_ok())).await?;
     cli(&url, &["put", "user/1", "Ada"])?;
-    let browser = open(&url, Viewport::DESK).await?;
+    let browser = open(&url, Viewport::DESKTOP).await?;
     let rows = |table: &str| {
         format!(
             "const rows = [...document.querySelectorAll('{table} tbody tr')] \
@@ -261,7 +261,7 @@ async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() 
     let url = |node: usize| format!("http://127.0.0.1:{}", ports[node - 1]);
     let first = until("a leader", async || Ok(leader(&url(1)).ok())).await?;
     let first = usize::try_from(first)?;
-    let browser = open(&url(first % 3 + 1), Viewport::DESK).await?;
+    let browser = open(&url(first % 3 + 1), Viewport::DESKTOP).await?;
     let ranges = "return [...document.querySelectorAll('button')].filter(b => b.innerText === 'Ranges').length";
     ensure!(
         browser.script(ranges).await? == 1,
@@ -289,7 +289,7 @@ async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
         Ok(cli(&url, &["put", "x", "precious"]).is_ok())
     })
     .await?;
-    let browser = open(&url, Viewport::DESK).await?;
+    let browser = open(&url, Viewport::DESKTOP).await?;
     browser.click("#tab-cluster").await?;
     browser.press("w").await?;
     browser.find("#kv-key:focus").await?;
@@ -316,7 +316,7 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
     );
     let _node = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
     until("a leader", async || Ok(leader(&url).ok())).await?;
-    let mut browser = open(&url, Viewport::DESK).await?;
+    let mut browser = open(&url, Viewport::DESKTOP).await?;
     browser
         .wait_for("return document.title === 'Healthy · beef · ' + location.host")
         .await?;
@@ -341,5 +341,5 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
     ensure!(demo == json!([]), "{demo}");
     browser.press("w").await?;
     browser.find(".data").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

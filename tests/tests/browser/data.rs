@@ -2,7 +2,7 @@
 
 mod changes;
 
-use crate::late::{cli, cluster, fault, leader};
+use crate::history::{cli, cluster, fault, leader};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until_true};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ async fn open_single_node() -> Result<(Raftwerk, String, Browser)> {
 /// Writes one key, and opens the cluster's Data page once it lists that key.
 async fn open((play, url): (Raftwerk, String)) -> Result<(Raftwerk, String, Browser)> {
     cli(&url, &["put", "city", "Basel"])?;
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=live&data")).await?;
     browser.find("[data-key='city']").await?;
     Ok((play, url, browser))
@@ -154,7 +154,7 @@ async fn folders_and_search_span_ranges_and_update_the_url() -> Result<()> {
     // Switching to deleted keys must not list the previous results as deleted.
     browser.click("[data-choice='Deleted']").await?;
     wait_for_texts(&browser, "#data-count", &["0 found among 0 deleted keys"]).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -203,7 +203,7 @@ async fn values_display_as_json_text_or_hex() -> Result<()> {
     let is_complete =
         "return document.querySelector('#data-now pre').textContent.endsWith('word theend')";
     browser.wait_for(is_complete).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -254,7 +254,7 @@ async fn large_folder_is_fetched_one_page_at_a_time() -> Result<()> {
         !sizes.is_empty() && sizes.iter().all(|size| *size < 20_000),
         "{sizes:?}"
     );
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]

@@ -19,7 +19,7 @@ struct Visitor {
 impl Visitor {
     /// Opens the front page and follows a label in the top bar.
     async fn arrive(url: &str, viewport: Viewport, page: &str) -> Result<Visitor> {
-        let browser = crate::late::without_replays(viewport).await?;
+        let browser = crate::history::without_replays(viewport).await?;
         browser.goto(url).await?;
         let visitor = Visitor {
             browser,
@@ -77,7 +77,7 @@ impl Visitor {
         self.browser
             .wait_for("return document.querySelectorAll('.node.up').length === 5")
             .await?;
-        self.browser.must_be_quiet().await
+        self.browser.ensure_no_console_errors().await
     }
 }
 
@@ -104,7 +104,7 @@ async fn arrive_live(viewport: Viewport) -> Result<(Raftwerk, String, Visitor)> 
     let line = format!("play --no-open --nodes 5 --port {port} --data {{dir}}/data");
     let play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
     let url = format!("http://127.0.0.1:{port}");
-    until("a leader", async || Ok(crate::late::leader(&url).ok())).await?;
+    until("a leader", async || Ok(crate::history::leader(&url).ok())).await?;
     let visitor = Visitor::arrive(&url, viewport, "Live").await?;
     visitor
         .browser
@@ -118,7 +118,7 @@ async fn live(viewport: Viewport) -> Result<()> {
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
     visitor.break_and_read("read raftwerk-demo: 1").await?;
-    ensure!(crate::late::cli(&url, &["get", "raftwerk-demo"])? == "1");
+    ensure!(crate::history::cli(&url, &["get", "raftwerk-demo"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
     visitor.browser.goto(&format!("{url}/?mode=live")).await?;
     visitor
@@ -132,7 +132,7 @@ async fn live(viewport: Viewport) -> Result<()> {
 
 #[tokio::test]
 async fn playground_on_a_desktop() -> Result<()> {
-    playground(Viewport::DESK).await
+    playground(Viewport::DESKTOP).await
 }
 
 #[tokio::test]
@@ -142,7 +142,7 @@ async fn playground_on_a_phone() -> Result<()> {
 
 #[tokio::test]
 async fn live_on_a_desktop() -> Result<()> {
-    live(Viewport::DESK).await
+    live(Viewport::DESKTOP).await
 }
 
 #[tokio::test]
@@ -152,7 +152,7 @@ async fn live_on_a_phone() -> Result<()> {
 
 #[tokio::test]
 async fn a_heal_waits_for_the_partition_before_it() -> Result<()> {
-    let (_play, _, visitor) = arrive_live(Viewport::DESK).await?;
+    let (_play, _, visitor) = arrive_live(Viewport::DESKTOP).await?;
     let browser = &visitor.browser;
     let hold = "const send = fetch, held = new Promise(done => window.release = done); \
         window.faults = 0; \
@@ -173,11 +173,11 @@ async fn a_heal_waits_for_the_partition_before_it() -> Result<()> {
 #[tokio::test]
 async fn a_swipe_partitions_and_a_tap_on_the_cut_heals() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
+    let visitor = Visitor::arrive(&server.url(), Viewport::DESKTOP, "Playground").await?;
     let browser = &visitor.browser;
     browser.find("#rules-paper[aria-pressed=true]").await?;
     visitor.press("Production").await?;
-    let (x, y) = browser.middle(".board").await?;
+    let (x, y) = browser.center(".board").await?;
     browser
         .drag((x - 380.0, y + 30.0), (x + 380.0, y + 30.0))
         .await?;
@@ -191,7 +191,7 @@ async fn a_swipe_partitions_and_a_tap_on_the_cut_heals() -> Result<()> {
 #[tokio::test]
 async fn panels_open_for_a_released_link_and_stay_open_on_request() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
+    let visitor = Visitor::arrive(&server.url(), Viewport::DESKTOP, "Playground").await?;
     let (browser, playground) = (&visitor.browser, server.url() + "?mode=playground");
     let run = "2BQcAAQACZJSTIhYBAQABeAExhwHZpCcAAQChAQABoQHlyiu-6KH6CQAAcv_Qzw";
     browser
@@ -209,7 +209,7 @@ async fn panels_open_for_a_released_link_and_stay_open_on_request() -> Result<()
 #[tokio::test]
 async fn figure_2_opens_beside_the_stage_and_is_remembered() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
+    let visitor = Visitor::arrive(&server.url(), Viewport::DESKTOP, "Playground").await?;
     visitor.press("Figure 2").await?;
     visitor
         .browser
@@ -223,7 +223,7 @@ async fn figure_2_opens_beside_the_stage_and_is_remembered() -> Result<()> {
 #[tokio::test]
 async fn the_feed_tells_a_write_and_back_and_step_move_by_one_event() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
+    let visitor = Visitor::arrive(&server.url(), Viewport::DESKTOP, "Playground").await?;
     let browser = &visitor.browser;
     let settled = "return document.querySelectorAll('.cell.committed').length === 5";
     browser.wait_for(settled).await?;

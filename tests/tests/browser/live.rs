@@ -1,6 +1,6 @@
 //! A real cluster of five processes, watched and broken from a real browser.
 
-use crate::late::without_replays;
+use crate::history::without_replays;
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until, until_true};
 use std::process::Command;
@@ -71,7 +71,7 @@ async fn leader(browser: &Browser) -> Result<u64> {
 async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Result<()> {
     let mut live = Live::start()?;
     live.writes("city", "Basel").await?;
-    let mut browser = without_replays(Viewport::DESK).await?;
+    let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     browser.screenshot(&artifact("live-leader.png")).await?;
@@ -103,13 +103,13 @@ async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Re
     browser.screenshot(&artifact("live-crashed.png")).await?;
     live.reads("city", "Basel").await?;
     live.writes("river", "Rhine").await?;
-    browser.must_be_quiet().await?;
+    browser.ensure_no_console_errors().await?;
     drop(browser);
 
     // Stop everything, start again on the same data, read back.
     live.cluster.interrupt()?;
     until_true("the end", async || {
-        Ok(live.cluster.process().ended()?.is_some())
+        Ok(live.cluster.process().exit_status()?.is_some())
     })
     .await?;
     live.cluster.restart()?;
@@ -121,7 +121,7 @@ async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Re
 async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
     let live = Live::start()?;
     live.writes("city", "Basel").await?;
-    let mut browser = without_replays(Viewport::DESK).await?;
+    let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     browser.click("#arm").await?;
@@ -165,14 +165,14 @@ async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
          return n.dataset.role === 'follower' && n.dataset.term === l.dataset.term"
     );
     browser.wait_for(&follows).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     let mut live = Live::start()?;
     live.writes("city", "Basel").await?;
-    let browser = without_replays(Viewport::DESK).await?;
+    let browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     // `before_the_crash` goes one second into this term, which must last well beyond that.
@@ -211,7 +211,7 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     condition(&browser, first, "crashed").await?;
 
     // Dragging on the strip looks back; its right edge is now.
-    let (x, y) = browser.middle("#timeline").await?;
+    let (x, y) = browser.center("#timeline").await?;
     let right = "const r = document.querySelector('#timeline').getBoundingClientRect(); \
                  return r.right";
     let right = browser.script(right).await?.as_f64().context("a number")?;
@@ -288,7 +288,7 @@ async fn before_the_crash(browser: &Browser, was: &str) -> Result<()> {
 async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
     let live = Live::start()?;
     live.writes("city", "Basel").await?;
-    let mut browser = without_replays(Viewport::DESK).await?;
+    let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     select(&browser, first).await?;
@@ -335,7 +335,7 @@ async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
     browser.press("h").await?;
     let healed = "return document.querySelector('.link.cut') === null";
     browser.wait_for(healed).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// Selects a node as a person would: if a click has no effect, it clicks again. On a busy machine
@@ -412,7 +412,7 @@ async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
         Ok(written > 1_000)
     })
     .await?;
-    let mut browser = without_replays(Viewport::DESK).await?;
+    let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     leader(&browser).await?;
     let long = "return document.querySelector('.log-row .commit-index')?.dataset.commit > 1000";
@@ -430,5 +430,5 @@ async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
         && [...document.querySelectorAll('.log-name small')].every(e => e.scrollWidth <= e.clientWidth)";
     browser.wait_for(whole).await?;
     browser.screenshot(&artifact("live-indexes.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -8,7 +8,7 @@ use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, cluster, free_port};
 #[tokio::test]
 async fn node_serves_playground_links() -> Result<()> {
     let (_nodes, ports) = cluster()?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     for query in ["?mode=playground", "?nodes=3&seed=1&clients=1"] {
         let url = format!("http://127.0.0.1:{}/{query}", ports[1]);
         browser.goto(&url).await?;
@@ -16,7 +16,7 @@ async fn node_serves_playground_links() -> Result<()> {
             .wait_for("return !!window.raftwerk && !document.querySelector('.is-live')")
             .await?;
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -27,7 +27,7 @@ async fn exposed_node_shows_a_security_warning() -> Result<()> {
          1=http://{address} --etcd-listen 0.0.0.0:0"
     );
     let _node = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("http://{address}/")).await?;
     browser
         .wait_for_text("#live-notice", "without TLS and authentication")
@@ -37,7 +37,7 @@ async fn exposed_node_shows_a_security_warning() -> Result<()> {
 #[tokio::test]
 async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     browser
         .goto(&format!("http://127.0.0.1:{}/", ports[0]))
         .await?;
@@ -47,7 +47,7 @@ async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
         format!("{up} return up.length === 3 && up.some(n => n.dataset.role === 'leader')");
     browser.wait_for(&is_healthy).await?;
     browser.screenshot(&artifact("live-nodes.png")).await?;
-    browser.must_be_quiet().await?;
+    browser.ensure_no_console_errors().await?;
 
     // Isolate the leader through this node's UI. The fault is forwarded to the affected nodes.
     let leader = "const l = [...document.querySelectorAll('[data-role=leader][data-node]')]\
@@ -87,7 +87,7 @@ async fn one_node_shows_and_injects_faults_into_all() -> Result<()> {
 #[tokio::test]
 async fn range_can_be_added_inspected_and_drained() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     browser
         .goto(&format!("http://127.0.0.1:{}/", ports[0]))
         .await?;
@@ -177,7 +177,7 @@ async fn live_range_can_be_split_merged_and_removed() -> Result<()> {
 #[tokio::test]
 async fn live_range_shows_writes_and_labels_replicas_by_node() -> Result<()> {
     let (_nodes, ports) = cluster()?;
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     browser
         .goto(&format!("http://127.0.0.1:{}/?mode=live&ranges", ports[0]))
         .await?;

@@ -1,12 +1,12 @@
 //! The bundled UI starts under any path, and explains the failure when it cannot start.
 
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Flaw, Viewport, artifact, dist};
+use raftwerk_tests::{Browser, FileServer, ServerFault, Viewport, artifact, dist};
 
 #[tokio::test]
 async fn starts_without_console_errors() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&server.url()).await?;
     browser.find("#app > *:not(#boot)").await?;
     let size = browser.script("return [innerWidth, innerHeight]").await?;
@@ -19,29 +19,29 @@ async fn starts_without_console_errors() -> Result<()> {
         .await?;
     ensure!(loading == false, "the loading note is still there");
     browser.screenshot(&artifact("page-desk.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn starts_on_a_phone_under_a_subpath() -> Result<()> {
-    let server = FileServer::start_at(&dist(), "/some/where/", Flaw::None)?;
+    let server = FileServer::start_at(&dist(), "/some/where/", ServerFault::None)?;
     let mut browser = Browser::open(Viewport::PHONE).await?;
     browser.goto(&server.url()).await?;
     browser.find("#app > *:not(#boot)").await?;
     let width = browser.script("return innerWidth").await?;
     ensure!(width == 390, "the window is {width} wide");
     browser.screenshot(&artifact("page-phone.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn startup_failure_is_explained() -> Result<()> {
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     for defect in [
-        Flaw::Missing(".wasm"),
-        Flaw::Garbled(".wasm"),
-        Flaw::Missing(".js"),
-        Flaw::Garbled(".js"),
+        ServerFault::Missing(".wasm"),
+        ServerFault::Garbled(".wasm"),
+        ServerFault::Missing(".js"),
+        ServerFault::Garbled(".js"),
     ] {
         let server = FileServer::start_at(&dist(), "/", defect.clone())?;
         browser.goto(&server.url()).await?;

@@ -9,31 +9,34 @@ mod controls;
 mod course;
 mod export;
 mod german;
+pub mod helpers;
+mod highlights;
 mod keys;
-mod knobs;
 mod lessons;
 mod link;
-mod look;
 mod overlap;
 mod present;
 mod ranges;
 mod released;
 mod room;
 mod rules;
+mod run_controls;
 mod signs;
 mod spacetime;
 mod stage;
-pub mod visit;
 
 use anyhow::{Result, ensure};
+use helpers::{
+    hash, leader, open_playground, other_leader, position, press_crash, put, speed_up,
+    wait_for_outcome,
+};
 use raftwerk_tests::{Viewport, artifact, until_true};
 use serde_json::Value;
-use visit::{answered, faster, hash, leader, opened, other_leader, position, press_crash, put};
 
 #[tokio::test]
 async fn crashing_the_leader_elects_another() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let first = leader(&browser).await?;
     browser
         .screenshot(&artifact("playground-leader.png"))
@@ -52,13 +55,13 @@ async fn crashing_the_leader_elects_another() -> Result<()> {
     browser
         .screenshot(&artifact("playground-crashed.png"))
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn only_the_majority_side_accepts_writes() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let old = leader(&browser).await?;
     let neighbor = old % 5 + 1;
     let majority: Vec<u64> = (1..=5).filter(|n| *n != old && *n != neighbor).collect();
@@ -76,7 +79,7 @@ async fn only_the_majority_side_accepts_writes() -> Result<()> {
         "the majority elects: {new} of {majority:?}"
     );
     put(&browser, 2, new, "right", "2").await?;
-    answered(&browser, "right", "ok").await?;
+    wait_for_outcome(&browser, "right", "ok").await?;
     // Neither minority node may acknowledge the write. After timing out, the client may have
     // retried it on the majority side.
     let minority_acks = format!(
@@ -101,15 +104,15 @@ async fn only_the_majority_side_accepts_writes() -> Result<()> {
             "[data-role][data-node='{old}'][data-role='follower']"
         ))
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn lasso_creates_a_partition() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     browser.press("Space").await?;
     // Draw a lasso around only the top node.
-    let (x, y) = browser.middle("[data-role][data-node='1']").await?;
+    let (x, y) = browser.center("[data-role][data-node='1']").await?;
     let corner = |dx: f64, dy: f64| (x + dx, y + dy);
     let around = [
         corner(-95.0, -62.0),
@@ -126,13 +129,13 @@ async fn lasso_creates_a_partition() -> Result<()> {
     browser
         .screenshot(&artifact("playground-lasso.png"))
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn stepping_back_and_forward_restores_each_state() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     let at = position(&browser).await?;
@@ -160,13 +163,13 @@ async fn stepping_back_and_forward_restores_each_state() -> Result<()> {
             "event {event} has another hash"
         );
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn phone_layout_has_no_horizontal_scroll() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::PHONE).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::PHONE).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     let width = browser
         .script("return document.documentElement.scrollWidth")
@@ -182,20 +185,20 @@ async fn phone_layout_has_no_horizontal_scroll() -> Result<()> {
     browser
         .screenshot(&artifact("playground-phone.png"))
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// For 50 seeds, the native and WebAssembly simulators have the same state hash after every event.
 #[tokio::test]
 async fn native_and_wasm_hashes_match() -> Result<()> {
     const EVENTS: u64 = 2_000;
-    let (browser, _server) = opened(Viewport::DESK).await?;
+    let (browser, _server) = open_playground(Viewport::DESKTOP).await?;
     browser.press("Space").await?;
     for seed in 0..50 {
         let script = format!("return window.raftwerk.trail({seed}, {EVENTS})");
         let wasm = browser.script(&script).await?;
         let wasm: Vec<String> = serde_json::from_value(wasm)?;
-        let native = raftwerk_sim::hash_trail(seed, EVENTS);
+        let native = raftwerk_sim::state_hashes(seed, EVENTS);
         ensure!(
             wasm.len() == native.len(),
             "seed {seed}: {} events in the browser",

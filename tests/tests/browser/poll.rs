@@ -53,7 +53,7 @@ fn enable_auth(port: u16) -> Result<usize> {
 /// Publishes a question and casts one vote for the first answer. Returns the lecturer's and the
 /// student's browsers.
 async fn start_poll(port: u16) -> Result<(Browser, Browser)> {
-    let screen = Browser::open(Viewport::DESK).await?;
+    let screen = Browser::open(Viewport::DESKTOP).await?;
     screen
         .goto(&format!("http://127.0.0.1:{port}/poll"))
         .await?;
@@ -168,7 +168,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
         .wait_for(&format!("{boxes} return ring.top >= bars.bottom"))
         .await?;
     screen.screenshot(&artifact("poll-wall-narrow.png")).await?;
-    screen.resize(Viewport::DESK).await?;
+    screen.resize(Viewport::DESKTOP).await?;
     let survivor = ports[leader % 3];
     let revision = &as_root(survivor, "list")?["revision"];
     ensure!(

@@ -1,6 +1,6 @@
 //! Slow-motion replays of real processes: in Live, from a saved file, and on the static site.
 
-use crate::late::{choose, cli, cluster as play, leader};
+use crate::history::{choose, cli, cluster as play, leader};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, cluster, until};
 
@@ -24,7 +24,7 @@ async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
     let (play, url) = play()?;
     let old = until("a leader", async || Ok(leader(&url).ok())).await?;
     cli(&url, &["put", "secret-key", "secret-value"])?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=live")).await?;
     browser.wait_for_text(".logs-card", "secret").await?;
     browser.click("[data-action=crash]").await?;
@@ -53,7 +53,7 @@ async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
         .await?;
     browser.click("#replay-close").await?;
     browser.find("#live-moment[data-live='true']").await?;
-    browser.must_be_quiet().await?;
+    browser.ensure_no_console_errors().await?;
 
     let file = play.folder().join("replay.json");
     std::fs::write(&file, saved)?;
@@ -79,7 +79,7 @@ async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
 async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()> {
     let (_play, url) = play()?;
     until("a leader", async || Ok(leader(&url).ok())).await?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=live")).await?;
     browser.find("[data-role=leader]").await?;
     browser.click("#arm").await?;
@@ -96,7 +96,7 @@ async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()>
         .wait_for_text(".stage", "read raftwerk-demo: 1")
         .await?;
     browser.find("#live-moment[data-live='true']").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ async fn an_election_that_nobody_watched_is_replayed_with_its_gap() -> Result<()
 #[tokio::test]
 async fn the_static_site_has_a_recorded_failover() -> Result<()> {
     let (site, _directory) = crate::site::serve()?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     for link in ["#mode-live", "#to-failover"] {
         browser
             .goto(&format!("{}raftwerk/index.html?lessons", site.url()))
@@ -143,5 +143,5 @@ async fn the_static_site_has_a_recorded_failover() -> Result<()> {
     browser
         .wait_for_text("#live-notice", "five real processes")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -1,6 +1,6 @@
 //! Signing in to a node's console, and the cluster's identity in the header and tab title.
 
-use crate::late::{cli, leader};
+use crate::history::{cli, leader};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, cluster, until};
 use serde_json::json;
@@ -34,7 +34,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     let url = format!("http://127.0.0.1:{}", ports[0]);
     until("a leader", async || Ok(leader(&url).ok())).await?;
     cli(&url, &["put", "city", "Basel"])?;
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/healthz")).await?;
     for change in [
         json!({"do": "add_user", "user": "root", "password": PASSWORD}),

@@ -2,7 +2,7 @@
 //! server for anything but its own files.
 
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Flaw, Viewport, artifact, dist};
+use raftwerk_tests::{Browser, FileServer, ServerFault, Viewport, artifact, dist};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -39,14 +39,14 @@ pub fn serve() -> Result<(FileServer, tempfile::TempDir)> {
         folder.path().join("index.html"),
         "<!doctype html><title>Home</title>",
     )?;
-    let server = FileServer::start_at(folder.path(), "/some/where/", Flaw::None)?;
+    let server = FileServer::start_at(folder.path(), "/some/where/", ServerFault::None)?;
     Ok((server, folder))
 }
 
 #[tokio::test]
 async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
     let (server, folder) = serve()?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
 
     // The line is copied from the page itself.
     let lesson = format!("{}raftwerk/index.html?lesson=figure-8", server.url());
@@ -93,13 +93,13 @@ async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
         .iter()
         .find(|address| !address.starts_with(&server.url()));
     ensure!(foreign.is_none(), "asked for {foreign:?}");
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn an_address_that_asks_for_live_gets_no_cluster_in_a_frame() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     let watch = json!({"source": "window.sockets = 0; const W = WebSocket; \
         window.WebSocket = function (...a) { window.sockets++; return new W(...a) }"});
     browser
@@ -110,5 +110,5 @@ async fn an_address_that_asks_for_live_gets_no_cluster_in_a_frame() -> Result<()
         .await?;
     browser.find(".article [data-node='1']").await?;
     ensure!(browser.script("return window.sockets").await? == Value::from(0));
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

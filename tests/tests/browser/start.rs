@@ -63,7 +63,7 @@ impl Checkout {
 /// Waits for an output line that contains `prefix`, and returns the rest of it.
 async fn wait_for_output(play: &mut Process, prefix: &str) -> Result<String> {
     until(prefix, async || {
-        play.must_run()?;
+        play.ensure_running()?;
         let output = play.output();
         let line = output
             .split_once(prefix)
@@ -81,7 +81,7 @@ async fn offers_live(browser: &Browser) -> Result<bool> {
 async fn screenshots(browser: &Browser, name: &str) -> Result<()> {
     for (viewport, size, layout) in [
         (Viewport::PHONE, "phone", ".narrow"),
-        (Viewport::DESK, "desk", ".app:not(.narrow)"),
+        (Viewport::DESKTOP, "desk", ".app:not(.narrow)"),
     ] {
         browser.resize(viewport).await?;
         browser.find(layout).await?;
@@ -95,7 +95,7 @@ async fn screenshots(browser: &Browser, name: &str) -> Result<()> {
 async fn live_becomes_available_without_a_reload() -> Result<()> {
     let checkout = Checkout::new()?;
     let mut play = checkout.play("0")?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     let url = wait_for_output(&mut play, "The playground is at ").await?;
     browser.goto(&format!("{url}/?mode=playground")).await?;
     browser.wait_for_text("#nodes-news", "being built").await?;
@@ -122,7 +122,7 @@ async fn live_becomes_available_without_a_reload() -> Result<()> {
         browser.script(is_unchanged).await? == true,
         "the run was lost"
     );
-    browser.must_be_quiet().await?;
+    browser.ensure_no_console_errors().await?;
     let put =
         "return fetch('v1/kv/city', {method: 'PUT', body: 'Basel'}).then(answer => answer.ok)";
     browser.wait_for(put).await?;
@@ -130,7 +130,7 @@ async fn live_becomes_available_without_a_reload() -> Result<()> {
     // xtask has replaced itself with the server, so this signal reaches the server.
     play.signal(Signal::INT)?;
     ensure!(
-        until("the process exits", async || play.ended())
+        until("the process exits", async || play.exit_status())
             .await?
             .success()
     );
@@ -141,7 +141,7 @@ async fn live_becomes_available_without_a_reload() -> Result<()> {
 async fn interrupted_and_failed_builds_are_reported() -> Result<()> {
     let checkout = Checkout::new()?;
     let mut play = checkout.play("0")?;
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     let url = wait_for_output(&mut play, "The playground is at ").await?;
     browser.goto(&format!("{url}/?mode=live")).await?;
     browser.find("#lessons-open").await?;
@@ -156,7 +156,7 @@ async fn interrupted_and_failed_builds_are_reported() -> Result<()> {
         "Ctrl-C would not stop the build"
     );
     kill_process_group(group, Signal::TERM)?;
-    until("the process exits", async || play.ended()).await?;
+    until("the process exits", async || play.exit_status()).await?;
     browser
         .wait_for_text("#nodes-news", "The command exited")
         .await?;
@@ -178,7 +178,7 @@ async fn port_conflict_is_reported_before_building() -> Result<()> {
     let taken = TcpListener::bind("127.0.0.1:0")?;
     let mut play = checkout.play(&taken.local_addr()?.port().to_string())?;
     ensure!(
-        !until("the process exits", async || play.ended())
+        !until("the process exits", async || play.exit_status())
             .await?
             .success()
     );

@@ -1,9 +1,10 @@
 //! The landing page: the story, the top bar, and which page a visitor sees first.
 
-use crate::playground::visit::choose_language;
+use crate::playground::helpers::choose_language;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{
-    Browser, FileServer, Flaw, Raftwerk, Viewport, artifact, cluster, dist, free_port, until_true,
+    Browser, FileServer, Raftwerk, ServerFault, Viewport, artifact, cluster, dist, free_port,
+    until_true,
 };
 use serde_json::json;
 use std::net::TcpStream;
@@ -72,7 +73,7 @@ fn chapter(id: &str) -> String {
 
 #[tokio::test]
 async fn story_is_readable_before_wasm_loads() -> Result<()> {
-    let server = FileServer::start_at(&dist(), "/", Flaw::None)?;
+    let server = FileServer::start_at(&dist(), "/", ServerFault::None)?;
     let browser = Browser::open(Viewport::PHONE).await?;
     let never = json!({"source": "window.fetch = () => new Promise(() => {})"});
     browser
@@ -120,13 +121,13 @@ async fn story_plays_to_its_data_loss_on_a_phone() -> Result<()> {
     browser
         .find("#lessons [data-lesson='one-write'][data-done='true']")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn top_bar_reaches_every_page() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK, "").await?;
-    for viewport in [Viewport::DESK, Viewport::PHONE] {
+    let (mut browser, _server) = opened(Viewport::DESKTOP, "").await?;
+    for viewport in [Viewport::DESKTOP, Viewport::PHONE] {
         browser.resize(viewport).await?;
         for (link, selector, query) in [
             ("#lessons-open", "#lessons", "?lessons"),
@@ -149,12 +150,12 @@ async fn top_bar_reaches_every_page() -> Result<()> {
     }
     browser.script("history.back()").await?;
     browser.find(".playground").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn figure_accepts_keys_and_pauses_off_screen() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK, "").await?;
+    let (mut browser, _server) = opened(Viewport::DESKTOP, "").await?;
     let first = chapter("agreement");
     let button = format!("document.querySelector(\"{first} .row button\")");
     browser
@@ -183,12 +184,12 @@ async fn figure_accepts_keys_and_pauses_off_screen() -> Result<()> {
         &format!("return document.activeElement === {button}"),
     )
     .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn returning_visitor_gets_the_last_page() -> Result<()> {
-    let (mut browser, server) = opened(Viewport::DESK, "?lesson=one-write").await?;
+    let (mut browser, server) = opened(Viewport::DESKTOP, "?lesson=one-write").await?;
     let revisit = async |browser: &Browser, query: &str| {
         browser.goto("about:blank").await?;
         browser.goto(&format!("{}{query}", server.url())).await
@@ -204,7 +205,7 @@ async fn returning_visitor_gets_the_last_page() -> Result<()> {
     wait_for_story(&browser).await?;
     revisit(&browser, "").await?;
     wait_for_story(&browser).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -213,7 +214,7 @@ async fn play_opens_the_story_and_a_node_opens_live() -> Result<()> {
     let line = format!("play --no-open --nodes 3 --port {port} --data {{dir}}/data");
     let play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
     wait_for_port(port).await?;
-    let browser = Browser::open(Viewport::DESK).await?;
+    let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("http://127.0.0.1:{port}/")).await?;
     wait_for_story(&browser).await?;
     browser.click("#story-kill").await?;
@@ -252,13 +253,13 @@ async fn phone_lesson_shows_logs_and_links_to_its_rule() -> Result<()> {
     browser.click("#lesson-break").await?;
     browser.find("#lessons-open[aria-current]").await?;
     browser.find("#lesson .source").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn german_browser_gets_german_text() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     let german = "Object.defineProperty(navigator, 'language', {get: () => 'de-CH'})";
     browser
         .devtools(
@@ -290,7 +291,7 @@ async fn german_browser_gets_german_text() -> Result<()> {
     browser
         .wait_for_text("#story", "How computers agree")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -311,7 +312,7 @@ async fn phone_figure_fits_after_a_wrong_answer() -> Result<()> {
     browser
         .screenshot(&artifact("story-wrong-answer.png"))
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -330,7 +331,7 @@ async fn a_chapter_steps_back_and_ends_in_free_play() -> Result<()> {
     browser.wait_for_text(&part(".client"), "read x=1").await?;
     browser.tap(&part(".free button:last-of-type")).await?;
     browser.find(&part(".lesson[data-standing=going]")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -345,7 +346,7 @@ async fn the_cover_survives_a_tap_on_its_leader() -> Result<()> {
     browser
         .wait_for_text("#cover figcaption", "Tap a computer")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]

@@ -22,16 +22,16 @@ async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
     let log = tempfile::NamedTempFile::new()?;
     let mut trunk = Process::start(trunk, log.path())?;
     until_true("Trunk listens", async || {
-        trunk.must_run()?;
+        trunk.ensure_running()?;
         Ok(TcpStream::connect(("127.0.0.1", page)).is_ok())
     })
     .await?;
 
-    let mut browser = Browser::open(Viewport::DESK).await?;
+    let mut browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("http://127.0.0.1:{page}/")).await?;
     browser.click("#mode-playground").await?;
     browser.find("[data-role='leader']").await?;
-    browser.must_be_quiet().await?;
+    browser.ensure_no_console_errors().await?;
     browser.click("#mode-live").await?;
     browser
         .wait_for_text("#live-notice", "No cluster at")

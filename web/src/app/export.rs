@@ -1,8 +1,8 @@
 //! Exports the picture, the events or an embed code.
 
 use super::App;
-use crate::export::{self, Export, MOST_EVENTS};
-use crate::screen;
+use crate::display_mode;
+use crate::export::{self, Export, MAX_EVENTS};
 use crate::text::t;
 use yew::prelude::*;
 
@@ -10,39 +10,45 @@ impl App {
     /// Runs an export. Failures and the embed code's confirmation appear as a toast.
     pub(super) fn export(&mut self, ctx: &Context<Self>, format: Export) {
         let outcome = match format {
-            Export::Svg | Export::Png if self.router.ranges => {
-                export::save_picture(format, &Default::default(), &self.look(), &self.caption())
-            }
+            Export::Svg | Export::Png if self.router.ranges => export::save_image(
+                format,
+                &Default::default(),
+                &self.display_options(),
+                &self.caption(),
+            ),
             Export::Text | Export::Json | Export::ShiViz if self.router.ranges => {
                 Err(t!("app.events-need-range").to_string())
             }
-            Export::Svg | Export::Png => {
-                export::save_picture(format, &self.feed.slow.view, &self.look(), &self.caption())
-            }
+            Export::Svg | Export::Png => export::save_image(
+                format,
+                &self.feed.snapshot.view,
+                &self.display_options(),
+                &self.caption(),
+            ),
             Export::Text | Export::Json | Export::ShiViz => {
-                let events = self.shared.borrow().cluster().recent_events(MOST_EVENTS);
+                let events = self.shared.borrow().cluster().recent_events(MAX_EVENTS);
                 crate::text::in_english(|| {
-                    export::save_events(format, &crate::replicas::shown().events(events))
+                    export::save_events(format, &crate::replicas::current_replicas().events(events))
                 })
             }
             Export::Print => match web_sys::window().map(|window| window.print()) {
                 Some(Ok(())) => Ok(()),
                 _ => Err(t!("app.print-failed").to_string()),
             },
-            Export::Frame => {
+            Export::Embed => {
                 let lesson = self.lesson_view().map(|lesson| lesson.id);
-                Err(screen::copy_frame(lesson.as_deref()))
+                Err(display_mode::copy_embed_code(lesson.as_deref()))
             }
         };
         if let Err(text) = outcome {
-            self.say(ctx, text, None);
+            self.show_toast(ctx, text, None);
         }
     }
 
     /// The caption of an exported image: the remark at the current event, else the lesson's
     /// caption, else the latest event.
     fn caption(&self) -> String {
-        if let Some(newest) = self.newest_of_ranges() {
+        if let Some(newest) = self.latest_range_event() {
             return self.lesson_view().map_or(newest, |lesson| lesson.text);
         }
         let driver = &self.shared.borrow().driver;
@@ -50,7 +56,7 @@ impl App {
         let caption = remark.or_else(|| driver.lesson().map(|lesson| lesson.text));
         caption
             .filter(|_| self.caps().replay)
-            .or_else(|| self.newest().map(|(text, _)| text))
+            .or_else(|| self.latest_narration().map(|(text, _)| text))
             .unwrap_or_default()
     }
 }

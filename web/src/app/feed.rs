@@ -3,10 +3,10 @@
 
 use crate::cluster::Cluster;
 use crate::driver::real_now;
-use crate::frame::Shared;
-use crate::live::reel::Reel;
+use crate::frame_loop::Shared;
+use crate::live::timeline_data::LiveTimeline;
 use crate::narration::{self, Line, Sources};
-use crate::{hooks, replicas, timeline};
+use crate::{debug_api, replicas, timeline};
 use raftwerk_sim::{BranchInfo, Landmark, Timeline};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView, NodeCard};
 use std::rc::Rc;
@@ -36,20 +36,20 @@ pub struct Feed {
     /// The stage's view as of the last event.
     pub view: Rc<ClusterView>,
     /// The latest complete snapshot.
-    pub slow: Snapshot,
+    pub snapshot: Snapshot,
     /// The narration as of `slow`, newest first.
     pub lines: Rc<Vec<Line>>,
     pub timeline: Rc<Timeline>,
     /// The phases of the replay that is shown.
     pub periods: Option<Rc<Vec<timeline::Period>>>,
-    pub reel: Rc<Reel>,
+    pub live_timeline: Rc<LiveTimeline>,
     pub branches: Rc<Vec<BranchInfo>>,
     pub hash: AttrValue,
     /// The numbers of the current and the last event.
     pub position: (u64, u64),
     /// The text for screen readers.
     pub announce: AttrValue,
-    slow_at: f64,
+    snapshot_at: f64,
     timeline_at: f64,
     announced_at: f64,
 }
@@ -57,23 +57,23 @@ pub struct Feed {
 impl Feed {
     /// Makes the next refresh update everything.
     pub fn invalidate(&mut self) {
-        (self.slow_at, self.timeline_at) = (f64::MIN, f64::MIN);
+        (self.snapshot_at, self.timeline_at) = (f64::MIN, f64::MIN);
     }
 
     pub fn refresh(&mut self, shared: &mut Shared) {
-        let (replicas, cluster, now) = (replicas::shown(), shared.cluster(), real_now());
+        let (replicas, cluster, now) = (replicas::current_replicas(), shared.cluster(), real_now());
         self.view = replicas.view(cluster.stage_view());
-        let roles_changed = !same_roles(&self.view, &self.slow.view);
+        let roles_changed = !same_roles(&self.view, &self.snapshot.view);
         let interval = match cluster.capabilities().reported {
             _ if !cluster.is_running() || shared.replay.is_some() => 0.0,
             true if roles_changed => 0.0,
             true => REPORT_INTERVAL,
-            false if roles_changed || !same_progress(&self.view, &self.slow.view) => {
+            false if roles_changed || !same_progress(&self.view, &self.snapshot.view) => {
                 URGENT_INTERVAL
             }
             false => SNAPSHOT_INTERVAL,
         };
-        if now - self.slow_at >= interval {
+        if now - self.snapshot_at >= interval {
             let is_due =
                 interval == 0.0 || roles_changed || now - self.timeline_at >= TIMELINE_INTERVAL;
             self.snapshot(shared, now);
@@ -83,15 +83,15 @@ impl Feed {
         let is_stale = shared
             .simulation()
             .is_some_and(|driver| self.position.0 != driver.status().position.0);
-        shared.wake = if is_stale {
-            self.slow_at + interval
+        shared.refresh_at = if is_stale {
+            self.snapshot_at + interval
         } else {
             f64::INFINITY
         };
     }
 
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
-        let replicas = replicas::shown();
+        let replicas = replicas::current_replicas();
         self.periods = None;
         if let Some(player) = &shared.replay {
             let (timeline, periods) = player.replay().timeline();
@@ -100,13 +100,14 @@ impl Feed {
         } else if let Some(live) = shared
             .live
             .as_ref()
-            .filter(|live| is_due || live.age() != self.reel.age)
+            .filter(|live| is_due || live.age() != self.live_timeline.age)
         {
             self.timeline_at = now;
-            self.reel = Rc::new(replicas.reel(live.reel()));
-            self.timeline = Rc::new(self.reel.timeline());
-            (shared.origin, shared.horizon) = (self.reel.strip.from, self.timeline.end_time);
-            shared.touch();
+            self.live_timeline = Rc::new(replicas.live_timeline(live.timeline_data()));
+            self.timeline = Rc::new(self.live_timeline.timeline());
+            (shared.origin, shared.horizon) =
+                (self.live_timeline.overview.from, self.timeline.end_time);
+            shared.request_redraw();
         } else if let Some(driver) = shared.simulation().filter(|_| is_due) {
             self.timeline_at = now;
             let mut timeline = driver.timeline();
@@ -119,29 +120,29 @@ impl Feed {
             self.branches = Rc::new(driver.branches());
             shared.origin = 0;
             shared.horizon = timeline::horizon(self.timeline.end_time);
-            shared.touch();
+            shared.request_redraw();
         }
     }
 
     fn snapshot(&mut self, shared: &Shared, now: f64) {
-        let (cluster, replicas) = (shared.cluster(), replicas::shown());
-        self.slow_at = now;
-        self.slow = Snapshot {
+        let (cluster, replicas) = (shared.cluster(), replicas::current_replicas());
+        self.snapshot_at = now;
+        self.snapshot = Snapshot {
             view: replicas.view(Rc::new(cluster.full_view())),
             events: Rc::new(replicas.events(cluster.listed_events())),
             faults: Rc::new(replicas.marks(cluster.recent_faults(LISTED_ACTIONS))),
         };
-        let (mut actions, mut writes) = (self.slow.faults.to_vec(), Vec::new());
+        let (mut actions, mut writes) = (self.snapshot.faults.to_vec(), Vec::new());
         if let Some(driver) = shared.simulation() {
             self.position = driver.status().position;
-            self.hash = hooks::hex(driver.hash()).into();
+            self.hash = debug_api::hex(driver.hash()).into();
             actions.extend(replicas.marks(driver.requests(self.position.0, LISTED_ACTIONS)));
             writes = driver.recent_writes();
             hide_scripted_messages(shared, &mut actions);
         }
         let lines = narration::narrate(&Sources {
-            view: &self.slow.view,
-            events: &self.slow.events,
+            view: &self.snapshot.view,
+            events: &self.snapshot.events,
             actions: &actions,
             writes: &writes,
             is_notable: &|event| cluster.is_notable(event),
@@ -164,7 +165,7 @@ impl Feed {
 fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<Landmark>) {
     use raftwerk_sim::Action::{Drop, Hold, Release};
     if shared.driver.lesson().is_some() {
-        actions.retain(|action| !matches!(action.what, Some(Drop(_) | Hold(_) | Release(_))));
+        actions.retain(|action| !matches!(action.action, Some(Drop(_) | Hold(_) | Release(_))));
     }
 }
 

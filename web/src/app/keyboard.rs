@@ -2,9 +2,9 @@
 
 use super::views::View;
 use super::{App, Tab, panels};
-use crate::action::{Action, Course, Faults, LivePage, Selection};
-use crate::keys::read::{Place, Wish, read};
-use crate::keys::{self, page};
+use crate::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
+use crate::shortcuts::resolve::{KeyCommand, KeyContext, read};
+use crate::shortcuts::{self, dom};
 use crate::text::t;
 use wasm_bindgen::{JsCast, prelude::Closure};
 
@@ -15,21 +15,21 @@ use yew::prelude::*;
 
 impl App {
     /// Carries out what a key means; true when the page changes.
-    pub fn key(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
+    pub fn on_key(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
         if event.ctrl_key() || event.meta_key() || event.alt_key() || event.default_prevented() {
             return false;
         }
-        let name = page::name(&event.key(), event.shift_key());
+        let name = dom::name(&event.key(), event.shift_key());
         // The other keys act on the stage, which is hidden.
         if (self.console.data || self.console.metrics || !self.router.page.has_run())
             && name != "Escape"
         {
             return false;
         }
-        if self.router.ranges && !keys::works_on_ranges(&name, self.caps()) {
+        if self.router.ranges && !shortcuts::works_on_ranges(&name, self.caps()) {
             return false;
         }
-        if self.remote(ctx, &name) {
+        if self.on_presenter_key(ctx, &name) {
             event.prevent_default();
             return true;
         }
@@ -42,9 +42,9 @@ impl App {
             self.perform(ctx, partition::toggle(picked, node));
             return true;
         }
-        let place = Place {
+        let place = KeyContext {
             view: &self.feed.view,
-            at: self.stage.selection,
+            selection: self.stage.selection,
             caps: self.caps(),
             unlocked: self.lock.unlocked,
             lesson: self.lesson_view().is_some(),
@@ -60,20 +60,20 @@ impl App {
     /// Whether a press is meant for the page.
     fn is_ours(&self, name: &str, event: &KeyboardEvent) -> bool {
         let modal = self.has_dialog();
-        if name != "Escape" && (modal || page::is_typing(event)) {
+        if name != "Escape" && (modal || dom::is_typing(event)) {
             return false;
         }
         let theirs = match name {
-            "Space" | "Enter" => page::is_pressing(event),
-            "ArrowUp" | "ArrowDown" | "PageUp" | "PageDown" => page::is_scrolling(event),
-            _ => !self.prefs.letters && keys::is_single(name),
+            "Space" | "Enter" => dom::targets_button(event),
+            "ArrowUp" | "ArrowDown" | "PageUp" | "PageDown" => dom::targets_scrollable_pane(event),
+            _ => !self.prefs.character_keys && shortcuts::is_character_key(name),
         };
         !theirs
     }
 
-    fn grant(&mut self, ctx: &Context<Self>, wish: Wish) {
+    fn grant(&mut self, ctx: &Context<Self>, wish: KeyCommand) {
         match wish {
-            Wish::Act(actions) => {
+            KeyCommand::Actions(actions) => {
                 for action in actions {
                     let focus = match action {
                         Action::Select(Selection::Node(id)) => Some(id),
@@ -85,55 +85,62 @@ impl App {
                     }
                 }
             }
-            Wish::Faster(by) => {
-                let notch = self.shared.borrow().playback().status().notch + by;
+            KeyCommand::ChangeSpeed(by) => {
+                let notch = self.shared.borrow().playback().status().speed + by;
                 self.perform(ctx, Action::Speed(notch));
             }
-            Wish::Menu => self.stage.menu += 1,
-            Wish::Push(right, down) => self.stage.pushed = (self.stage.pushed.0 + 1, right, down),
-            Wish::Arrange => self.stage.move_tool = !self.stage.move_tool,
+            KeyCommand::Menu => self.stage.menu += 1,
+            KeyCommand::Nudge(right, down) => {
+                self.stage.nudge = (self.stage.nudge.0 + 1, right, down)
+            }
+            KeyCommand::Arrange => self.stage.move_tool = !self.stage.move_tool,
             // There is no form where the page is drawn for an audience.
-            Wish::Ask(_) | Wish::ReadMode
+            KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
                 if matches!(self.current_view(), View::Figure | View::Check) =>
             {
-                self.say(ctx, t!("app.requests-elsewhere").to_string(), None);
+                self.show_toast(ctx, t!("app.requests-elsewhere").to_string(), None);
             }
-            Wish::Ask(_) if self.ask_ranges() => {}
-            Wish::Ask(_) | Wish::ReadMode if self.faults() == Faults::None => {
-                self.turn_to(ctx, LivePage::Data)
+            KeyCommand::FocusRequestForm(_) if self.focus_range_key() => {}
+            KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
+                if self.faults() == FaultSupport::None =>
+            {
+                self.open_live_page(ctx, LivePage::Data)
             }
-            Wish::Ask(_) | Wish::ReadMode if self.feed.view.clients.is_empty() => {
-                self.say(ctx, t!("kv.no-clients").to_string(), None);
+            KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
+                if self.feed.view.clients.is_empty() =>
+            {
+                self.show_toast(ctx, t!("kv.no-clients").to_string(), None);
             }
-            Wish::Ask(op) => {
+            KeyCommand::FocusRequestForm(op) => {
                 self.open_tab(Tab::Clients);
-                self.panels.ask = Some((op, "#kv-key"));
+                self.panels.request_focus = Some((op, "#kv-key"));
             }
-            Wish::ReadMode => {
+            KeyCommand::ReadMode => {
                 self.open_tab(Tab::Clients);
-                self.panels.ask = Some(("get", "#kv-read"));
+                self.panels.request_focus = Some(("get", "#kv-read"));
             }
-            Wish::Panel => self.open_tab(self.next_tab()),
-            Wish::Lesson(false) => {
+            KeyCommand::NextPanel => self.open_tab(self.next_tab()),
+            KeyCommand::Lesson(false) => {
                 let course = self.next_page();
                 self.perform(ctx, Action::Lesson(course));
             }
-            Wish::Lesson(true) => self.execute(ctx, Action::Lesson(Course::Previous)),
+            KeyCommand::Lesson(true) => self.execute(ctx, Action::Lesson(LessonCommand::Previous)),
         }
     }
 
     /// What turning the page does in a lesson: the same as its first button.
-    fn next_page(&self) -> Course {
+    fn next_page(&self) -> LessonCommand {
         match self.lesson_view() {
-            Some(lesson) if !lesson.here => Course::Return,
-            Some(lesson) if lesson.status == LessonStatus::Over => {
-                let next = crate::course::after(&lesson.id).map(|next| Course::Begin(next.id));
+            Some(lesson) if !lesson.is_on_branch => LessonCommand::Return,
+            Some(lesson) if lesson.status == LessonStatus::Finished => {
+                let next =
+                    crate::course::after(&lesson.id).map(|next| LessonCommand::Start(next.id));
                 let of_rule = || crate::rules::next(&lesson.id).map(|(.., course)| course);
-                next.or_else(of_rule).unwrap_or(Course::On)
+                next.or_else(of_rule).unwrap_or(LessonCommand::Continue)
             }
-            Some(lesson) if self.router.ranges && lesson.task.is_some() => Course::On,
-            _ if self.playing() => Course::Skip,
-            _ => Course::On,
+            Some(lesson) if self.router.ranges && lesson.task.is_some() => LessonCommand::Continue,
+            _ if self.playing() => LessonCommand::Skip,
+            _ => LessonCommand::Continue,
         }
     }
 

@@ -1,9 +1,9 @@
 //! The lock that guards changes to a real cluster, and the dialog that confirms them.
 
 use super::App;
-use crate::action::{Action, ONLY_NOW};
-use crate::console::drill;
-use crate::live::requests::executor;
+use crate::action::{Action, READ_ONLY_IN_PAST};
+use crate::console::failover_test;
+use crate::live::requests::executor_description;
 use crate::ranges::consequences;
 use crate::text::t;
 use raftwerk_sim::ranges::Event;
@@ -19,7 +19,7 @@ pub struct Lock {
 impl Lock {
     pub fn engage(&mut self) {
         *self = Lock::default();
-        drill::stop_load();
+        failover_test::stop_load();
     }
 }
 
@@ -28,17 +28,17 @@ impl App {
     pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
         if matches!(
             action,
-            Action::Do(_) | Action::Pick(Some(_)) | Action::StartLoad
+            Action::Intervene(_) | Action::PickPartitionSide(Some(_)) | Action::StartLoad
         ) {
             self.close_replay();
         }
-        if !self.caps().guarded || !action.changes_cluster() {
+        if !self.caps().requires_unlock || !action.changes_cluster() {
             self.execute(ctx, action);
         } else if self.is_past() {
-            self.say(ctx, ONLY_NOW.to_string(), None);
+            self.show_toast(ctx, READ_ONLY_IN_PAST.to_string(), None);
         } else if let Some(why) = self.faults().rejects(&action) {
-            self.say(ctx, why.to_string(), None);
-        } else if self.lock.unlocked && !matches!(action, Action::Cluster(_)) {
+            self.show_toast(ctx, why.to_string(), None);
+        } else if self.lock.unlocked && !matches!(action, Action::ChangeRanges(_)) {
             self.execute(ctx, action);
         } else {
             self.lock.pending.push(action);
@@ -55,7 +55,7 @@ impl App {
     pub(super) fn confirmation(&self) -> Html {
         html! {
             if !self.lock.pending.is_empty() {
-                <Confirmation actions={self.lock.pending.clone()} unlocked={self.lock.unlocked} act={&self.wires.act} />
+                <Confirmation actions={self.lock.pending.clone()} unlocked={self.lock.unlocked} dispatch={&self.callbacks.dispatch} />
             }
         }
     }
@@ -65,7 +65,7 @@ impl App {
 struct ConfirmationProps {
     actions: Vec<Action>,
     unlocked: bool,
-    act: Callback<Action>,
+    dispatch: Callback<Action>,
 }
 
 #[function_component]
@@ -75,8 +75,8 @@ fn Confirmation(props: &ConfirmationProps) -> Html {
     let (mut title, mut effects) = (t!("lock.title").to_string(), Vec::new());
     for action in &props.actions {
         match action {
-            Action::Cluster(Event::Change(change)) => (title, effects) = consequences(change),
-            Action::Do(what) => effects.push(executor(what)),
+            Action::ChangeRanges(Event::Change(change)) => (title, effects) = consequences(change),
+            Action::Intervene(what) => effects.push(executor_description(what)),
             Action::StartLoad => effects.push(t!("lock.load").to_string()),
             _ => {}
         }
@@ -90,8 +90,8 @@ fn Confirmation(props: &ConfirmationProps) -> Html {
                 <p class="soft">{ t!("lock.warning") }</p>
             }
             <div class="row end">
-                <button id="confirm-cancel" onclick={props.act.reform(|_| Action::Escape)}>{ t!("common.cancel") }</button>
-                <button id="confirm" class="primary" onclick={props.act.reform(|_| Action::Confirm)}>
+                <button id="confirm-cancel" onclick={props.dispatch.reform(|_| Action::Escape)}>{ t!("common.cancel") }</button>
+                <button id="confirm" class="primary" onclick={props.dispatch.reform(|_| Action::Confirm)}>
                     { if props.unlocked { t!("lock.confirm") } else { t!("lock.continue") } }</button>
             </div>
         </div>

@@ -18,9 +18,9 @@ pub struct Overlays {
     pub sharing: bool,
     pub help: bool,
     /// The notice about the local cluster's build.
-    pub news: bool,
+    pub host_notice: bool,
     /// The blank screen of a presentation.
-    pub dark: bool,
+    pub blank: bool,
     pub toast: Option<Toast>,
 }
 
@@ -55,19 +55,19 @@ impl App {
     }
 
     /// Renders the toast, the dialogs and the screen reader's live region.
-    pub(super) fn above(&self, ctx: &Context<Self>) -> Html {
-        let act = &self.wires.act;
+    pub(super) fn render_overlays(&self, ctx: &Context<Self>) -> Html {
+        let act = &self.callbacks.dispatch;
         html! { <>
             { self.toast(ctx) }
             if self.has_dialog() {
                 <div class="veil" onclick={act.reform(|_: MouseEvent| Action::Escape)} />
             }
             if self.overlays.help {
-                <Help caps={self.caps()} ranges={self.router.ranges} letters={self.prefs.letters} act={act.clone()} />
+                <Help caps={self.caps()} ranges={self.router.ranges} character_keys={self.prefs.character_keys} dispatch={act.clone()} />
             }
             { self.confirmation() }
             // A full-size lesson announces its own captions.
-            if !(self.is_large() && self.teaches()) {
+            if !(self.is_large() && self.has_lesson()) {
                 <p class="visually-hidden" role="status" aria-live="polite">{ &self.feed.announce }</p>
             }
         </> }
@@ -77,7 +77,7 @@ impl App {
         let Some(toast) = &self.overlays.toast else {
             return html! {};
         };
-        let close = ctx.link().callback(|_: MouseEvent| Msg::ToastGone);
+        let close = ctx.link().callback(|_: MouseEvent| Msg::DismissToast);
         let undo = |undo| ctx.link().callback(move |_: MouseEvent| Msg::Undo(undo));
         html! {
             <div class="toast" role="status">
@@ -91,9 +91,11 @@ impl App {
     }
 
     /// Shows a toast.
-    pub(super) fn say(&mut self, ctx: &Context<Self>, text: String, undo: Option<Undo>) {
+    pub(super) fn show_toast(&mut self, ctx: &Context<Self>, text: String, undo: Option<Undo>) {
         let link = ctx.link().clone();
-        let timer = Timeout::new(TOAST_DURATION_MS, move || link.send_message(Msg::ToastGone));
+        let timer = Timeout::new(TOAST_DURATION_MS, move || {
+            link.send_message(Msg::DismissToast)
+        });
         self.overlays.toast = Some(Toast {
             text,
             undo,

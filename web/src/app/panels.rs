@@ -2,16 +2,16 @@
 
 use super::{App, Msg};
 use crate::checks::Checks;
-use crate::events::Events;
+use crate::event_list::Events;
 use crate::figure2::Figure2Panel;
 use crate::inspector::Inspector;
-use crate::keys::{self, Does};
 use crate::kv_panel::KvPanel;
 use crate::logs::Logs;
 use crate::media::storage;
 use crate::narration::NarrationFeed;
 use crate::panel::PanelProps;
 use crate::panes::{self, Pane};
+use crate::shortcuts::{self, Shortcut};
 use crate::text::t;
 use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
@@ -87,7 +87,7 @@ pub struct Panels {
     /// Whether to scroll the side card into view after the next render.
     pub reveal: bool,
     /// The client operation to select and the field to focus after the next render.
-    pub ask: Option<(&'static str, &'static str)>,
+    pub request_focus: Option<(&'static str, &'static str)>,
 }
 
 impl Panels {
@@ -95,7 +95,7 @@ impl Panels {
         Panels {
             tab: Tab::stored(),
             reveal: false,
-            ask: None,
+            request_focus: None,
         }
     }
 
@@ -107,7 +107,7 @@ impl Panels {
         {
             card.scroll_into_view_with_bool(false);
         }
-        if let Some((op, field)) = self.ask.take() {
+        if let Some((op, field)) = self.request_focus.take() {
             ask(op, field);
         }
     }
@@ -160,10 +160,10 @@ impl App {
     }
 
     fn tab(&self, ctx: &Context<Self>, tab: Tab, shown: Tab) -> Html {
-        let is_violated = tab == Tab::Checks && self.feed.slow.view.violation.is_some();
+        let is_violated = tab == Tab::Checks && self.feed.snapshot.view.violation.is_some();
         html! {
             <button role="tab" id={tab.id()} class={is_violated.then_some("violated")} aria-selected={(tab == shown).to_string()}
-                title={keys::tip(t!("panel.next"), Does::Panel)} onclick={ctx.link().callback(move |_| Msg::Tab(tab))}>
+                title={shortcuts::tooltip(t!("panel.next"), Shortcut::Panel)} onclick={ctx.link().callback(move |_| Msg::Tab(tab))}>
                 { tab.name() }</button>
         }
     }
@@ -188,7 +188,7 @@ impl App {
 
     /// The props of a panel, from the latest snapshot.
     pub fn props(&self) -> PanelProps {
-        let snapshot = &self.feed.slow;
+        let snapshot = &self.feed.snapshot;
         PanelProps {
             view: snapshot.view.clone(),
             events: snapshot.events.clone(),
@@ -198,12 +198,12 @@ impl App {
             unlocked: self.lock.unlocked,
             supported: self.faults(),
             past: self.is_past(),
-            calm: self.prefs.calm,
+            reduced_motion: self.prefs.reduced_motion,
             large: false,
-            look: self.look(),
-            lookup: Some(self.wires.lookup.clone()),
+            display: self.display_options(),
+            lookup: Some(self.callbacks.lookup.clone()),
             names: self.stage.names.clone(),
-            act: self.wires.act.clone(),
+            dispatch: self.callbacks.dispatch.clone(),
         }
     }
 }

@@ -2,16 +2,16 @@
 
 use super::{App, Msg};
 use crate::action::Theme;
-use crate::keys;
 use crate::media::{self, Media};
+use crate::shortcuts;
 use yew::Context;
 
 pub struct Preferences {
     pub theme: Theme,
     /// Reduced motion.
-    pub calm: bool,
+    pub reduced_motion: bool,
     /// Whether single-character shortcuts are enabled.
-    pub letters: bool,
+    pub character_keys: bool,
     /// Whether the window is as narrow as a phone.
     pub narrow: bool,
     _queries: [Option<Media>; 2],
@@ -23,17 +23,17 @@ impl Preferences {
         let narrow = Media::watch("(max-width: 767px)", ctx.link().callback(Msg::Narrow));
         let motion = Media::watch(
             "(prefers-reduced-motion: reduce)",
-            ctx.link().callback(Msg::Calm),
+            ctx.link().callback(Msg::ReducedMotion),
         );
         let prefs = Preferences {
             theme: media::stored_theme(),
-            calm: motion.as_ref().is_some_and(Media::matches),
-            letters: media::letters(),
+            reduced_motion: motion.as_ref().is_some_and(Media::matches),
+            character_keys: media::character_keys(),
             narrow: narrow.as_ref().is_some_and(Media::matches),
             _queries: [narrow, motion],
         };
         media::set_theme(prefs.theme);
-        keys::print_letters(prefs.letters);
+        shortcuts::show_character_keys(prefs.character_keys);
         prefs
     }
 
@@ -42,9 +42,9 @@ impl Preferences {
         media::set_theme(theme);
     }
 
-    pub fn set_letters(&mut self, on: bool) {
-        self.letters = on;
-        keys::print_letters(on);
-        media::set_letters(on);
+    pub fn set_character_keys(&mut self, on: bool) {
+        self.character_keys = on;
+        shortcuts::show_character_keys(on);
+        media::set_character_keys(on);
     }
 }

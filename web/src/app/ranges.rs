@@ -2,14 +2,14 @@
 //! group.
 
 use super::{App, Msg, panels};
-use crate::action::{Action, Course, Mode, Selection};
+use crate::action::{Action, LessonCommand, Mode, Selection};
+use crate::display_mode::DisplayMode;
 use crate::driver::Driver;
-use crate::files::Opened;
+use crate::files::OpenedFile;
 use crate::live::Live;
 use crate::page::Page;
 use crate::ranges::{self, Link, lesson_named};
 use crate::replicas;
-use crate::screen::Screen;
 use crate::text::t;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::scenario::LessonView;
@@ -28,10 +28,10 @@ impl App {
     }
 
     /// What happened last among the ranges, if they are shown.
-    pub(super) fn newest_of_ranges(&self) -> Option<String> {
+    pub(super) fn latest_range_event(&self) -> Option<String> {
         let shared = self.shared.borrow();
         let newest = || match &shared.live {
-            Some(live) => shared.remote.scene(live).newest(),
+            Some(live) => shared.remote.scene(live).latest_decision(),
             None => shared.sharded().caption(),
         };
         self.router.ranges.then(|| newest().unwrap_or_default())
@@ -48,8 +48,8 @@ impl App {
             && shared.live.is_none()
             && let Some(why) = shared.sharded_mut().take_rejection()
         {
-            self.wires
-                .act
+            self.callbacks
+                .dispatch
                 .emit(Action::Toast(t!("ranges.rejected", why)));
         }
     }
@@ -57,12 +57,12 @@ impl App {
     /// Opens or closes the screen. The run of the playground waits behind it.
     pub(super) fn show_ranges(&mut self, ctx: &Context<Self>, open: bool) {
         if self.is_recorded() {
-            return self.say(ctx, t!("recording.no_ranges").to_string(), None);
+            return self.show_toast(ctx, t!("recording.no_ranges").to_string(), None);
         }
         self.close_replay();
         self.console.metrics = false;
-        self.leave(ctx);
-        self.turn(ctx, Page::Workbench);
+        self.before_run_change(ctx);
+        self.show_page(ctx, Page::Workbench);
         (
             self.router.ranges,
             self.overlays.toast,
@@ -70,7 +70,7 @@ impl App {
         ) = (open, None, Selection::Nothing);
         self.shared.borrow_mut().driver.play(false);
         self.observe(ctx, None);
-        self.jumped();
+        self.after_seek();
     }
 
     /// Shows the run of a link. Returns what there is to say about it.
@@ -89,11 +89,11 @@ impl App {
     /// Carries out an action if it concerns the ranges; otherwise returns false.
     pub(super) fn act_on_ranges(&mut self, ctx: &Context<Self>, action: &Action) -> bool {
         let outcome = match action {
-            Action::Lesson(Course::Begin(id)) if lesson_named(id).is_some() => {
-                let stays = self.router.page == Page::Workbench && self.teaches();
-                self.leave(ctx);
+            Action::Lesson(LessonCommand::Start(id)) if lesson_named(id).is_some() => {
+                let stays = self.router.page == Page::Workbench && self.has_lesson();
+                self.before_run_change(ctx);
                 self.set_mode(ctx, Mode::Playground);
-                self.turn(ctx, if stays { Page::Workbench } else { Page::Figure });
+                self.show_page(ctx, if stays { Page::Workbench } else { Page::Figure });
                 (
                     self.router.ranges,
                     self.overlays.toast,
@@ -102,22 +102,28 @@ impl App {
                 self.open_ranges(&Link::start(id), None);
                 Ok(None)
             }
-            Action::Cluster(Event::Change(change)) if !self.caps().replay => {
-                ranges::change(change, self.wires.act.clone());
+            Action::ChangeRanges(Event::Change(change)) if !self.caps().replay => {
+                ranges::change(change, self.callbacks.dispatch.clone());
                 Ok(None)
             }
             _ if !self.router.ranges || !self.caps().replay => return false,
-            Action::Lesson(Course::Begin(_)) => return false,
+            Action::Lesson(LessonCommand::Start(_)) => return false,
             Action::Lesson(course) => {
-                if matches!(course, Course::Leave) {
-                    self.turn(ctx, Page::Workbench);
+                if matches!(course, LessonCommand::Leave) {
+                    self.show_page(ctx, Page::Workbench);
                 }
-                let outcome = self.shared.borrow_mut().sharded_mut().teach(course);
+                let outcome = self
+                    .shared
+                    .borrow_mut()
+                    .sharded_mut()
+                    .handle_lesson_command(course);
                 outcome.map(|()| None)
             }
-            Action::Cluster(event) => self.shared.borrow_mut().sharded_mut().change(event.clone()),
+            Action::ChangeRanges(event) => {
+                self.shared.borrow_mut().sharded_mut().change(event.clone())
+            }
             Action::NewCluster => {
-                self.leave(ctx);
+                self.before_run_change(ctx);
                 self.overlays.toast = None;
                 self.open_ranges(&Link::start(""), None);
                 Ok(None)
@@ -129,7 +135,7 @@ impl App {
     }
 
     /// Goes to the field for a key, if the ranges are shown.
-    pub(super) fn ask_ranges(&self) -> bool {
+    pub(super) fn focus_range_key(&self) -> bool {
         if self.router.ranges {
             panels::focus("#range-key");
         }
@@ -143,22 +149,25 @@ impl App {
             return self.observe(ctx, Some(name));
         }
         let (recording, replicas) = self.shared.borrow().sharded().state().group(&name);
-        self.open(ctx, Ok(Opened::Run(Box::new(recording))));
-        if self.router.screen == Screen::Desk {
-            self.turn(ctx, Page::Workbench);
+        self.open(ctx, Ok(OpenedFile::Run(Box::new(recording))));
+        if self.router.display_mode == DisplayMode::Normal {
+            self.show_page(ctx, Page::Workbench);
         }
         self.overlays.toast = None;
         self.shared.borrow_mut().driver.replicas = replicas;
-        self.jumped();
+        self.after_seek();
     }
 
     /// Says that the run of the playground is that of a range, if it is.
     pub(super) fn range_notice(&self) -> Option<Html> {
-        let name = replicas::shown()
+        let name = replicas::current_replicas()
             .range()
             .filter(|_| !self.router.ranges)?
             .to_string();
-        let back = self.wires.act.reform(|_: MouseEvent| Action::Ranges(true));
+        let back = self
+            .callbacks
+            .dispatch
+            .reform(|_: MouseEvent| Action::Ranges(true));
         Some(html! {
             <p id="range-notice" class="notice" role="status" >
                 { t!("ranges.copy", name) }
@@ -174,7 +183,7 @@ impl App {
         let Some(old) = live.filter(|live| live.range() != range) else {
             return;
         };
-        if old.range().is_none() && old.taken().is_none() {
+        if old.range().is_none() && old.recorded_at().is_none() {
             self.console.parked = Some(old);
         }
         self.forget_replays();
@@ -182,7 +191,7 @@ impl App {
         self.shared.borrow_mut().live = Some(main.unwrap_or_else(|| connect(ctx, range)));
         self.stage.selection = Selection::Nothing;
         self.lock.engage();
-        self.jumped();
+        self.after_seek();
     }
 }
 
@@ -190,7 +199,7 @@ impl App {
 pub(super) fn connect(ctx: &Context<App>, range: Option<String>) -> Live {
     Live::connect_with(
         range,
-        ctx.link().callback(|()| Msg::LiveNews),
+        ctx.link().callback(|()| Msg::LiveStatusChanged),
         ctx.link().callback(|text| Msg::Act(Action::Toast(text))),
     )
 }

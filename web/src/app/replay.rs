@@ -1,7 +1,7 @@
 //! Opens, closes and saves slow-motion replays, and renders their controls.
 
 use super::{App, Msg, Tab};
-use crate::action::{Action, Faults, LivePage, ReplayAction, Selection};
+use crate::action::{Action, FaultSupport, LivePage, ReplayAction, Selection};
 use crate::export::save;
 use crate::files;
 use crate::live::Live;
@@ -49,19 +49,19 @@ impl App {
     pub(super) fn control_replay(&mut self, ctx: &Context<Self>, action: ReplayAction) {
         match action {
             ReplayAction::Election(position) => self.replay_election(ctx, position),
-            ReplayAction::Again => {
+            ReplayAction::Repeat => {
                 if let Some(replay) = self.replays.last.clone() {
                     self.show_replay(replay, AtEnd::Pause);
                 }
             }
             ReplayAction::Example => {
-                self.leave(ctx);
+                self.before_run_change(ctx);
                 self.open_example();
             }
             ReplayAction::Close => self.close_replay(),
             ReplayAction::Save(contents) => {
                 if let Err(err) = self.save_replay(contents) {
-                    self.say(ctx, err, None);
+                    self.show_toast(ctx, err, None);
                 }
             }
             ReplayAction::Automatic(is_on) => {
@@ -75,14 +75,14 @@ impl App {
 
     pub(super) fn open_example(&mut self) {
         self.router.loading = true;
-        files::fetch(EXAMPLE, self.wires.file.clone());
+        files::fetch(EXAMPLE, self.callbacks.file.clone());
     }
 
     fn replay_election(&mut self, ctx: &Context<Self>, position: u64) {
         let Some(live) = self.live().filter(|live| live.range().is_none()) else {
-            return self.say(ctx, t!("replay.only_main").to_string(), None);
+            return self.show_toast(ctx, t!("replay.only_main").to_string(), None);
         };
-        self.turn_to(ctx, LivePage::Cluster);
+        self.open_live_page(ctx, LivePage::Cluster);
         self.replays.request += 1;
         let (request, link) = (self.replays.request, ctx.link().clone());
         spawn_local(async move {
@@ -95,7 +95,7 @@ impl App {
     fn replays_automatically(&self) -> bool {
         self.replays
             .automatic
-            .unwrap_or(self.faults() == Faults::All)
+            .unwrap_or(self.faults() == FaultSupport::All)
     }
 
     /// Call this when an action has been sent to the cluster.
@@ -128,22 +128,22 @@ impl App {
             Ok(replay) => self.show_replay(replay, at_end),
             // The action itself succeeded. Requests to a range or to a busy node are not recorded.
             Err(_) if at_end == AtEnd::Close => {}
-            Err(err) => self.say(ctx, err.to_string(), None),
+            Err(err) => self.show_toast(ctx, err.to_string(), None),
         }
     }
 
     pub(super) fn show_replay(&mut self, replay: Rc<Replay>, at_end: AtEnd) {
         let mut clients = Vec::new();
-        if let Some(live) = self.live().filter(|live| live.taken().is_none()) {
+        if let Some(live) = self.live().filter(|live| live.recorded_at().is_none()) {
             // Closing the replay returns to the present.
-            let _ = live.travel(&Action::End);
+            let _ = live.seek(&Action::End);
             clients = live.clients();
         }
         self.replays.last = Some(Rc::clone(&replay));
         self.stage.selection = Selection::Nothing;
         self.panels.tab = Tab::Feed;
         self.shared.borrow_mut().replay = Some(Player::new(replay, at_end, clients));
-        self.jumped();
+        self.after_seek();
     }
 
     /// Closes the replay, and cancels any that is being prepared. A saved replay stays open.
@@ -152,7 +152,7 @@ impl App {
         let is_saved = self.live().is_some_and(|live| live.is_saved_replay());
         let closed = self.shared.borrow_mut().replay.take_if(|_| !is_saved);
         if closed.is_some() {
-            self.jumped();
+            self.after_seek();
         }
     }
 
@@ -173,14 +173,16 @@ impl App {
     }
 
     fn on_click(&self, action: ReplayAction) -> Callback<MouseEvent> {
-        self.wires.act.reform(move |_| Action::Replay(action))
+        self.callbacks
+            .dispatch
+            .reform(move |_| Action::Replay(action))
     }
 
     /// The headline of the replay that is shown.
     pub(super) fn replay_caption(&self) -> Option<Html> {
         let replay = Rc::clone(self.shared.borrow().replay.as_ref()?.replay());
         let phase = |(name, micros): (&str, u64)| {
-            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::panel::span(micros) }</b></span> }
+            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::panel::format_duration(micros) }</b></span> }
         };
         let gaps = replay.gap_notes().join(" ");
         Some(html! { <>
@@ -204,11 +206,11 @@ impl App {
         if self.shared.borrow().replay.is_none() {
             return html! {
                 <div class="replay-controls">
-                    <button id="replay-again" title={last.title()} onclick={self.on_click(ReplayAction::Again)}>{ t!("replay.again") }</button>
+                    <button id="replay-again" title={last.title()} onclick={self.on_click(ReplayAction::Repeat)}>{ t!("replay.again") }</button>
                 </div>
             };
         }
-        let back = match live.taken() {
+        let back = match live.recorded_at() {
             Some(_) => t!("replay.back_to_recording"),
             None => t!("live.back_to_now"),
         };
@@ -217,7 +219,7 @@ impl App {
             <div class="replay-controls">
                 <details id="save-replay">
                     // Pausing keeps an automatic replay from closing under the menu.
-                    <summary onclick={self.wires.act.reform(|_| Action::Play(false))}>
+                    <summary onclick={self.callbacks.dispatch.reform(|_| Action::Play(false))}>
                         <span class="long">{ t!("replay.save") }</span><span class="short">{ t!("replay.save_short") }</span>
                     </summary>
                     <section class="popover" aria-label={t!("replay.save")}>
@@ -235,11 +237,12 @@ impl App {
 
     /// The checkbox in Settings, for a cluster that accepts requests and faults from the stage.
     pub(super) fn replay_setting(&self) -> Option<Html> {
-        self.live().filter(|_| self.faults() != Faults::None)?;
+        self.live()
+            .filter(|_| self.faults() != FaultSupport::None)?;
         let is_on = self.replays_automatically();
         let onchange = self
-            .wires
-            .act
+            .callbacks
+            .dispatch
             .reform(move |_| Action::Replay(ReplayAction::Automatic(!is_on)));
         Some(html! { <>
             <h2>{ "Live" }</h2>

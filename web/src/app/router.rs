@@ -4,53 +4,53 @@ use super::ranges::connect;
 use super::views::View;
 use super::{App, Tab};
 use crate::action::{Mode, Selection};
-use crate::address;
+use crate::display_mode::DisplayMode;
 use crate::host::Host;
 use crate::live::Live;
 use crate::page::{self, Page};
-use crate::screen::Screen;
 use crate::text;
+use crate::url_state;
 use yew::prelude::*;
 
 pub struct Router {
     pub page: Page,
-    pub screen: Screen,
+    pub display_mode: DisplayMode,
     /// Whether the Ranges view is open.
     pub ranges: bool,
     /// Whether the recording that the URL names is still loading.
     pub loading: bool,
-    pub bar: address::Bar,
+    pub address_bar: url_state::AddressBar,
     /// Whether the URL may be out of date.
-    pub moved: bool,
+    pub is_url_stale: bool,
     /// Whether the run fits in the URL.
-    pub fits: bool,
+    pub fits_in_url: bool,
     /// Whether playback resumes when the run is visible again.
-    waits: bool,
+    resumes_playback: bool,
     /// The page and language that were last written to the document.
-    marks: Option<(Page, &'static str)>,
+    document_state: Option<(Page, &'static str)>,
 }
 
 impl Router {
     pub fn new() -> Router {
         Router {
             page: Page::Workbench,
-            screen: Screen::read(),
+            display_mode: DisplayMode::read(),
             ranges: false,
             loading: false,
-            bar: address::Bar::default(),
-            moved: false,
-            fits: true,
-            waits: false,
-            marks: None,
+            address_bar: url_state::AddressBar::default(),
+            is_url_stale: false,
+            fits_in_url: true,
+            resumes_playback: false,
+            document_state: None,
         }
     }
 
     /// Updates the document's attributes and focus after a render.
     pub fn mark_document(&mut self) {
         let marks = (self.page, text::language());
-        let before = self.marks.replace(marks);
+        let before = self.document_state.replace(marks);
         if before != Some(marks) {
-            page::mark(marks.0, marks.1);
+            page::set_document_attributes(marks.0, marks.1);
         }
         // Makes scrolling keys work at once, and keeps Tab from restarting in the top bar.
         if before.map(|(page, _)| page) != Some(self.page) {
@@ -71,11 +71,14 @@ impl App {
         match mode {
             _ if mode == self.mode() => {}
             Mode::Playground => self.attach(ctx, None),
-            Mode::Live if self.host == Host::Site && self.router.screen != Screen::Article => {
+            Mode::Live
+                if self.host == Host::Site && self.router.display_mode != DisplayMode::Embed =>
+            {
                 self.open_example()
             }
             // An embedded or static page has no server to connect to.
-            Mode::Live if self.router.screen == Screen::Article || !self.host.has_live() => {}
+            Mode::Live
+                if self.router.display_mode == DisplayMode::Embed || !self.host.has_live() => {}
             Mode::Live => {
                 let live = self
                     .console
@@ -91,7 +94,7 @@ impl App {
     pub(super) fn attach(&mut self, ctx: &Context<Self>, live: Option<Live>) {
         self.observe(ctx, None);
         self.forget_replays();
-        self.overlays.news &= live.is_none();
+        self.overlays.host_notice &= live.is_none();
         self.panels.tab = if live.is_some() {
             Tab::Feed
         } else {
@@ -101,13 +104,13 @@ impl App {
         self.stage.selection = Selection::Nothing;
         self.lock.engage();
         let old = std::mem::replace(&mut self.shared.borrow_mut().live, live);
-        let connected = old.filter(|live| live.status().total > 0 && live.taken().is_none());
+        let connected = old.filter(|live| live.status().total > 0 && live.recorded_at().is_none());
         self.console.parked = connected.or(self.console.parked.take());
-        self.jumped();
+        self.after_seek();
     }
 
     /// Shows a page. The run of the playground waits behind those that do not show it.
-    pub(super) fn turn(&mut self, ctx: &Context<Self>, page: Page) {
+    pub(super) fn show_page(&mut self, ctx: &Context<Self>, page: Page) {
         self.overlays.close_popovers();
         self.stage.picked = None;
         self.lock.pending.clear();
@@ -116,32 +119,32 @@ impl App {
             self.set_mode(ctx, Mode::Playground);
         }
         let mut shared = self.shared.borrow_mut();
-        shared.hidden = !page.has_run();
+        shared.is_hidden = !page.has_run();
         let driver = &mut shared.driver;
         if !page.has_run() {
-            self.router.waits |= driver.playing();
+            self.router.resumes_playback |= driver.playing();
             driver.play(false);
-            (self.router.screen, self.overlays.toast) = (Screen::Desk, None);
-        } else if std::mem::take(&mut self.router.waits) {
+            (self.router.display_mode, self.overlays.toast) = (DisplayMode::Normal, None);
+        } else if std::mem::take(&mut self.router.resumes_playback) {
             driver.play(true);
         }
-        self.overlays.news &= page != Page::Story;
+        self.overlays.host_notice &= page != Page::Story;
         self.router.page = page;
     }
 
     /// Goes to a page, so that *Back* leads to this one.
     pub(super) fn visit(&mut self, ctx: &Context<Self>, page: Page) {
         if page != self.router.page {
-            self.leave(ctx);
-            self.turn(ctx, page);
-            self.jumped();
+            self.before_run_change(ctx);
+            self.show_page(ctx, page);
+            self.after_seek();
         }
     }
 
     /// Goes to the playground or to the live cluster.
     pub(super) fn visit_source(&mut self, ctx: &Context<Self>, mode: Mode) {
         if mode == Mode::Live && !self.host.has_live() && self.host != Host::Site {
-            self.overlays.news = true;
+            self.overlays.host_notice = true;
             return;
         }
         let elsewhere = self.router.page != Page::Workbench;
@@ -151,25 +154,25 @@ impl App {
             }
             return;
         }
-        self.leave(ctx);
-        self.turn(ctx, Page::Workbench);
+        self.before_run_change(ctx);
+        self.show_page(ctx, Page::Workbench);
         if self.is_recorded() {
             self.set_mode(ctx, Mode::Playground);
         }
         self.router.ranges &= !elsewhere;
         // A figure has a button of its own that takes its run to the workbench.
-        if elsewhere && self.teaches() {
+        if elsewhere && self.has_lesson() {
             self.stage.names = Default::default();
             let driver = &mut self.shared.borrow_mut().driver;
-            driver.restart(address::first_run());
+            driver.restart(url_state::default_setup());
             driver.skip_first_election();
         }
         self.set_mode(ctx, mode);
-        self.jumped();
+        self.after_seek();
     }
 
     /// Whether the run belongs to a lesson or to a broken rule.
-    pub(super) fn teaches(&self) -> bool {
+    pub(super) fn has_lesson(&self) -> bool {
         self.lesson_view().is_some()
     }
 
@@ -185,7 +188,7 @@ impl App {
     pub(super) fn remember(&self) {
         let lesson = self.lesson_view();
         let query = match (self.router.page, self.mode(), lesson) {
-            _ if self.router.screen == Screen::Article => return,
+            _ if self.router.display_mode == DisplayMode::Embed => return,
             (Page::Story, ..) => String::new(),
             (Page::Lessons, ..) => "lessons".to_string(),
             (Page::Challenges, ..) => "challenges".to_string(),

@@ -22,20 +22,20 @@ impl App {
     pub(super) fn time_pane(&self) -> Html {
         html! {
             <div class="time-pane">
-                <NodeLanes data={self.feed.timeline.clone()} now={self.feed.slow.view.now} act={&self.wires.act} />
+                <NodeLanes data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now} dispatch={&self.callbacks.dispatch} />
                 { self.spacetime(false) }
             </div>
         }
     }
 
     pub(super) fn spacetime(&self, large: bool) -> Html {
-        let nodes = crate::replicas::shown()
+        let nodes = crate::replicas::current_replicas()
             .lanes()
             .unwrap_or_else(|| self.members());
         html! {
             <SpaceTime diagram={self.shared.borrow().diagram.clone()} {nodes}
                 clients={!self.feed.view.clients.is_empty()} selection={self.stage.selection} {large}
-                act={self.wires.act.clone()} />
+                dispatch={self.callbacks.dispatch.clone()} />
         }
     }
 }

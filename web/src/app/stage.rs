@@ -2,11 +2,11 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::action::{Faults, Selection};
-use crate::look::Look;
-use crate::picture::Picture;
+use crate::action::{FaultSupport, Selection};
+use crate::display::DisplayOptions;
 use crate::stage::layout::Layout;
 use crate::stage::{Repair, Stage};
+use crate::view_prop::ViewProp;
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -17,7 +17,7 @@ pub struct StageState {
     /// Whether dragging moves nodes instead of partitioning them.
     pub move_tool: bool,
     /// The number of keyboard nudges of the selected node, and the direction of the last one.
-    pub pushed: (u32, i8, i8),
+    pub nudge: (u32, i8, i8),
     /// Incremented to open the selection's menu.
     pub menu: u32,
     /// The nodes on one side of a partition, while the user is choosing.
@@ -36,41 +36,44 @@ impl App {
         let view = self.current_view();
         // A lesson's own text takes the place of the headline and the action bar.
         let is_free = matches!(view, View::Playground | View::Console) || self.in_challenge();
-        let summary = is_free.then(|| Picture(self.feed.slow.view.clone()));
-        let repair = Repair::of(&self.feed.slow.events, &self.feed.slow.faults);
-        let has_controls = view == View::Playground && !self.teaches() && !self.prefs.narrow;
+        let summary = is_free.then(|| ViewProp(self.feed.snapshot.view.clone()));
+        let repair = Repair::of(&self.feed.snapshot.events, &self.feed.snapshot.faults);
+        let has_controls = view == View::Playground && !self.has_lesson() && !self.prefs.narrow;
         html! {
-            <Stage view={Picture(self.feed.view.clone())} {summary} {repair} look={self.look()} selection={self.stage.selection}
+            <Stage view={ViewProp(self.feed.view.clone())} {summary} {repair} display={self.display_options()} selection={self.stage.selection}
                 toolbar={html! { if has_controls { { self.playground_controls() } } else { { self.replay_controls() } } }} caption={self.live_caption()}
-                caps={self.caps()} past={self.is_past()} calm={self.prefs.calm} menu={self.stage.menu}
-                layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} pushed={self.stage.pushed}
+                caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu}
+                layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
                 layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Figure | View::Check)}
-                actions={is_free} faults={self.faults()} picked={self.stage.picked.clone()} act={&self.wires.act} />
+                actions={is_free} faults={self.faults()} picked={self.stage.picked.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }
 
     /// The lesson's display options, or the default. Opening the inspector adds details.
-    pub(super) fn look(&self) -> Look {
-        let basic = Look {
+    pub(super) fn display_options(&self) -> DisplayOptions {
+        let basic = DisplayOptions {
             details: false,
-            ..Look::default()
+            ..DisplayOptions::default()
         };
         let look = match self.current_view() {
             View::Check => {
-                return Look {
+                return DisplayOptions {
                     timers: false,
                     clients: false,
                     ..basic
                 };
             }
             // A production cluster has no demo client.
-            View::Console => Look {
-                clients: self.faults() != Faults::None,
+            View::Console => DisplayOptions {
+                clients: self.faults() != FaultSupport::None,
                 ..basic
             },
-            _ => self.lesson_view().as_ref().map_or(basic, Look::of_lesson),
+            _ => self
+                .lesson_view()
+                .as_ref()
+                .map_or(basic, DisplayOptions::of_lesson),
         };
-        Look {
+        DisplayOptions {
             details: look.details || self.panels.tab == Tab::Inspect && !look.is_lesson,
             ..look
         }

@@ -11,10 +11,10 @@ mod workspace;
 pub use console::ConsoleState;
 
 use super::App;
+use crate::display_mode::DisplayMode;
 use crate::logs::Logs;
 use crate::page::Page;
 use crate::panel::PanelProps;
-use crate::screen::Screen;
 use yew::prelude::*;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl App {
             _ if self.router.loading => View::Check,
             _ if !self.router.page.has_run() => View::Reading,
             Some(live) if live.caption().is_some() => View::Check,
-            _ if self.router.screen != Screen::Desk => View::Figure,
+            _ if self.router.display_mode != DisplayMode::Normal => View::Figure,
             _ if self.router.page == Page::Figure => View::Lesson,
             _ if self.router.ranges => View::Ranges,
             Some(_) => View::Console,
@@ -61,10 +61,10 @@ impl App {
         html! {
             <div class={classes!("app", scope, narrow, past.then_some("is-past"))}>
                 <div class="page" inert={self.has_dialog()}>
-                    { self.top() }
+                    { self.header() }
                     { content }
                 </div>
-                { self.above(ctx) }
+                { self.render_overlays(ctx) }
             </div>
         }
     }

@@ -1,13 +1,13 @@
 //! Real nodes, or a recording of them, as a [`Cluster`].
 
 use super::{Capabilities, Cluster};
-use crate::action::{Action, Faults};
+use crate::action::{Action, FaultSupport};
 use crate::driver::Undo;
-use crate::live::{Arrival, Live, is_routine};
+use crate::live::{Live, SeekOutcome, is_routine};
 use crate::narration::is_narrated;
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{Action as SimAction, Landmark};
-use raftwerk_wire::past::is_election;
+use raftwerk_wire::recording::is_election;
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
@@ -16,14 +16,14 @@ impl Cluster for Live {
         Capabilities::LIVE
     }
 
-    fn supported_faults(&self) -> Faults {
+    fn supported_faults(&self) -> FaultSupport {
         let status = self.status();
         if !status.chaos_allowed || self.range().is_some() || self.is_recording() {
-            Faults::None
+            FaultSupport::None
         } else if status.supervisor {
-            Faults::All
+            FaultSupport::All
         } else {
-            Faults::Network
+            FaultSupport::Network
         }
     }
 
@@ -32,31 +32,31 @@ impl Cluster for Live {
     }
 
     fn is_running(&self) -> bool {
-        self.runs()
+        self.is_playing()
     }
 
     fn is_past(&self) -> bool {
-        !self.following()
+        !self.is_following()
     }
 
     fn is_recording(&self) -> bool {
-        self.taken().is_some()
+        self.recorded_at().is_some()
     }
 
     fn link_time(&self) -> Option<u64> {
-        self.date()
+        self.wall_clock_ms()
     }
 
-    fn seek_link_time(&self, time: u64) -> Arrival {
-        self.go_to(time)
+    fn seek_link_time(&self, time: u64) -> SeekOutcome {
+        self.seek_wall_clock(time)
     }
 
     fn stage_view(&self) -> Rc<ClusterView> {
-        Rc::new(self.stage())
+        Rc::new(self.stage_snapshot())
     }
 
     fn full_view(&self) -> ClusterView {
-        self.whole()
+        self.complete_view()
     }
 
     fn listed_events(&self) -> Vec<EventView> {
@@ -98,7 +98,7 @@ impl Cluster for Live {
         self.act(what).map(|()| None)
     }
 
-    fn navigate(&mut self, action: &Action) -> Arrival {
-        self.travel(action)
+    fn navigate(&mut self, action: &Action) -> SeekOutcome {
+        self.seek(action)
     }
 }

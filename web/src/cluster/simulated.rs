@@ -1,9 +1,9 @@
 //! The simulator as a [`Cluster`].
 
 use super::{Capabilities, Cluster};
-use crate::action::{Action, Faults};
+use crate::action::{Action, FaultSupport};
 use crate::driver::{Driver, Model, Undo};
-use crate::live::Arrival;
+use crate::live::SeekOutcome;
 use crate::replicas::{self, Replicas};
 use crate::text::t;
 use raftwerk_sim::{Action as SimAction, BranchInfo, Landmark, Timeline};
@@ -29,8 +29,8 @@ pub trait Playback: Cluster {
 
 /// The state of the playback controls.
 pub struct Status {
-    pub notch: i32,
-    pub quiet_skip: bool,
+    pub speed: i32,
+    pub skips_idle: bool,
     pub skipping: bool,
     pub branch: usize,
     /// The numbers of the current and the last event.
@@ -49,8 +49,8 @@ impl<M: Model> Playback for Driver<M> {
     fn status(&self) -> Status {
         let history = self.history();
         Status {
-            notch: self.notch(),
-            quiet_skip: self.quiet_skip(),
+            speed: self.speed(),
+            skips_idle: self.skips_idle(),
             skipping: self.skipping(),
             branch: history.branch(),
             position: (history.position(), history.end()),
@@ -87,8 +87,8 @@ impl<M: Model> Cluster for Driver<M> {
         Capabilities::SIMULATED
     }
 
-    fn supported_faults(&self) -> Faults {
-        Faults::All
+    fn supported_faults(&self) -> FaultSupport {
+        FaultSupport::All
     }
 
     fn time(&self) -> f64 {
@@ -111,8 +111,8 @@ impl<M: Model> Cluster for Driver<M> {
         None
     }
 
-    fn seek_link_time(&self, _: u64) -> Arrival {
-        Arrival::NotTime
+    fn seek_link_time(&self, _: u64) -> SeekOutcome {
+        SeekOutcome::NotHandled
     }
 
     fn stage_view(&self) -> Rc<ClusterView> {
@@ -149,11 +149,11 @@ impl<M: Model> Cluster for Driver<M> {
     }
 
     fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {
-        let replicas = replicas::shown();
+        let replicas = replicas::current_replicas();
         M::intervene(self, replicas.translate_action(action)?).map_err(|err| replicas.text(&err))
     }
 
-    fn navigate(&mut self, action: &Action) -> Arrival {
+    fn navigate(&mut self, action: &Action) -> SeekOutcome {
         use Action::{Back, Forward, NextLandmark, PreviousLandmark, Seek, Start};
         if matches!(
             action,
@@ -166,7 +166,7 @@ impl<M: Model> Cluster for Driver<M> {
             Forward => _ = self.forward(),
             PreviousLandmark => _ = self.previous_landmark(),
             NextLandmark if self.next_landmark() => {}
-            NextLandmark => return Arrival::Nowhere(t!("app.no-landmark")),
+            NextLandmark => return SeekOutcome::Failed(t!("app.no-landmark")),
             Seek(position) => self.seek(position),
             Start => self.seek(0),
             Action::End => self.seek_end(),
@@ -176,10 +176,10 @@ impl<M: Model> Cluster for Driver<M> {
             Action::Branch(branch) => self.switch(branch),
             Action::TogglePlay => self.play(!self.playing()),
             Action::Play(on) => self.play(on),
-            Action::Speed(notch) => self.set_notch(notch),
-            Action::QuietSkip(on) => self.set_quiet_skip(on),
-            _ => return Arrival::NotTime,
+            Action::Speed(notch) => self.set_speed(notch),
+            Action::SkipIdle(on) => self.set_skip_idle(on),
+            _ => return SeekOutcome::NotHandled,
         }
-        Arrival::Elsewhere
+        SeekOutcome::Moved
     }
 }

@@ -1,11 +1,11 @@
 //! Shows the health that the server reports. The console judges nothing itself.
 
-use super::figures::{Access, Known};
+use super::stats::{Access, CachedStats};
 use crate::action::Action;
 use crate::text::t;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
-use raftwerk_wire::figures::Figures;
+use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use yew::prelude::*;
 
@@ -24,12 +24,12 @@ pub enum Health {
 
 impl Health {
     #[must_use]
-    pub fn of(known: &Known) -> Health {
+    pub fn of(known: &CachedStats) -> Health {
         let Some(figures) = known.current() else {
             return match known.access {
                 Access::Expired => Health::SignedOut,
                 Access::KeysOnly => Health::SignedIn,
-                Access::Root if known.figures.is_some() => Health::NoContact,
+                Access::Root if known.stats.is_some() => Health::NoContact,
                 Access::Root => Health::Connecting,
             };
         };
@@ -69,7 +69,11 @@ pub fn sentence(problem: &HealthProblem) -> String {
 }
 
 /// The most severe problem and its remedy. `undoable` is the cluster, if the user can undo faults in it.
-pub fn summary(known: &Known, undoable: Option<&ClusterView>, act: &Callback<Action>) -> Html {
+pub fn summary(
+    known: &CachedStats,
+    undoable: Option<&ClusterView>,
+    act: &Callback<Action>,
+) -> Html {
     let (health, figures) = (Health::of(known), known.current());
     let worst = figures.and_then(|figures| figures.problems.first());
     let (state, title) = match (worst, health) {
@@ -85,7 +89,7 @@ pub fn summary(known: &Known, undoable: Option<&ClusterView>, act: &Callback<Act
     let details = Vec::from_iter(details.into_iter().flatten()).join(" ");
     let undo = figures.zip(undoable).and_then(|(figures, view)| {
         let (label, action) = figures.problems.iter().find_map(|it| undo(it, view))?;
-        let onclick = act.reform(move |_| Action::Do(action.clone()));
+        let onclick = act.reform(move |_| Action::Intervene(action.clone()));
         Some(html! { <button id="remedy" {onclick}>{ label }</button> })
     });
     html! {
@@ -97,7 +101,7 @@ pub fn summary(known: &Known, undoable: Option<&ClusterView>, act: &Callback<Act
     }
 }
 
-fn tolerance(figures: &Figures) -> Option<String> {
+fn tolerance(figures: &ClusterMetrics) -> Option<String> {
     Some(match figures.spare_voters? {
         0 => t!("health.no_spare").to_string(),
         // A range has fewer replicas, and may tolerate fewer failures.

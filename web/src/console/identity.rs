@@ -1,7 +1,7 @@
 //! The cluster's name, user and current health, in the header and the tab title.
 
-use super::figures;
 use super::health::{Health, sentence};
+use super::stats;
 use crate::host::Host;
 use crate::live::Live;
 use crate::text::t;
@@ -33,18 +33,18 @@ struct Summary {
 
 impl Summary {
     fn of(live: &Live) -> Summary {
-        let known = figures::poll(live);
-        let is_lost = live.is_silent() || live.lost_for().is_some();
+        let known = stats::poll(live);
+        let is_lost = live.is_silent() || live.disconnected_for().is_some();
         let health = match Health::of(&known) {
             Health::Healthy | Health::Warning | Health::Degraded | Health::Critical
-                if is_lost && known.problem.is_some() =>
+                if is_lost && known.error.is_some() =>
             {
                 Health::NoContact
             }
             health => health,
         };
         Summary {
-            cluster: known.figures.as_ref().and_then(|it| it.cluster.clone()),
+            cluster: known.stats.as_ref().and_then(|it| it.cluster.clone()),
             user: known.user().map(str::to_string),
             health,
             problem: known

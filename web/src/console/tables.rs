@@ -1,15 +1,17 @@
 //! The table of nodes, and the lists of alarms, ranges, leases, watchers and users.
 
-use super::figures::sign_in;
 use super::health::sentence;
+use super::stats::sign_in;
 use super::{ConsoleProps, console_url};
 use crate::action::Action;
-use crate::data::Spot;
+use crate::data::DataLocation;
 use crate::text::t;
-use crate::units::{DASH, grouped, size};
+use crate::units::{DASH, format_size, grouped};
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
-use raftwerk_wire::figures::{COUNTED, Figures, LeaseFigures, NodeFigures, RangeFigures};
+use raftwerk_wire::metrics::{
+    ClusterMetrics, LeaseMetrics, MAX_COUNTED, NodeMetrics, RangeMetrics,
+};
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
@@ -33,19 +35,19 @@ fn row(class: &'static str, name: Html, cells: &[impl Into<Html> + Clone]) -> Ht
 }
 
 fn button(name: String, action: Action, props: &ConsoleProps) -> Html {
-    let onclick = props.act.reform(move |_| action.clone());
+    let onclick = props.dispatch.reform(move |_| action.clone());
     html! { <button class="link" {onclick}>{ name }</button> }
 }
 
 /// The table of nodes. Role and lag are those of the moment shown.
 pub fn nodes(props: &ConsoleProps) -> Option<Html> {
     let newest = newest_report(&props.view)?;
-    let statistics = props.known.figures.as_ref().map_or(&[][..], |it| &it.nodes);
-    let unknown = NodeFigures::default();
+    let statistics = props.stats.stats.as_ref().map_or(&[][..], |it| &it.nodes);
+    let unknown = NodeMetrics::default();
     let text = |text: String| Html::from(if text.is_empty() { DASH } else { &text });
     let bytes = |bytes: u64| {
         text(if bytes > 0 {
-            size(bytes)
+            format_size(bytes)
         } else {
             String::new()
         })
@@ -149,7 +151,7 @@ fn lines(all: Vec<(Html, String)>, none: &'static str, last: Option<&'static str
 }
 
 /// What else an operator asks about.
-pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
+pub fn lists(props: &ConsoleProps, figures: &ClusterMetrics) -> Html {
     let watches = figures
         .nodes
         .iter()
@@ -196,7 +198,7 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
     };
     let signed_out = html! { <>
         <p class="soft">{ t!("console.sign_in_for_lists") }</p>
-        { sign_in(&props.act) }
+        { sign_in(&props.dispatch) }
     </> };
     html! {
         <div class="lists">
@@ -215,12 +217,12 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
 
 /// A count that may have stopped at its limit.
 fn at_least(count: u64) -> String {
-    grouped(count) + if count < COUNTED as u64 { "" } else { "+" }
+    grouped(count) + if count < MAX_COUNTED as u64 { "" } else { "+" }
 }
 
-fn lease(lease: &LeaseFigures, props: &ConsoleProps) -> (Html, String) {
+fn lease(lease: &LeaseMetrics, props: &ConsoleProps) -> (Html, String) {
     let key = |key: &String| {
-        let spot = Spot::read(None, Some(key.clone()))?;
+        let spot = DataLocation::read(None, Some(key.clone()))?;
         Some(button(key.clone(), Action::Browse(spot), props))
     };
     let more = lease.count.saturating_sub(lease.keys.len() as u64);
@@ -232,16 +234,20 @@ fn lease(lease: &LeaseFigures, props: &ConsoleProps) -> (Html, String) {
     (name, format!("{} s", grouped(lease.seconds)))
 }
 
-fn ranges(props: &ConsoleProps, ranges: &[RangeFigures]) -> Html {
-    let one = |range: &RangeFigures| {
+fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
+    let one = |range: &RangeMetrics| {
         let cells = [
             crate::panel::node_or_dash(Some(range.leader).filter(|leader| *leader > 0)),
             grouped(range.keys),
-            size(range.bytes),
+            format_size(range.bytes),
             grouped(range.writes),
             grouped(range.reads),
         ];
-        let name = button(range.name.clone(), Action::Group(range.name.clone()), props);
+        let name = button(
+            range.name.clone(),
+            Action::ShowGroup(range.name.clone()),
+            props,
+        );
         row("", name, &cells)
     };
     let heads = [
@@ -262,7 +268,7 @@ fn ranges(props: &ConsoleProps, ranges: &[RangeFigures]) -> Html {
 }
 
 /// Every problem that the server reports.
-fn alarms(figures: &Figures) -> Html {
+fn alarms(figures: &ClusterMetrics) -> Html {
     let problems = figures.problems.iter();
     let all = problems.map(|it| (Html::from(sentence(it)), it.remedy.replace('`', "")));
     let body = lines(all.collect(), t!("console.no_alarms"), None);

@@ -4,7 +4,7 @@ use super::thumbnail::{self, Thumbnail};
 use crate::action::Action;
 use crate::lessons::{self, text};
 use crate::text::{language, t};
-use raftwerk_sim::scenario::{File, Topic};
+use raftwerk_sim::scenario::{ScenarioFile, Topic};
 use std::sync::Arc;
 use yew::prelude::*;
 
@@ -25,7 +25,7 @@ impl Track {
     pub const ALL: [Track; 3] = [Track::Basics, Track::Paper, Track::Systems];
 
     /// A lesson belongs to the paper if it cites it, unless that is only background for a rule of our own.
-    fn of(file: &File) -> Track {
+    fn of(file: &ScenarioFile) -> Track {
         let cites = |prefix| {
             file.sections
                 .iter()
@@ -41,11 +41,11 @@ impl Track {
 
 #[derive(Clone)]
 enum Kind {
-    Lesson(Arc<File>),
+    Lesson(Arc<ScenarioFile>),
     /// A lesson in the Ranges view, with the number of ranges to draw.
     Ranges(usize),
-    Rule(Arc<File>),
-    Challenge(Arc<File>),
+    Rule(Arc<ScenarioFile>),
+    Challenge(Arc<ScenarioFile>),
 }
 
 /// A lesson, rule or challenge, in the current language.
@@ -64,14 +64,18 @@ pub struct Entry {
 }
 
 impl Entry {
-    fn of(file: &Arc<File>, summary: &str, kind: fn(Arc<File>) -> Kind) -> Entry {
-        let words = file.words.get(language()).into_iter().flatten();
+    fn of(file: &Arc<ScenarioFile>, summary: &str, kind: fn(Arc<ScenarioFile>) -> Kind) -> Entry {
+        let words = file.texts.get(language()).into_iter().flatten();
         Entry {
             id: file.id.clone(),
             title: text(file, "title").to_string(),
             summary: text(file, summary).to_string(),
             body: Vec::from_iter(words.map(|(_, text)| text.as_str())).join(" "),
-            captions: file.steps.iter().filter(|step| step.say.is_some()).count(),
+            captions: file
+                .steps
+                .iter()
+                .filter(|step| step.caption.is_some())
+                .count(),
             kind: kind(file.clone()),
         }
     }
@@ -124,8 +128,8 @@ pub fn lessons() -> Vec<Entry> {
         id: lesson.id.to_string(),
         title: t!(lesson.title).to_string(),
         summary: t!(lesson.question).to_string(),
-        body: Vec::from_iter(lesson.scenes.iter().map(|scene| t!(scene.text))).join(" "),
-        captions: lesson.scenes.len(),
+        body: Vec::from_iter(lesson.steps.iter().map(|scene| t!(scene.text))).join(" "),
+        captions: lesson.steps.len(),
         kind: Kind::Ranges(count),
     });
     scenarios.chain(ranges).collect()

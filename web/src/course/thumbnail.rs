@@ -5,7 +5,7 @@ use crate::palette::term_class;
 use crate::stage::node::CROWN;
 use gloo_timers::callback::Timeout;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::scenario::{Lesson, Pace};
+use raftwerk_sim::scenario::{Advance, Lesson};
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,14 +59,14 @@ fn moment(id: &str) -> Option<ClusterView> {
     loop {
         lesson.perform_task();
         match lesson.advance(&mut history, u64::MAX) {
-            Pace::Played => {}
-            Pace::Stop => {
+            Advance::Played => {}
+            Advance::Stop => {
                 let view = history.view(history.now());
                 if interest(&view) >= interest(&best) {
                     best = view;
                 }
             }
-            Pace::Later | Pace::Free => break,
+            Advance::NotDue | Advance::Uncontrolled => break,
         }
     }
     Some(best)

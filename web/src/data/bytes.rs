@@ -7,7 +7,7 @@ const BYTES_PER_LINE: usize = 16;
 /// Escapes a key for display. Invalid UTF-8 and invisible characters are written as `\xff`. The
 /// encoding is lossless, and [`key`] reverses it.
 #[must_use]
-pub fn text(key: &[u8]) -> String {
+pub fn escape_key(key: &[u8]) -> String {
     let mut text = String::new();
     let escape = |text: &mut String, bytes: &[u8]| {
         for byte in bytes {
@@ -33,7 +33,7 @@ pub fn text(key: &[u8]) -> String {
 
 /// Unescapes the output of [`text`].
 #[must_use]
-pub fn key(text: &str) -> Vec<u8> {
+pub fn unescape_key(text: &str) -> Vec<u8> {
     let digit = |digit: &u8| char::from(*digit).to_digit(16);
     let mut key = Vec::new();
     let mut rest = text.as_bytes();
@@ -117,10 +117,10 @@ mod tests {
             (b"\\\xff", r"\\xff"),
             ("a\u{202e}b".as_bytes(), r"a\xe2\x80\xaeb"),
         ] {
-            assert_eq!(text(bytes), expected);
-            assert_eq!(key(expected), bytes);
+            assert_eq!(escape_key(bytes), expected);
+            assert_eq!(unescape_key(expected), bytes);
         }
-        assert_eq!(key(r"\xzz\x1"), br"\xzz\x1");
+        assert_eq!(unescape_key(r"\xzz\x1"), br"\xzz\x1");
     }
 
     #[test]

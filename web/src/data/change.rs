@@ -1,8 +1,8 @@
 //! A change of one key, and what its answer means. Every change has a condition: the key is as it was read.
 
-use super::ask::{Entry, Question};
+use super::query::{Entry, Query};
 use crate::live::http::send_bytes;
-use crate::live::requests::{Request, encode_bytes, words};
+use crate::live::requests::{Request, describe_problem, encode_bytes};
 use crate::text::t;
 use std::rc::Rc;
 
@@ -68,7 +68,7 @@ impl Change {
         };
         match reply.status {
             200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),
-            412 => match Question::whole(&self.key, 0).first().await {
+            412 => match Query::full_value(&self.key, 0).fetch_first().await {
                 Ok(Some(there)) => Outcome::Conflict(Conflict::Changed(there)),
                 Ok(None) => {
                     let ended = self.ended_lease(reply.range.clone()).await;
@@ -79,17 +79,17 @@ impl Change {
             // The lease may have ended while the page offered to create the key again.
             409 if self.revision == 0 => match self.ended_lease(self.range.clone()).await {
                 Some(ended) => Outcome::Conflict(ended),
-                None => Outcome::Failed(words(&reply)),
+                None => Outcome::Failed(describe_problem(&reply)),
             },
-            500 | 504 => open(words(&reply)),
-            _ => Outcome::Failed(words(&reply)),
+            500 | 504 => open(describe_problem(&reply)),
+            _ => Outcome::Failed(describe_problem(&reply)),
         }
     }
 
     /// Asks whether the lease of the key has ended.
     async fn ended_lease(&self, range: Option<String>) -> Option<Conflict> {
         let lease = self.lease?;
-        let failure = Question::lease(lease, range).ask().await.err()?;
+        let failure = Query::lease(lease, range).fetch().await.err()?;
         (failure.status == 404).then_some(Conflict::LeaseEnded(lease))
     }
 }

@@ -1,7 +1,7 @@
 //! The differences between two values, line by line, and within lines that correspond.
 
-use super::lines::unchanged;
-use super::value::Form;
+use super::line_endings::unchanged;
+use super::value::ValueFormat;
 use crate::text::t;
 use crate::units::grouped;
 use yew::prelude::*;
@@ -111,10 +111,17 @@ pub fn view(old: &[u8], new: &[u8]) -> Html {
     if old == new {
         return html! { <p class="value soft">{ t!("data.same_values") }</p> };
     }
-    let form = match (Form::all_of(old)[0], Form::all_of(new)[0]) {
-        (Form::Hex, _) | (_, Form::Hex) => Form::Hex,
-        (Form::Json, Form::Json) if Form::Json.write(old) != Form::Json.write(new) => Form::Json,
-        _ => Form::Text,
+    let form = match (
+        ValueFormat::available_for(old)[0],
+        ValueFormat::available_for(new)[0],
+    ) {
+        (ValueFormat::Hex, _) | (_, ValueFormat::Hex) => ValueFormat::Hex,
+        (ValueFormat::Json, ValueFormat::Json)
+            if ValueFormat::Json.write(old) != ValueFormat::Json.write(new) =>
+        {
+            ValueFormat::Json
+        }
+        _ => ValueFormat::Text,
     };
     let one = |Line {
                    sign,
@@ -130,7 +137,7 @@ pub fn view(old: &[u8], new: &[u8]) -> Html {
     };
     let lines = lines(&form.write(old), &form.write(new));
     html! {
-        <pre class={classes!("value", "diff", (form == Form::Hex).then_some("dump"))} tabindex="0">
+        <pre class={classes!("value", "diff", (form == ValueFormat::Hex).then_some("dump"))} tabindex="0">
             { for lines.into_iter().map(one) }
         </pre>
     }

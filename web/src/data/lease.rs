@@ -1,8 +1,8 @@
 //! The lease of a key: its time, and its other keys.
 
 use super::DataProps;
-use super::ask::{Answer, Entry};
 use super::bytes;
+use super::query::{Entry, QueryResult};
 use crate::text::t;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -26,12 +26,12 @@ fn time(seconds: u64) -> String {
 }
 
 /// The lease of `key`, with what the leader says about it.
-pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&Answer>) -> Html {
+pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&QueryResult>) -> Html {
     let (mut others, mut more) = (Vec::new(), false);
     let text = match answer {
         None => t!("data.lease_deletes").to_string(),
         Some(Err(failure)) if failure.status == 404 => t!("data.lease_ended").to_string(),
-        Some(Err(failure)) => t!("data.lease_unknown", why = failure.why),
+        Some(Err(failure)) => t!("data.lease_unknown", why = failure.message),
         Some(Ok(lease)) => {
             others.extend(lease.entries.iter().filter(|entry| entry.name != key));
             more = lease.more;
@@ -46,8 +46,8 @@ pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&Answer>) -> 
         }
     };
     let link = |entry: &&Rc<Entry>| {
-        let to = props.spot.with(Some(&entry.name));
-        html! { <li>{ props.link(to, "mono", bytes::text(&entry.name).into()) }</li> }
+        let to = props.location.with(Some(&entry.name));
+        html! { <li>{ props.link(to, "mono", bytes::escape_key(&entry.name).into()) }</li> }
     };
     html! {
         <section id="data-lease">

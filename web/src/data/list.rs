@@ -1,8 +1,8 @@
 //! The list of Data: the path above it, its rows, and the line that says what they are.
 
-use super::ask::{Entry, Page};
 use super::bytes::{self, hex, is_binary};
-use super::{DataProps, Spot, button};
+use super::query::{Entry, Page};
+use super::{DataLocation, DataProps, button};
 use crate::text::t;
 use crate::units::grouped;
 use std::rc::Rc;
@@ -17,14 +17,14 @@ const DEEPEST: usize = 12;
 
 /// What the list has.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub enum Show {
+pub enum ListMode {
     #[default]
     Folders,
     Keys,
     Deleted,
 }
 
-impl Show {
+impl ListMode {
     pub fn name(self) -> &'static str {
         [t!("data.folders"), t!("data.keys"), t!("data.deleted")][self as usize]
     }
@@ -36,47 +36,47 @@ impl Show {
 
 /// Which entries are wanted.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub struct ListQuery {
     pub prefix: Vec<u8>,
-    pub show: Show,
+    pub mode: ListMode,
     /// What is searched for.
-    pub find: String,
+    pub search: String,
     pub values: bool,
     /// For this page and those before it, except the first: its cursor, and how many keys precede it.
-    pub starts: Vec<(String, u64)>,
+    pub page_cursors: Vec<(String, u64)>,
 }
 
-impl Wanted {
+impl ListQuery {
     /// A search finds whole keys, in all folders.
-    pub fn shown(&self) -> Show {
-        match self.show {
-            Show::Folders if !self.find.is_empty() => Show::Keys,
+    pub fn effective_mode(&self) -> ListMode {
+        match self.mode {
+            ListMode::Folders if !self.search.is_empty() => ListMode::Keys,
             show => show,
         }
     }
 }
 
 /// An answer, with what was asked.
-pub struct Listed {
-    pub wanted: Wanted,
+pub struct ListResult {
+    pub query: ListQuery,
     pub page: Rc<Page>,
     /// The answer before it to the same question. Those to others say nothing about changes.
-    pub before: Option<Rc<Page>>,
+    pub previous: Option<Rc<Page>>,
 }
 
 /// The folders down to the prefix, each a link.
 pub fn path(props: &DataProps) -> Html {
-    let prefix = bytes::key(&props.spot.prefix);
+    let prefix = bytes::unescape_key(&props.location.prefix);
     let ends = (1..=prefix.len()).filter(|end| prefix[end - 1] == b'/' || *end == prefix.len());
     let mut start = 0;
     let folder = |end: usize| {
-        let name = bytes::text(&prefix[std::mem::replace(&mut start, end)..end]);
-        props.link(Spot::of(&prefix[..end]), "mono", name.into())
+        let name = bytes::escape_key(&prefix[std::mem::replace(&mut start, end)..end]);
+        props.link(DataLocation::of(&prefix[..end]), "mono", name.into())
     };
     let hidden = ends.clone().count().saturating_sub(DEEPEST);
     html! {
         <nav id="data-path" aria-label={t!("data.folders")} tabindex="-1">
-            { props.link(Spot::default(), "", t!("data.all_keys").into()) }
+            { props.link(DataLocation::default(), "", t!("data.all_keys").into()) }
             { for ends.skip(hidden).map(folder) }
         </nav>
     }
@@ -127,10 +127,10 @@ pub fn staleness(page: &Page) -> Html {
     html! { <p class="note" role="alert">{ text }</p> }
 }
 
-impl Listed {
+impl ListResult {
     /// How many keys precede this page, and how many precede the next.
     fn span(&self) -> (u64, u64) {
-        let before = self.wanted.starts.last().map_or(0, |start| start.1);
+        let before = self.query.page_cursors.last().map_or(0, |start| start.1);
         let own = self.page.entries.iter().map(|entry| entry.keys.max(1));
         (before, before + own.sum::<u64>())
     }
@@ -141,9 +141,16 @@ impl Listed {
     }
 
     fn summary(&self) -> String {
-        let (Listed { wanted, page, .. }, (before, end)) = (self, self.span());
-        let all = match wanted.show {
-            Show::Deleted => t!("data.deleted_count", count = grouped(page.keys)),
+        let (
+            ListResult {
+                query: wanted,
+                page,
+                ..
+            },
+            (before, end),
+        ) = (self, self.span());
+        let all = match wanted.mode {
+            ListMode::Deleted => t!("data.deleted_count", count = grouped(page.keys)),
             _ => t!("data.key_count", count = grouped(page.keys)),
         };
         let part = t!(
@@ -151,8 +158,8 @@ impl Listed {
             from = grouped((before + 1).min(end)),
             to = grouped(end)
         );
-        match (wanted.find.is_empty(), page.more || before > 0) {
-            _ if page.is_plain => t!("data.keys_part", part),
+        match (wanted.search.is_empty(), page.more || before > 0) {
+            _ if page.is_legacy => t!("data.keys_part", part),
             (true, false) => all,
             (true, true) => t!("data.part_of", part, all),
             (false, false) => t!("data.found_among", count = grouped(end), all),
@@ -161,20 +168,20 @@ impl Listed {
     }
 
     fn nothing(&self, props: &DataProps) -> Html {
-        let wanted = &self.wanted;
-        let text = match wanted.show {
+        let wanted = &self.query;
+        let text = match wanted.mode {
             _ if self.page.more => t!("data.no_matches_yet"),
-            _ if !wanted.starts.is_empty() => t!("data.no_more"),
-            _ if !wanted.find.is_empty() => t!("data.no_matches"),
-            Show::Deleted => t!("data.none_deleted"),
+            _ if !wanted.page_cursors.is_empty() => t!("data.no_more"),
+            _ if !wanted.search.is_empty() => t!("data.no_matches"),
+            ListMode::Deleted => t!("data.none_deleted"),
             _ if !wanted.prefix.is_empty() => t!("data.none_with_prefix"),
             _ if self.page.restricted => t!("data.none_permitted"),
             _ => t!("data.none"),
         };
         html! {
             <p class="nothing">{ text }{ " " }
-                if !wanted.find.is_empty() && !wanted.prefix.is_empty() {
-                    { props.link(Spot::default(), "", t!("data.search_all").into()) }
+                if !wanted.search.is_empty() && !wanted.prefix.is_empty() {
+                    { props.link(DataLocation::default(), "", t!("data.search_all").into()) }
                 }
             </p>
         }
@@ -182,13 +189,16 @@ impl Listed {
 
     /// A key with its common prefix dimmed and the search term marked. Long parts are shortened.
     fn name(&self, name: &[u8]) -> Html {
-        let (shared, own) = name.split_at(self.wanted.prefix.len().min(name.len()));
-        let (own, find) = (bytes::text(own), self.wanted.find.to_ascii_lowercase());
+        let (shared, own) = name.split_at(self.query.prefix.len().min(name.len()));
+        let (own, find) = (
+            bytes::escape_key(own),
+            self.query.search.to_ascii_lowercase(),
+        );
         let found = own.to_ascii_lowercase().find(&find);
         let (from, to) = found.map_or((0, 0), |at| (at, at + find.len()));
         html! {
             <span class="name">
-                <span class="shared">{ shortened(&bytes::text(shared)) }</span>{ shortened(&own[..from]) }
+                <span class="shared">{ shortened(&bytes::escape_key(shared)) }</span>{ shortened(&own[..from]) }
                 if from < to { <mark>{ shortened(&own[from..to]) }</mark> }
                 { shortened(&own[to..]) }
             </span>
@@ -200,12 +210,12 @@ impl Listed {
             (0, 0) => (None, "key", t!("data.bytes", count = grouped(entry.bytes))),
             (0, at) => (None, "key", t!("data.deleted_at", at)),
             (keys, _) => (
-                Some(Spot::of(&entry.name)),
+                Some(DataLocation::of(&entry.name)),
                 "folder",
                 t!("data.key_count", count = grouped(keys)),
             ),
         };
-        let to = to.unwrap_or_else(|| props.spot.with(Some(&entry.name)));
+        let to = to.unwrap_or_else(|| props.location.with(Some(&entry.name)));
         let inner = html! { <>
             { self.name(&entry.name) }
             { preview(entry, None) }
@@ -214,20 +224,31 @@ impl Listed {
                 { fact }
             </span>
         </> };
-        let before = self.before.as_ref();
+        let before = self.previous.as_ref();
         let has_changed = before.is_some_and(|page| !page.entries.contains(entry));
         html! {
-            <li key={bytes::text(&entry.name)} class={has_changed.then_some("changed")}>
+            <li key={bytes::escape_key(&entry.name)} class={has_changed.then_some("changed")}>
                 { props.link(to, class, inner) }
             </li>
         }
     }
 
     pub fn view(&self, props: &DataProps, turn: &Callback<bool>) -> Html {
-        let (Listed { wanted, page, .. }, before) = (self, self.span().0);
+        let (
+            ListResult {
+                query: wanted,
+                page,
+                ..
+            },
+            before,
+        ) = (self, self.span().0);
         let turn = |on: bool, can: bool| can.then(|| turn.reform(move |_| on));
         // Another list is another element, which begins at its top.
-        let identity = format!("{before} {} {}", wanted.find, bytes::text(&wanted.prefix));
+        let identity = format!(
+            "{before} {} {}",
+            wanted.search,
+            bytes::escape_key(&wanted.prefix)
+        );
         let rows = html! {
             <ol id="data-keys" key={identity}>
                 { for page.entries.iter().map(|entry| self.row(props, entry)) }
@@ -235,7 +256,7 @@ impl Listed {
         };
         html! { <>
             { staleness(page) }
-            if page.is_plain {
+            if page.is_legacy {
                 <p class="note">{ t!("data.older_node") }</p>
             }
             if page.entries.is_empty() { { self.nothing(props) } } else { { rows } }
@@ -244,8 +265,8 @@ impl Listed {
                     { self.summary() }
                     if page.restricted { { " " }{ t!("data.permitted") } }
                 </p>
-                if page.more || !wanted.starts.is_empty() {
-                    { button("data-before", t!("data.previous"), turn(false, !wanted.starts.is_empty())) }
+                if page.more || !wanted.page_cursors.is_empty() {
+                    { button("data-before", t!("data.previous"), turn(false, !wanted.page_cursors.is_empty())) }
                     { button("data-next", t!("data.next"), turn(true, page.more)) }
                 }
             </div>

@@ -4,7 +4,7 @@ use super::{Driver, Model, Undo};
 use crate::settings::preset;
 use crate::text::t;
 use raftwerk_core::Switches;
-use raftwerk_sim::scenario::{Lesson, Pace};
+use raftwerk_sim::scenario::{Advance, Lesson};
 use raftwerk_sim::{Action as SimAction, Claim, History, Landmark, MAX_POSITION, Setup, World};
 use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 
@@ -18,7 +18,7 @@ pub struct Group {
     /// The message whose fields are shown.
     selected_message: Option<u64>,
     /// The violation that an external checker reported in the first branch of this run.
-    pub(super) claim: Option<Claim>,
+    pub(super) reported_violation: Option<Claim>,
 }
 
 impl Model for Group {
@@ -26,8 +26,8 @@ impl Model for Group {
 
     const TIME_STEP: f64 = 10_000.0;
 
-    fn advance(driver: &mut Driver, until: u64) -> Pace {
-        driver.one(until)
+    fn advance(driver: &mut Driver, until: u64) -> Advance {
+        driver.run_next_event(until)
     }
 
     fn play(driver: &mut Driver, span: f64) -> bool {
@@ -68,7 +68,7 @@ impl Model for Group {
     }
 
     fn full_view(driver: &Driver) -> ClusterView {
-        driver.picture()
+        driver.complete_view()
     }
 
     fn intervene(driver: &mut Driver, action: SimAction) -> Result<Option<Undo>, String> {
@@ -86,13 +86,13 @@ impl Driver {
     /// Starts a new run, keeping the playback settings.
     pub fn restart(&mut self, setup: Setup) {
         let fresh = Driver::new(setup);
-        let notch = self.notch;
-        let quiet_skip = self.quiet_skip;
-        let calm = self.calm;
+        let notch = self.speed;
+        let quiet_skip = self.skips_idle;
+        let calm = self.reduced_motion;
         *self = Driver {
-            notch,
-            quiet_skip,
-            calm,
+            speed: notch,
+            skips_idle: quiet_skip,
+            reduced_motion: calm,
             ..fresh
         };
     }
@@ -118,7 +118,7 @@ impl Driver {
 
     /// The complete view as of the last event. Too expensive to call on every frame.
     #[must_use]
-    pub fn picture(&self) -> ClusterView {
+    pub fn complete_view(&self) -> ClusterView {
         self.with_claim(self.history.view(self.playhead as u64))
     }
 
@@ -127,7 +127,7 @@ impl Driver {
     fn with_claim(&self, view: ClusterView) -> ClusterView {
         let position = self.history.position();
         let is_reached = |claim: &&Claim| claim.event <= position;
-        match self.claim().filter(is_reached) {
+        match self.reported_violation().filter(is_reached) {
             Some(claim) if view.violation.is_none() => ClusterView {
                 violation: Some(ViolationView {
                     check: claim.check.clone(),
@@ -142,15 +142,15 @@ impl Driver {
 
     /// The externally reported violation, which applies only to the first branch.
     #[must_use]
-    pub fn claim(&self) -> Option<&Claim> {
+    pub fn reported_violation(&self) -> Option<&Claim> {
         self.model
-            .claim
+            .reported_violation
             .as_ref()
             .filter(|_| self.history.branch() == 0)
     }
 
     /// Selects the message whose fields the stage view includes.
-    pub fn choose(&mut self, message: Option<u64>) {
+    pub fn select_message(&mut self, message: Option<u64>) {
         if message != self.model.selected_message {
             self.model.selected_message = message;
             self.refresh();
@@ -158,8 +158,8 @@ impl Driver {
     }
 
     /// With reduced motion, playback jumps from one landmark to the next.
-    pub fn set_calm(&mut self, calm: bool) {
-        self.calm = calm;
+    pub fn set_reduced_motion(&mut self, calm: bool) {
+        self.reduced_motion = calm;
     }
 
     /// Advances a new run to its first leader. The election stays on the timeline.
@@ -168,7 +168,7 @@ impl Driver {
             && self.history.position() < MAX_ELECTION_EVENTS
             && self.history.forward()
         {}
-        self.settle();
+        self.sync_playhead();
     }
 
     /// Applies an action at the playhead. Acting in the past, or departing from a lesson's script,
@@ -178,7 +178,7 @@ impl Driver {
     /// # Errors
     /// Returns a message for the user if the lesson or the simulator rejects the action.
     pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, String> {
-        let before = self.here();
+        let before = self.undo_point();
         let mut is_detour = false;
         if let Some(lesson) = &mut self.model.lesson {
             if !lesson.allows(&action) {
@@ -192,7 +192,7 @@ impl Driver {
         }
         let now = (self.playhead as u64).max(self.history.now());
         let outcome = if is_detour {
-            self.history.act_aside(action, now)
+            self.history.act_on_new_branch(action, now)
         } else {
             self.history.act(action, now)
         };

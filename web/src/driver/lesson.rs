@@ -2,10 +2,10 @@
 //! pauses at each caption or task.
 
 use super::Driver;
-use crate::action::Course;
+use crate::action::LessonCommand;
 use crate::{lessons, text};
 use raftwerk_sim::Setup;
-use raftwerk_sim::scenario::{File, Lesson, LessonView, Pace};
+use raftwerk_sim::scenario::{Advance, Lesson, LessonView, ScenarioFile};
 use std::sync::Arc;
 
 /// The speedup of the Skip button. The longest gap between captions then takes a quarter of a
@@ -26,16 +26,16 @@ impl Driver {
     ///
     /// # Errors
     /// The lesson or fork is unknown or invalid.
-    pub fn follow(&mut self, command: &Course) -> Result<(), String> {
+    pub fn handle_lesson_command(&mut self, command: &LessonCommand) -> Result<(), String> {
         match command {
-            Course::Begin(id) => self.begin_lesson(lessons::find(id)?)?,
-            Course::Choose(choice) => self.choose_answer(*choice),
-            Course::Way(name) => self.take_fork(name)?,
-            Course::On => self.continue_lesson(),
-            Course::Skip => self.skip_to_caption(),
-            Course::Previous => self.back_in_lesson(),
-            Course::Return => self.return_to_lesson(),
-            Course::Leave => self.model.lesson = None,
+            LessonCommand::Start(id) => self.begin_lesson(lessons::find(id)?)?,
+            LessonCommand::ChooseAnswer(choice) => self.choose_answer(*choice),
+            LessonCommand::TakeFork(name) => self.take_fork(name)?,
+            LessonCommand::Continue => self.continue_lesson(),
+            LessonCommand::Skip => self.skip_to_caption(),
+            LessonCommand::Previous => self.back_in_lesson(),
+            LessonCommand::Return => self.return_to_lesson(),
+            LessonCommand::Leave => self.model.lesson = None,
         }
         Ok(())
     }
@@ -44,13 +44,13 @@ impl Driver {
     ///
     /// # Errors
     /// The lesson is invalid.
-    pub fn begin_lesson(&mut self, file: Arc<File>) -> Result<(), String> {
+    pub fn begin_lesson(&mut self, file: Arc<ScenarioFile>) -> Result<(), String> {
         let (lesson, history) = Lesson::begin(file)?;
         self.restart(history.setup().clone());
         self.history = history;
         self.model.lesson = Some(lesson);
         self.play(false);
-        self.settle();
+        self.sync_playhead();
         Ok(())
     }
 
@@ -85,15 +85,15 @@ impl Driver {
     /// Fast-forwards to the next caption. Does nothing while paused, so that a click that arrives
     /// just after a caption does not skip that one too.
     fn skip_to_caption(&mut self) {
-        self.hurried = self.playing;
+        self.is_fast_forwarding = self.playing;
     }
 
     /// Rewinds to a fork in the lesson and plays the named alternative.
     fn take_fork(&mut self, name: &str) -> Result<(), String> {
         if let Some(lesson) = &mut self.model.lesson {
-            lesson.take(&mut self.history, name)?;
+            lesson.take_fork(&mut self.history, name)?;
         }
-        self.settle();
+        self.sync_playhead();
         self.play(true);
         Ok(())
     }
@@ -114,7 +114,7 @@ impl Driver {
             .model
             .lesson
             .as_ref()
-            .map(|lesson| lesson.before(&self.history))
+            .map(|lesson| lesson.previous_caption(&self.history))
         {
             self.seek(position);
         }
@@ -122,25 +122,25 @@ impl Driver {
 
     /// The playhead after `span` microseconds at the lesson's pace. `None` if no lesson controls
     /// the pace.
-    pub(super) fn paced(&self, span: f64) -> Option<f64> {
-        let span = if self.hurried {
+    pub(super) fn lesson_target(&self, span: f64) -> Option<f64> {
+        let span = if self.is_fast_forwarding {
             span * SKIP_SPEEDUP
         } else {
             span
         };
         let lesson = self.model.lesson.as_ref()?;
-        let at = lesson.reach(&self.history, self.playhead as u64, span as u64)?;
+        let at = lesson.time_after(&self.history, self.playhead as u64, span as u64)?;
         Some(at as f64)
     }
 
     /// Runs the next event if it is due by `until`. An active lesson chooses the event.
-    pub(super) fn one(&mut self, until: u64) -> Pace {
+    pub(super) fn run_next_event(&mut self, until: u64) -> Advance {
         let active = self.model.lesson.as_mut();
-        match active.map_or(Pace::Free, |lesson| {
+        match active.map_or(Advance::Uncontrolled, |lesson| {
             lesson.advance(&mut self.history, until)
         }) {
-            Pace::Free if self.history.run_until(until, 1) == 1 => Pace::Played,
-            Pace::Free => Pace::Later,
+            Advance::Uncontrolled if self.history.run_until(until, 1) == 1 => Advance::Played,
+            Advance::Uncontrolled => Advance::NotDue,
             pace => pace,
         }
     }

@@ -3,7 +3,7 @@
 use super::play::BUDGET;
 use super::{Driver, real_now};
 use crate::message;
-use raftwerk_sim::scenario::Pace;
+use raftwerk_sim::scenario::Advance;
 use raftwerk_wire::view::NodeCondition;
 
 /// Quiet time runs this much faster.
@@ -13,14 +13,14 @@ impl Driver {
     /// Plays a frame that lasts `remaining` simulated microseconds at normal speed.
     pub(super) fn play_paced(&mut self, mut remaining: f64) -> bool {
         self.skipping = false;
-        if let Some(target) = self.paced(remaining) {
+        if let Some(target) = self.lesson_target(remaining) {
             return self.run_to(target);
         }
-        if self.calm {
-            return self.calm_step();
+        if self.reduced_motion {
+            return self.reduced_motion_step();
         }
-        if self.quiet_skip
-            && let Some(until) = self.quiet_until()
+        if self.skips_idle
+            && let Some(until) = self.idle_until()
             && until > self.playhead
         {
             let skipped = (remaining * QUIET_FACTOR).min(until - self.playhead);
@@ -32,31 +32,31 @@ impl Driver {
     }
 
     /// One reduced-motion step: runs to the next narrated event, or for two heartbeat intervals.
-    fn calm_step(&mut self) -> bool {
+    fn reduced_motion_step(&mut self) -> bool {
         let until = self.history.now() + 2 * self.history.setup().timing.heartbeat.0;
         let started_at = real_now();
         let start_position = self.history.position();
         let mut played = false;
-        let mut pace = self.one(until);
-        while pace == Pace::Played {
+        let mut pace = self.run_next_event(until);
+        while pace == Advance::Played {
             played = true;
             if self.is_at_narrated_event() || real_now() - started_at > BUDGET {
                 break;
             }
-            pace = self.one(until);
+            pace = self.run_next_event(until);
         }
-        if !played && pace != Pace::Stop {
+        if !played && pace != Advance::Stop {
             // No event within two heartbeat intervals, so run the next one however late it is.
-            pace = self.one(u64::MAX);
-            played = pace == Pace::Played;
+            pace = self.run_next_event(u64::MAX);
+            played = pace == Advance::Played;
         }
-        if pace == Pace::Stop {
+        if pace == Advance::Stop {
             self.playing = false;
         }
         self.stop_at_remark(start_position);
         self.stop_at_violation();
-        self.settle();
-        played || pace == Pace::Stop
+        self.sync_playhead();
+        played || pace == Advance::Stop
     }
 
     /// Pauses at the first event that violates a check. Lessons choose their own pauses.
@@ -75,7 +75,7 @@ impl Driver {
 
     /// The time until which the cluster is idle: no message is in flight and no timer is about to
     /// fire. `None` if it is not idle now.
-    fn quiet_until(&self) -> Option<f64> {
+    fn idle_until(&self) -> Option<f64> {
         if message::all(&self.view).any(|message| !message.held) {
             return None;
         }

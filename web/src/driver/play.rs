@@ -2,7 +2,7 @@
 
 use super::{Driver, Model, real_now};
 use crate::speed::rate;
-use raftwerk_sim::scenario::Pace;
+use raftwerk_sim::scenario::Advance;
 
 /// The simulation's time budget per frame, in milliseconds.
 pub(super) const BUDGET: f64 = 4.0;
@@ -20,15 +20,15 @@ impl<M: Model> Driver<M> {
             return false;
         }
         let mut real_ms = real_ms.clamp(0.0, MAX_FRAME_MS);
-        if self.calm {
-            self.calm_wait += real_ms;
-            if self.calm_wait < REDUCED_MOTION_STEP_MS {
+        if self.reduced_motion {
+            self.step_wait_ms += real_ms;
+            if self.step_wait_ms < REDUCED_MOTION_STEP_MS {
                 return false;
             }
-            self.calm_wait = 0.0;
+            self.step_wait_ms = 0.0;
             real_ms = REDUCED_MOTION_STEP_MS;
         }
-        let span = real_ms * 1_000.0 * rate(self.notch);
+        let span = real_ms * 1_000.0 * rate(self.speed);
         M::play(self, span)
     }
 
@@ -69,8 +69,8 @@ impl<M: Model> Driver<M> {
     fn run_batch(&mut self, until: u64, limit: u64) -> (u64, bool) {
         for played in 0..limit {
             match M::advance(self, until) {
-                Pace::Played => {}
-                pace => return (played, pace == Pace::Stop),
+                Advance::Played => {}
+                pace => return (played, pace == Advance::Stop),
             }
         }
         (limit, false)

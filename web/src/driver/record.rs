@@ -11,8 +11,8 @@ impl Driver {
     #[must_use]
     pub fn recording(&self) -> Recording {
         let mut recording = self.history.recording();
-        recording.here.at = self.playhead as u64;
-        recording.claim = self.model.claim.clone();
+        recording.position.at = self.playhead as u64;
+        recording.claim = self.model.reported_violation.clone();
         let lesson = self.model.lesson.as_ref();
         recording.lesson = lesson.and_then(|lesson| lesson.progress(&self.history));
         recording
@@ -31,7 +31,7 @@ impl Driver {
         self.restart(recording.setup.clone());
         self.playing = false;
         self.history = History::of(recording);
-        let position = &recording.here;
+        let position = &recording.position;
         // Recordings from command-line tools name no event, so they open at the last one replayed.
         let at = position.event.map_or(self.history.now(), |_| position.at);
         self.playhead = at as f64;
@@ -39,10 +39,10 @@ impl Driver {
         // Keep the reported violation only if the replay reaches the same state hash.
         let claim = recording.claim.as_ref();
         let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
-        self.model.claim = claim.cloned();
+        self.model.reported_violation = claim.cloned();
         if let Some(saved) = &recording.lesson {
             let resume = |file| Lesson::resume(file, saved, &mut self.history);
-            self.model.lesson = lessons::editions(&saved.lesson).find_map(resume);
+            self.model.lesson = lessons::versions(&saved.lesson).find_map(resume);
         }
         self.refresh();
         let replay_matches = recording.claim.is_some() == claim.is_some()

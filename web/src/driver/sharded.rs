@@ -1,12 +1,12 @@
 //! Playback of a cluster with ranges. Its events are ticks.
 
 use super::{Driver, Model, Undo};
-use crate::action::Course;
+use crate::action::LessonCommand;
 use crate::ranges::{Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation, Scene, State, split_main};
 use crate::speed::rate;
 use crate::text::t;
 use raftwerk_sim::ranges::{Event, TICK};
-use raftwerk_sim::scenario::{LessonView, Pace};
+use raftwerk_sim::scenario::{Advance, LessonView};
 use raftwerk_sim::{Action as SimAction, History};
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::ClusterView;
@@ -17,7 +17,7 @@ const DEFAULT_SPEED: i32 = 9;
 /// The [`Model`] of the Ranges view.
 pub struct Sharded {
     /// Whether the reader still follows the lesson that the run began with.
-    teaches: bool,
+    in_lesson: bool,
     /// Why the cluster rejected a request, until the UI has shown it.
     rejection: Option<String>,
 }
@@ -27,22 +27,22 @@ impl Model for Sharded {
 
     const TIME_STEP: f64 = 10.0 * TICK as f64;
 
-    fn advance(driver: &mut Driver<Self>, until: u64) -> Pace {
-        let scene = driver.state().progress.scene;
+    fn advance(driver: &mut Driver<Self>, until: u64) -> Advance {
+        let scene = driver.state().progress.step;
         let end = driver.history.end();
         if driver.is_over() {
-            return Pace::Stop;
+            return Advance::Stop;
         }
         if driver.history.run_until(until, 1) == 0 {
-            return Pace::Later;
+            return Advance::NotDue;
         }
         if driver.history.end() > end {
             driver.note_rejection();
         }
-        if driver.model.teaches && driver.state().progress.scene != scene {
-            return Pace::Stop;
+        if driver.model.in_lesson && driver.state().progress.step != scene {
+            return Advance::Stop;
         }
-        Pace::Played
+        Advance::Played
     }
 
     fn next_landmark(driver: &mut Driver<Self>) -> bool {
@@ -78,18 +78,18 @@ impl Driver<Sharded> {
             None => History::starting_at(start),
         };
         let model = Sharded {
-            teaches: link.teaches,
+            in_lesson: link.in_lesson,
             rejection: None,
         };
         Driver {
-            playing: link.run.is_none() && !link.teaches,
-            notch: DEFAULT_SPEED,
+            playing: link.run.is_none() && !link.in_lesson,
+            speed: DEFAULT_SPEED,
             ..Driver::with(history, model)
         }
     }
 
     pub fn link(&self) -> Link {
-        Link::to(&self.history, self.model.teaches)
+        Link::to(&self.history, self.model.in_lesson)
     }
 
     pub fn state(&self) -> &State {
@@ -97,7 +97,7 @@ impl Driver<Sharded> {
     }
 
     pub fn scene(&self) -> Scene {
-        let tick_ms = TICK as f64 / 1_000.0 / rate(self.notch);
+        let tick_ms = TICK as f64 / 1_000.0 / rate(self.speed);
         let pace = if self.playing { tick_ms as u32 } else { 0 };
         self.state().scene(pace, self.is_over())
     }
@@ -105,7 +105,8 @@ impl Driver<Sharded> {
     /// Describes the last notable event.
     pub fn caption(&self) -> Option<String> {
         let note = self.history.note_until(self.history.position());
-        note.map(|note| note.text).or_else(|| self.scene().newest())
+        note.map(|note| note.text)
+            .or_else(|| self.scene().latest_decision())
     }
 
     pub fn take_rejection(&mut self) -> Option<String> {
@@ -149,33 +150,33 @@ impl Driver<Sharded> {
             event = split_main(name, from, to);
         }
         self.state().clone().apply(&event)?;
-        let before = self.here();
+        let before = self.undo_point();
         self.history
             .act(Operation(event), self.history.now() + TICK)?;
         self.note_rejection();
-        self.playing |= self.model.teaches;
-        self.settle();
+        self.playing |= self.model.in_lesson;
+        self.sync_playhead();
         Ok((self.history.branch() != before.branch).then_some(before))
     }
 
     pub fn lesson_view(&self) -> Option<LessonView> {
-        self.state().lesson_view().filter(|_| self.model.teaches)
+        self.state().lesson_view().filter(|_| self.model.in_lesson)
     }
 
     fn task(&self) -> Option<Event> {
-        self.state().task().filter(|_| self.model.teaches)
+        self.state().task().filter(|_| self.model.in_lesson)
     }
 
     /// Handles a lesson control.
     ///
     /// # Errors
     /// The error message for the user, if the control cannot be applied.
-    pub fn teach(&mut self, command: &Course) -> Result<(), String> {
+    pub fn handle_lesson_command(&mut self, command: &LessonCommand) -> Result<(), String> {
         let progress = self.state().progress;
         match command {
-            Course::On => {
+            LessonCommand::Continue => {
                 self.play(true);
-                let recorded = self.history.act_at(self.history.position());
+                let recorded = self.history.action_at(self.history.position());
                 match self.task() {
                     Some(task) if recorded.is_some_and(|(_, operation)| operation.0 == task) => {
                         _ = self.forward()
@@ -184,29 +185,32 @@ impl Driver<Sharded> {
                     None => {}
                 }
             }
-            Course::Skip if progress.done.is_some() => {
+            LessonCommand::Skip if progress.completed_at.is_some() => {
                 self.playing = !self.step_until(|_| false);
-                self.settle();
+                self.sync_playhead();
             }
-            Course::Previous => {
+            LessonCommand::Previous => {
                 self.play(false);
-                if progress.done.is_none() {
-                    self.seek(progress.since.saturating_sub(1));
+                if progress.completed_at.is_none() {
+                    self.seek(progress.started_at.saturating_sub(1));
                 }
-                self.seek(self.state().progress.since);
+                self.seek(self.state().progress.started_at);
             }
-            Course::Return => {
-                if let Some(tick) = progress.aside {
+            LessonCommand::Return => {
+                if let Some(tick) = progress.detour_tick {
                     self.seek(tick);
                     self.history.branch_here()?;
-                    self.play(progress.done.is_some());
+                    self.play(progress.completed_at.is_some());
                 }
             }
-            Course::Leave => {
-                self.model.teaches = false;
+            LessonCommand::Leave => {
+                self.model.in_lesson = false;
                 self.playing = true;
             }
-            Course::Skip | Course::Begin(_) | Course::Choose(_) | Course::Way(_) => {}
+            LessonCommand::Skip
+            | LessonCommand::Start(_)
+            | LessonCommand::ChooseAnswer(_)
+            | LessonCommand::TakeFork(_) => {}
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ impl Driver {
         events
             .iter()
             .any(|view| view.step == position && is_narrated(&view.event.kind))
-            || position > 0 && history.act_at(position - 1).is_some()
+            || position > 0 && history.action_at(position - 1).is_some()
             || self.operation_ends().any(|time| time == history.now())
     }
 

@@ -1,8 +1,8 @@
 //! The logs as SVG, including the columns that are scrolled out of sight.
 
-use super::picture::escape;
+use super::image::escape;
+use crate::display::{DisplayOptions, truncate};
 use crate::logs::entry::{self, CommittedLog, Status};
-use crate::look::{Look, cut};
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition};
 use std::fmt::Write;
@@ -18,7 +18,7 @@ const MAX_COLUMNS: u64 = 60;
 
 /// The current theme's colors.
 #[derive(Clone, Debug, Default)]
-pub struct Colours {
+pub struct Colors {
     pub ink: String,
     pub soft: String,
     pub paper: String,
@@ -27,10 +27,10 @@ pub struct Colours {
     pub terms: Vec<(String, String)>,
 }
 
-impl Colours {
+impl Colors {
     /// The fill of a term, and the color of text on it.
     #[must_use]
-    pub fn of(&self, term: u64) -> (&str, &str) {
+    pub fn for_term(&self, term: u64) -> (&str, &str) {
         let hues = self.terms.len().saturating_sub(1).max(1) as u64;
         let at = if term == 0 { 0 } else { (term - 1) % hues + 1 };
         let found = usize::try_from(at).ok().and_then(|at| self.terms.get(at));
@@ -42,8 +42,8 @@ impl Colours {
 pub fn draw(
     out: &mut String,
     view: &ClusterView,
-    look: &Look,
-    colours: &Colours,
+    look: &DisplayOptions,
+    colours: &Colors,
     top: f64,
 ) -> (f64, f64) {
     let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
@@ -103,15 +103,9 @@ pub fn draw(
     )
 }
 
-fn cell(
-    out: &mut String,
-    (x, y): (f64, f64),
-    entry: &EntryView,
-    status: Status,
-    colours: &Colours,
-) {
+fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status, colours: &Colors) {
     let (width, height) = CELL;
-    let (hue, on_hue) = colours.of(entry.term);
+    let (hue, on_hue) = colours.for_term(entry.term);
     let pending = r#" fill-opacity="0.14" stroke-dasharray="5 3""#;
     let (stroke, style, ink) = match status {
         Status::Committed => (hue, "", on_hue),
@@ -127,7 +121,7 @@ fn cell(
         (x + width / 2.0, y + 16.0),
         13,
         ink,
-        &cut(entry::label(entry), MAX_LABEL_CHARS),
+        &truncate(entry::label(entry), MAX_LABEL_CHARS),
     );
     text(
         out,
@@ -159,7 +153,13 @@ mod tests {
             ..ClusterView::default()
         };
         let mut out = String::new();
-        draw(&mut out, &view, &Look::default(), &Colours::default(), 0.0);
+        draw(
+            &mut out,
+            &view,
+            &DisplayOptions::default(),
+            &Colors::default(),
+            0.0,
+        );
         assert_eq!(out.matches("<rect").count(), 4);
         assert_eq!(out.matches("stroke-dasharray").count(), 2);
         assert_eq!(out.matches("<path").count(), 2);

@@ -2,9 +2,9 @@
 
 use super::Export;
 use crate::action::Action;
+use crate::display_mode::DisplayMode;
 use crate::host::Host;
-use crate::keys::{self, Does};
-use crate::screen::Screen;
+use crate::shortcuts::{self, Shortcut};
 use crate::text::t;
 use yew::prelude::*;
 
@@ -19,7 +19,7 @@ pub fn buttons(act: &Callback<Action>) -> Html {
     };
     let export =
         |id, name, title: &str, export| button(id, name, title.to_string(), Action::Export(export));
-    let can_embed = Host::now() != Host::Cluster;
+    let can_embed = Host::current() != Host::Cluster;
     html! { <>
         <h2>{ t!("export.image") }</h2>
         <div class="row">
@@ -35,8 +35,8 @@ pub fn buttons(act: &Callback<Action>) -> Html {
         </div>
         <h2>{ t!("export.audience") }</h2>
         <div class="row">
-            { button("present", t!("bar.present"), keys::tip(t!("bar.present"), Does::Present), Action::Show(Screen::Wall)) }
-            if can_embed { { export("export-embed", t!("export.embed"), t!("export.embed-hint"), Export::Frame) } }
+            { button("present", t!("bar.present"), shortcuts::tooltip(t!("bar.present"), Shortcut::Present), Action::SetDisplayMode(DisplayMode::Presentation)) }
+            if can_embed { { export("export-embed", t!("export.embed"), t!("export.embed-hint"), Export::Embed) } }
         </div>
         if !can_embed { <p class="soft">{ t!("export.not-embeddable") }</p> }
     </> }

@@ -1,6 +1,6 @@
 //! Downloads files through the browser.
 
-use super::picture::Picture;
+use super::image::SvgImage;
 use crate::text::t;
 use js_sys::{Array, Uint8Array, encode_uri_component};
 use wasm_bindgen::{JsCast, JsValue};
@@ -42,7 +42,7 @@ pub fn bytes(name: &str, mime_type: &str, bytes: &[u8]) -> Result<(), String> {
 ///
 /// # Errors
 /// The browser could not create the image.
-pub fn png(name: &'static str, picture: Picture) -> Result<(), String> {
+pub fn png(name: &'static str, picture: SvgImage) -> Result<(), String> {
     let image = HtmlImageElement::new().map_err(|_| blocked_message(name))?;
     let encoded_svg = String::from(encode_uri_component(&picture.svg));
     image.set_src(&format!("data:image/svg+xml,{encoded_svg}"));
@@ -53,7 +53,11 @@ pub fn png(name: &'static str, picture: Picture) -> Result<(), String> {
     Ok(())
 }
 
-async fn rasterize(name: &str, image: &HtmlImageElement, picture: &Picture) -> Result<(), JsValue> {
+async fn rasterize(
+    name: &str,
+    image: &HtmlImageElement,
+    picture: &SvgImage,
+) -> Result<(), JsValue> {
     JsFuture::from(image.decode()).await?;
     let document = web_sys::window().and_then(|window| window.document());
     let document = document.ok_or(JsValue::NULL)?;

@@ -1,7 +1,7 @@
 //! Maps trace events to the rules of Figure 2. Every value comes from the run.
 
-use super::Mark;
-use crate::stage::offers::newest_leader;
+use super::RuleHighlight;
+use crate::stage::menus::newest_leader;
 use crate::text::t;
 use raftwerk_core::trace::{
     CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role, VoteRefusal,
@@ -14,7 +14,7 @@ use raftwerk_wire::view::{ClusterView, EventView};
 const LINGER: u64 = 100_000;
 
 /// The rules that fired in the latest step that fired any, optionally on one node only.
-pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Vec<Mark> {
+pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Vec<RuleHighlight> {
     let leader = newest_leader(view).filter(|leader| node.is_none_or(|node| node == leader.id));
     let mut start = events.len();
     for step in events
@@ -40,7 +40,7 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
         }
     }
     // Heartbeats leave no trace events.
-    Vec::from_iter(leader.map(|leader| Mark {
+    Vec::from_iter(leader.map(|leader| RuleHighlight {
         rule: "Leaders 1".to_string(),
         detail: t!(
             "figure2.heartbeat",
@@ -56,7 +56,7 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
 pub fn history(
     events: &[EventView],
     node: Option<u64>,
-) -> impl Iterator<Item = (&EventView, Mark)> {
+) -> impl Iterator<Item = (&EventView, RuleHighlight)> {
     let wanted = events
         .iter()
         .enumerate()
@@ -71,7 +71,10 @@ pub fn history(
 }
 
 /// The rule that an event applied, given the events before it.
-pub fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -> Option<Mark> {
+pub fn mark(
+    EventView { event, cause, .. }: &EventView,
+    earlier: &[EventView],
+) -> Option<RuleHighlight> {
     let (node, term) = (event.node, event.term);
     let what = || explain(event).what;
     let compared = || explain(event).compared.unwrap_or_default();
@@ -157,7 +160,7 @@ pub fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -
         kind if kind.is_landmark() => (t!("figure2.extension"), what()),
         _ => return None,
     };
-    Some(Mark {
+    Some(RuleHighlight {
         rule: rule.to_string(),
         detail,
         broken: false,
@@ -210,12 +213,12 @@ fn stale_rule(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_sim::scenario::{Lesson, Pace};
+    use raftwerk_sim::scenario::{Advance, Lesson};
 
-    fn marks_of(id: &str) -> Vec<Mark> {
+    fn marks_of(id: &str) -> Vec<RuleHighlight> {
         let (mut lesson, mut history) = Lesson::begin(crate::lessons::find(id).unwrap()).unwrap();
         let mut marks = Vec::new();
-        while lesson.advance(&mut history, u64::MAX) != Pace::Free {
+        while lesson.advance(&mut history, u64::MAX) != Advance::Uncontrolled {
             lesson.perform_task();
             marks.extend(latest(
                 &history.view(history.now()),
@@ -227,7 +230,7 @@ mod tests {
     }
 
     /// An election in which these nodes time out at once.
-    fn election(nodes: &[u64]) -> Vec<Mark> {
+    fn election(nodes: &[u64]) -> Vec<RuleHighlight> {
         let mut setup = raftwerk_sim::Setup::playground(3, 1);
         setup.switches = crate::lessons::find("figure-8")
             .unwrap()
@@ -276,7 +279,7 @@ mod tests {
             .map(|rule| rule.0)
             .filter(|name| marks.iter().all(|mark| mark.rule != *name));
         assert_eq!(Vec::from_iter(unseen), ["State", "Arguments"]);
-        let denied = |mark: &Mark| {
+        let denied = |mark: &RuleHighlight| {
             mark.rule == "RequestVote 2" && mark.detail.contains("lastLogTerm 1 (S1) < 2 (S3)")
         };
         assert!(marks.iter().any(denied));

@@ -3,7 +3,7 @@
 
 use super::fact;
 use crate::palette::term_class;
-use crate::panel::{PanelProps, node_link, source};
+use crate::panel::{PanelProps, node_link, report_age};
 use crate::text::t;
 use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition};
 use yew::prelude::*;
@@ -132,7 +132,7 @@ fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
             ]
         }
     };
-    let title = (props.caps.reported).then(|| source(card));
+    let title = (props.caps.reported).then(|| report_age(card));
     html! {
         <tr key={card.id} {title} class={classes!(card.view.is_none().then_some("unknown"))}>
             <th scope="row">{ node_link(props, card.id) }</th>

@@ -1,6 +1,6 @@
 //! A node's state as named fields, and tracking of which fields its last event changed.
 
-use crate::panel::{node_or_dash, span};
+use crate::panel::{format_duration, node_or_dash};
 use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
@@ -13,23 +13,23 @@ pub struct Field {
     /// The formatted value.
     pub value: String,
     /// Whether a change is highlighted. Values that change constantly, such as timers, are not.
-    pub marked: bool,
+    pub is_tracked: bool,
 }
 
 pub(super) fn field(name: &'static str, value: impl Into<String>) -> Field {
     Field {
         name,
         value: value.into(),
-        marked: true,
+        is_tracked: true,
     }
 }
 
 /// A field that changes constantly, so its changes are not highlighted.
-pub(super) fn moving(name: &'static str, value: String) -> Field {
+pub(super) fn untracked(name: &'static str, value: String) -> Field {
     Field {
         name,
         value,
-        marked: false,
+        is_tracked: false,
     }
 }
 
@@ -71,7 +71,7 @@ pub fn durable(view: &NodeView) -> Vec<Field> {
         field(t!("inspector.snapshot"), snapshot),
     ];
     if disk.writing > 0 {
-        fields.push(moving(
+        fields.push(untracked(
             t!("inspector.writing"),
             t!("inspector.writes", count = disk.writing),
         ));
@@ -108,11 +108,14 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
         (t!("inspector.heartbeat"), &view.heartbeat),
     ] {
         if let Some(timer) = timer {
-            fields.push(moving(name, remaining(*timer, now)));
+            fields.push(untracked(name, remaining(*timer, now)));
         }
     }
     if let Some(timer) = view.check_quorum {
-        fields.push(moving(t!("inspector.check_quorum"), remaining(timer, now)));
+        fields.push(untracked(
+            t!("inspector.check_quorum"),
+            remaining(timer, now),
+        ));
     }
     if !view.votes.is_empty() && view.role != Role::Leader {
         fields.push(field(t!("inspector.votes"), votes(view)));
@@ -124,13 +127,13 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
             "leader" => t!("inspector.wait_leader"),
             _ => t!("inspector.wait_apply"),
         };
-        fields.push(moving(
+        fields.push(untracked(
             t!("inspector.reads"),
             t!("inspector.reads_waiting", waits, count = read.count),
         ));
     }
     for held in &view.held {
-        fields.push(moving(t!("inspector.held_back"), held.clone()));
+        fields.push(untracked(t!("inspector.held_back"), held.clone()));
     }
     if let Some(lost) = &view.suspect {
         fields.push(field(
@@ -146,7 +149,7 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
 
 /// The node's role, or "learner" or "not a member" if it cannot vote.
 #[must_use]
-pub fn standing(view: &NodeView, is_non_member: bool) -> &'static str {
+pub fn role_label(view: &NodeView, is_non_member: bool) -> &'static str {
     match view.role {
         Role::Leader => role_name(view.role),
         _ if is_non_member => t!("node.not_member"),
@@ -165,7 +168,7 @@ pub fn headline(view: &NodeView, is_non_member: bool) -> String {
     };
     t!(
         "inspector.headline",
-        role = standing(view, is_non_member),
+        role = role_label(view, is_non_member),
         term = view.term,
         leader
     )
@@ -174,7 +177,7 @@ pub fn headline(view: &NodeView, is_non_member: bool) -> String {
 pub(super) fn remaining(timer: TimerView, now: u64) -> String {
     match timer.due {
         u64::MAX => t!("node.off").to_string(),
-        due if due > now => t!("inspector.remaining", time = span(due - now)),
+        due if due > now => t!("inspector.remaining", time = format_duration(due - now)),
         _ => t!("inspector.due").to_string(),
     }
 }
@@ -207,17 +210,17 @@ type FieldValue = ((u8, &'static str), String);
 
 /// Remembers a node's fields before its last event, so that changes can be highlighted.
 #[derive(Default)]
-pub struct Memory {
+pub struct ChangeTracker {
     node: u64,
     step: u64,
     before: Vec<FieldValue>,
     now: Vec<FieldValue>,
 }
 
-impl Memory {
+impl ChangeTracker {
     /// Records the displayed fields. `step` is the step of the node's last event. Seeking backward
     /// or selecting another node resets the baseline, so that only real changes are highlighted.
-    pub fn take(&mut self, node: u64, step: u64, groups: [&[Field]; 3]) {
+    pub fn record(&mut self, node: u64, step: u64, groups: [&[Field]; 3]) {
         let fields = (0..).zip(groups).flat_map(|(group, fields)| {
             fields
                 .iter()
@@ -236,12 +239,12 @@ impl Memory {
 
     /// A field's value before the node's last event, if it changed.
     #[must_use]
-    pub fn was(&self, group: u8, field: &Field) -> Option<&str> {
+    pub fn previous_value(&self, group: u8, field: &Field) -> Option<&str> {
         let (_, before) = self
             .before
             .iter()
             .find(|(key, _)| *key == (group, field.name))?;
-        (field.marked && *before != field.value).then_some(before.as_str())
+        (field.is_tracked && *before != field.value).then_some(before.as_str())
     }
 }
 
@@ -252,28 +255,33 @@ mod tests {
     #[test]
     fn highlights_only_changes_of_the_last_event() {
         let at = |commit: u64| [field("commitIndex", commit.to_string())];
-        let mut memory = Memory::default();
-        let take =
-            |memory: &mut Memory, step, commit| memory.take(1, step, [&[], &at(commit), &[]]);
+        let mut memory = ChangeTracker::default();
+        let take = |memory: &mut ChangeTracker, step, commit| {
+            memory.record(1, step, [&[], &at(commit), &[]])
+        };
         take(&mut memory, 5, 1);
-        assert_eq!(memory.was(1, &at(1)[0]), None);
+        assert_eq!(memory.previous_value(1, &at(1)[0]), None);
         take(&mut memory, 6, 2);
-        assert_eq!(memory.was(1, &at(2)[0]), Some("1"));
+        assert_eq!(memory.previous_value(1, &at(2)[0]), Some("1"));
         take(&mut memory, 6, 2);
         assert_eq!(
-            memory.was(1, &at(2)[0]),
+            memory.previous_value(1, &at(2)[0]),
             Some("1"),
             "re-rendering keeps the highlight"
         );
         take(&mut memory, 7, 2);
         assert_eq!(
-            memory.was(1, &at(2)[0]),
+            memory.previous_value(1, &at(2)[0]),
             None,
             "the next event changed nothing"
         );
         take(&mut memory, 3, 1);
-        assert_eq!(memory.was(1, &at(1)[0]), None, "going back marks nothing");
-        memory.take(2, 9, [&[], &at(8), &[]]);
-        assert_eq!(memory.was(1, &at(8)[0]), None, "another node");
+        assert_eq!(
+            memory.previous_value(1, &at(1)[0]),
+            None,
+            "going back marks nothing"
+        );
+        memory.record(2, 9, [&[], &at(8), &[]]);
+        assert_eq!(memory.previous_value(1, &at(8)[0]), None, "another node");
     }
 }

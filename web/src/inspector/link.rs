@@ -2,10 +2,10 @@
 
 use super::{action, actions, fact, lock_hint};
 use crate::action::Action;
-use crate::keys::Does;
-use crate::knobs;
 use crate::panel::{PanelProps, node_link};
-use crate::stage::offers;
+use crate::run_controls;
+use crate::shortcuts::Shortcut;
+use crate::stage::menus;
 use crate::text::t;
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
@@ -13,7 +13,7 @@ use yew::prelude::*;
 /// The pane for a selected link.
 pub fn pane(props: &PanelProps, from: u64, to: u64) -> Html {
     let view = &*props.view;
-    let clogged = offers::is_clogged(view, from, to) || offers::is_clogged(view, to, from);
+    let clogged = menus::is_clogged(view, from, to) || menus::is_clogged(view, to, from);
     html! { <>
         <div class="head">
             <h2>{ t!("inspector.link") }{ " " }{ node_link(props, from) }{ " \u{2013} " }{ node_link(props, to) }</h2>
@@ -23,19 +23,19 @@ pub fn pane(props: &PanelProps, from: u64, to: u64) -> Html {
             { direction(props, to, from) }
         </dl>
         <div class="actions" role="group" aria-label={t!("inspector.actions_link")}>
-            { cut(props, from, to, Some(Does::CutOne)) }
+            { cut(props, from, to, Some(Shortcut::CutOne)) }
             { cut(props, to, from, None) }
             { cut_both(props, from, to) }
             if props.caps.message_faults {
-                { clog(props, from, to, Some(Does::Hold)) }
+                { clog(props, from, to, Some(Shortcut::Hold)) }
                 { clog(props, to, from, None) }
             }
         </div>
         if clogged {
-            <p class="soft hint">{ SimAction::Clog { from, to }.meaning().unwrap_or_default() }</p>
+            <p class="soft hint">{ SimAction::Clog { from, to }.explanation().unwrap_or_default() }</p>
         }
         { lock_hint(props) }
-        { knobs::of_link(props, from, to) }
+        { run_controls::of_link(props, from, to) }
     </> }
 }
 
@@ -46,8 +46,8 @@ fn arrow(from: u64, to: u64) -> String {
 /// Describes one direction: whether it is cut or clogged, and how many messages it carries.
 fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
     let view = &*props.view;
-    let cut = offers::is_cut(view, from, to);
-    let state = match (cut, offers::is_clogged(view, from, to)) {
+    let cut = menus::is_cut(view, from, to);
+    let state = match (cut, menus::is_clogged(view, from, to)) {
         (true, true) => t!("inspector.cut_clogged"),
         (true, false) => t!("inspector.cut"),
         (false, true) => t!("inspector.clogged"),
@@ -76,16 +76,16 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
     )
 }
 
-fn cut(props: &PanelProps, from: u64, to: u64, key: Option<Does>) -> Html {
-    let fault = offers::cut_or_restore(&props.view, from, to);
-    action(props, &offers::cut_label(&props.view, from, to), key, fault)
+fn cut(props: &PanelProps, from: u64, to: u64, key: Option<Shortcut>) -> Html {
+    let fault = menus::cut_or_restore(&props.view, from, to);
+    action(props, &menus::cut_label(&props.view, from, to), key, fault)
 }
 
 fn cut_both(props: &PanelProps, from: u64, to: u64) -> Html {
-    let toggle = offers::toggle_link(&props.view, from, to).into_iter();
+    let toggle = menus::toggle_link(&props.view, from, to).into_iter();
     let fault: Vec<SimAction> = toggle
         .filter_map(|action| match action {
-            Action::Do(fault) => Some(fault),
+            Action::Intervene(fault) => Some(fault),
             _ => None,
         })
         .collect();
@@ -97,15 +97,10 @@ fn cut_both(props: &PanelProps, from: u64, to: u64) -> Html {
     } else {
         t!("inspector.cut_both")
     };
-    actions(props, label, Does::CutBoth, fault)
+    actions(props, label, Shortcut::CutBoth, fault)
 }
 
-fn clog(props: &PanelProps, from: u64, to: u64, key: Option<Does>) -> Html {
-    let fault = offers::clog_or_unclog(&props.view, from, to);
-    action(
-        props,
-        &offers::clog_label(&props.view, from, to),
-        key,
-        fault,
-    )
+fn clog(props: &PanelProps, from: u64, to: u64, key: Option<Shortcut>) -> Html {
+    let fault = menus::clog_or_unclog(&props.view, from, to);
+    action(props, &menus::clog_label(&props.view, from, to), key, fault)
 }

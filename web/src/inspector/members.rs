@@ -1,6 +1,6 @@
 //! The membership and leadership-transfer fields of the node pane.
 
-use super::fields::{Field, field, moving, remaining};
+use super::fields::{Field, field, remaining, untracked};
 use crate::text::t;
 use raftwerk_wire::view::{ChangeView, NodeView};
 
@@ -31,7 +31,7 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
             sent,
             timeout = remaining(transfer.limit, now)
         );
-        fields.push(moving(t!("inspector.transfer"), value));
+        fields.push(untracked(t!("inspector.transfer"), value));
     }
     if let Some(autopilot) = &view.autopilot {
         let last = autopilot
@@ -86,7 +86,7 @@ fn names(nodes: &[u64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_wire::view::{PilotView, TimerView, TransferView};
+    use raftwerk_wire::view::{AutopilotView, TimerView, TransferView};
 
     #[test]
     fn fields_appear_only_when_reported() {
@@ -121,7 +121,7 @@ mod tests {
             sent: true,
             limit,
         });
-        view.autopilot = Some(PilotView {
+        view.autopilot = Some(AutopilotView {
             wanted: 3,
             last: Some((5, "S4 takes the place of S3".to_string())),
         });

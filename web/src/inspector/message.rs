@@ -2,12 +2,14 @@
 
 use super::{action, fact};
 use crate::action::{Action, Selection};
-use crate::keys::Does;
 use crate::message::{self, Message};
 use crate::palette::term_class;
-use crate::panel::{PanelProps, client_link, coarse, moment, node_link, span};
-use crate::stage::geometry::Way;
-use crate::stage::offers;
+use crate::panel::{
+    PanelProps, client_link, format_coarse, format_duration, format_time, node_link,
+};
+use crate::shortcuts::Shortcut;
+use crate::stage::geometry::Endpoints;
+use crate::stage::menus;
 use crate::text::t;
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
@@ -19,7 +21,7 @@ pub fn pane(props: &PanelProps, id: u64) -> Html {
             <div class="head"><h2>{ t!("inspector.message") }</h2></div>
             <p class="empty">
                 { t!("inspector.message_no_longer_flight") }</p>
-            <button onclick={props.does(Action::Select(Selection::Nothing))}>{ t!("common.close") }</button>
+            <button onclick={props.on_click(Action::Select(Selection::Nothing))}>{ t!("common.close") }</button>
         </> };
     };
     let content = flight.content;
@@ -34,7 +36,7 @@ pub fn pane(props: &PanelProps, id: u64) -> Html {
                     { content.term }</span>
             }
             <h2>{ flight.title() }</h2>
-            <span>{ endpoints(props, flight.way) }</span>
+            <span>{ endpoints(props, flight.endpoints) }</span>
         </div>
         <dl class="facts wide">
             if flight.has_term() { { fact(t!("common.term"), content.term.to_string()) } }
@@ -45,12 +47,12 @@ pub fn pane(props: &PanelProps, id: u64) -> Html {
     </> }
 }
 
-fn endpoints(props: &PanelProps, way: Way) -> Html {
+fn endpoints(props: &PanelProps, way: Endpoints) -> Html {
     let (from, to) = match way {
-        Way::None => return html! {},
-        Way::Link(from, to) => (node_link(props, from), node_link(props, to)),
-        Way::Request(client, node) => (client_link(props, client), node_link(props, node)),
-        Way::Answer(client, node) => (node_link(props, node), client_link(props, client)),
+        Endpoints::None => return html! {},
+        Endpoints::Link(from, to) => (node_link(props, from), node_link(props, to)),
+        Endpoints::Request(client, node) => (client_link(props, client), node_link(props, node)),
+        Endpoints::Response(client, node) => (node_link(props, node), client_link(props, client)),
     };
     html! { <>{ from }{ " \u{2192} " }{ to }</> }
 }
@@ -59,15 +61,15 @@ fn timing(props: &PanelProps, flight: &Message) -> Html {
     let now = props.view.now;
     match (props.caps.reported, flight.due) {
         (false, due) => html! { <>
-            { fact(t!("inspector.sent"), moment(flight.sent)) }
+            { fact(t!("inspector.sent"), format_time(flight.sent)) }
             { fact(if flight.lost { t!("inspector.dropped_by") } else { t!("inspector.arrives") },
                 due.map_or_else(|| t!("inspector.when_released").to_string(), |due| {
-                    t!("inspector.arrival", time = moment(due), delay = span(due.saturating_sub(now)))
+                    t!("inspector.arrival", time = format_time(due), delay = format_duration(due.saturating_sub(now)))
                 })) }
         </> },
         (true, due) => {
-            let ago = coarse(now.saturating_sub(flight.sent));
-            let (from, to) = flight.ends();
+            let ago = format_coarse(now.saturating_sub(flight.sent));
+            let (from, to) = flight.endpoint_names();
             let state = match (flight.lost, due) {
                 (true, _) => t!("inspector.did_not_send", from),
                 (false, Some(_)) => t!("inspector.was_received", to),
@@ -95,10 +97,10 @@ fn buttons(props: &PanelProps, flight: &Message) -> Html {
     };
     html! {
         <div class="actions" role="group" aria-label={t!("inspector.actions_message")}>
-            { action(props, t!("stage.drop"), Does::Drop, SimAction::Drop(flight.id)) }
-            { action(props, t!("stage.deliver_now"), Does::Deliver, SimAction::Deliver(flight.id)) }
-            { action(props, t!("stage.duplicate"), Does::Duplicate, SimAction::Duplicate(flight.id)) }
-            { action(props, hold, Does::Hold, offers::hold_or_release(flight)) }
+            { action(props, t!("stage.drop"), Shortcut::Drop, SimAction::Drop(flight.id)) }
+            { action(props, t!("stage.deliver_now"), Shortcut::Deliver, SimAction::Deliver(flight.id)) }
+            { action(props, t!("stage.duplicate"), Shortcut::Duplicate, SimAction::Duplicate(flight.id)) }
+            { action(props, hold, Shortcut::Hold, menus::hold_or_release(flight)) }
         </div>
     }
 }

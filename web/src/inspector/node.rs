@@ -1,18 +1,18 @@
 //! The inspector pane for a node: its persistent and volatile state, peers, keys and fault buttons.
 
-use super::fields::{Field, Memory, condition_name, durable, headline, volatile};
+use super::fields::{ChangeTracker, Field, condition_name, durable, headline, volatile};
 use super::members::members;
-use super::peers::{self, hearsay};
+use super::peers::{self, leader_reports};
 use super::store::StorePane;
 use super::{action, lock_hint};
 use crate::action::{Action, Selection};
-use crate::keys::Does;
+use crate::explanation::WhyPanel;
 use crate::membership;
 use crate::palette::term_class;
-use crate::panel::{PanelProps, source};
-use crate::stage::offers;
+use crate::panel::{PanelProps, report_age};
+use crate::shortcuts::Shortcut;
+use crate::stage::menus;
 use crate::text::t;
-use crate::why::Why;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView};
@@ -25,7 +25,7 @@ const MAX_INLINE_VALUE: usize = 14;
 /// The pane for a selected node.
 #[function_component]
 pub fn NodePane(props: &PanelProps) -> Html {
-    let changes = use_mut_ref(Memory::default);
+    let changes = use_mut_ref(ChangeTracker::default);
     let Selection::Node(id) = props.selection else {
         return html! {};
     };
@@ -51,7 +51,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
     };
     let step = card.last_event.as_ref().map_or(0, |event| event.step);
     let mut changes = changes.borrow_mut();
-    changes.take(id, step, [&disk, &volatile_fields, &configuration]);
+    changes.record(id, step, [&disk, &volatile_fields, &configuration]);
     html! { <>
         { header(props, card, view) }
         if let Some(reason) = &view.outside { <p class="empty"><b>{ t!("inspector.excluded") }{ " " }</b>{ reason }</p> }
@@ -79,11 +79,11 @@ pub fn NodePane(props: &PanelProps) -> Html {
         if view.role == Role::Leader && is_running {
             { peers::table(props, view) }
         }
-        if props.caps.reported { { hearsay(props, id) } }
+        if props.caps.reported { { leader_reports(props, id) } }
         if is_running {
             <StorePane store={view.store.clone()} node={id} live={props.caps.reported} />
         }
-        <Why ..props.clone() />
+        <WhyPanel ..props.clone() />
         if is_running { { extensions(view) } }
     </> }
 }
@@ -91,7 +91,10 @@ pub fn NodePane(props: &PanelProps) -> Html {
 fn header(props: &PanelProps, card: &NodeCard, view: &NodeView) -> Html {
     let line = match card.condition {
         NodeCondition::Crashed => t!("inspector.crashed_term_disk", term = view.disk.term),
-        _ => headline(view, membership::outside(&props.view).contains(&card.id)),
+        _ => headline(
+            view,
+            membership::non_members(&props.view).contains(&card.id),
+        ),
     };
     html! {
         <div class="head node-head">
@@ -113,14 +116,16 @@ fn header(props: &PanelProps, card: &NodeCard, view: &NodeView) -> Html {
 
 fn source_line(card: &NodeCard) -> String {
     match card.condition {
-        NodeCondition::Unknown => t!("inspector.no_contact", report = source(card)),
-        _ => source(card),
+        NodeCondition::Unknown => t!("inspector.no_contact", report = report_age(card)),
+        _ => report_age(card),
     }
 }
 
-fn list(changes: &Memory, group: u8, fields: &[Field]) -> Html {
+fn list(changes: &ChangeTracker, group: u8, fields: &[Field]) -> Html {
     let row = |field: &Field| {
-        let was = changes.was(group, field).map(ToString::to_string);
+        let was = changes
+            .previous_value(group, field)
+            .map(ToString::to_string);
         let is_long = field.name.len() > MAX_INLINE_NAME || field.value.len() > MAX_INLINE_VALUE;
         let long = is_long.then_some("below");
         html! { <>
@@ -138,9 +143,9 @@ fn list(changes: &Memory, group: u8, fields: &[Field]) -> Html {
 
 fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
     let (view, id) = (&*props.view, card.id);
-    let crash = offers::crash_or_restart(view, id);
-    let freeze = offers::freeze_or_thaw(view, id);
-    let isolate = offers::isolate_or_reconnect(view, id);
+    let crash = menus::crash_or_restart(view, id);
+    let freeze = menus::freeze_or_thaw(view, id);
+    let isolate = menus::isolate_or_reconnect(view, id);
     let crash_label = if matches!(crash, SimAction::Restart(_)) {
         t!("stage.restart")
     } else {
@@ -157,17 +162,17 @@ fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
         t!("stage.isolate")
     };
     let is_running = card.condition != NodeCondition::Crashed;
-    let transfer = offers::transfer_to(view, id).filter(|_| props.caps.reconfigure);
+    let transfer = menus::transfer_to(view, id).filter(|_| props.caps.reconfigure);
     html! { <>
         <div class="actions" role="group" aria-label={t!("inspector.actions", id)}>
-            { action(props, crash_label, Does::Crash, crash) }
+            { action(props, crash_label, Shortcut::Crash, crash) }
             if is_running {
-                { action(props, freeze_label, Does::Freeze, freeze) }
-                { action(props, t!("inspector.time_out"), Does::TimeOut, SimAction::TimeOut(id)) }
+                { action(props, freeze_label, Shortcut::Freeze, freeze) }
+                { action(props, t!("inspector.time_out"), Shortcut::TimeOut, SimAction::TimeOut(id)) }
             }
-            { action(props, isolate_label, Does::Isolate, isolate) }
+            { action(props, isolate_label, Shortcut::Isolate, isolate) }
             if let Some(transfer) = transfer {
-                { action(props, t!("inspector.make_leader"), Does::Transfer, transfer) }
+                { action(props, t!("inspector.make_leader"), Shortcut::Transfer, transfer) }
             }
         </div>
         { membership_buttons(props, id) }
@@ -181,7 +186,7 @@ fn membership_buttons(props: &PanelProps, id: u64) -> Html {
         return html! {};
     }
     let button = |(label, actions): (String, Vec<Action>)| {
-        let act = props.act.clone();
+        let act = props.dispatch.clone();
         let onclick = Callback::from(move |_: MouseEvent| {
             actions.iter().for_each(|action| act.emit(action.clone()));
         });
@@ -189,7 +194,7 @@ fn membership_buttons(props: &PanelProps, id: u64) -> Html {
     };
     html! {
         <div class="actions belongs" role="group" aria-label={t!("inspector.membership_actions", id)}>
-            { for membership::offers(&props.view, id).into_iter().map(button) }
+            { for membership::available_changes(&props.view, id).into_iter().map(button) }
         </div>
     }
 }
@@ -210,11 +215,11 @@ fn unknown(props: &PanelProps, card: &NodeCard) -> Html {
             <span class="badge unknown">{ format!("S{}", card.id) }</span>
             <div>
                 <h2 class="headline">{ line }</h2>
-                <p class="source">{ source(card) }</p>
+                <p class="source">{ report_age(card) }</p>
             </div>
         </div>
-        { hearsay(props, card.id) }
+        { leader_reports(props, card.id) }
         { buttons(props, card) }
-        <Why ..props.clone() />
+        <WhyPanel ..props.clone() />
     </> }
 }

@@ -1,6 +1,6 @@
 //! A leader's replication progress per peer, and in Live mode, what leaders report about a node.
 
-use crate::panel::{PanelProps, coarse, node_link, span};
+use crate::panel::{PanelProps, format_coarse, format_duration, node_link};
 use crate::text::t;
 use raftwerk_core::trace::{Pace, Role};
 use raftwerk_wire::view::{NodeCondition, NodeView, PeerView};
@@ -19,8 +19,8 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     let row = |peer: &PeerView| {
         let last_contact = match peer.heard {
             None => t!("inspector.not_yet").to_string(),
-            Some(at) if props.caps.reported => span(view.clock.saturating_sub(at)),
-            Some(at) => span(props.view.now.saturating_sub(at)),
+            Some(at) if props.caps.reported => format_duration(view.clock.saturating_sub(at)),
+            Some(at) => format_duration(props.view.now.saturating_sub(at)),
         };
         let count = peer.in_flight;
         let in_flight = if peer.full {
@@ -57,7 +57,7 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
 }
 
 /// What leaders report about a node. It is shown separately from the node's own report.
-pub fn hearsay(props: &PanelProps, id: u64) -> Html {
+pub fn leader_reports(props: &PanelProps, id: u64) -> Html {
     let reported = props.view.nodes.iter().filter_map(|card| {
         let view = card.view.as_ref()?;
         let peer = view.peers.iter().find(|peer| peer.id == id)?;
@@ -70,14 +70,14 @@ pub fn hearsay(props: &PanelProps, id: u64) -> Html {
             |at| {
                 t!(
                     "inspector.last_contact_ago",
-                    time = coarse(props.view.now.saturating_sub(at))
+                    time = format_coarse(props.view.now.saturating_sub(at))
                 )
             },
         );
         html! {
             <li key={card.id}>
                 { t!("inspector.leader_report", node = card.id, term, matched = peer.matched, next = peer.next, heard) }{ " " }
-                <span class="source">{ t!("inspector.ago", time = coarse(card.age)) }</span>
+                <span class="source">{ t!("inspector.ago", time = format_coarse(card.age)) }</span>
             </li>
         }
     };

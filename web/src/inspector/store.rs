@@ -1,7 +1,7 @@
 //! The keys of a node's state machine, with a filter.
 
+use crate::expandable::ExpandableText;
 use crate::live::http;
-use crate::long::Long;
 use crate::text::t;
 use raftwerk_wire::view::{ItemView, StoreView};
 use web_sys::HtmlInputElement;
@@ -84,8 +84,8 @@ fn table(props: &StoreProps, items: &[&ItemView]) -> Html {
     let row = |item: &&ItemView| {
         html! {
             <tr key={item.key.clone()}>
-                <th scope="row"><Long text={item.key.clone()} /></th>
-                <td class="value"><Long text={item.value.clone()} fetch={fetch(props, item)} /></td>
+                <th scope="row"><ExpandableText text={item.key.clone()} /></th>
+                <td class="value"><ExpandableText text={item.value.clone()} fetch={fetch(props, item)} /></td>
                 <td>{ item.mod_revision }</td>
                 <td>{ item.version }</td>
             </tr>

@@ -1,13 +1,13 @@
 //! The active lesson's panel: caption, question, task and navigation buttons.
 
 use super::finish;
-use crate::action::{Action, Course};
+use crate::action::{Action, LessonCommand};
 use crate::challenges::{self, ChallengeStrip};
 use crate::course::after;
-use crate::look::{Look, emphasize_names};
-use crate::picture::Picture;
+use crate::display::{DisplayOptions, emphasize_names};
 use crate::rules;
 use crate::text::t;
+use crate::view_prop::ViewProp;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_sim::scenario::{LessonStatus, LessonView, Question, Verdict};
 use raftwerk_wire::explain::section;
@@ -20,15 +20,15 @@ pub struct StripProps {
     /// The lesson's current state.
     pub lesson: Rc<LessonView>,
     /// The stage's display options.
-    pub look: Look,
+    pub display: DisplayOptions,
     /// The displayed cluster.
-    pub view: Picture,
+    pub view: ViewProp,
     pub playing: bool,
     /// Whether the lesson is a chapter of the story, which supplies its own title and navigation.
     #[prop_or_default]
     pub chapter: bool,
     /// Receives the reader's actions.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 impl StripProps {
@@ -37,8 +37,8 @@ impl StripProps {
         (!self.chapter).then_some(id)
     }
 
-    fn on_click(&self, command: Course) -> Callback<MouseEvent> {
-        self.act
+    fn on_click(&self, command: LessonCommand) -> Callback<MouseEvent> {
+        self.dispatch
             .reform(move |_: MouseEvent| Action::Lesson(command.clone()))
     }
 }
@@ -49,7 +49,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let is_finished = match lesson.challenge {
         Some(progress) => progress.verdict == Some(Verdict::Solved),
-        None => lesson.status == LessonStatus::Over,
+        None => lesson.status == LessonStatus::Finished,
     };
     use_effect_with((lesson.id.clone(), is_finished), |(id, is_finished)| {
         if *is_finished {
@@ -59,19 +59,19 @@ pub fn LessonStrip(props: &StripProps) -> Html {
     if let Some(progress) = lesson.challenge {
         return html! {
             <ChallengeStrip key={lesson.id.clone()} lesson={lesson.clone()} {progress}
-                head={head(props)} act={props.act.clone()} />
+                head={head(props)} dispatch={props.dispatch.clone()} />
         };
     }
     // A caption describes one moment and may be false in the next, so fade it during playback.
-    let faded = lesson.here && (props.playing || !lesson.fresh);
-    let text = if lesson.here {
+    let faded = lesson.is_on_branch && (props.playing || !lesson.is_current);
+    let text = if lesson.is_on_branch {
         &lesson.text
     } else {
         t!("lesson.aside")
     };
-    let (captions_read, caption_count) = lesson.place;
+    let (captions_read, caption_count) = lesson.caption_number;
     html! {
-        <section id={props.id("lesson")} class="lesson" lang={props.look.lang}
+        <section id={props.id("lesson")} class="lesson" lang={props.display.lang}
             aria-label={lesson.title.clone()} data-standing={status(lesson)}>
             if !props.chapter { { head(props) } }
             <div class="steps" aria-hidden="true">
@@ -81,10 +81,10 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                 <p class={classes!("said", faded.then_some("faded"))} role="status">
                     { emphasize_names(text) }</p>
                 { rules::opening(lesson) }{ rules::ending(lesson, &props.view) }
-                if let (true, Some(question)) = (lesson.here, &lesson.question) {
+                if let (true, Some(question)) = (lesson.is_on_branch, &lesson.question) {
                     { question_view(props, question) }
                 }
-                if let (true, LessonStatus::Stuck(why)) = (lesson.here, &lesson.status) {
+                if let (true, LessonStatus::Failed(why)) = (lesson.is_on_branch, &lesson.status) {
                     <p class="soft">{ t!("lesson.stuck", why) }</p>
                 }
             </div>
@@ -99,8 +99,8 @@ fn head(props: &StripProps) -> Html {
         Some(_) => t!("challenge.label").to_string(),
         None => t!(
             "lesson.place",
-            step = lesson.place.0,
-            steps = lesson.place.1
+            step = lesson.caption_number.0,
+            steps = lesson.caption_number.1
         ),
     };
     let sections = section(&lesson.sections.join(", "));
@@ -109,24 +109,24 @@ fn head(props: &StripProps) -> Html {
             <h2 tabindex="-1">{ &lesson.title }</h2>
             <span class="soft">{ if lesson.sections.is_empty() { progress } else { format!("{progress} \u{b7} {sections}") } }</span>
             <button id="lesson-leave" class="quiet" aria-label={t!("lesson.leave")} title={t!("lesson.leave")}
-                onclick={props.on_click(Course::Leave)}>{ "\u{00d7}" }</button>
+                onclick={props.on_click(LessonCommand::Leave)}>{ "\u{00d7}" }</button>
         </div>
     }
 }
 
 fn status(lesson: &LessonView) -> &'static str {
     match &lesson.status {
-        _ if !lesson.here => "aside",
+        _ if !lesson.is_on_branch => "aside",
         LessonStatus::Running => "going",
-        LessonStatus::Over => "over",
-        LessonStatus::Stuck(_) => "stuck",
+        LessonStatus::Finished => "over",
+        LessonStatus::Failed(_) => "stuck",
     }
 }
 
 /// A question with its choices. The correct one is marked once the run has revealed it.
 fn question_view(props: &StripProps, question: &Question) -> Html {
     let choice = |(index, text): (usize, &String)| {
-        let right = question.right.map(|right| right == index);
+        let right = question.correct.map(|right| right == index);
         let chosen = question.chosen == Some(index);
         let verdict = match right {
             Some(true) => format!(" \u{2713}\u{a0}{}", t!("lesson.right")),
@@ -136,7 +136,7 @@ fn question_view(props: &StripProps, question: &Question) -> Html {
         html! {
             <button aria-pressed={chosen.to_string()} disabled={right.is_some()}
                 data-right={right.map(|right| right.to_string())}
-                onclick={props.on_click(Course::Choose(index))}>
+                onclick={props.on_click(LessonCommand::ChooseAnswer(index))}>
                 { text }{ verdict }</button>
         }
     };
@@ -144,10 +144,10 @@ fn question_view(props: &StripProps, question: &Question) -> Html {
         <div class="ask" role="group" aria-label={question.text.clone()}>
             <b>{ emphasize_names(&question.text) }</b>
             { for question.choices.iter().enumerate().map(choice) }
-            if question.chosen.is_some() && question.right.is_none() {
+            if question.chosen.is_some() && question.correct.is_none() {
                 <span class="soft">{ t!("lesson.pending") }</span>
             }
-            if let Some(explanation) = &question.why {
+            if let Some(explanation) = &question.explanation {
                 <p class="why">{ emphasize_names(explanation) }</p>
             }
         </div>
@@ -161,27 +161,37 @@ fn primary_button(props: &StripProps) -> Html {
     let is_running = lesson.status == LessonStatus::Running;
     let next = || after(&lesson.id).filter(|_| !props.chapter);
     // A chapter of the story stays with its own rule.
-    let is_same_rule = |(.., command): &(_, _, Course)| matches!(command, Course::Begin(id) if id.starts_with(&lesson.id));
+    let is_same_rule = |(.., command): &(_, _, LessonCommand)| matches!(command, LessonCommand::Start(id) if id.starts_with(&lesson.id));
     let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || is_same_rule(next));
-    let (id, class, label, command) = if !lesson.here {
+    let (id, class, label, command) = if !lesson.is_on_branch {
         (
             "lesson-back",
             "primary",
             t!("lesson.back").into(),
-            Course::Return,
+            LessonCommand::Return,
         )
     } else if let Some(task) = &lesson.task {
         let label = task.text.trim_end_matches('.');
-        ("lesson-do", "primary deed", label.into(), Course::On)
+        (
+            "lesson-do",
+            "primary deed",
+            label.into(),
+            LessonCommand::Continue,
+        )
     } else if is_running && props.playing {
         (
             "lesson-skip",
             "skip-ahead",
             t!("lesson.skip").into(),
-            Course::Skip,
+            LessonCommand::Skip,
         )
     } else if is_running {
-        ("lesson-on", "primary", t!("lesson.on").into(), Course::On)
+        (
+            "lesson-on",
+            "primary",
+            t!("lesson.on").into(),
+            LessonCommand::Continue,
+        )
     } else if let Some((id, label, command)) = rule_next {
         (id, "primary", label, command)
     } else if let Some(id) = challenges::solved_by(&lesson.id) {
@@ -189,16 +199,21 @@ fn primary_button(props: &StripProps) -> Html {
             "lesson-try",
             "primary",
             t!("story.free_play").into(),
-            Course::Begin(id.to_string()),
+            LessonCommand::Start(id.to_string()),
         )
     } else if let Some(next) = next() {
         let label: String = t!("lesson.next", title = next.title);
-        ("lesson-next", "primary", label, Course::Begin(next.id))
+        (
+            "lesson-next",
+            "primary",
+            label,
+            LessonCommand::Start(next.id),
+        )
     } else {
-        let again = Course::Begin(lesson.id.clone());
+        let again = LessonCommand::Start(lesson.id.clone());
         ("lesson-replay", "", t!("lesson.again").into(), again)
     };
-    let title = (command == Course::Skip).then_some(t!("lesson.skip_title"));
+    let title = (command == LessonCommand::Skip).then_some(t!("lesson.skip_title"));
     html! { <button id={props.id(id)} {class} {title} onclick={props.on_click(command)}>{ label }</button> }
 }
 
@@ -206,31 +221,31 @@ fn primary_button(props: &StripProps) -> Html {
 fn secondary_buttons(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let fork_button = |(name, label): &(String, String)| {
-        html! { <button class="way" onclick={props.on_click(Course::Way(name.clone()))}>{ label }</button> }
+        html! { <button class="way" onclick={props.on_click(LessonCommand::TakeFork(name.clone()))}>{ label }</button> }
     };
-    let is_finished = lesson.here && lesson.status == LessonStatus::Over;
+    let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
     let rule = rules::of_lesson(&lesson.id).filter(|_| is_finished && !props.chapter);
-    let has_sequel = rules::about(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
+    let has_sequel = rules::scenario_for(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
     let has_replay =
-        is_finished && after(&lesson.id).is_none() && rules::about(&lesson.id).is_none();
+        is_finished && after(&lesson.id).is_none() && rules::scenario_for(&lesson.id).is_none();
     html! { <>
-        if lesson.here { { for lesson.ways.iter().map(fork_button) } }
+        if lesson.is_on_branch { { for lesson.forks.iter().map(fork_button) } }
         if props.chapter && is_finished {
             <button class={classes!("free-play", (!has_sequel).then_some("primary"))}
-                onclick={props.on_click(Course::Leave)}>{ t!("story.free_play") }</button>
+                onclick={props.on_click(LessonCommand::Leave)}>{ t!("story.free_play") }</button>
         }
-        if props.chapter && lesson.place.0 > 1 {
+        if props.chapter && lesson.caption_number.0 > 1 {
             <button class="quiet previous" aria-label={t!("lesson.previous")} title={t!("lesson.previous")}
-                onclick={props.on_click(Course::Previous)}>{ "\u{2190}" }</button>
+                onclick={props.on_click(LessonCommand::Previous)}>{ "\u{2190}" }</button>
         }
         if let Some(rule) = rule {
-            <button id="lesson-break" class="way" onclick={props.on_click(Course::Begin(rule.to_string()))}>
+            <button id="lesson-break" class="way" onclick={props.on_click(LessonCommand::Start(rule.to_string()))}>
                 { t!("lesson.break_rule") }</button>
         }
         if let Some(task) = &lesson.task {
-            <span class="soft how">{ shortcut(&task.what) }</span>
-        } else if !props.chapter && !has_replay && lesson.place.0 > 1 {
-            <button id="lesson-again" class="quiet" onclick={props.on_click(Course::Begin(lesson.id.clone()))}>
+            <span class="soft how">{ shortcut(&task.action) }</span>
+        } else if !props.chapter && !has_replay && lesson.caption_number.0 > 1 {
+            <button id="lesson-again" class="quiet" onclick={props.on_click(LessonCommand::Start(lesson.id.clone()))}>
                 { t!("lesson.again") }</button>
         }
     </> }

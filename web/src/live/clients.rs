@@ -1,8 +1,8 @@
 //! The clients of Live mode, with their pending and completed operations.
 
-use super::flights::{TRAVEL, flight_id};
+use super::flights::{TRAVEL_TIME, flight_id};
 use raftwerk_sim::Op;
-use raftwerk_wire::view::{ClientFlight, ClientView, MessageView, OperationView};
+use raftwerk_wire::view::{ClientView, InFlightClientMessage, MessageView, OperationView};
 use std::collections::VecDeque;
 
 const CLIENT_COUNT: u64 = 3;
@@ -10,7 +10,7 @@ const CLIENT_COUNT: u64 = 3;
 const MAX_COMPLETED: usize = 20;
 
 /// All clients and their operations.
-pub struct Book {
+pub struct ClientTable {
     clients: Vec<Client>,
     last_request_id: u64,
 }
@@ -28,26 +28,26 @@ struct Operation {
     view: OperationView,
 }
 
-impl Default for Book {
-    fn default() -> Book {
+impl Default for ClientTable {
+    fn default() -> ClientTable {
         let client = |id| Client {
             id,
             current: None,
             done: VecDeque::new(),
         };
-        Book {
+        ClientTable {
             clients: (1..=CLIENT_COUNT).map(client).collect(),
             last_request_id: 0,
         }
     }
 }
 
-impl Book {
+impl ClientTable {
     /// Starts an operation, and returns the request ID that completes it.
     ///
     /// # Errors
     /// The client does not exist or already has a pending operation.
-    pub fn begin(&mut self, now: u64, client: u64, node: u64, op: &Op) -> Result<u64, String> {
+    pub fn start(&mut self, now: u64, client: u64, node: u64, op: &Op) -> Result<u64, String> {
         let found = self.clients.iter_mut().find(|other| other.id == client);
         let client = found.ok_or_else(|| format!("There is no client {client}."))?;
         if client.current.is_some() {
@@ -79,7 +79,14 @@ impl Book {
     }
 
     /// Completes an operation. Does nothing if it has already completed, for example by timing out.
-    pub fn end(&mut self, now: u64, client: u64, request_id: u64, answer: String, outcome: &str) {
+    pub fn complete(
+        &mut self,
+        now: u64,
+        client: u64,
+        request_id: u64,
+        answer: String,
+        outcome: &str,
+    ) {
         let found = self.clients.iter_mut().find(|other| other.id == client);
         let Some(client) = found else { return };
         let Some((_, mut operation)) = client
@@ -121,7 +128,7 @@ impl Book {
     /// The requests and responses in flight at `time`. The browser only knows when it sent a
     /// request and when the response arrived, so the travel times are nominal.
     #[must_use]
-    pub fn flights(&self, time: u64) -> Vec<ClientFlight> {
+    pub fn flights(&self, time: u64) -> Vec<InFlightClientMessage> {
         let mut flights = Vec::new();
         for client in &self.clients {
             for operation in client.operations() {
@@ -158,10 +165,15 @@ impl Operation {
         Some(snapshot)
     }
 
-    fn request(&self, client: u64, snapshot: &OperationView, time: u64) -> Option<ClientFlight> {
+    fn request(
+        &self,
+        client: u64,
+        snapshot: &OperationView,
+        time: u64,
+    ) -> Option<InFlightClientMessage> {
         let due = snapshot.ended.map(|ended| {
             ended
-                .min(snapshot.started + TRAVEL)
+                .min(snapshot.started + TRAVEL_TIME)
                 .max(snapshot.started + 1)
         });
         let in_flight = due.is_none_or(|due| time <= due);
@@ -171,14 +183,19 @@ impl Operation {
     }
 
     /// The response, shown for as long as other messages. `None` if no response arrived.
-    fn response(&self, client: u64, snapshot: &OperationView, time: u64) -> Option<ClientFlight> {
+    fn response(
+        &self,
+        client: u64,
+        snapshot: &OperationView,
+        time: u64,
+    ) -> Option<InFlightClientMessage> {
         let ended = snapshot.ended?;
         let outcome = snapshot.outcome.as_deref();
-        if outcome == Some("unknown") || time > ended + TRAVEL {
+        if outcome == Some("unknown") || time > ended + TRAVEL_TIME {
             return None;
         }
         let mut flight = self.flight(client, ended, true);
-        flight.due = Some(ended + TRAVEL);
+        flight.due = Some(ended + TRAVEL_TIME);
         flight.content.kind = "Answer".to_string();
         flight.content.reply = true;
         flight.content.accepted = Some(outcome == Some("ok"));
@@ -189,13 +206,13 @@ impl Operation {
         Some(flight)
     }
 
-    fn flight(&self, client: u64, sent: u64, reply: bool) -> ClientFlight {
+    fn flight(&self, client: u64, sent: u64, reply: bool) -> InFlightClientMessage {
         let content = MessageView {
             kind: self.kind.to_string(),
             fields: vec![("request".to_string(), self.view.text.clone())],
             ..MessageView::default()
         };
-        ClientFlight {
+        InFlightClientMessage {
             // Node IDs start at 1, so sender 0 cannot collide with a node's messages.
             id: flight_id(0, client, 2 * self.view.started + u64::from(reply)),
             client,
@@ -219,18 +236,18 @@ mod tests {
 
     #[test]
     fn late_response_is_ignored() {
-        let mut clients = Book::default();
-        let first = clients.begin(0, 1, 2, &op()).unwrap();
+        let mut clients = ClientTable::default();
+        let first = clients.start(0, 1, 2, &op()).unwrap();
         assert!(
-            clients.begin(1, 1, 2, &op()).is_err(),
+            clients.start(1, 1, 2, &op()).is_err(),
             "one operation at a time"
         );
-        assert!(clients.begin(1, 9, 2, &op()).is_err());
-        clients.end(6, 1, first, "no answer".into(), "unknown");
-        let second = clients.begin(7, 1, 2, &op()).unwrap();
-        clients.end(8, 1, first, "done".into(), "ok");
+        assert!(clients.start(1, 9, 2, &op()).is_err());
+        clients.complete(6, 1, first, "no answer".into(), "unknown");
+        let second = clients.start(7, 1, 2, &op()).unwrap();
+        clients.complete(8, 1, first, "done".into(), "ok");
         assert!(clients.view(8)[0].current.is_some());
-        clients.end(9, 1, second, "done".into(), "ok");
+        clients.complete(9, 1, second, "done".into(), "ok");
         let outcomes: Vec<_> = clients.view(9)[0]
             .done
             .iter()
@@ -241,9 +258,9 @@ mod tests {
 
     #[test]
     fn past_views_show_the_state_at_that_time() {
-        let mut clients = Book::default();
-        let request_id = clients.begin(10, 1, 2, &op()).unwrap();
-        clients.end(20, 1, request_id, "done".into(), "ok");
+        let mut clients = ClientTable::default();
+        let request_id = clients.start(10, 1, 2, &op()).unwrap();
+        clients.complete(20, 1, request_id, "done".into(), "ok");
         let state_at = |time| {
             let client = clients.view(time).remove(0);
             let pending = client.current.map(|op| (op.started, op.answer));
@@ -256,19 +273,19 @@ mod tests {
 
     #[test]
     fn request_is_in_flight_until_its_response() {
-        let mut clients = Book::default();
-        let request_id = clients.begin(1_000, 2, 3, &op()).unwrap();
+        let mut clients = ClientTable::default();
+        let request_id = clients.start(1_000, 2, 3, &op()).unwrap();
         let waiting = clients.flights(500_000);
         assert_eq!((waiting[0].client, waiting[0].node), (2, 3));
         assert_eq!((waiting.len(), waiting[0].due), (1, None));
-        clients.end(600_000, 2, request_id, "done".into(), "ok");
+        clients.complete(600_000, 2, request_id, "done".into(), "ok");
         assert_eq!(clients.flights(500_000)[0].due, None, "unconfirmed then");
         let answer = clients.flights(600_001);
         assert_eq!((answer.len(), answer[0].content.accepted), (1, Some(true)));
         assert_ne!(answer[0].id, waiting[0].id);
-        assert!(clients.flights(600_001 + TRAVEL).is_empty());
-        let request_id = clients.begin(2_000_000, 2, 3, &op()).unwrap();
-        clients.end(3_000_000, 2, request_id, "no answer".into(), "unknown");
+        assert!(clients.flights(600_001 + TRAVEL_TIME).is_empty());
+        let request_id = clients.start(2_000_000, 2, 3, &op()).unwrap();
+        clients.complete(3_000_000, 2, request_id, "no answer".into(), "unknown");
         assert!(
             clients.flights(3_000_001).is_empty(),
             "no response is shown"
@@ -277,10 +294,10 @@ mod tests {
 
     #[test]
     fn finished_operations_are_bounded() {
-        let mut clients = Book::default();
+        let mut clients = ClientTable::default();
         for now in 0..100 {
-            let request_id = clients.begin(now, 2, 1, &op()).unwrap();
-            clients.end(now, 2, request_id, "done".into(), "ok");
+            let request_id = clients.start(now, 2, 1, &op()).unwrap();
+            clients.complete(now, 2, request_id, "done".into(), "ok");
         }
         assert_eq!(clients.view(100)[1].done.len(), MAX_COMPLETED);
     }

@@ -2,26 +2,26 @@
 //!
 //! A leader sends twenty heartbeats a second, and thousands of appends under load, so each link
 //! shows one message of each kind per `SAMPLE_INTERVAL`. Real latency can be far below one frame,
-//! so a message is animated for [`TRAVEL`], and a reply is delayed until its request has visibly
+//! so a message is animated for [`TRAVEL_TIME`], and a reply is delayed until its request has visibly
 //! arrived.
 //!
 //! The sender reports the departure and the receiver the arrival, on separate streams and in either
 //! order. Links are FIFO, so an arrival also confirms all earlier messages. An unconfirmed message
-//! disappears after [`PATIENCE`]. The history is bounded by count and by bytes, and evicts the
+//! disappears after [`UNCONFIRMED_TIMEOUT`]. The history is bounded by count and by bytes, and evicts the
 //! oldest.
 
-use raftwerk_wire::view::{Flight, MessageView};
+use raftwerk_wire::view::{InFlightMessage, MessageView};
 use std::collections::VecDeque;
 
 /// The minimum time for which a message is shown, in microseconds.
-pub const TRAVEL: u64 = 360_000;
+pub const TRAVEL_TIME: u64 = 360_000;
 /// How long an unconfirmed message is shown, in microseconds.
-pub const PATIENCE: u64 = 1_000_000;
+pub const UNCONFIRMED_TIMEOUT: u64 = 1_000_000;
 /// Slightly less than a second, the interval at which nodes sample each kind of message. In
 /// microseconds.
 const SAMPLE_INTERVAL: u64 = 750_000;
 /// The longest that a message can be visible after its report, in microseconds.
-const MAX_VISIBLE: u64 = PATIENCE + TRAVEL;
+const MAX_VISIBLE: u64 = UNCONFIRMED_TIMEOUT + TRAVEL_TIME;
 /// Limits on the retained messages.
 const MAX_MESSAGES: usize = 30_000;
 const MAX_BYTES: usize = 8 << 20;
@@ -57,7 +57,7 @@ struct Record {
     at: u64,
     link: Link,
     serial: u64,
-    flight: Flight,
+    flight: InFlightMessage,
 }
 
 /// The messages in the order of their reports. Callers must pass non-decreasing times.
@@ -66,7 +66,7 @@ pub struct Flights {
     list: VecDeque<Record>,
     bytes: usize,
     /// The history is complete from this time on.
-    from: u64,
+    complete_from: u64,
     /// The serial number of the last arrival on each link.
     arrived: Vec<(Link, u64)>,
 }
@@ -81,15 +81,19 @@ impl Flights {
         {
             return;
         }
-        let sent = if content.reply { now + TRAVEL } else { now };
+        let sent = if content.reply {
+            now + TRAVEL_TIME
+        } else {
+            now
+        };
         let mut arrived = self.arrived.iter();
         let has_arrived = arrived.any(|last| last.0 == link && last.1 >= serial);
-        let flight = Flight {
+        let flight = InFlightMessage {
             id: flight_id(link.from, link.boot, serial),
             from: link.from,
             to: link.to,
             sent,
-            due: has_arrived.then_some(sent + TRAVEL),
+            due: has_arrived.then_some(sent + TRAVEL_TIME),
             held: false,
             lost: false,
             content,
@@ -117,7 +121,7 @@ impl Flights {
             .recent(now, link)
             .filter(|record| record.serial <= serial)
         {
-            let due = now.max(record.flight.sent + TRAVEL);
+            let due = now.max(record.flight.sent + TRAVEL_TIME);
             record.flight.due.get_or_insert(due);
         }
     }
@@ -129,31 +133,32 @@ impl Flights {
             .find(|record| record.serial == serial)
         {
             record.flight.lost = true;
-            record.flight.due = Some(record.flight.sent + TRAVEL);
+            record.flight.due = Some(record.flight.sent + TRAVEL_TIME);
         }
     }
 
     fn recent(&mut self, now: u64, link: Link) -> impl Iterator<Item = &mut Record> {
         let newest = self.list.iter_mut().rev();
-        let recent = newest.take_while(move |record| now.saturating_sub(record.at) < PATIENCE);
+        let recent =
+            newest.take_while(move |record| now.saturating_sub(record.at) < UNCONFIRMED_TIMEOUT);
         recent.filter(move |record| record.link == link)
     }
 
     /// The messages visible at `now`, including replies whose animation has not started.
     #[must_use]
-    pub fn list(&self, now: u64) -> Vec<Flight> {
+    pub fn list(&self, now: u64) -> Vec<InFlightMessage> {
         let oldest = now.saturating_sub(MAX_VISIBLE);
         let first = self.list.partition_point(|record| record.at < oldest);
         let later = self.list.partition_point(|record| record.at <= now);
         self.list
             .range(first.min(later)..later)
-            .filter(|record| now <= record.flight.due.unwrap_or(record.at + PATIENCE))
+            .filter(|record| now <= record.flight.due.unwrap_or(record.at + UNCONFIRMED_TIMEOUT))
             .map(|record| record.flight.clone())
             .collect()
     }
 
     /// Discards the messages reported before `before`.
-    pub fn forget(&mut self, before: u64) {
+    pub fn evict_before(&mut self, before: u64) {
         while self.list.front().is_some_and(|record| record.at < before) {
             self.drop_oldest();
         }
@@ -161,15 +166,15 @@ impl Flights {
 
     /// The time from which the history is complete.
     #[must_use]
-    pub fn from(&self) -> u64 {
-        self.from
+    pub fn complete_from(&self) -> u64 {
+        self.complete_from
     }
 
     fn drop_oldest(&mut self) {
         if let Some(evicted) = self.list.pop_front() {
             self.bytes -= estimated_size(&evicted.flight);
             // Views are incomplete for as long as the evicted message could have been visible.
-            self.from = evicted.at + MAX_VISIBLE;
+            self.complete_from = evicted.at + MAX_VISIBLE;
         }
     }
 }
@@ -182,7 +187,7 @@ fn supersedes(shown: &MessageView, new: &MessageView) -> bool {
 }
 
 /// A message's approximate memory use in bytes.
-fn estimated_size(flight: &Flight) -> usize {
+fn estimated_size(flight: &InFlightMessage) -> usize {
     let fields = flight.content.fields.iter();
     let fields: usize = fields
         .map(|(name, value)| 2 * size_of::<String>() + name.len() + value.len())
@@ -219,9 +224,9 @@ mod tests {
         flights.received(1_200, Link { boot: 6, ..LINK }, 7);
         assert_eq!(flights.list(1_200)[0].due, None, "not confirmed yet");
         flights.received(1_500, LINK, 9);
-        assert_eq!(flights.list(1_500)[0].due, Some(1_000 + TRAVEL));
+        assert_eq!(flights.list(1_500)[0].due, Some(1_000 + TRAVEL_TIME));
         assert!(flights.list(999).is_empty(), "not sent yet");
-        assert!(flights.list(1_000 + TRAVEL + 1).is_empty());
+        assert!(flights.list(1_000 + TRAVEL_TIME + 1).is_empty());
     }
 
     #[test]
@@ -229,7 +234,7 @@ mod tests {
         let mut flights = Flights::default();
         flights.received(900, LINK, 7);
         flights.sent(1_000, LINK, 7, append(1, 0));
-        assert_eq!(flights.list(1_000)[0].due, Some(1_000 + TRAVEL));
+        assert_eq!(flights.list(1_000)[0].due, Some(1_000 + TRAVEL_TIME));
     }
 
     #[test]
@@ -240,7 +245,7 @@ mod tests {
         flights.sent(0, other, 2, append(1, 0));
         flights.dropped(0, other, 2);
         assert!(flights.list(10)[1].lost);
-        assert_eq!(flights.list(PATIENCE + 1).len(), 0);
+        assert_eq!(flights.list(UNCONFIRMED_TIMEOUT + 1).len(), 0);
     }
 
     #[test]
@@ -267,10 +272,10 @@ mod tests {
         assert!(flights.list.len() <= MAX_MESSAGES && flights.bytes <= MAX_BYTES);
         assert!(flights.arrived.len() <= MAX_LINKS);
         assert!(
-            flights.from() > MAX_MESSAGES as u64 * SAMPLE_INTERVAL,
+            flights.complete_from() > MAX_MESSAGES as u64 * SAMPLE_INTERVAL,
             "eviction moves the start"
         );
-        flights.forget(count * SAMPLE_INTERVAL);
+        flights.evict_before(count * SAMPLE_INTERVAL);
         assert!(flights.list.is_empty() && flights.bytes == 0);
     }
 }

@@ -34,14 +34,14 @@ fn state_report(node: u64, term: u64, role: Role) -> ReportKind {
     }))
 }
 
-fn processes(conditions: [NodeCondition; 3]) -> FromSupervisor {
+fn processes(conditions: [NodeCondition; 3]) -> SupervisorEvent {
     let nodes = (1..).zip(conditions).map(|(node, condition)| ProcessView {
         node,
         condition,
         pid: None,
         url: String::new(),
     });
-    FromSupervisor::Processes {
+    SupervisorEvent::Processes {
         nodes: nodes.collect(),
         chaos: true,
     }
@@ -69,17 +69,17 @@ fn event(id: u64, cause: Option<u64>) -> ReportKind {
 
 #[test]
 fn members_are_discovered_from_a_state_report() {
-    let mut aggregator = Fold::default();
-    aggregator.report(10, report(1, 7, 1_000, state_report(1, 2, Role::Leader)));
-    aggregator.meet_members_of(1);
+    let mut aggregator = Aggregator::default();
+    aggregator.on_report(10, report(1, 7, 1_000, state_report(1, 2, Role::Leader)));
+    aggregator.discover_members(1);
     assert_eq!(aggregator.members(), [1, 2, 3]);
 }
 
 #[test]
 fn leaders_of_different_terms_are_both_shown() {
-    let mut aggregator = Fold::default();
-    aggregator.report(10, report(1, 7, 1_000, state_report(1, 2, Role::Leader)));
-    aggregator.report(20, report(3, 7, 1_000, state_report(3, 3, Role::Leader)));
+    let mut aggregator = Aggregator::default();
+    aggregator.on_report(10, report(1, 7, 1_000, state_report(1, 2, Role::Leader)));
+    aggregator.on_report(20, report(3, 7, 1_000, state_report(3, 3, Role::Leader)));
     let view = aggregator.view(30, true);
     let leaders: Vec<(u64, u64)> = view
         .nodes
@@ -94,7 +94,7 @@ fn leaders_of_different_terms_are_both_shown() {
 
 #[test]
 fn silent_node_is_unknown_and_reports_show_their_age() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     let members = vec![(1, "a".to_string()), (2, "b".to_string())];
     let hello = ReportKind::Hello {
         protocol: 1,
@@ -103,8 +103,8 @@ fn silent_node_is_unknown_and_reports_show_their_age() {
         chaos: true,
         unguarded: String::new(),
     };
-    aggregator.report(1_000, report(1, 7, 50, hello));
-    aggregator.report(1_000, report(1, 7, 50, state_report(1, 1, Role::Follower)));
+    aggregator.on_report(1_000, report(1, 7, 50, hello));
+    aggregator.on_report(1_000, report(1, 7, 50, state_report(1, 1, Role::Follower)));
     // Each report gets a unique timestamp, so the second one counts as a microsecond later.
     let view = aggregator.view(201_001, true);
     assert_eq!(view.nodes[0].condition, NodeCondition::Up);
@@ -112,7 +112,7 @@ fn silent_node_is_unknown_and_reports_show_their_age() {
     assert_eq!(view.nodes[1].condition, NodeCondition::Unknown);
     assert!(view.nodes[1].view.is_none());
     assert!(aggregator.chaos() && !aggregator.supervisor());
-    aggregator.lost(201_000);
+    aggregator.on_disconnect(201_000);
     let view = aggregator.view(301_000, true);
     assert_eq!(view.nodes[0].condition, NodeCondition::Unknown);
     assert!(view.nodes[0].view.is_some(), "the last report is kept");
@@ -120,9 +120,9 @@ fn silent_node_is_unknown_and_reports_show_their_age() {
 
 #[test]
 fn supervisor_reports_crashed_and_frozen_nodes() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     use NodeCondition::{Crashed, Frozen, Up};
-    aggregator.item(0, processes([Crashed, Frozen, Up]));
+    aggregator.on_item(0, processes([Crashed, Frozen, Up]));
     let view = aggregator.view(10, true);
     assert_eq!(view.nodes[0].condition, Crashed);
     assert_eq!(view.nodes[1].condition, Frozen);
@@ -131,19 +131,19 @@ fn supervisor_reports_crashed_and_frozen_nodes() {
         NodeCondition::Unknown,
         "it has not reported yet"
     );
-    let relayed = FromSupervisor::Node(Box::new(report(
+    let relayed = SupervisorEvent::Node(Box::new(report(
         3,
         7,
         0,
         state_report(3, 1, Role::Follower),
     )));
-    aggregator.item(20, relayed);
+    aggregator.on_item(20, relayed);
     assert_eq!(aggregator.view(30, true).nodes[2].condition, Up);
     assert_eq!(aggregator.connected(30), (1, 3));
     assert_eq!(aggregator.connected(60_000_000), (0, 3), "open, but silent");
-    aggregator.item(
+    aggregator.on_item(
         40,
-        FromSupervisor::Stream {
+        SupervisorEvent::Stream {
             node: 3,
             connected: false,
         },
@@ -156,13 +156,13 @@ fn supervisor_reports_crashed_and_frozen_nodes() {
 
 #[test]
 fn cached_report_keeps_its_age() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     use NodeCondition::{Crashed, Up};
-    aggregator.item(0, processes([Crashed, Up, Up]));
+    aggregator.on_item(0, processes([Crashed, Up, Up]));
     let report = Box::new(report(1, 7, 0, state_report(1, 4, Role::Leader)));
-    aggregator.item(
+    aggregator.on_item(
         60_000_000,
-        FromSupervisor::Kept {
+        SupervisorEvent::Kept {
             age_ms: 40_000,
             report,
         },
@@ -179,8 +179,8 @@ fn cached_report_keeps_its_age() {
 
 #[test]
 fn timers_are_converted_to_the_browser_clock() {
-    let mut aggregator = Fold::default();
-    aggregator.report(
+    let mut aggregator = Aggregator::default();
+    aggregator.on_report(
         101_000,
         report(1, 7, 1_000, state_report(1, 1, Role::Follower)),
     );
@@ -195,11 +195,11 @@ fn timers_are_converted_to_the_browser_clock() {
 
 #[test]
 fn causes_resolve_within_one_incarnation() {
-    let mut aggregator = Fold::default();
-    aggregator.report(5_000, report(1, 7, 1_000, event(1, None)));
-    aggregator.report(5_001, report(1, 7, 1_001, event(2, Some(1))));
-    aggregator.report(5_002, report(1, 7, 1_001, event(2, Some(1))));
-    aggregator.report(6_000, report(1, 8, 10, event(2, Some(1))));
+    let mut aggregator = Aggregator::default();
+    aggregator.on_report(5_000, report(1, 7, 1_000, event(1, None)));
+    aggregator.on_report(5_001, report(1, 7, 1_001, event(2, Some(1))));
+    aggregator.on_report(5_002, report(1, 7, 1_001, event(2, Some(1))));
+    aggregator.on_report(6_000, report(1, 8, 10, event(2, Some(1))));
     let events = aggregator.events(u64::MAX);
     assert_eq!(events.len(), 3, "duplicate events are dropped");
     assert_eq!(events[1].cause, Some(events[0].id));
@@ -210,7 +210,7 @@ fn causes_resolve_within_one_incarnation() {
 
 #[test]
 fn receive_report_confirms_a_sent_message() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     let content = MessageView {
         kind: "Vote".into(),
         term: 1,
@@ -219,7 +219,7 @@ fn receive_report_confirms_a_sent_message() {
         entries: 0,
         ..MessageView::default()
     };
-    aggregator.report(
+    aggregator.on_report(
         100,
         report(
             1,
@@ -233,7 +233,7 @@ fn receive_report_confirms_a_sent_message() {
         ),
     );
     assert_eq!(aggregator.view(100, true).flights[0].due, None);
-    aggregator.report(
+    aggregator.on_report(
         150,
         report(
             2,
@@ -251,13 +251,13 @@ fn receive_report_confirms_a_sent_message() {
 
 #[test]
 fn cut_links_form_partitions() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     for (node, to) in [(1, vec![3]), (2, vec![3]), (3, vec![1, 2])] {
-        aggregator.report(
+        aggregator.on_report(
             10,
             report(node, 7, 0, state_report(node, 1, Role::Follower)),
         );
-        aggregator.report(10, report(node, 7, 0, ReportKind::Cuts { to }));
+        aggregator.on_report(10, report(node, 7, 0, ReportKind::Cuts { to }));
     }
     let view = aggregator.view(20, true);
     assert_eq!(view.cuts.len(), 4);
@@ -267,28 +267,31 @@ fn cut_links_form_partitions() {
 
 #[test]
 fn stream_items_round_trip_through_json() {
-    let item = FromSupervisor::Node(Box::new(report(1, 7, 3, state_report(1, 1, Role::Leader))));
+    let item = SupervisorEvent::Node(Box::new(report(1, 7, 3, state_report(1, 1, Role::Leader))));
     let text = serde_json::to_string(&item).unwrap();
-    assert_eq!(serde_json::from_str::<FromSupervisor>(&text).unwrap(), item);
+    assert_eq!(
+        serde_json::from_str::<SupervisorEvent>(&text).unwrap(),
+        item
+    );
     let bare_report =
         serde_json::to_string(&report(1, 7, 3, state_report(1, 1, Role::Leader))).unwrap();
-    assert!(serde_json::from_str::<FromSupervisor>(&bare_report).is_err());
+    assert!(serde_json::from_str::<SupervisorEvent>(&bare_report).is_err());
     assert!(serde_json::from_str::<Report>(&bare_report).is_ok());
 }
 
 #[test]
 fn every_buffer_is_bounded() {
-    let mut aggregator = Fold::default();
-    for number in 0..2 * MOST_NUMBERS as u64 {
-        aggregator.report(number, report(1, 7, number, event(number, None)));
-        aggregator.report(
+    let mut aggregator = Aggregator::default();
+    for number in 0..2 * MAX_EVENT_IDS as u64 {
+        aggregator.on_report(number, report(1, 7, number, event(number, None)));
+        aggregator.on_report(
             number,
             report(100 + number, 7, number, state_report(1, 1, Role::Follower)),
         );
     }
     assert_eq!(aggregator.events(u64::MAX).len(), SHOWN_EVENTS);
-    assert_eq!(aggregator.numbers.len(), MOST_NUMBERS);
-    assert!(aggregator.members().len() <= MOST_NODES);
+    assert_eq!(aggregator.event_ids.len(), MAX_EVENT_IDS);
+    assert!(aggregator.members().len() <= MAX_NODES);
 }
 
 /// A report from S1 with this sequence number.
@@ -301,18 +304,18 @@ fn numbered(number: u64, kind: ReportKind) -> Report {
 
 #[test]
 fn past_view_shows_the_state_at_that_time() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     let second = 1_000_000;
-    aggregator.report(
+    aggregator.on_report(
         second,
         report(1, 7, second, state_report(1, 1, Role::Follower)),
     );
-    aggregator.report(2 * second, numbered(1, event(1, None)));
-    aggregator.report(
+    aggregator.on_report(2 * second, numbered(1, event(1, None)));
+    aggregator.on_report(
         3 * second,
         report(1, 7, 3 * second, state_report(1, 2, Role::Leader)),
     );
-    aggregator.report(
+    aggregator.on_report(
         3 * second,
         report(1, 7, 3 * second, ReportKind::Cuts { to: vec![2] }),
     );
@@ -336,25 +339,26 @@ fn past_view_shows_the_state_at_that_time() {
 
 #[test]
 fn node_is_unknown_during_a_report_gap() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     let second = 1_000_000;
-    let up =
-        |aggregator: &Fold, at| aggregator.view(at, true).nodes[0].condition == NodeCondition::Up;
-    aggregator.report(second, report(1, 7, 0, state_report(1, 1, Role::Follower)));
-    aggregator.report(second, numbered(1, event(1, None)));
-    aggregator.report(2 * second, numbered(2, event(2, None)));
+    let up = |aggregator: &Aggregator, at| {
+        aggregator.view(at, true).nodes[0].condition == NodeCondition::Up
+    };
+    aggregator.on_report(second, report(1, 7, 0, state_report(1, 1, Role::Follower)));
+    aggregator.on_report(second, numbered(1, event(1, None)));
+    aggregator.on_report(2 * second, numbered(2, event(2, None)));
     assert!(up(&aggregator, second + 500_000), "nothing is missing");
-    aggregator.report(3 * second, numbered(9, event(9, None)));
+    aggregator.on_report(3 * second, numbered(9, event(9, None)));
     assert!(
         !up(&aggregator, 2 * second + 500_000),
         "reports 3 to 8 are missing"
     );
     assert!(up(&aggregator, 3 * second + 1));
-    aggregator.report(
+    aggregator.on_report(
         4 * second,
         report(1, 7, 4, ReportKind::Gap { from: 10, to: 20 }),
     );
-    aggregator.report(4 * second, numbered(21, event(21, None)));
+    aggregator.on_report(4 * second, numbered(21, event(21, None)));
     assert!(
         !up(&aggregator, 3 * second + 500_000),
         "the node reported a gap"
@@ -362,11 +366,11 @@ fn node_is_unknown_during_a_report_gap() {
     // A restart resets the sequence numbers, which is not a gap.
     let mut restarted = numbered(5, event(1, None));
     restarted.boot = 8;
-    aggregator.report(5 * second, restarted);
+    aggregator.on_report(5 * second, restarted);
     assert!(up(&aggregator, 4 * second + 500_000));
     // The browser disconnects and reconnects.
-    aggregator.lost(6 * second);
-    aggregator.report(
+    aggregator.on_disconnect(6 * second);
+    aggregator.on_report(
         8 * second,
         report(1, 8, 8, state_report(1, 1, Role::Follower)),
     );
@@ -378,10 +382,10 @@ fn late_boot_event_keeps_its_original_time() {
     // The node booted a minute before the UI opened, and reports its boot event on connection.
     let opened_at = 1_u64 << 45;
     let minute = 60_000_000;
-    let mut aggregator = Fold::new(opened_at);
+    let mut aggregator = Aggregator::new(opened_at);
     let now = opened_at + 5_000_000;
     let uptime = minute + 5_000_000;
-    aggregator.report(now, report(1, 7, uptime, state_report(1, 9, Role::Leader)));
+    aggregator.on_report(now, report(1, 7, uptime, state_report(1, 9, Role::Leader)));
     let kind = Kind::Booted {
         term: Term(3),
         vote: None,
@@ -400,7 +404,7 @@ fn late_boot_event_keeps_its_original_time() {
         cause: None,
         event: start,
     };
-    aggregator.report(now + 10, numbered(1, ReportKind::Event(Box::new(start))));
+    aggregator.on_report(now + 10, numbered(1, ReportKind::Event(Box::new(start))));
     let events = aggregator.events(now + 10);
     let at = events[0].event.at.0;
     assert_eq!(now - at, uptime - 1_000, "the event keeps its age");
@@ -415,19 +419,23 @@ fn late_boot_event_keeps_its_original_time() {
 
 #[test]
 fn only_direct_streams_resume_from_the_last_report() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     let node = numbered(4, event(1, None)).node;
-    assert_eq!(aggregator.resume(node), None);
-    aggregator.report(1, numbered(4, event(1, None)));
-    assert_eq!(aggregator.resume(node), Some((7, 4)));
-    assert_eq!(aggregator.resume(node + 1), None, "it never reported");
-    aggregator.item(2, processes([NodeCondition::Up; 3]));
-    assert_eq!(aggregator.resume(node), None);
+    assert_eq!(aggregator.resume_position(node), None);
+    aggregator.on_report(1, numbered(4, event(1, None)));
+    assert_eq!(aggregator.resume_position(node), Some((7, 4)));
+    assert_eq!(
+        aggregator.resume_position(node + 1),
+        None,
+        "it never reported"
+    );
+    aggregator.on_item(2, processes([NodeCondition::Up; 3]));
+    assert_eq!(aggregator.resume_position(node), None);
 }
 
 #[test]
 fn relayed_stream_does_not_enable_faults_and_can_close() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     let hello = |node, chaos| Report {
         node,
         ..numbered(
@@ -441,27 +449,27 @@ fn relayed_stream_does_not_enable_faults_and_can_close() {
             },
         )
     };
-    aggregator.report(1, hello(1, false));
-    aggregator.relayed(2, hello(2, true));
+    aggregator.on_report(1, hello(1, false));
+    aggregator.on_relayed(2, hello(2, true));
     assert_eq!(
         (aggregator.connected(2), aggregator.chaos()),
         ((2, 2), false)
     );
-    aggregator.silent(3, 2);
+    aggregator.on_stream_closed(3, 2);
     assert_eq!(aggregator.connected(3), (1, 2));
 }
 
 #[test]
 fn became_leader_event_updates_the_role() {
-    let mut aggregator = Fold::new(0);
-    aggregator.report(10, report(1, 1, 1_000, state_report(1, 4, Role::Candidate)));
+    let mut aggregator = Aggregator::new(0);
+    aggregator.on_report(10, report(1, 1, 1_000, state_report(1, 4, Role::Candidate)));
     let ReportKind::Event(mut won) = event(1, None) else {
         unreachable!()
     };
     won.event.kind = Kind::BecameLeader { votes: Vec::new() };
     won.event.at = Time(1_010);
     won.event.term = Term(5);
-    aggregator.report(20, report(1, 1, 1_010, ReportKind::Event(won)));
+    aggregator.on_report(20, report(1, 1, 1_010, ReportKind::Event(won)));
     let at = |moment| {
         let view = aggregator.view(moment, false).nodes.remove(0).view.unwrap();
         (view.role, view.term)
@@ -471,35 +479,35 @@ fn became_leader_event_updates_the_role() {
 
 #[test]
 fn delayed_processing_does_not_mark_a_node_silent() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     let second = 1_000_000;
-    aggregator.arrive(20 * second, false);
-    aggregator.report(second, numbered(1, state_report(1, 1, Role::Leader)));
-    aggregator.report(2 * second, numbered(9, event(1, None)));
+    aggregator.on_batch(20 * second, false);
+    aggregator.on_report(second, numbered(1, state_report(1, 1, Role::Leader)));
+    aggregator.on_report(2 * second, numbered(9, event(1, None)));
     let card = &aggregator.view(20 * second, false).nodes[0];
     assert_eq!((card.condition, card.age), (NodeCondition::Up, 19 * second));
-    let (_, track) = aggregator.past().tracks().next().unwrap();
+    let (_, track) = aggregator.history().nodes().next().unwrap();
     assert!(track.gaps().iter().all(|gap| gap.from <= gap.to));
 }
 
 #[test]
 fn replayed_events_are_deduplicated_and_ordered() {
     const SECOND: u64 = 1_000_000;
-    let mut kept = Fold::default();
-    kept.recalled(
+    let mut kept = Aggregator::default();
+    kept.on_backfilled(
         50 * SECOND,
         50 * SECOND,
         50 * SECOND,
         report(1, 7, 900, event(1, None)),
     );
-    let mut aggregator = Fold::default();
-    aggregator.fill(kept, 0, 60 * SECOND);
+    let mut aggregator = Aggregator::default();
+    aggregator.backfill(kept, 0, 60 * SECOND);
     for (node, uptime) in [(1, 10), (2, 40)] {
         let state = state_report(node, 1, Role::Follower);
-        aggregator.report(60 * SECOND, report(node, 7, uptime * SECOND, state));
-        aggregator.report(60 * SECOND, report(node, 7, 900, event(1, None)));
+        aggregator.on_report(60 * SECOND, report(node, 7, uptime * SECOND, state));
+        aggregator.on_report(60 * SECOND, report(node, 7, 900, event(1, None)));
     }
-    let events = aggregator.past().events(61 * SECOND, 10);
+    let events = aggregator.history().events(61 * SECOND, 10);
     let seconds = Vec::from_iter(events.iter().map(|view| view.event.at.0 / SECOND));
     assert_eq!(seconds, [20, 50]);
 }

@@ -1,12 +1,15 @@
 //! HTTP from the page: one request, one answer, and a time limit.
 
-use super::requests::{Outcome, Reply, Request, compared, ended, first, second, silent, words};
+use super::requests::{
+    Outcome, Reply, Request, check_expected_value, conditional_write, describe_problem, initial,
+    no_response_outcome, parse_outcome,
+};
 use crate::host::Host;
 use raftwerk_sim::Op;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
 use raftwerk_wire::observe::Chaos;
-use raftwerk_wire::past::{ClusterPast, Window};
 use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::recording::{ClusterRecording, Window};
 use std::fmt;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
@@ -14,29 +17,29 @@ use web_sys::{AbortController, Headers, RequestInit, Response};
 
 /// How long the page waits for an answer (milliseconds): a little more than the supervisor takes
 /// to say that it took too long.
-pub const LIMIT: u32 = 7_000;
+pub const TIMEOUT_MS: u32 = 7_000;
 
 /// Why a request has no answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum NoAnswer {
-    TooLate,
+pub enum HttpError {
+    Timeout,
     /// The connection was refused or cut.
-    Broke,
+    ConnectionFailed,
     Failed,
 }
 
-impl fmt::Display for NoAnswer {
+impl fmt::Display for HttpError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NoAnswer::TooLate => write!(f, "no response in {} s", LIMIT / 1_000),
-            NoAnswer::Broke => f.write_str("the connection failed"),
-            NoAnswer::Failed => f.write_str("the request failed"),
+            HttpError::Timeout => write!(f, "no response in {} s", TIMEOUT_MS / 1_000),
+            HttpError::ConnectionFailed => f.write_str("the connection failed"),
+            HttpError::Failed => f.write_str("the request failed"),
         }
     }
 }
 
-impl From<NoAnswer> for String {
-    fn from(why: NoAnswer) -> String {
+impl From<HttpError> for String {
+    fn from(why: HttpError) -> String {
         why.to_string()
     }
 }
@@ -47,10 +50,10 @@ const CHAOS: &str = "v1/chaos?everywhere=true";
 pub const RANGES: &str = "v1/ranges";
 
 /// Carries out an operation of a client and says how it ended.
-pub async fn ask(op: &Op, node: u64) -> Outcome {
-    let reply = match send(&first(op, node)).await {
+pub async fn execute(op: &Op, node: u64) -> Outcome {
+    let reply = match send(&initial(op, node)).await {
         Ok(reply) => reply,
-        Err(why) => return silent(op, &why.to_string()),
+        Err(why) => return no_response_outcome(op, &why.to_string()),
     };
     let Op::CompareAndSet {
         key,
@@ -58,13 +61,13 @@ pub async fn ask(op: &Op, node: u64) -> Outcome {
         value,
     } = op
     else {
-        return ended(op, &reply);
+        return parse_outcome(op, &reply);
     };
-    match compared(expect, &reply) {
+    match check_expected_value(expect, &reply) {
         Err(end) => end,
-        Ok(revision) => match send(&second(key, value, &revision, node)).await {
-            Ok(reply) => ended(op, &reply),
-            Err(why) => silent(op, &why.to_string()),
+        Ok(revision) => match send(&conditional_write(key, value, &revision, node)).await {
+            Ok(reply) => parse_outcome(op, &reply),
+            Err(why) => no_response_outcome(op, &why.to_string()),
         },
     }
 }
@@ -72,15 +75,15 @@ pub async fn ask(op: &Op, node: u64) -> Outcome {
 /// All of a value as a node has it, which may be old; or why it cannot be read.
 pub async fn value(key: String, node: u64) -> String {
     let mode = ReadMode::Stale;
-    match send(&first(&Op::Get { key, mode }, node)).await {
+    match send(&initial(&Op::Get { key, mode }, node)).await {
         Ok(reply) if reply.status == 200 => reply.body,
-        Ok(reply) => words(&reply),
+        Ok(reply) => describe_problem(&reply),
         Err(why) => why.to_string(),
     }
 }
 
 /// What the nodes kept of the last minutes; `None`: this server has no such route, or no time.
-pub async fn past(window: Option<Window>) -> Option<ClusterPast> {
+pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
     let query = window.map_or(String::new(), |Window { max_age, min_age }| {
         format!(
             "?max_age_ms={}&min_age_ms={}",
@@ -113,17 +116,17 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
     match reply.status {
         200..=299 => Ok(()),
         403 => Err("Fault injection is disabled. Start the nodes with --enable-chaos.".to_string()),
-        _ => Err(words(&reply)),
+        _ => Err(describe_problem(&reply)),
     }
 }
 
 /// Sends a request; the answer with whatever status it has.
-pub async fn send(request: &Request) -> Result<Reply, NoAnswer> {
+pub async fn send(request: &Request) -> Result<Reply, HttpError> {
     send_to_range(request, None).await
 }
 
 /// The same for a request that names its range, if there are ranges.
-pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Reply, NoAnswer> {
+pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Reply, HttpError> {
     send_bytes(request, range, request.body.as_deref().map(str::as_bytes)).await
 }
 
@@ -132,7 +135,7 @@ pub async fn send_bytes(
     request: &Request,
     range: Option<&str>,
     body: Option<&[u8]>,
-) -> Result<Reply, NoAnswer> {
+) -> Result<Reply, HttpError> {
     let range = range.map(|range| (HEADER_RANGE, range));
     send_with(request, range.as_slice(), body).await
 }
@@ -142,23 +145,23 @@ pub async fn send_with(
     request: &Request,
     headers: &[(&str, &str)],
     body: Option<&[u8]>,
-) -> Result<Reply, NoAnswer> {
-    if let Some(refusal) = request.refusal() {
+) -> Result<Reply, HttpError> {
+    if let Some(refusal) = request.local_rejection() {
         return Ok(refusal);
     }
     let abort = AbortController::new().ok();
     let timer = abort
         .clone()
-        .map(|abort| gloo_timers::callback::Timeout::new(LIMIT, move || abort.abort()));
+        .map(|abort| gloo_timers::callback::Timeout::new(TIMEOUT_MS, move || abort.abort()));
     let result = transfer(request, headers, body, abort.as_ref()).await;
     drop(timer);
     result.map_err(|error| {
         if abort.is_some_and(|abort| abort.signal().aborted()) {
-            NoAnswer::TooLate
+            HttpError::Timeout
         } else if error.is_instance_of::<js_sys::TypeError>() {
-            NoAnswer::Broke
+            HttpError::ConnectionFailed
         } else {
-            NoAnswer::Failed
+            HttpError::Failed
         }
     })
 }

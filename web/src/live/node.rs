@@ -4,7 +4,7 @@ use super::shared_view::SharedView;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView, TimerView, ViolationView};
 
 /// A connected node that is silent for this long is no longer shown as up (microseconds).
-pub const SILENCE: u64 = 5_000_000;
+pub const SILENCE_TIMEOUT: u64 = 5_000_000;
 
 /// The UI's knowledge of one node. Times are on the browser's clock, in microseconds.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,9 +20,9 @@ pub struct Node {
     /// The last state that it reported.
     pub view: Option<SharedView>,
     /// When it reported that state.
-    pub described: Option<u64>,
+    pub reported_at: Option<u64>,
     /// When it last sent any report.
-    pub heard: Option<u64>,
+    pub last_seen: Option<u64>,
     /// Browser time minus node time: the minimum seen in this incarnation.
     pub offset: Option<i64>,
     /// The peers to which its links are cut.
@@ -33,11 +33,11 @@ impl Node {
     /// The node's condition at `now`.
     #[must_use]
     pub fn condition(&self, now: u64) -> NodeCondition {
-        let silent = |heard| now.saturating_sub(heard) >= SILENCE;
+        let silent = |heard| now.saturating_sub(heard) >= SILENCE_TIMEOUT;
         match self.process {
             Some(NodeCondition::Crashed) => NodeCondition::Crashed,
             Some(NodeCondition::Frozen) => NodeCondition::Frozen,
-            _ if self.connected && self.heard.is_some_and(|heard| !silent(heard)) => {
+            _ if self.connected && self.last_seen.is_some_and(|heard| !silent(heard)) => {
                 NodeCondition::Up
             }
             _ => NodeCondition::Unknown,
@@ -46,24 +46,24 @@ impl Node {
 
     /// The last reported state, without the log and keys.
     #[must_use]
-    pub fn said(&self) -> Option<&NodeView> {
+    pub fn reported_state(&self) -> Option<&NodeView> {
         self.view.as_ref().map(SharedView::rest)
     }
 
     /// Approximate memory use in bytes.
     #[must_use]
-    pub fn weight(&self) -> usize {
-        size_of::<Node>() + self.view.as_ref().map_or(0, SharedView::weight)
+    pub fn estimated_size(&self) -> usize {
+        size_of::<Node>() + self.view.as_ref().map_or(0, SharedView::estimated_size)
     }
 
     /// Whether two states differ only in routine progress, such as timers.
     #[must_use]
-    pub fn is_like(&self, other: &Node) -> bool {
+    pub fn is_similar(&self, other: &Node) -> bool {
         let state = |node: &Node| (node.boot, node.process, node.connected, node.is_unreachable);
         state(self) == state(other)
             && self.cuts == other.cuts
             && match (&self.view, &other.view) {
-                (Some(a), Some(b)) => a.is_like(b),
+                (Some(a), Some(b)) => a.is_similar(b),
                 (a, b) => a.is_none() && b.is_none(),
             }
     }
@@ -75,15 +75,19 @@ pub struct CardOptions {
     /// The displayed time.
     pub now: u64,
     /// When the UI started observing the cluster.
-    pub begun: u64,
+    pub started_at: u64,
     /// Whether to include the log and keys.
-    pub whole: bool,
+    pub with_details: bool,
 }
 
 /// Builds a node's card, without its last event. `gap` means that reports are missing at that time.
 #[must_use]
 pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> NodeCard {
-    let CardOptions { now, begun, whole } = options;
+    let CardOptions {
+        now,
+        started_at: begun,
+        with_details: whole,
+    } = options;
     let Some(node) = node else {
         return NodeCard {
             id,
@@ -95,7 +99,7 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> No
     };
     // The age refers to the displayed state. A node that never reported has been silent since the
     // UI started.
-    let heard = node.described.or(node.heard).unwrap_or(begun);
+    let heard = node.reported_at.or(node.last_seen).unwrap_or(begun);
     let condition = match node.condition(now) {
         NodeCondition::Up if gap => NodeCondition::Unknown,
         condition => condition,
@@ -138,10 +142,10 @@ pub fn violation(card: &NodeCard) -> Option<ViolationView> {
 /// Converts every time in a view from the node's clock to the browser's.
 fn to_browser_clock(mut view: NodeView, offset: i64) -> NodeView {
     let timer = |timer: &TimerView| TimerView {
-        set: moved(timer.set, offset),
-        due: moved(timer.due, offset),
+        set: shifted(timer.set, offset),
+        due: shifted(timer.due, offset),
     };
-    view.clock = moved(view.clock, offset);
+    view.clock = shifted(view.clock, offset);
     view.election = view.election.as_ref().map(timer);
     view.heartbeat = view.heartbeat.as_ref().map(timer);
     view.check_quorum = view.check_quorum.as_ref().map(timer);
@@ -149,7 +153,7 @@ fn to_browser_clock(mut view: NodeView, offset: i64) -> NodeView {
         transfer.limit = timer(&transfer.limit);
     }
     for peer in &mut view.peers {
-        peer.heard = peer.heard.map(|heard| moved(heard, offset));
+        peer.heard = peer.heard.map(|heard| shifted(heard, offset));
     }
     view
 }
@@ -162,7 +166,7 @@ pub fn signed(time: u64) -> i64 {
 
 /// Shifts a time by an offset. `u64::MAX` means "never" and is preserved.
 #[must_use]
-pub fn moved(time: u64, offset: i64) -> u64 {
+pub fn shifted(time: u64, offset: i64) -> u64 {
     if time == u64::MAX {
         time
     } else {

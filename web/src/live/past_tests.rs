@@ -2,12 +2,12 @@
 
 use super::*;
 use crate::action::Action;
-use crate::live::fold::Fold;
-use crate::live::strip::{Shape, strip};
-use crate::live::travel::{Arrival, Cursor};
+use crate::live::aggregator::Aggregator;
+use crate::live::cursor::{Cursor, SeekOutcome};
+use crate::live::overview::{SpanState, overview};
 use raftwerk_core::trace::{Cause, Event, Kind, Role};
 use raftwerk_core::{NodeId, Span, Term, Time};
-use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
+use raftwerk_wire::observe::{ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::view::{EntryView, NodeCondition, NodeView};
 
 const SECOND: u64 = 1_000_000;
@@ -71,45 +71,48 @@ fn became_leader() -> Kind {
     Kind::BecameLeader { votes: Vec::new() }
 }
 
-fn process(condition: NodeCondition) -> FromSupervisor {
+fn process(condition: NodeCondition) -> SupervisorEvent {
     let nodes = vec![ProcessView {
         node: 1,
         condition,
         pid: None,
         url: String::new(),
     }];
-    FromSupervisor::Processes { nodes, chaos: true }
+    SupervisorEvent::Processes { nodes, chaos: true }
 }
 
 #[test]
 fn idle_node_keeps_ten_minutes_of_history() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     // Fifteen minutes of identical reports, twenty per second.
     for tick in 0..20 * 900 {
         let now = tick * 50_000;
-        aggregator.report(now, report(0, now, state_report(1, Role::Follower, 1)));
+        aggregator.on_report(now, report(0, now, state_report(1, Role::Follower, 1)));
     }
-    let (_, track) = aggregator.past().tracks().next().unwrap();
+    let (_, track) = aggregator.history().nodes().next().unwrap();
     let now = 900 * SECOND;
     assert_eq!(
-        aggregator.past().from(),
+        aggregator.history().complete_from(),
         track.states_from.max(track.states[0].at)
     );
-    let retained = now - aggregator.past().from();
+    let retained = now - aggregator.history().complete_from();
     assert!(
-        (LONGEST - 2 * SECOND..=LONGEST + JOINED[1].1).contains(&retained),
+        (RETENTION - 2 * SECOND..=RETENTION + MERGE_INTERVALS[1].1).contains(&retained),
         "{retained}"
     );
     assert!(track.states.len() < 3_600, "similar states are merged");
     assert!(track.state_bytes <= STATE_BYTES);
     // Merging must not move a state far from the time at which it was reported.
-    let state = aggregator.past().at(1, now - 300 * SECOND).unwrap();
-    assert!(now - 300 * SECOND - state.heard.unwrap() < 2 * JOINED[1].1);
+    let state = aggregator
+        .history()
+        .state_at(1, now - 300 * SECOND)
+        .unwrap();
+    assert!(now - 300 * SECOND - state.last_seen.unwrap() < 2 * MERGE_INTERVALS[1].1);
 }
 
 #[test]
 fn busy_node_history_is_bounded_in_bytes() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     for tick in 0..20 * 600 {
         let now = tick * 50_000;
         // Every report has a different role and all new log entries, so nothing can be shared.
@@ -118,44 +121,53 @@ fn busy_node_history_is_bounded_in_bytes() {
         } else {
             Role::Follower
         };
-        aggregator.report(now, report(0, now, state_report(1, role, 64 * tick)));
-        aggregator.report(now, report(tick + 1, now, event(tick, routine())));
+        aggregator.on_report(now, report(0, now, state_report(1, role, 64 * tick)));
+        aggregator.on_report(now, report(tick + 1, now, event(tick, routine())));
     }
-    let (_, track) = aggregator.past().tracks().next().unwrap();
-    assert!(track.state_bytes <= STATE_BYTES && track.states.len() <= MOST_STATES);
-    assert!(aggregator.past().events(u64::MAX, usize::MAX).len() <= events::MOST);
-    let total_size: usize = track.states.iter().map(|state| state.node.weight()).sum();
+    let (_, track) = aggregator.history().nodes().next().unwrap();
+    assert!(track.state_bytes <= STATE_BYTES && track.states.len() <= MAX_STATES);
+    assert!(aggregator.history().events(u64::MAX, usize::MAX).len() <= events::MAX_EVENTS);
+    let total_size: usize = track
+        .states
+        .iter()
+        .map(|state| state.node.estimated_size())
+        .sum();
     assert_eq!(total_size, track.state_bytes);
-    assert!(aggregator.past().from() > 0 && aggregator.past().events_from() > 0);
-    assert!(aggregator.past().at(1, aggregator.past().from()).is_some());
+    assert!(aggregator.history().complete_from() > 0 && aggregator.history().events_from() > 0);
+    assert!(
+        aggregator
+            .history()
+            .state_at(1, aggregator.history().complete_from())
+            .is_some()
+    );
 }
 
 #[test]
 fn timeline_shows_roles_faults_and_gaps() {
-    let mut aggregator = Fold::default();
-    aggregator.item(0, process(NodeCondition::Up));
-    let relayed = |number, now, kind| FromSupervisor::Node(Box::new(report(number, now, kind)));
+    let mut aggregator = Aggregator::default();
+    aggregator.on_item(0, process(NodeCondition::Up));
+    let relayed = |number, now, kind| SupervisorEvent::Node(Box::new(report(number, now, kind)));
     for second in 1..4 {
         let now = second * SECOND;
-        aggregator.item(
+        aggregator.on_item(
             now,
             relayed(second, now, state_report(1, Role::Follower, 1)),
         );
     }
-    aggregator.item(4 * SECOND, relayed(4, 0, event(1, became_leader())));
-    aggregator.item(
+    aggregator.on_item(4 * SECOND, relayed(4, 0, event(1, became_leader())));
+    aggregator.on_item(
         4 * SECOND,
         relayed(0, 4 * SECOND, state_report(1, Role::Leader, 1)),
     );
-    aggregator.item(6 * SECOND, process(NodeCondition::Crashed));
-    aggregator.item(8 * SECOND, process(NodeCondition::Up));
-    aggregator.item(
+    aggregator.on_item(6 * SECOND, process(NodeCondition::Crashed));
+    aggregator.on_item(8 * SECOND, process(NodeCondition::Up));
+    aggregator.on_item(
         9 * SECOND,
         relayed(0, 9 * SECOND, state_report(2, Role::Follower, 1)),
     );
-    let strip = strip(aggregator.past(), 20 * SECOND);
-    let shapes: Vec<Shape> = strip.lanes[0].spans.iter().map(|span| span.state).collect();
-    use Shape::{Crashed, Follower, Leader, Unknown};
+    let strip = overview(aggregator.history(), 20 * SECOND);
+    let shapes: Vec<SpanState> = strip.lanes[0].spans.iter().map(|span| span.state).collect();
+    use SpanState::{Crashed, Follower, Leader, Unknown};
     // The node is unknown from each start until its first report, and again once it falls silent.
     assert_eq!(
         shapes,
@@ -174,18 +186,18 @@ fn timeline_shows_roles_faults_and_gaps() {
 
 #[test]
 fn cursor_seeks_by_event_and_time() {
-    let mut aggregator = Fold::default();
-    aggregator.report(SECOND, report(0, 0, state_report(1, Role::Follower, 1)));
+    let mut aggregator = Aggregator::default();
+    aggregator.on_report(SECOND, report(0, 0, state_report(1, Role::Follower, 1)));
     for (number, kind) in (1..).zip([routine(), became_leader(), routine(), routine()]) {
         let now = (number + 1) * SECOND;
-        aggregator.report(now, report(number, now, event(number, kind)));
+        aggregator.on_report(now, report(number, now, event(number, kind)));
     }
     let now = 10 * SECOND;
     let mut cursor = Cursor::default();
-    let mut navigate = |action: Action| (cursor.travel(&action, &aggregator, now), cursor.0);
+    let mut navigate = |action: Action| (cursor.seek(&action, &aggregator, now), cursor.0);
     assert_eq!(
         navigate(Action::TogglePlay),
-        (Arrival::Elsewhere, Some(now))
+        (SeekOutcome::Moved, Some(now))
     );
     assert_eq!(navigate(Action::Back).1, Some(5 * SECOND));
     assert_eq!(navigate(Action::Back).1, Some(4 * SECOND));
@@ -199,26 +211,32 @@ fn cursor_seeks_by_event_and_time() {
     );
     assert!(matches!(
         navigate(Action::Back),
-        (Arrival::Nowhere(_), Some(SECOND))
+        (SeekOutcome::Failed(_), Some(SECOND))
     ));
     let third = aggregator.events(now)[2].step;
     assert_eq!(navigate(Action::Seek(third)).1, Some(4 * SECOND));
-    assert!(matches!(navigate(Action::Seek(99)).0, Arrival::Nowhere(_)));
+    assert!(matches!(
+        navigate(Action::Seek(99)).0,
+        SeekOutcome::Failed(_)
+    ));
     assert_eq!(navigate(Action::SeekTime(7 * SECOND)).1, Some(7 * SECOND));
-    assert!(matches!(navigate(Action::Forward).0, Arrival::Nowhere(_)));
+    assert!(matches!(
+        navigate(Action::Forward).0,
+        SeekOutcome::Failed(_)
+    ));
     assert_eq!(
         navigate(Action::SeekTime(11 * SECOND)),
-        (Arrival::Elsewhere, None)
+        (SeekOutcome::Moved, None)
     );
     assert_eq!(navigate(Action::Play(false)).1, Some(now));
-    assert_eq!(navigate(Action::End), (Arrival::Elsewhere, None));
-    assert_eq!(navigate(Action::Unlock(true)).0, Arrival::NotTime);
+    assert_eq!(navigate(Action::End), (SeekOutcome::Moved, None));
+    assert_eq!(navigate(Action::Unlock(true)).0, SeekOutcome::NotHandled);
 }
 
 /// Simulates an hour with a new term every twenty seconds and a constantly growing log.
 #[test]
 fn timeline_keeps_every_recent_leadership() {
-    let mut aggregator = Fold::default();
+    let mut aggregator = Aggregator::default();
     for tick in 0..20 * 3_600 {
         let now = tick * 50_000;
         let period = tick / 400;
@@ -229,19 +247,19 @@ fn timeline_keeps_every_recent_leadership() {
         // Some leaderships last only a tenth of a second.
         let is_over = period % 30 == 1 && tick % 400 > 1;
         let role = if is_over { Role::Follower } else { role };
-        aggregator.report(
+        aggregator.on_report(
             now,
             report(0, now, state_report(period + 1, role, 64 * tick)),
         );
     }
     let now = 3_600 * SECOND;
     assert!(
-        now - aggregator.past().from() >= LONGEST - 2 * SECOND,
+        now - aggregator.history().complete_from() >= RETENTION - 2 * SECOND,
         "all ten minutes"
     );
-    let strip = strip(aggregator.past(), now);
+    let strip = overview(aggregator.history(), now);
     let leaderships = strip.lanes[0].spans.iter();
-    let leaderships = leaderships.filter(|span| span.state == Shape::Leader);
+    let leaderships = leaderships.filter(|span| span.state == SpanState::Leader);
     let terms: Vec<u64> = leaderships.map(|span| span.term).collect();
     let periods = (3_000 / 20..3_600 / 20).filter(|period| period % 3 == 1);
     assert_eq!(

@@ -4,8 +4,8 @@
 //! therefore gives times relative to when the browser requested it. Older servers send single
 //! reports instead of batches, and their delay is estimated from the node's own clock.
 
-use super::node::{moved, signed};
-use raftwerk_wire::observe::{FromSupervisor, Report};
+use super::node::{shifted, signed};
+use raftwerk_wire::observe::{Report, SupervisorEvent};
 
 /// The number of node incarnations whose clock offsets are remembered.
 const MAX_CLOCKS: usize = 64;
@@ -14,40 +14,40 @@ const MAX_CLOCKS: usize = 64;
 #[derive(Debug)]
 pub enum Item {
     /// A supervisor relays all nodes.
-    Supervisor(FromSupervisor),
+    Supervisor(SupervisorEvent),
     /// A node reports only itself.
     Node(Report),
 }
 
 /// The contents of one WebSocket message.
 #[derive(Debug, Default)]
-pub struct News {
+pub struct Batch {
     /// The items with their timestamps.
     pub items: Vec<(u64, Item)>,
     /// Whether the message is a batch. Batches omit most routine reports.
     pub is_batch: bool,
     /// Whether some item could not be parsed, which suggests a different server version.
-    pub is_foreign: bool,
+    pub has_unknown_items: bool,
 }
 
 /// The parser state of one WebSocket.
 #[derive(Default)]
 pub struct Reader {
     /// When the last batch was requested.
-    pub asked: u64,
+    pub requested_at: u64,
     /// When the first message arrived.
-    pub began: Option<u64>,
+    pub first_message_at: Option<u64>,
     /// Browser time minus node time, the minimum seen, keyed by node ID and boot ID.
     clocks: Vec<((u64, u64), i64)>,
 }
 
 impl Reader {
     /// Parses a message that arrived at `now`.
-    pub fn read(&mut self, text: &str, now: u64) -> News {
-        self.began.get_or_insert(now);
-        let mut batch = News {
+    pub fn read(&mut self, text: &str, now: u64) -> Batch {
+        self.first_message_at.get_or_insert(now);
+        let mut batch = Batch {
             is_batch: !text.starts_with('{'),
-            ..News::default()
+            ..Batch::default()
         };
         if !batch.is_batch {
             let item = parse(text);
@@ -57,7 +57,7 @@ impl Reader {
         // Each line is a signed offset from the request time, a space, and the item as JSON.
         for line in text.lines() {
             batch.add(line.split_once(' ').and_then(|(since, item)| {
-                let at = moved(self.asked, since.parse().ok()?).min(now);
+                let at = shifted(self.requested_at, since.parse().ok()?).min(now);
                 Some((at, parse(item)?))
             }));
         }
@@ -68,14 +68,14 @@ impl Reader {
     fn timestamp(&mut self, item: &Item, now: u64) -> u64 {
         let report = match item {
             Item::Node(report) => report,
-            Item::Supervisor(FromSupervisor::Node(report)) => report,
+            Item::Supervisor(SupervisorEvent::Node(report)) => report,
             Item::Supervisor(_) => return now,
         };
         let incarnation = (report.node, report.boot);
         let observed_offset = signed(now) - signed(report.clock);
         if let Some((_, offset)) = self.clocks.iter_mut().find(|clock| clock.0 == incarnation) {
             *offset = observed_offset.min(*offset);
-            return moved(report.clock, *offset);
+            return shifted(report.clock, *offset);
         }
         if self.clocks.len() >= MAX_CLOCKS {
             self.clocks.remove(0);
@@ -85,9 +85,9 @@ impl Reader {
     }
 }
 
-impl News {
+impl Batch {
     fn add(&mut self, item: Option<(u64, Item)>) {
-        self.is_foreign |= item.is_none();
+        self.has_unknown_items |= item.is_none();
         self.items.extend(item);
     }
 }
@@ -106,19 +106,19 @@ mod tests {
         format!(r#"{{"node":1,"boot":7,"number":0,"clock":{clock},"told":{{"cuts":{{"to":[]}}}}}}"#)
     }
 
-    fn timestamps(batch: &News) -> Vec<u64> {
+    fn timestamps(batch: &Batch) -> Vec<u64> {
         batch.items.iter().map(|item| item.0).collect()
     }
 
     #[test]
     fn batch_times_are_relative_to_the_request() {
         let mut reader = Reader {
-            asked: 1_000,
+            requested_at: 1_000,
             ..Reader::default()
         };
         let batch = reader.read(&format!("-300 {0}\n200 {0}\n7 {{}}\n", cuts(5)), 9_000_000);
         assert_eq!(timestamps(&batch), [700, 1_200]);
-        assert!(batch.is_batch && batch.is_foreign);
+        assert!(batch.is_batch && batch.has_unknown_items);
     }
 
     #[test]

@@ -3,34 +3,34 @@
 
 mod check;
 
-use super::fold::Fold;
-use super::travel::{Arrival, Cursor};
-use super::{BEAT, Inner, Live, page_now, recall};
+use super::aggregator::Aggregator;
+use super::cursor::{Cursor, SeekOutcome};
+use super::{BEAT, Inner, Live, backfill, browser_now};
 use crate::action::Action;
 use crate::text::t;
 use gloo_timers::callback::Interval;
-use raftwerk_sim::{decode, unfenced};
-use raftwerk_wire::past::{ClusterPast, FailedCheck, VERSION, Window};
+use raftwerk_sim::{decode, strip_code_fence};
+use raftwerk_wire::recording::{ClusterRecording, FailedCheck, VERSION, Window};
 use std::cell::Cell;
 use std::rc::Rc;
 use yew::Callback;
 
 /// Longest recording that is opened (bytes).
-pub const MAX_PAST: usize = 64 << 20;
+pub const MAX_RECORDING_BYTES: usize = 64 << 20;
 /// Its end on the page's clock; see `BEGUN`.
 const END: u64 = super::BEGUN;
 
 /// What the page knows of a recording.
 pub struct Recorded {
     /// When it was taken, in milliseconds since 1970.
-    taken: u64,
+    recorded_at: u64,
     /// Which nodes are in it.
     nodes: String,
     /// The failure, if `raftwerk check` made the recording.
     check: Option<FailedCheck>,
     playback: Cell<Option<Playback>>,
     /// The file's contents, from which its elections are replayed.
-    source: ClusterPast,
+    source: ClusterRecording,
 }
 
 /// A span of the recording that is being played.
@@ -44,23 +44,23 @@ struct Playback {
 
 impl Playback {
     fn new(from: u64, until: u64) -> Playback {
-        let since = page_now();
+        let since = browser_now();
         Playback { since, from, until }
     }
 }
 
 /// Reads a file; `None`: it is not a recording.
 #[must_use]
-pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterPast>, String>> {
+pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterRecording>, String>> {
     let text = decode(bytes)?;
-    let text = unfenced(&text);
+    let text = strip_code_fence(&text);
     // Only a recording has this field. Inside a text its quotes would be escaped.
     let mut after_name = text.split("\"past\"").skip(1);
     if !after_name.any(|rest| rest.trim_start().starts_with(':')) {
         return None;
     }
     // From a text, as the stream is read: reading bytes would compile every type a second time.
-    let read = serde_json::from_str::<ClusterPast>(text);
+    let read = serde_json::from_str::<ClusterRecording>(text);
     let version = |version: &u32| *version > VERSION;
     Some(match read {
         Ok(past) if version(&past.past) => Err(t!("recording.newer").to_string()),
@@ -73,12 +73,12 @@ pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterPast>, String>> {
 impl Live {
     /// Shows a recording instead of a cluster.
     #[must_use]
-    pub fn open(mut past: ClusterPast, on_change: Callback<()>) -> Live {
+    pub fn open(mut past: ClusterRecording, on_change: Callback<()>) -> Live {
         let (taken, check) = (past.taken, past.check.take());
-        let fold = recall::recall(past.clone(), END);
+        let fold = backfill::rebuild(past.clone(), END);
         let names: Vec<String> = fold.members().iter().map(|id| format!("S{id}")).collect();
         let recorded = Recorded {
-            taken,
+            recorded_at: taken,
             nodes: names.join(", "),
             check,
             playback: Cell::default(),
@@ -90,7 +90,7 @@ impl Live {
         });
         inner.cursor.set(Cursor(Some(END)));
         let weak = Rc::downgrade(&inner);
-        *inner.beat.borrow_mut() = Some(Interval::new(BEAT, move || {
+        *inner.ticker.borrow_mut() = Some(Interval::new(BEAT, move || {
             if let Some(inner) = weak.upgrade()
                 && let Some(recorded) = &inner.recorded
                 && let Some(playback) = recorded.playback.get()
@@ -107,8 +107,11 @@ impl Live {
 
     /// When the recording was taken, in milliseconds since 1970; `None`: this is a cluster.
     #[must_use]
-    pub fn taken(&self) -> Option<u64> {
-        self.0.recorded.as_ref().map(|recorded| recorded.taken)
+    pub fn recorded_at(&self) -> Option<u64> {
+        self.0
+            .recorded
+            .as_ref()
+            .map(|recorded| recorded.recorded_at)
     }
 
     /// Whether this is a saved replay, which contains nothing else to return to.
@@ -120,16 +123,16 @@ impl Live {
 
     /// Whether the picture moves by itself.
     #[must_use]
-    pub fn runs(&self) -> bool {
+    pub fn is_playing(&self) -> bool {
         match &self.0.recorded {
             Some(recorded) => recorded.playback.get().is_some(),
-            None => self.following(),
+            None => self.is_following(),
         }
     }
 }
 
 impl Recorded {
-    pub fn excerpt(&self, window: Window) -> ClusterPast {
+    pub fn excerpt(&self, window: Window) -> ClusterRecording {
         let mut excerpt = self.source.clone();
         window.apply(&mut excerpt.items);
         excerpt
@@ -138,33 +141,33 @@ impl Recorded {
     /// The moment that is shown while it runs.
     pub fn now(&self) -> Option<u64> {
         let Playback { since, from, until } = self.playback.get()?;
-        Some((from + page_now().saturating_sub(since)).min(until))
+        Some((from + browser_now().saturating_sub(since)).min(until))
     }
 
     /// Goes to another moment, or lets time run from here.
-    pub fn travel(&self, cursor: &mut Cursor, action: &Action, fold: &Fold) -> Arrival {
+    pub fn seek(&self, cursor: &mut Cursor, action: &Action, fold: &Aggregator) -> SeekOutcome {
         let here = self.now().or(cursor.0).unwrap_or(END);
         cursor.0 = Some(here);
         let playback = self.playback.take();
         if let Some(there) = self.step(here, action) {
             cursor.0 = Some(there);
-            return Arrival::Elsewhere;
+            return SeekOutcome::Moved;
         }
         match action {
             Action::Play(true) | Action::TogglePlay if playback.is_none() => {
                 let from = if here == END {
-                    fold.past().from()
+                    fold.history().complete_from()
                 } else {
                     here
                 };
                 self.playback.set(Some(Playback::new(from, END)));
-                return Arrival::Elsewhere;
+                return SeekOutcome::Moved;
             }
-            Action::Play(_) | Action::TogglePlay => return Arrival::Elsewhere,
+            Action::Play(_) | Action::TogglePlay => return SeekOutcome::Moved,
             _ => {}
         }
-        let arrival = cursor.travel(action, fold, END);
-        if arrival == Arrival::NotTime {
+        let arrival = cursor.seek(action, fold, END);
+        if arrival == SeekOutcome::NotHandled {
             self.playback.set(playback);
         }
         cursor.0.get_or_insert(END);
@@ -172,8 +175,8 @@ impl Recorded {
     }
 
     /// What it is, in words.
-    pub fn words(&self) -> String {
-        let date = js_sys::Date::new(&(self.taken as f64).into());
+    pub fn description(&self) -> String {
+        let date = js_sys::Date::new(&(self.recorded_at as f64).into());
         let date = String::from(date.to_locale_string("en-GB", &wasm_bindgen::JsValue::UNDEFINED));
         t!("recording.about", nodes = self.nodes, date)
     }

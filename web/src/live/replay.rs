@@ -35,8 +35,8 @@ use pacing::FLIGHT;
 use raftwerk_core::Time;
 use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_wire::observe::ReportKind;
-use raftwerk_wire::past::ClusterPast;
-use raftwerk_wire::view::{ClusterView, EventView, Flight, NodeCondition};
+use raftwerk_wire::recording::ClusterRecording;
+use raftwerk_wire::view::{ClusterView, EventView, InFlightMessage, NodeCondition};
 use scope::Scope;
 use state::{Catalog, ClusterState};
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ impl fmt::Display for ReplayError {
 
 /// A part of a recording, prepared for playback.
 pub struct Replay {
-    recording: ClusterPast,
+    recording: ClusterRecording,
     scope: Scope,
     gaps: Vec<Gap>,
     catalog: Catalog,
@@ -79,12 +79,12 @@ pub struct Replay {
     positions: Vec<u64>,
     /// The trace events. Each `step` is a position, and each `at` the time since the start.
     events: Vec<EventView>,
-    flights: Vec<Flight>,
+    flights: Vec<InFlightMessage>,
 }
 
 impl Replay {
     /// Prepares the part that `recording.replay` names.
-    pub fn new(recording: ClusterPast) -> Result<Replay, ReplayError> {
+    pub fn new(recording: ClusterRecording) -> Result<Replay, ReplayError> {
         let target = recording.replay.ok_or(ReplayError::NotRecorded)?;
         let mut steps = order::causal_order(&recording.items)?;
         let scope = Scope::find(&steps, target).ok_or(ReplayError::NotRecorded)?;
@@ -200,7 +200,7 @@ impl Replay {
     }
 
     /// A message without a recorded arrival is only shown as lost if a fault explains that.
-    fn build_flights(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<Flight> {
+    fn build_flights(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<InFlightMessage> {
         let mut state = self.initial.clone();
         let mut flights = Vec::new();
         for (index, step) in self.steps.iter().enumerate() {
@@ -229,7 +229,7 @@ impl Replay {
             content.last_entry = appended
                 .and_then(|last| self.catalog.entry(step.node, last, content.term))
                 .map(|entry| Box::new(entry.clone()));
-            flights.push(Flight {
+            flights.push(InFlightMessage {
                 id: flight_id(step.node, step.boot, *serial),
                 from: step.node,
                 to: *to,

@@ -13,7 +13,7 @@ const MEMBERS: &str = "The console cannot do this. Use `raftwerk transfer` or `r
 ///
 /// # Errors
 /// Why this cannot be done to real processes.
-pub fn faults(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
+pub fn faults_for_action(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
     let both = |node: u64, make: fn(u64, u64) -> Chaos| {
         let others = members.iter().filter(move |other| **other != node);
         others
@@ -51,7 +51,7 @@ pub fn faults(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
         | SimAction::CompleteWrite(_)
         | SimAction::Heartbeat(_) => Err(t!("effect.no_disk_faults").to_string()),
         SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => Err(MEMBERS.to_string()),
-        SimAction::Ask { .. } => Err("Operations are sent over HTTP, not as faults.".into()),
+        SimAction::Request { .. } => Err("Operations are sent over HTTP, not as faults.".into()),
         SimAction::CutOff(group) => {
             let inside = |id: &u64| group.contains(id);
             let across = members
@@ -67,7 +67,7 @@ pub fn faults(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
 
 /// Who carries it out, in a sentence for the tooltip.
 #[must_use]
-pub fn executor(what: &SimAction) -> String {
+pub fn executor_description(what: &SimAction) -> String {
     match what {
         SimAction::Crash(node) => t!("effect.crash", node),
         SimAction::Restart(node) => {
@@ -82,7 +82,7 @@ pub fn executor(what: &SimAction) -> String {
         SimAction::Restore { from, to } => t!("effect.restore", from, to),
         SimAction::Partition(_) | SimAction::CutOff(_) => t!("effect.partition").into(),
         SimAction::Heal => t!("effect.heal").into(),
-        SimAction::Ask { node, op, .. } => t!("effect.request", node, op),
+        SimAction::Request { node, op, .. } => t!("effect.request", node, op),
         SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => MEMBERS.into(),
         SimAction::Drop(_)
         | SimAction::Deliver(_)
@@ -98,21 +98,21 @@ pub fn executor(what: &SimAction) -> String {
         | SimAction::RepairDisk(_)
         | SimAction::StopFaults
         | SimAction::StopTransientFaults
-        | SimAction::RunClock { .. }
+        | SimAction::SetClockRate { .. }
         | SimAction::JumpClock { .. }
         | SimAction::FillDisk { .. }
         | SimAction::FreeDisk(_)
         | SimAction::Wipe(_)
-        | SimAction::Rot { .. }
+        | SimAction::CorruptRecord { .. }
         | SimAction::Misdirect { .. }
         | SimAction::LoseWrite(_)
-        | SimAction::RotVote(_)
-        | SimAction::RotSnapshot(_)
+        | SimAction::CorruptVote(_)
+        | SimAction::CorruptSnapshot(_)
         | SimAction::Clog { .. }
         | SimAction::Unclog { .. }
         | SimAction::Join(_)
         | SimAction::Propose { .. }
-        | SimAction::Confirm(_)
+        | SimAction::ConfirmMap(_)
         | SimAction::Link { .. }
         | SimAction::Timeouts(_) => t!("effect.playground_only").into(),
     }
@@ -133,7 +133,7 @@ impl Request {
     /// The answer to a request that must not be sent. A browser takes the keys `.` and `..` for steps in
     /// the path, however they are encoded, and would ask another route.
     #[must_use]
-    pub fn refusal(&self) -> Option<Reply> {
+    pub fn local_rejection(&self) -> Option<Reply> {
         let route = self.path.split('?').next().unwrap_or_default();
         let problem = matches!(route, "v1/kv/." | "v1/kv/..").then(|| Problem {
             detail: "A browser cannot address this key. Nothing was done; use the command line."
@@ -150,7 +150,7 @@ impl Request {
 
 /// What an operation sends first.
 #[must_use]
-pub fn first(op: &Op, node: u64) -> Request {
+pub fn initial(op: &Op, node: u64) -> Request {
     let path = |key: &str, query: &str| format!("v1/kv/{}?{query}node={node}", encode(key));
     match op {
         Op::Put { key, value } => put(path(key, ""), value),
@@ -171,7 +171,7 @@ pub fn first(op: &Op, node: u64) -> Request {
 
 /// What a compare-and-set sends after its read: over HTTP the comparison is by revision.
 #[must_use]
-pub fn second(key: &str, value: &str, revision: &str, node: u64) -> Request {
+pub fn conditional_write(key: &str, value: &str, revision: &str, node: u64) -> Request {
     let key = encode(key);
     put(
         format!("v1/kv/{key}?if_revision={}&node={node}", encode(revision)),
@@ -220,7 +220,7 @@ pub type Outcome = (String, &'static str);
 
 /// Reads an answer.
 #[must_use]
-pub fn ended(op: &Op, reply: &Reply) -> Outcome {
+pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
     let from = reply
         .node
         .as_ref()
@@ -246,9 +246,9 @@ pub fn ended(op: &Op, reply: &Reply) -> Outcome {
             let found = found.map_or(String::new(), |found| format!(" (its revision is {found})"));
             (format!("not as expected{found}"), "failed")
         }
-        (Op::Get { .. }, 504) => (words(reply), "failed"),
-        (_, 504) => (words(reply), "unknown"),
-        _ => (words(reply), "failed"),
+        (Op::Get { .. }, 504) => (describe_problem(reply), "failed"),
+        (_, 504) => (describe_problem(reply), "unknown"),
+        _ => (describe_problem(reply), "failed"),
     }
 }
 
@@ -256,7 +256,7 @@ pub fn ended(op: &Op, reply: &Reply) -> Outcome {
 ///
 /// # Errors
 /// How the operation ended, when the value differs or could not be read.
-pub fn compared(expect: &str, reply: &Reply) -> Result<String, Outcome> {
+pub fn check_expected_value(expect: &str, reply: &Reply) -> Result<String, Outcome> {
     match (reply.status, &reply.revision) {
         (200, Some(revision)) if reply.body == expect => Ok(revision.clone()),
         (200, Some(_)) => Err((
@@ -265,13 +265,13 @@ pub fn compared(expect: &str, reply: &Reply) -> Result<String, Outcome> {
         )),
         (200, None) => Err(("the response has no revision".to_string(), "failed")),
         (404, _) => Err(("not as expected: absent".to_string(), "failed")),
-        _ => Err((words(reply), "failed")),
+        _ => Err((describe_problem(reply), "failed")),
     }
 }
 
 /// When nothing came back in time, or the connection broke.
 #[must_use]
-pub fn silent(op: &Op, why: &str) -> Outcome {
+pub fn no_response_outcome(op: &Op, why: &str) -> Outcome {
     match op {
         Op::Get { .. } => (why.to_string(), "failed"),
         _ => (format!("{why}; it may have been applied"), "unknown"),
@@ -280,7 +280,7 @@ pub fn silent(op: &Op, why: &str) -> Outcome {
 
 /// A problem in words.
 #[must_use]
-pub fn words(reply: &Reply) -> String {
+pub fn describe_problem(reply: &Reply) -> String {
     let problem = problem(reply);
     match (problem.detail.is_empty(), problem.kind.is_empty()) {
         (false, _) => problem.detail,
@@ -354,7 +354,7 @@ mod tests {
             mode: ReadMode::Stale,
         };
         assert_eq!(
-            first(&get, 3).path,
+            initial(&get, 3).path,
             "v1/kv/a%20b%2F%C3%BC?read=stale&node=3"
         );
         let create = Op::CompareAndSet {
@@ -362,16 +362,16 @@ mod tests {
             expect: None,
             value: "1".into(),
         };
-        assert_eq!(first(&create, 2).path, "v1/kv/x?if_revision=0&node=2");
-        assert_eq!(first(&write(), 2).body.as_deref(), Some("1"));
+        assert_eq!(initial(&create, 2).path, "v1/kv/x?if_revision=0&node=2");
+        assert_eq!(initial(&write(), 2).body.as_deref(), Some("1"));
     }
 
     #[test]
     fn a_key_that_the_browser_would_take_for_a_path_is_not_sent() {
-        let refusal = |key: &str| first(&Op::Delete { key: key.into() }, 1).refusal();
+        let refusal = |key: &str| initial(&Op::Delete { key: key.into() }, 1).local_rejection();
         for key in [".", ".."] {
             let refusal = refusal(key).expect("it is refused");
-            assert!(words(&refusal).contains("Nothing was done"));
+            assert!(describe_problem(&refusal).contains("Nothing was done"));
         }
         assert!(
             ["...", "../a", "a/.."]
@@ -391,7 +391,7 @@ mod tests {
             age: Some("40".into()),
             ..reply(200, "1")
         };
-        let words = |mode, reply: &Reply| ended(&get(mode), reply).0;
+        let words = |mode, reply: &Reply| parse_outcome(&get(mode), reply).0;
         assert!(words(ReadMode::Stale, &known).ends_with(", at most 40 ms old"));
         assert!(words(ReadMode::Stale, &reply(200, "1")).ends_with(", age unknown"));
         assert!(words(ReadMode::Leader, &reply(200, "1")).ends_with("revision 7"));
@@ -399,39 +399,48 @@ mod tests {
 
     #[test]
     fn a_timeout_of_a_write_is_unknown_and_of_a_read_is_not() {
-        assert_eq!(silent(&write(), "no answer in 6 s").1, "unknown");
+        assert_eq!(
+            no_response_outcome(&write(), "no answer in 6 s").1,
+            "unknown"
+        );
         let get = Op::Get {
             key: "x".into(),
             mode: ReadMode::Leader,
         };
-        assert_eq!(silent(&get, "no answer in 6 s").1, "failed");
-        assert_eq!(ended(&write(), &reply(504, "")).1, "unknown");
-        assert_eq!(ended(&write(), &reply(503, "")).1, "failed");
-        assert_eq!(ended(&write(), &reply(200, "{}")).1, "ok");
+        assert_eq!(no_response_outcome(&get, "no answer in 6 s").1, "failed");
+        assert_eq!(parse_outcome(&write(), &reply(504, "")).1, "unknown");
+        assert_eq!(parse_outcome(&write(), &reply(503, "")).1, "failed");
+        assert_eq!(parse_outcome(&write(), &reply(200, "{}")).1, "ok");
     }
 
     #[test]
     fn a_comparison_reads_the_revision_to_write_on() {
-        assert_eq!(compared("1", &reply(200, "1")), Ok("7".to_string()));
-        assert_eq!(compared("2", &reply(200, "1")).unwrap_err().1, "failed");
         assert_eq!(
-            compared("2", &reply(404, "")).unwrap_err().0,
+            check_expected_value("1", &reply(200, "1")),
+            Ok("7".to_string())
+        );
+        assert_eq!(
+            check_expected_value("2", &reply(200, "1")).unwrap_err().1,
+            "failed"
+        );
+        assert_eq!(
+            check_expected_value("2", &reply(404, "")).unwrap_err().0,
             "not as expected: absent"
         );
     }
 
     #[test]
     fn an_isolated_node_is_cut_both_ways_from_all() {
-        let cuts = faults(&SimAction::Isolate(2), &[1, 2, 3]).unwrap();
+        let cuts = faults_for_action(&SimAction::Isolate(2), &[1, 2, 3]).unwrap();
         assert_eq!(cuts.len(), 4);
         assert!(cuts.contains(&Chaos::Cut { from: 3, to: 2 }));
-        assert!(faults(&SimAction::Drop(1), &[1]).is_err());
+        assert!(faults_for_action(&SimAction::Drop(1), &[1]).is_err());
     }
 
     #[test]
     fn a_problem_says_what_it_says() {
         let body = r#"{"status":503,"kind":"no_leader","detail":"No leader is known."}"#;
-        assert_eq!(words(&reply(503, body)), "No leader is known.");
-        assert_eq!(words(&reply(500, "oops")), "HTTP status 500");
+        assert_eq!(describe_problem(&reply(503, body)), "No leader is known.");
+        assert_eq!(describe_problem(&reply(500, "oops")), "HTTP status 500");
     }
 }

@@ -11,7 +11,7 @@ pub struct SharedView {
     rest: Rc<NodeView>,
     entries: Rc<Vec<EntryView>>,
     items: Rc<Vec<ItemView>>,
-    weight: usize,
+    estimated_size: usize,
 }
 
 impl PartialEq for SharedView {
@@ -48,7 +48,7 @@ impl SharedView {
             rest,
             entries,
             items,
-            weight,
+            estimated_size: weight,
         }
     }
 
@@ -58,7 +58,7 @@ impl SharedView {
         let weight = size_of::<NodeView>() + heap_size(&rest);
         SharedView {
             rest: Rc::new(rest),
-            weight,
+            estimated_size: weight,
             ..self.clone()
         }
     }
@@ -86,14 +86,14 @@ impl SharedView {
 
     /// The approximate number of bytes that it does not share with the previous view.
     #[must_use]
-    pub fn weight(&self) -> usize {
-        self.weight
+    pub fn estimated_size(&self) -> usize {
+        self.estimated_size
     }
 
     /// Whether two views differ only in routine progress: timers, the log, and the commit, applied
     /// and durable indexes.
     #[must_use]
-    pub fn is_like(&self, other: &SharedView) -> bool {
+    pub fn is_similar(&self, other: &SharedView) -> bool {
         let (a, b) = (&*self.rest, &*other.rest);
         (a.role, a.term, a.vote, a.leader) == (b.role, b.term, b.vote, b.leader)
             && a.votes == b.votes
@@ -164,7 +164,7 @@ mod tests {
         let first = SharedView::new(view(60, 1), None);
         let second = SharedView::new(view(60, 2), Some(&first));
         assert!(Rc::ptr_eq(&first.entries, &second.entries));
-        assert!(second.weight() < first.weight() / 2);
+        assert!(second.estimated_size() < first.estimated_size() / 2);
         assert_eq!(second.view(), view(60, 2), "the full view is restored");
         let third = SharedView::new(view(61, 2), Some(&second));
         assert_eq!(third.view().log.entries.len(), 61);
@@ -173,9 +173,9 @@ mod tests {
     #[test]
     fn progress_is_routine_but_a_role_change_is_not() {
         let first = SharedView::new(view(1, 1), None);
-        assert!(first.is_like(&SharedView::new(view(9, 9), None)));
+        assert!(first.is_similar(&SharedView::new(view(9, 9), None)));
         let mut leader = view(1, 1);
         leader.role = Role::Leader;
-        assert!(!first.is_like(&SharedView::new(leader, None)));
+        assert!(!first.is_similar(&SharedView::new(leader, None)));
     }
 }

@@ -3,8 +3,8 @@
 //! The UI requests each batch after it has read the previous one, which provides backpressure.
 //! Older servers ignore the requests and stream every report.
 
-use super::page_now;
-use super::reader::{News, Reader};
+use super::browser_now;
+use super::reader::{Batch, Reader};
 use super::requests::encode;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -20,7 +20,7 @@ const MIN_WORKING_TIME: u64 = 2_000_000;
 /// accepting.
 pub enum SocketEvent {
     /// A message arrived.
-    News(News),
+    Message(Batch),
     /// The socket closed after working. Servers also disconnect suspended or slow tabs, so only the
     /// next attempt shows whether there is a problem.
     Interrupted,
@@ -66,7 +66,7 @@ impl Socket {
         let request_batch = {
             let (socket, reader) = (socket.clone(), reader.clone());
             move || {
-                reader.borrow_mut().asked = page_now();
+                reader.borrow_mut().requested_at = browser_now();
                 // A failed send is followed by a close event.
                 let _ = socket.send_with_str("next");
             }
@@ -78,16 +78,18 @@ impl Socket {
             let Some(text) = event.data().as_string() else {
                 return;
             };
-            let batch = message_reader.borrow_mut().read(&text, page_now());
+            let batch = message_reader.borrow_mut().read(&text, browser_now());
             if batch.is_batch {
                 request_batch();
             }
-            on_message(SocketEvent::News(batch));
+            on_message(SocketEvent::Message(batch));
         });
         let closed = Closure::<dyn FnMut()>::new(move || {
-            let began = reader.borrow().began;
+            let began = reader.borrow().first_message_at;
             report(match began {
-                Some(began) if page_now() >= began + MIN_WORKING_TIME => SocketEvent::Interrupted,
+                Some(began) if browser_now() >= began + MIN_WORKING_TIME => {
+                    SocketEvent::Interrupted
+                }
                 _ => SocketEvent::Failed,
             });
         });

@@ -1,6 +1,6 @@
 //! One log entry: its label, and whether it is committed.
 
-use crate::look::Look;
+use crate::display::DisplayOptions;
 use crate::palette::term_class;
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeCard, NodeCondition, NodeView};
@@ -87,7 +87,7 @@ impl CommittedLog {
     pub fn statuses<'a>(
         &'a self,
         card: &'a NodeCard,
-        look: &Look,
+        look: &DisplayOptions,
     ) -> impl Iterator<Item = (&'a EntryView, Status)> + use<'a> {
         // A crashed node has no commitIndex, and a first lesson has not introduced it.
         let uses_cluster_commit = card.condition == NodeCondition::Crashed || !look.commits;
@@ -183,7 +183,7 @@ pub mod tests {
         let row = |at: usize| {
             Vec::from_iter(
                 committed
-                    .statuses(&view.nodes[at], &Look::default())
+                    .statuses(&view.nodes[at], &DisplayOptions::default())
                     .map(|(_, status)| status),
             )
         };

@@ -1,6 +1,6 @@
 //! The columns and rows of the logs, and how large they are.
 
-use crate::look::Look;
+use crate::display::DisplayOptions;
 use raftwerk_wire::view::{ClusterView, NodeView};
 use std::ops::RangeInclusive;
 
@@ -41,7 +41,7 @@ pub struct Grid {
 impl Grid {
     /// Fits a whole number of columns, and all rows, into a width and height.
     #[must_use]
-    pub fn new(view: &ClusterView, look: &Look, (width, height): (f64, f64)) -> Grid {
+    pub fn new(view: &ClusterView, look: &DisplayOptions, (width, height): (f64, f64)) -> Grid {
         let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
         let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
         let starts = nodes()
@@ -131,9 +131,9 @@ mod tests {
             nodes: vec![node(1, 0, &vec![1; entries])],
             ..ClusterView::default()
         };
-        let look = Look {
+        let look = DisplayOptions {
             is_lesson,
-            ..Look::default()
+            ..DisplayOptions::default()
         };
         Grid::new(&view, &look, (400.0, 280.0))
     }

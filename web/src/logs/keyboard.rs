@@ -9,7 +9,7 @@ use yew::prelude::*;
 /// Handles keys while the logs have the focus.
 #[must_use]
 pub fn onkeydown(props: &PanelProps) -> Callback<KeyboardEvent> {
-    let act = props.act.clone();
+    let act = props.dispatch.clone();
     let view = props.view.clone();
     let selection = props.selection;
     Callback::from(move |event: KeyboardEvent| {

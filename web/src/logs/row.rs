@@ -5,9 +5,9 @@ use super::entry::{self, CommittedLog, Status};
 use super::ghosts::Ghost;
 use super::grid::{Grid, compacted_through};
 use crate::action::{Action, Selection};
-use crate::look::Name;
+use crate::display::Mention;
 use crate::palette::term_class;
-use crate::panel::{PanelProps, coarse, source};
+use crate::panel::{PanelProps, format_coarse, report_age};
 use crate::stage::node::{CROWN, condition_attribute};
 use crate::text::t;
 use raftwerk_core::trace::Role;
@@ -30,7 +30,7 @@ impl Rows<'_> {
     /// The row of index numbers above the logs.
     pub fn ruler(&self) -> Html {
         let tick = |index: u64| {
-            let is_highlighted = self.props.look.names(&Name::Index(index));
+            let is_highlighted = self.props.display.highlights(&Mention::Index(index));
             // Label every other index if the numbers would overlap.
             let is_labelled =
                 f64::from(index.ilog10() + 2) * 7.0 < self.grid.pitch || index.is_multiple_of(2);
@@ -49,15 +49,15 @@ impl Rows<'_> {
             .view
             .as_ref()
             .filter(|node| card.condition == NodeCondition::Up && node.role == Role::Leader);
-        let is_highlighted = props.look.names(&Name::Node(id))
-            || leader.is_some() && props.look.names(&Name::Leader);
+        let is_highlighted = props.display.highlights(&Mention::Node(id))
+            || leader.is_some() && props.display.highlights(&Mention::Leader);
         let alias = props
             .names
             .get((id as usize).wrapping_sub(1))
             .filter(|name| !name.is_empty());
         html! {
             <button key={id} class={classes!("log-name", self.row_class(card), is_highlighted.then_some("named"))} tabindex="-1"
-                title={props.caps.reported.then(|| source(card))} onclick={props.does(Action::Select(Selection::Node(id)))}>
+                title={props.caps.reported.then(|| report_age(card))} onclick={props.on_click(Action::Select(Selection::Node(id)))}>
                 <b>{ format!("S{id}") }</b>
                 if let Some(alias) = alias { <small>{ format!("({alias})") }</small> }
                 if let Some(node) = leader {
@@ -74,7 +74,7 @@ impl Rows<'_> {
             NodeCondition::Crashed => t!("logs.down").to_string(),
             _ => self
                 .props
-                .look
+                .display
                 .value(card)
                 .unwrap_or("\u{2013}".to_string()),
         };
@@ -94,10 +94,10 @@ impl Rows<'_> {
 
     /// One node's log: its visible entries, snapshot, index markers and just-removed entries.
     pub fn entries(&self, card: &NodeCard) -> Html {
-        let (grid, look) = (self.grid, &self.props.look);
+        let (grid, look) = (self.grid, &self.props.display);
         let window = grid.window(self.offset);
         let slot = |index: u64| {
-            let is_highlighted = look.names(&Name::Index(index));
+            let is_highlighted = look.highlights(&Mention::Index(index));
             html! { <i key={index} class={classes!("slot", is_highlighted.then_some("named"))} style={grid.at(index)} /> }
         };
         let entries = self
@@ -137,12 +137,12 @@ impl Rows<'_> {
         let props = self.props;
         let index = entry.index;
         let term = entry.term;
-        let is_unsynced = index > node.disk.durable && super::shows_disk(props);
+        let is_unsynced = index > node.disk.durable && super::marks_unsynced(props);
         let lost = props.view.lost.as_ref().filter(|lost| lost.committed);
         let replaces_lost =
             lost.is_some_and(|lost| lost.entry.index == index && lost.entry.term != term);
-        let is_highlighted = props.look.names_value(entry::label(entry))
-            || props.look.key.is_none() && props.look.names(&Name::Term(term));
+        let is_highlighted = props.display.highlights_value(entry::label(entry))
+            || props.display.key.is_none() && props.display.highlights(&Mention::Term(term));
         let class = classes!(
             entry::class(entry, status),
             is_unsynced.then_some("unsynced"),
@@ -168,7 +168,7 @@ impl Rows<'_> {
         html! {
             <span key={format!("{index}-{term}")} {class} {title} style={self.grid.at(index)} data-entry={index.to_string()}
                 data-log={node.id.to_string()} data-term={term.to_string()}>
-                { entry::contents(entry, props.look.terms) }
+                { entry::contents(entry, props.display.terms) }
             </span>
         }
     }
@@ -193,7 +193,7 @@ impl Rows<'_> {
     /// commitIndex and, with details, lastApplied and the leader's nextIndex and matchIndex.
     fn markers(&self, card: &NodeCard, node: &NodeView) -> Html {
         let grid = self.grid;
-        let look = &self.props.look;
+        let look = &self.props.display;
         let id = card.id;
         let is_running = card.condition != NodeCondition::Crashed;
         let peer = self
@@ -222,7 +222,7 @@ impl Rows<'_> {
         let (left, last) = (self.grid.index_at(self.offset), node.log.last);
         (1..left).contains(&last).then(|| {
             let text = match self.props.caps.reported {
-                true => t!("logs.last_report", last, age = coarse(card.age)),
+                true => t!("logs.last_report", last, age = format_coarse(card.age)),
                 false => t!("logs.ends_at", last),
             };
             html! { <span class="earlier" style={self.grid.at(left)}>{ text }</span> }

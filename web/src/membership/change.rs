@@ -1,6 +1,6 @@
 //! Manual membership changes. The UI only finds the leader, which validates the change.
 
-use super::{in_force, is_in};
+use super::{authoritative_view, lists_member};
 use crate::action::Action;
 use crate::text::t;
 use raftwerk_core::trace::Role;
@@ -9,26 +9,26 @@ use raftwerk_wire::view::{ClusterView, NodeCondition};
 
 /// A node's place in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum MemberKind {
     /// Votes and counts toward the quorum.
     Voter,
     /// Receives the log but does not vote.
     Learner,
     /// Not in the configuration.
-    Outside,
+    NonMember,
 }
 
 /// Classifies node `id`. Returns `None` if the configuration is unknown.
 #[must_use]
-pub fn part(view: &ClusterView, id: u64) -> Option<Part> {
-    let config = in_force(view).filter(|node| !node.voters.is_empty())?;
+pub fn member_kind(view: &ClusterView, id: u64) -> Option<MemberKind> {
+    let config = authoritative_view(view).filter(|node| !node.voters.is_empty())?;
     Some(
         if config.voters.contains(&id) || config.outgoing.contains(&id) {
-            Part::Voter
-        } else if is_in(config, id) {
-            Part::Learner
+            MemberKind::Voter
+        } else if lists_member(config, id) {
+            MemberKind::Learner
         } else {
-            Part::Outside
+            MemberKind::NonMember
         },
     )
 }
@@ -49,10 +49,10 @@ fn is_up(view: &ClusterView, id: u64) -> bool {
 
 /// Proposes this configuration to the leader, or shows a toast if there is no leader.
 #[must_use]
-pub fn request(view: &ClusterView, voters: Vec<u64>, learners: Vec<u64>) -> Action {
+pub fn propose_configuration(view: &ClusterView, voters: Vec<u64>, learners: Vec<u64>) -> Action {
     match leader(view) {
         None => Action::Toast(t!("members.no-leader").to_string()),
-        Some(node) => Action::Do(SimAction::Reconfigure {
+        Some(node) => Action::Intervene(SimAction::Reconfigure {
             node,
             voters,
             learners,
@@ -64,7 +64,7 @@ pub fn request(view: &ClusterView, voters: Vec<u64>, learners: Vec<u64>) -> Acti
 /// only the placement controller may add.
 fn next_node_id(view: &ClusterView) -> Option<u64> {
     let last = view.nodes.iter().map(|card| card.id).max().unwrap_or(0);
-    (last < MAX_NODES && crate::replicas::shown().range().is_none()).then_some(last + 1)
+    (last < MAX_NODES && crate::replicas::current_replicas().range().is_none()).then_some(last + 1)
 }
 
 /// Starts a new node and makes it a learner. Without a leader, it starts as a non-member.
@@ -72,21 +72,24 @@ fn next_node_id(view: &ClusterView) -> Option<u64> {
 pub fn add_node(view: &ClusterView) -> Vec<Action> {
     let Some(id) = next_node_id(view) else {
         // Submit an invalid ID so that the simulator explains the rejection.
-        return vec![Action::Do(SimAction::Join(MAX_NODES + 1))];
+        return vec![Action::Intervene(SimAction::Join(MAX_NODES + 1))];
     };
-    let join = Action::Do(SimAction::Join(id));
-    let Some(config) = in_force(view).filter(|_| leader(view).is_some()) else {
+    let join = Action::Intervene(SimAction::Join(id));
+    let Some(config) = authoritative_view(view).filter(|_| leader(view).is_some()) else {
         let text = t!("members.not-added", id);
         return vec![join, Action::Toast(text)];
     };
     let learners = with(&config.learners, id);
-    vec![join, request(view, config.voters.clone(), learners)]
+    vec![
+        join,
+        propose_configuration(view, config.voters.clone(), learners),
+    ]
 }
 
 /// The membership changes available for a node, each as a button label and its actions.
 #[must_use]
-pub fn offers(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action>)> {
-    let (Some(config), Some(part)) = (in_force(view), part(view, id)) else {
+pub fn available_changes(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action>)> {
+    let (Some(config), Some(part)) = (authoritative_view(view), member_kind(view, id)) else {
         return Vec::new();
     };
     let voters = &config.voters;
@@ -94,21 +97,21 @@ pub fn offers(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action>)> {
     let other_voters = without(voters, id);
     let other_learners = without(learners, id);
     let offer = |label: &str, voters: &[u64], learners: &[u64]| {
-        let request = request(view, voters.to_vec(), learners.to_vec());
+        let request = propose_configuration(view, voters.to_vec(), learners.to_vec());
         (label.to_string(), vec![request])
     };
     let remove = offer(t!("members.remove"), &other_voters, &other_learners);
     match part {
-        Part::Outside => vec![offer(
+        MemberKind::NonMember => vec![offer(
             t!("members.add-learner"),
             voters,
             &with(learners, id),
         )],
-        Part::Learner => vec![
+        MemberKind::Learner => vec![
             offer(t!("members.promote"), &with(voters, id), &other_learners),
             remove,
         ],
-        Part::Voter => {
+        MemberKind::Voter => {
             let demote = offer(t!("members.demote"), &other_voters, &with(learners, id));
             let mut offers = vec![demote, remove];
             offers.extend(replace(view, id));
@@ -119,17 +122,19 @@ pub fn offers(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action>)> {
 
 /// Offers to replace voter `id` with a learner, or else a non-member, or else a new node.
 fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
-    let config = in_force(view)?;
-    let spare = |wanted: Part| {
+    let config = authoritative_view(view)?;
+    let spare = |wanted: MemberKind| {
         let mut cards = view.nodes.iter().map(|card| card.id);
-        cards.find(|other| is_up(view, *other) && part(view, *other) == Some(wanted))
+        cards.find(|other| is_up(view, *other) && member_kind(view, *other) == Some(wanted))
     };
-    let (new, join) = match spare(Part::Learner).or_else(|| spare(Part::Outside)) {
+    let (new, join) = match spare(MemberKind::Learner).or_else(|| spare(MemberKind::NonMember)) {
         Some(spare) => (spare, None),
-        None => next_node_id(view).map(|new| (new, Some(Action::Do(SimAction::Join(new)))))?,
+        None => {
+            next_node_id(view).map(|new| (new, Some(Action::Intervene(SimAction::Join(new)))))?
+        }
     };
     let voters = with(&without(&config.voters, id), new);
-    let change = request(view, voters, without(&config.learners, new));
+    let change = propose_configuration(view, voters, without(&config.learners, new));
     let actions = join.filter(|_| leader(view).is_some()).into_iter();
     Some((
         t!("members.replace", new),
@@ -177,7 +182,7 @@ mod tests {
     }
 
     fn reconfigure(voters: &[u64], learners: &[u64]) -> Action {
-        Action::Do(SimAction::Reconfigure {
+        Action::Intervene(SimAction::Reconfigure {
             node: 1,
             voters: voters.to_vec(),
             learners: learners.to_vec(),
@@ -187,7 +192,7 @@ mod tests {
     #[test]
     fn offers_depend_on_member_kind() {
         let view = four_nodes();
-        let offered = |id| offers(&view, id);
+        let offered = |id| available_changes(&view, id);
         let offer = |label: &str, action| (label.to_string(), vec![action]);
         assert_eq!(
             offered(2),
@@ -207,7 +212,7 @@ mod tests {
             [offer("Add as learner", reconfigure(&[1, 2], &[3, 4]))]
         );
         let new = [
-            Action::Do(SimAction::Join(5)),
+            Action::Intervene(SimAction::Join(5)),
             reconfigure(&[1, 2], &[3, 5]),
         ];
         assert_eq!(add_node(&view), new);
@@ -217,13 +222,13 @@ mod tests {
     fn changes_need_a_leader() {
         let mut view = four_nodes();
         view.nodes[0].condition = NodeCondition::Frozen;
-        for (_, actions) in offers(&view, 2) {
+        for (_, actions) in available_changes(&view, 2) {
             assert_eq!(
                 actions,
                 [Action::Toast(t!("members.no-leader").to_string())]
             );
         }
-        assert_eq!(add_node(&view)[0], Action::Do(SimAction::Join(5)));
+        assert_eq!(add_node(&view)[0], Action::Intervene(SimAction::Join(5)));
         assert!(matches!(&add_node(&view)[1], Action::Toast(text) if text.contains("S5")));
     }
 }

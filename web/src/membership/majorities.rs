@@ -1,13 +1,13 @@
 //! The quorums that the latest membership change needs, and the quorum on each side of a partition.
 
-use super::in_force;
+use super::authoritative_view;
 use crate::text::t;
-use raftwerk_wire::view::{ClusterView, Group, NodeCondition};
+use raftwerk_wire::view::{ClusterView, NodeCondition, PartitionView};
 use std::fmt;
 
 /// A voter set whose majority must persist the membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Half {
+pub struct VoterSet {
     /// `old` or `new` in a joint configuration, and `voters` otherwise.
     pub name: &'static str,
     /// The voters.
@@ -16,7 +16,7 @@ pub struct Half {
     pub confirmed: Vec<u64>,
 }
 
-impl Half {
+impl VoterSet {
     /// Whether a majority has persisted the change.
     #[must_use]
     pub fn is_reached(&self) -> bool {
@@ -24,7 +24,7 @@ impl Half {
     }
 }
 
-impl fmt::Display for Half {
+impl fmt::Display for VoterSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = match self.name {
             "old" => t!("members.old"),
@@ -39,14 +39,14 @@ impl fmt::Display for Half {
 /// The quorums of the pending membership change, as its leader sees them. Empty once it is
 /// committed.
 #[must_use]
-pub fn halves(view: &ClusterView) -> Vec<Half> {
-    let leader = in_force(view);
+pub fn pending_voter_sets(view: &ClusterView) -> Vec<VoterSet> {
+    let leader = authoritative_view(view);
     let Some((leader, acknowledged)) =
         leader.and_then(|node| Some((node, node.confirmed.as_ref()?)))
     else {
         return Vec::new();
     };
-    let half = |name, nodes: &Vec<u64>| Half {
+    let half = |name, nodes: &Vec<u64>| VoterSet {
         name,
         nodes: nodes.clone(),
         confirmed: nodes
@@ -63,7 +63,7 @@ pub fn halves(view: &ClusterView) -> Vec<Half> {
 
 /// The nodes that have persisted the change, sorted and deduplicated.
 #[must_use]
-pub fn confirmed(halves: &[Half]) -> Vec<u64> {
+pub fn confirmed(halves: &[VoterSet]) -> Vec<u64> {
     let mut all: Vec<u64> = halves
         .iter()
         .flat_map(|half| half.confirmed.clone())
@@ -76,7 +76,7 @@ pub fn confirmed(halves: &[Half]) -> Vec<u64> {
 /// The sides of a partition. Each side's quorum is judged by the configuration in its own most
 /// up-to-date log, because a change that reached only the other side has no effect on it.
 #[must_use]
-pub fn sides(view: &ClusterView) -> Vec<Group> {
+pub fn sides(view: &ClusterView) -> Vec<PartitionView> {
     let mut groups = view.groups.clone();
     for group in &mut groups {
         let running = view

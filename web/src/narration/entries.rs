@@ -1,8 +1,8 @@
 //! Names the log entries that an event refers to, and describes their replication progress.
 
 use super::{MAX_RESULT_CHARS, Narrator, join, key};
+use crate::display::truncate;
 use crate::logs::entry;
-use crate::look::cut;
 use crate::text::t;
 use raftwerk_core::LogId;
 use raftwerk_core::trace::{CommitReason, Event, Kind};
@@ -33,7 +33,7 @@ impl Narrator<'_> {
         match self.labels.get(&(index, term)) {
             Some(Label::NoOp) => t!("narration.no_op", term),
             Some(Label::Session) => t!("narration.session").to_string(),
-            Some(Label::Text(label)) => cut(label, MAX_RESULT_CHARS),
+            Some(Label::Text(label)) => truncate(label, MAX_RESULT_CHARS),
             None => t!("narration.entry", index),
         }
     }
@@ -76,7 +76,7 @@ impl Narrator<'_> {
     }
 
     /// Names the entries `first..=last` of the node of event `at`.
-    pub(super) fn entries(&self, at: usize, first: u64, last: u64) -> String {
+    pub(super) fn entry_names(&self, at: usize, first: u64, last: u64) -> String {
         let name = |index: u64| match self.term_at_event(at, index) {
             Some(term) => self.label(index, term),
             None => t!("narration.entry", index),
@@ -88,7 +88,7 @@ impl Narrator<'_> {
     }
 
     /// Describes how many voters store an entry. `None` if it is committed or its history is unknown.
-    pub(super) fn copies(&self, at: usize, index: u64) -> Option<String> {
+    pub(super) fn replication_progress(&self, at: usize, index: u64) -> Option<String> {
         let events = self.sources.events;
         let Event { node, term, .. } = events[at].event;
         let mut holders = BTreeSet::new();
@@ -147,7 +147,7 @@ impl Narrator<'_> {
         };
         let is_request = |action: &&Landmark| {
             action.position <= events[at].step
-                && matches!(&action.what, Some(SimAction::Ask { op, .. }) if *label == Label::Text(&op.label()))
+                && matches!(&action.action, Some(SimAction::Request { op, .. }) if *label == Label::Text(&op.label()))
         };
         let mut requests = self.sources.actions.iter().filter(is_request);
         let (Some(request), None) = (requests.next(), requests.next()) else {

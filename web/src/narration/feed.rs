@@ -3,11 +3,11 @@
 use super::Line;
 use crate::action::{Action, ReplayAction};
 use crate::cluster::Capabilities;
+use crate::display::emphasize_nodes;
+use crate::explanation::Causes;
 use crate::figure2::{citation, rule_text};
-use crate::look::emphasize_nodes;
 use crate::panel::PanelProps;
 use crate::text::t;
-use crate::why::Causes;
 use raftwerk_core::trace::Kind;
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
@@ -31,7 +31,7 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
             .as_ref()
             .is_some_and(|event| *opened == Some(event.id));
         let toggle = line.event.as_ref().map(|event| {
-            let (opened, act, id) = (opened.clone(), panel.act.clone(), event.id);
+            let (opened, act, id) = (opened.clone(), panel.dispatch.clone(), event.id);
             move |_| {
                 // Otherwise the explanation would scroll away while it is being read.
                 act.emit(Action::Play(false));
@@ -41,12 +41,12 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
         html! {
             <li class={classes!((at == 0).then_some("newest"), line.is_fault.then_some("fault"))}>
                 <button class="sentence" data-step={line.position.to_string()} title={t!("why.go_moment")}
-                    onclick={panel.does(Action::Seek(line.position))}>
+                    onclick={panel.on_click(Action::Seek(line.position))}>
                     <time>{ panel.caps.timestamp(panel.view.now, line.time) }</time>
                     <span>{ emphasize_nodes(&line.text) }</span>
                 </button>
                 if has_replay(line, panel) {
-                    <button class="replay-election" onclick={panel.does(Action::Replay(ReplayAction::Election(line.position)))}>
+                    <button class="replay-election" onclick={panel.on_click(Action::Replay(ReplayAction::Election(line.position)))}>
                         { t!("replay.play") }</button>
                 } else if let Some(onclick) = toggle {
                     <button class="ask-why" aria-expanded={is_open.to_string()} {onclick}>{ t!("narration.why") }</button>
@@ -73,7 +73,7 @@ fn has_replay(line: &Line, panel: &PanelProps) -> bool {
     let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
     panel.caps == Capabilities::LIVE
         && line.event.as_ref().is_some_and(is_win)
-        && crate::replicas::shown().range().is_none()
+        && crate::replicas::current_replicas().range().is_none()
 }
 
 fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {

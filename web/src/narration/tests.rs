@@ -30,7 +30,7 @@ impl Run {
         let value = value.to_string();
         let node = self.leader();
         let op = Op::Put { key, value };
-        self.act(SimAction::Ask {
+        self.act(SimAction::Request {
             client: 1,
             node,
             op,

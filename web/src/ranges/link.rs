@@ -1,13 +1,13 @@
 //! `#ranges=` links and saved files: a [`Recording`] of the cluster with ranges.
 
-use super::hand_over::{merge, split, split_main};
-use super::migration;
+use super::key_migration::{merge, split, split_main};
+use super::link_v1;
 use super::script::{Lesson, lesson_named};
 use super::simulation::MAX_TICKS;
 use super::state::{State, write};
 use crate::text::t;
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{History, MAX_FILE, Recording, decode, unfenced, unseal};
+use raftwerk_sim::{History, MAX_FILE, Recording, decode, decode_token, strip_code_fence};
 use raftwerk_wire::ranges::RangeChange;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ const FILE_VERSION: u64 = 2;
 /// Separates the fields of an action. The UI's inputs drop control characters.
 const FIELD_SEPARATOR: &str = "\t";
 
-/// The stored form of [`Link::origin`] and [`Link::teaches`].
+/// The stored form of [`Link::origin`] and [`Link::in_lesson`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Origin {
     pub lesson: String,
@@ -36,7 +36,7 @@ pub struct Link {
     /// The lesson that the run began with.
     pub origin: Option<&'static Lesson>,
     /// Whether the reader still follows that lesson.
-    pub teaches: bool,
+    pub in_lesson: bool,
     /// The recorded run, or `None` for a link to an initial state.
     pub run: Option<Recording<Origin, Operation>>,
     is_migrated: bool,
@@ -49,7 +49,7 @@ impl Link {
         let origin = lesson_named(lesson);
         Link {
             origin,
-            teaches: origin.is_some(),
+            in_lesson: origin.is_some(),
             run: None,
             is_migrated: false,
         }
@@ -64,7 +64,7 @@ impl Link {
             guided: teaches,
         }));
         Link {
-            teaches,
+            in_lesson: teaches,
             run,
             ..Link::start(lesson)
         }
@@ -74,13 +74,13 @@ impl Link {
     #[must_use]
     pub fn lesson(&self) -> &'static str {
         self.origin
-            .filter(|_| self.teaches)
+            .filter(|_| self.in_lesson)
             .map_or("", |lesson| lesson.id)
     }
 
     /// Encodes the run as a URL-safe token.
     #[must_use]
-    pub fn word(&self) -> Option<String> {
+    pub fn to_token(&self) -> Option<String> {
         Some(format!("{VERSION}{}", self.run.as_ref()?.encode()))
     }
 
@@ -88,16 +88,15 @@ impl Link {
     ///
     /// # Errors
     /// The token is corrupt, exceeds the limits, or comes from a newer version.
-    pub fn read(token: &str) -> Result<Link, String> {
+    pub fn from_token(token: &str) -> Result<Link, String> {
         let is_punctuation = |ch: char| !ch.is_ascii_alphanumeric() && ch != '-' && ch != '_';
         let token = token.split(is_punctuation).next().unwrap_or_default();
         let unsupported = t!("ranges.unsupported-run");
         let run = match token.chars().next() {
             Some(VERSION) => Recording::decode(&token[1..])?,
             Some('3'..='9') => return Err(unsupported.to_string()),
-            _ => {
-                migration::convert(&String::from_utf8_lossy(&unseal(token)?)).ok_or(unsupported)?
-            }
+            _ => link_v1::convert(&String::from_utf8_lossy(&decode_token(token)?))
+                .ok_or(unsupported)?,
         };
         Link::validated(run, !token.starts_with(VERSION))
     }
@@ -117,10 +116,12 @@ impl Link {
             return None;
         }
         let text = decode(bytes)?;
-        let text = unfenced(&text);
+        let text = strip_code_fence(&text);
         if !text.starts_with('{') {
             let (_, wrapped) = text.split_once(URL_FRAGMENT)?;
-            return Some(Link::read(&String::from_iter(wrapped.split_whitespace())));
+            return Some(Link::from_token(&String::from_iter(
+                wrapped.split_whitespace(),
+            )));
         }
         let file: Value = serde_json::from_str(text).ok()?;
         Some(match Recording::deserialize(file.get("ranges")?) {
@@ -136,7 +137,7 @@ impl Link {
         run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)?;
         // A position given only as a time would bypass the tick limit.
         let mut actions = run.branches.iter().flat_map(|branch| &branch.actions);
-        if run.here.event.is_none() || actions.any(|action| action.event == 0) {
+        if run.position.event.is_none() || actions.any(|action| action.event == 0) {
             return Err(t!("ranges.unnumbered-event").to_string());
         }
         let Origin { lesson, guided } = &run.setup;
@@ -146,7 +147,7 @@ impl Link {
         }
         Ok(Link {
             origin,
-            teaches: *guided && origin.is_some(),
+            in_lesson: *guided && origin.is_some(),
             run: Some(run),
             is_migrated,
         })
@@ -158,7 +159,7 @@ impl Link {
         if self.is_migrated {
             return Some(t!("ranges.migrated-link"));
         }
-        (self.run.as_ref()?.here.hash != hash as u32).then(|| t!("app.replay-differs"))
+        (self.run.as_ref()?.position.hash != hash as u32).then(|| t!("app.replay-differs"))
     }
 }
 
@@ -177,7 +178,7 @@ impl TryFrom<String> for Operation {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Operation, Self::Error> {
-        event(&text).map(Operation).ok_or("unknown action")
+        decode_action(&text).map(Operation).ok_or("unknown action")
     }
 }
 
@@ -217,7 +218,7 @@ fn encode_action(event: &Event) -> String {
 }
 
 /// Decodes the output of `encode_action`.
-pub(super) fn event(text: &str) -> Option<Event> {
+pub(super) fn decode_action(text: &str) -> Option<Event> {
     let fields: Vec<&str> = text.split(FIELD_SEPARATOR).collect();
     let node = || number(fields.get(1)?);
     Some(match fields[..] {
@@ -245,24 +246,24 @@ pub(super) fn event(text: &str) -> Option<Event> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_sim::seal;
+    use raftwerk_sim::encode_token;
 
     #[test]
     fn truncated_or_invalid_link_is_rejected() {
         let history = History::starting_at(State::new(lesson_named("scaling")));
         let mut link = Link::to(&history, true);
-        let token = link.word().unwrap();
-        assert!(Link::read(&format!("{token}).")).unwrap().teaches);
+        let token = link.to_token().unwrap();
+        assert!(Link::from_token(&format!("{token}).")).unwrap().in_lesson);
         for length in 0..token.len() {
             assert!(
-                Link::read(&token[..length])
+                Link::from_token(&token[..length])
                     .unwrap_err()
                     .contains("damaged")
             );
         }
         link.run.as_mut().unwrap().branches[0].end = MAX_RECORDED_TICKS + 1;
         assert!(
-            Link::read(&link.word().unwrap())
+            Link::from_token(&link.to_token().unwrap())
                 .unwrap_err()
                 .contains("too many events")
         );
@@ -275,7 +276,10 @@ mod tests {
             "1\t\t0\t0\t9\t0\n9\tj",
             "1\t\t0\t0\t9\t0\n5\tj\n5\tj",
         ] {
-            assert!(Link::read(&seal(text.into())).is_err(), "{text}");
+            assert!(
+                Link::from_token(&encode_token(text.into())).is_err(),
+                "{text}"
+            );
         }
     }
 }

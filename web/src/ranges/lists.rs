@@ -1,6 +1,6 @@
 //! The controls, node list and placement decisions of the full Ranges view.
 
-use super::Board;
+use super::RangesProps;
 use super::state::write;
 use crate::action::{Action, Selection};
 use crate::text::{self, t};
@@ -20,14 +20,14 @@ const RANGE_FIELDS: [(&str, &str); 3] = [
 /// The element ID and label key of the form that writes a key.
 const KEY_FIELD: (&str, &str) = ("range-key", "ranges.key");
 
-impl Board {
+impl RangesProps {
     pub(super) fn actions(&self) -> Html {
         html! {
             <div class="row deeds">
                 if self.scene.is_live {
-                    if !self.is_open { { self.button("ranges-arm", "Unlock changes", Action::Unlock(true)) } }
+                    if !self.is_editable { { self.button("ranges-arm", "Unlock changes", Action::Unlock(true)) } }
                 } else {
-                    { self.button("ranges-join", t!("members.add-node"), Action::Cluster(Event::Join)) }
+                    { self.button("ranges-join", t!("members.add-node"), Action::ChangeRanges(Event::Join)) }
                     { self.button("ranges-reset", t!("ranges.reset"), Action::NewCluster) }
                     { self.button("ranges-close", t!("ranges.close"), Action::Ranges(false)) }
                 }
@@ -45,7 +45,7 @@ impl Board {
             if !self.scene.is_live {
                 { self.form(&[KEY_FIELD], ("range-write", t!("kv.write")), || write(&input_value(KEY_FIELD.0))) }
             }
-            if self.is_open { { self.form(&RANGE_FIELDS, ("range-add", t!("ranges.add")), add) } }
+            if self.is_editable { { self.form(&RANGE_FIELDS, ("range-add", t!("ranges.add")), add) } }
         </> }
     }
 
@@ -62,9 +62,9 @@ impl Board {
                 <label>{ text::get(label) }<input id={*id} maxlength={max_length} autocomplete="off" autocapitalize="none" /></label>
             }
         };
-        let onsubmit = self.act.reform(move |submit: SubmitEvent| {
+        let onsubmit = self.dispatch.reform(move |submit: SubmitEvent| {
             submit.prevent_default();
-            Action::Cluster(event())
+            Action::ChangeRanges(event())
         });
         html! { <form {onsubmit}>{ for fields.iter().map(field) }<button {id}>{ label }</button></form> }
     }
@@ -76,7 +76,7 @@ impl Board {
                 <li key={*node} class={selected} data-machine={node.to_string()}>
                     <b>{ format!("S{node}") }</b>
                     <span class="soft grow">{ self.state(*node, *condition) }</span>
-                    if self.is_open { { for self.controls(*node, *condition) } }
+                    if self.is_editable { { for self.controls(*node, *condition) } }
                 </li>
             }
         };
@@ -92,7 +92,7 @@ impl Board {
         let zone = t!("ranges.zone", zone = label.zone);
         let drained = view
             .map
-            .held_by(node)
+            .groups_on(node)
             .next()
             .map_or(t!("ranges.drained"), |_| t!("ranges.draining"));
         let mut statuses = Vec::new();
@@ -127,7 +127,7 @@ impl Board {
         let button = |id: &str, label: &'static str, event| {
             html! {
                 <button id={format!("{id}-{node}")}
-                    aria-label={format!("{label} S{node}")} onclick={self.click(Action::Cluster(event))}>
+                    aria-label={format!("{label} S{node}")} onclick={self.click(Action::ChangeRanges(event))}>
                     { label }</button>
             }
         };

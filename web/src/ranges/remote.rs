@@ -2,13 +2,13 @@
 //! ten minutes are kept, so that the timeline of Live also moves this screen.
 
 use super::Scene;
-use super::state::{AT_LEADER, COPIED, Write, hand_over};
+use super::state::{REACHES_LEADER_AGE, REPLICATION_TICKS, Write, animate_migration};
 use crate::action::Action;
-use crate::console::figures;
+use crate::console::stats;
 use crate::driver::real_now;
 use crate::live::Live;
 use crate::live::http::{RANGES, send};
-use crate::live::requests::{Request, words};
+use crate::live::requests::{Request, describe_problem};
 use crate::replicas::Replicas;
 use raftwerk_wire::ranges::{RangeChange, RangesView};
 use raftwerk_wire::view::NodeCondition;
@@ -31,31 +31,31 @@ const NOT_SEEN: &str =
     "No data for this moment: range history is recorded only while this view is open.";
 
 #[derive(Default)]
-struct Answers {
+struct Responses {
     /// With their moments on the clock of Live, oldest first.
-    kept: VecDeque<(u64, Rc<RangesView>)>,
+    history: VecDeque<(u64, Rc<RangesView>)>,
     /// Why the last one is old or missing; empty if it is not.
     problem: String,
     is_new: bool,
     /// When to ask again, and when the writes move on.
     due: f64,
-    beat: f64,
+    next_animation: f64,
     writes: Vec<Write>,
     /// Those of the range that is on the stage.
     replicas: Replicas,
 }
 
 #[derive(Default)]
-pub struct Remote(Rc<RefCell<Answers>>);
+pub struct Remote(Rc<RefCell<Responses>>);
 
 impl Remote {
     /// What there is to see at the moment that Live shows.
     #[must_use]
     pub fn scene(&self, live: &Live) -> Scene {
-        let (answers, now, follows) = (self.0.borrow(), live.now(), live.following());
+        let (answers, now, follows) = (self.0.borrow(), live.now(), live.is_following());
         let fits = |(at, _): &&(u64, _)| follows || (*at..at + STALE).contains(&now);
         let view = answers
-            .kept
+            .history
             .iter()
             .rfind(fits)
             .map(|(_, view)| view.clone());
@@ -65,9 +65,9 @@ impl Remote {
             None => NOT_SEEN,
         };
         let view = view.unwrap_or_default();
-        let known = figures::poll(live);
+        let known = stats::poll(live);
         let measured = known
-            .figures
+            .stats
             .as_ref()
             .filter(|_| follows && known.too_old().is_none());
         let unknown = view.nodes.iter().map(|it| (it.id, NodeCondition::Unknown));
@@ -79,10 +79,10 @@ impl Remote {
             } else {
                 Vec::new()
             },
-            pace: BEAT,
+            tick_ms: BEAT,
             status: status.to_string(),
             is_live: true,
-            figures: measured.map_or_else(Vec::new, |all| all.ranges.clone()),
+            stats: measured.map_or_else(Vec::new, |all| all.ranges.clone()),
             ..Scene::default()
         }
     }
@@ -90,14 +90,18 @@ impl Remote {
     /// The nodes of the replicas of a range, as far as the answers have shown them.
     #[must_use]
     pub fn replicas(&self, range: Option<String>) -> Replicas {
-        let Answers { kept, replicas, .. } = &mut *self.0.borrow_mut();
+        let Responses {
+            history: kept,
+            replicas,
+            ..
+        } = &mut *self.0.borrow_mut();
         if replicas.range() != range.as_deref() {
             *replicas = range.as_deref().map(Replicas::of).unwrap_or_default();
             kept.iter().for_each(|(_, view)| replicas.learn(&view.map));
         }
         let nodes = kept.back().map_or(&[][..], |(_, view)| &view.nodes);
         let answering = nodes.iter().filter(|node| node.health.is_alive());
-        replicas.answering = answering.map(|node| node.id).collect();
+        replicas.reachable = answering.map(|node| node.id).collect();
         replicas.clone()
     }
 
@@ -114,28 +118,32 @@ impl Remote {
                 let answers = &mut *shared.borrow_mut();
                 (answers.is_new, answers.due) = (true, real_now() + PAUSE);
                 match view {
-                    Ok(view) => answers.keep(live.newest(), view),
+                    Ok(view) => answers.keep(live.latest_time(), view),
                     Err(why) => answers.problem = format!("Could not load the ranges: {why}"),
                 }
             });
         }
-        if answers.beat <= now && !answers.writes.is_empty() {
-            (answers.is_new, answers.beat) = (true, now + f64::from(BEAT));
+        if answers.next_animation <= now && !answers.writes.is_empty() {
+            (answers.is_new, answers.next_animation) = (true, now + f64::from(BEAT));
             answers.writes.retain_mut(|write| {
                 write.age += 1;
-                write.done = (write.age >= AT_LEADER).then_some(AT_LEADER);
-                write.age < AT_LEADER + COPIED
+                write.acked_at = (write.age >= REACHES_LEADER_AGE).then_some(REACHES_LEADER_AGE);
+                write.age < REACHES_LEADER_AGE + REPLICATION_TICKS
             });
         }
         std::mem::take(&mut answers.is_new)
     }
 }
 
-impl Answers {
+impl Responses {
     fn keep(&mut self, now: u64, view: RangesView) {
         self.problem.clear();
         self.replicas.learn(&view.map);
-        let last = self.kept.back().filter(|(at, _)| now < at + STALE).cloned();
+        let last = self
+            .history
+            .back()
+            .filter(|(at, _)| now < at + STALE)
+            .cloned();
         // A range whose revision has grown was written to.
         for range in &view.map.ranges {
             let revision = |view: &RangesView| Some(view.report(range.group)?.revision);
@@ -150,15 +158,15 @@ impl Answers {
                 });
             }
         }
-        if let Some(state) = &view.map.hand_over {
-            hand_over(&mut self.writes, &view.map, &state.from);
+        if let Some(state) = &view.map.migration {
+            animate_migration(&mut self.writes, &view.map, &state.from);
         }
         if last.is_some_and(|(at, _)| at / SECOND == now / SECOND) {
-            self.kept.pop_back();
-        } else if self.kept.len() == MOST_KEPT {
-            self.kept.pop_front();
+            self.history.pop_back();
+        } else if self.history.len() == MOST_KEPT {
+            self.history.pop_front();
         }
-        self.kept.push_back((now, Rc::new(view)));
+        self.history.push_back((now, Rc::new(view)));
     }
 }
 
@@ -178,6 +186,6 @@ async fn ask(method: &'static str, body: Option<String>) -> Result<String, Strin
     match reply.status {
         200..=299 => Ok(reply.body),
         404 if method == "GET" => Err("this server does not support ranges".to_string()),
-        _ => Err(words(&reply)),
+        _ => Err(describe_problem(&reply)),
     }
 }

@@ -1,7 +1,7 @@
 //! Draws the key space as a ring labeled with letters. Each node inside it is a smaller ring that shows
 //! the ranges it hosts. Replicas are colored by term. Angles are in turns, clockwise from the top.
 
-use super::{Board, Owner, Part, name_of};
+use super::{Owner, RangesProps, ReplicaRole, owner_name};
 use crate::action::{Action, Selection};
 use crate::stage::node::{self, NodeModel};
 use crate::text::t;
@@ -11,7 +11,7 @@ use std::f64::consts::TAU;
 use yew::prelude::*;
 
 /// The radii of the ring, its letters and the circle of nodes.
-pub const RING: f64 = 188.0;
+pub const RING_RADIUS: f64 = 188.0;
 const LETTER_RADIUS: f64 = 219.0;
 const NODE_ORBIT_RADIUS: f64 = 112.0;
 const ALPHABET: &str = "abcdefghijklmnopqrstuvwxyz";
@@ -64,7 +64,7 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
     arcs
 }
 
-pub fn point(radius: f64, turn: f64) -> (f64, f64) {
+pub fn polar_point(radius: f64, turn: f64) -> (f64, f64) {
     let (sin, cos) = (f64::sin(turn * TAU), f64::cos(turn * TAU));
     (radius * sin, -radius * cos)
 }
@@ -79,7 +79,7 @@ fn text_transform(radius: f64, turn: f64) -> String {
 }
 
 /// Truncates `text` to `max_chars` characters, including the ellipsis.
-pub fn shortened(text: &str, max_chars: usize) -> String {
+pub fn ellipsize(text: &str, max_chars: usize) -> String {
     match max_chars {
         _ if text.chars().count() <= max_chars => text.to_string(),
         0..=2 => String::new(),
@@ -97,14 +97,17 @@ impl Arc<'_> {
     }
 
     /// The angle of `key`, or `None` if it sorts before this arc.
-    pub fn turn_of(&self, key: &str) -> Option<f64> {
+    pub fn angle_of(&self, key: &str) -> Option<f64> {
         let letter = self.letters.iter().rposition(|letter| *letter <= key)?;
         Some(self.turn(letter))
     }
 
     fn path(&self, radius: f64, class: &str) -> Html {
         let gap = (0.25 / radius).min((self.to - self.from) / 4.0);
-        let ((x, y), (u, v)) = (point(radius, self.from + gap), point(radius, self.to - gap));
+        let ((x, y), (u, v)) = (
+            polar_point(radius, self.from + gap),
+            polar_point(radius, self.to - gap),
+        );
         let large = u8::from(self.to - self.from - 2.0 * gap > 0.5);
         html! {
             <path class={format!("arc {class}")}
@@ -120,14 +123,14 @@ fn letters(arcs: &[Arc]) -> Vec<Html> {
     for arc in arcs {
         for (at, letter) in arc.letters.iter().enumerate() {
             let turn = arc.turn(at);
-            let text = shortened(letter, 8);
+            let text = ellipsize(letter, 8);
             let length = text.chars().count();
             let half = (length + 1) as f64 * CHAR_WIDTH / 2.5;
             if length == 0 || turn - half < occupied_until {
                 continue;
             }
             occupied_until = turn + half;
-            let (x, y) = point(LETTER_RADIUS, turn);
+            let (x, y) = polar_point(LETTER_RADIUS, turn);
             let transform = match length {
                 1 => format!("translate({x:.1} {y:.1})"),
                 _ => text_transform(LETTER_RADIUS, turn),
@@ -138,7 +141,7 @@ fn letters(arcs: &[Arc]) -> Vec<Html> {
     shown
 }
 
-impl Board {
+impl RangesProps {
     pub(super) fn ring(&self) -> Html {
         let ranges = &self.scene.ranges_on_ring();
         let arcs = arcs(ranges);
@@ -152,7 +155,7 @@ impl Board {
                 <svg viewBox="-236 -236 472 472" role="img" aria-label={label}>
                     <g>{ for parts }</g>
                     <g>{ for self.scene.nodes.iter().filter_map(holder) }</g>
-                    { self.trips(&arcs) }
+                    { self.animated_writes(&arcs) }
                 </svg>
             </div>
         }
@@ -160,7 +163,7 @@ impl Board {
 
     /// Renders a group's arc on the outer ring, with its name.
     fn owner(&self, arc: &Arc) -> Html {
-        let name = name_of(arc.owner);
+        let name = owner_name(arc.owner);
         let max_chars = (((arc.to - arc.from) / CHAR_WIDTH) as usize).min(14);
         let max_chars = if arc.owner.is_none() && max_chars < name.len() {
             0
@@ -174,9 +177,9 @@ impl Board {
             .map(|_| "handed");
         html! {
             <g class={classes!("owner", arc.owner.is_none().then_some("rest"), written_class, migration_class)}
-                onclick={self.click(Action::Group(name.to_string()))}>
-                { arc.path(RING, "") }
-                <text transform={text_transform(RING, (arc.from + arc.to) / 2.0)}>{ shortened(name, max_chars) }</text>
+                onclick={self.click(Action::ShowGroup(name.to_string()))}>
+                { arc.path(RING_RADIUS, "") }
+                <text transform={text_transform(RING_RADIUS, (arc.from + arc.to) / 2.0)}>{ ellipsize(name, max_chars) }</text>
             </g>
         }
     }
@@ -185,32 +188,35 @@ impl Board {
         (230.0 / self.scene.nodes.len() as f64).min(36.0)
     }
 
-    pub(super) fn place(&self, node: u64) -> Option<(f64, f64)> {
+    pub(super) fn node_center(&self, node: u64) -> Option<(f64, f64)> {
         let nodes = &self.scene.nodes;
         let at = nodes.iter().position(|(id, _)| *id == node)?;
-        Some(point(NODE_ORBIT_RADIUS, at as f64 / nodes.len() as f64))
+        Some(polar_point(
+            NODE_ORBIT_RADIUS,
+            at as f64 / nodes.len() as f64,
+        ))
     }
 
     /// Renders a node with an arc for each replica that it hosts, and a crown for each that leads.
     fn holder(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
-        let ((x, y), radius) = (self.place(node)?, self.node_radius());
+        let ((x, y), radius) = (self.node_center(node)?, self.node_radius());
         let replica_arc = |arc: &Arc| {
-            let part = self.scene.part(arc.owner, node)?;
+            let part = self.scene.replica_role(arc.owner, node)?;
             let color = self.scene.color(arc.owner);
             Some(arc.path(radius, &format!("{} {color}", part.class())))
         };
         let crown = |arc: &Arc| {
             let part = self
                 .scene
-                .part(arc.owner, node)
-                .filter(|part| *part == Part::Leads)?;
-            let (x, y) = point(radius, arc.from.midpoint(arc.to));
+                .replica_role(arc.owner, node)
+                .filter(|part| *part == ReplicaRole::Leader)?;
+            let (x, y) = polar_point(radius, arc.from.midpoint(arc.to));
             let model = part.model(self.scene.term(arc.owner).unwrap_or(0));
             Some(html! {
                 <g class={node::class(&model)} transform={format!("translate({x:.1} {y:.1})")}>{ node::symbol(&model, (radius / 3.6).min(10.0)) }</g>
             })
         };
-        let down = (!self.scene.answers(node)).then_some("down");
+        let down = (!self.scene.is_reachable(node)).then_some("down");
         let selected = (self.selection == Selection::Node(node)).then_some("selected");
         let has_crashed = self.scene.nodes.contains(&(node, NodeCondition::Crashed));
         // Its replicas have terms and roles, but the node itself has neither.
@@ -239,8 +245,10 @@ impl Board {
 
     /// An arrow from a range's leaving replica to its arriving replica, if it has both.
     fn arrow(&self, range: &KeyRange) -> Option<Html> {
-        let (x, y) = self.place(range.replicas.iter().find(|replica| replica.leaving)?.node)?;
-        let (u, v) = self.place(range.replicas.iter().find(|replica| replica.arriving)?.node)?;
+        let (x, y) =
+            self.node_center(range.replicas.iter().find(|replica| replica.leaving)?.node)?;
+        let (u, v) =
+            self.node_center(range.replicas.iter().find(|replica| replica.arriving)?.node)?;
         // Curve through the center to avoid the other nodes.
         let inner = 1.0 - (self.node_radius() + 12.0) / NODE_ORBIT_RADIUS;
         let [x, y, u, v] = [x, y, u, v].map(|value| value * inner);
@@ -251,7 +259,7 @@ impl Board {
             <g class="move">
                 <path d={format!("M{x:.1} {y:.1}Q0 0 {u:.1} {v:.1}M{left}L{u:.1} {v:.1} {right}")} />
                 <text transform={format!("translate({:.1} {:.1})", (x + u) / 4.0, (y + v) / 4.0)}>
-                    { shortened(&range.name, 10) }</text>
+                    { ellipsize(&range.name, 10) }</text>
             </g>
         })
     }

@@ -1,7 +1,7 @@
 //! The lessons on partitioned stores and on scaling. Each step has a caption and a task, and the
 //! next step starts when the cluster is idle again. A test checks the captions' claims.
 
-use super::hand_over::split;
+use super::key_migration::split;
 use super::state::write;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::RangeChange;
@@ -20,12 +20,12 @@ pub struct Lesson {
     /// The step at which background clients start writing.
     pub busy_from: usize,
     /// The steps, in order.
-    pub scenes: &'static [Scene],
+    pub steps: &'static [LessonStep],
 }
 
 /// One step of a lesson: a caption and the reader's task.
 #[derive(Debug)]
-pub struct Scene {
+pub struct LessonStep {
     /// The catalog key of the caption.
     pub text: &'static str,
     /// `None` in the last step.
@@ -41,13 +41,13 @@ impl PartialEq for Lesson {
 impl Lesson {
     /// The action that a step asks the reader to perform.
     pub fn task(&self, scene: usize, cluster: &Cluster) -> Option<Event> {
-        self.scenes[scene].task.map(|task| task(cluster))
+        self.steps[scene].task.map(|task| task(cluster))
     }
 }
 
 /// Crashes the node that leads the first range.
 fn crash_first_leader(cluster: &Cluster) -> Event {
-    let leader = cluster.world(1).newest_leader().zip(cluster.map().group(1));
+    let leader = cluster.group(1).newest_leader().zip(cluster.map().group(1));
     let node = leader.and_then(|(replica, range)| range.node_of(replica));
     Event::Crash(node.unwrap_or(2))
 }
@@ -66,36 +66,36 @@ pub static LESSONS: [Lesson; 2] = [
         question: "course.ranges_store",
         start: (5, 0),
         busy_from: 4,
-        scenes: &[
-            Scene {
+        steps: &[
+            LessonStep {
                 text: "ranges.store.1",
                 task: Some(|_| write("zebra")),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.store.2",
                 task: Some(|_| Event::add("carts", "a", "g")),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.store.3",
                 task: Some(|_| write("cup")),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.store.4",
                 task: Some(|_| Event::add("orders", "m", "s")),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.store.5",
                 task: Some(|_| Event::Change(RangeChange::Drain { node: 1 })),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.store.6",
                 task: Some(|_| split("carts", Some("c"), "goods")),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.store.7",
                 task: Some(crash_first_leader),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.store.8",
                 task: None,
             },
@@ -107,24 +107,24 @@ pub static LESSONS: [Lesson; 2] = [
         question: "course.ranges_scaling",
         start: (3, 4),
         busy_from: 0,
-        scenes: &[
-            Scene {
+        steps: &[
+            LessonStep {
                 text: "ranges.scaling.1",
                 task: Some(|_| Event::Join),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.scaling.2",
                 task: Some(|_| Event::Join),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.scaling.3",
                 task: Some(|_| Event::Stop(5)),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.scaling.4",
                 task: Some(|_| Event::Crash(1)),
             },
-            Scene {
+            LessonStep {
                 text: "ranges.scaling.5",
                 task: None,
             },
@@ -135,7 +135,7 @@ pub static LESSONS: [Lesson; 2] = [
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::Course;
+    use crate::action::LessonCommand;
     use crate::driver::{Driver, Sharded};
     use crate::ranges::Link;
 
@@ -163,11 +163,11 @@ mod tests {
             ],
         ];
         for (lesson, claims) in LESSONS.iter().zip(claims) {
-            assert_eq!(lesson.scenes.len(), claims.len());
+            assert_eq!(lesson.steps.len(), claims.len());
             for pause in [0, 7, 33, 200] {
                 let mut run = Driver::of_link(&Link::start(lesson.id));
                 for (scene, claim) in claims.iter().enumerate() {
-                    assert_eq!(run.state().progress.scene, scene, "{}", lesson.id);
+                    assert_eq!(run.state().progress.step, scene, "{}", lesson.id);
                     let actual = measure(&run);
                     assert_eq!(actual[..4], claim[..4], "{} at {scene}", lesson.id);
                     assert!(actual[4] >= claim[4], "{} at {scene}", lesson.id);
@@ -175,8 +175,8 @@ mod tests {
                     assert_eq!(run.scene().copying().is_some(), is_splitting);
 
                     (0..pause).for_each(|_| assert!(run.forward()));
-                    run.teach(&Course::On).unwrap();
-                    run.teach(&Course::Skip).unwrap();
+                    run.handle_lesson_command(&LessonCommand::Continue).unwrap();
+                    run.handle_lesson_command(&LessonCommand::Skip).unwrap();
                 }
                 run.state().cluster.clone().finish().unwrap();
             }
@@ -187,7 +187,7 @@ mod tests {
         let cluster = &run.state().cluster;
         let view = cluster.view();
         let nodes = || cluster.nodes().map(|(id, _)| id);
-        let loads = || nodes().map(|id| view.map.held_by(id).count());
+        let loads = || nodes().map(|id| view.map.groups_on(id).count());
         let leads = |id: &u64| {
             let mut ranges = view.map.ranges.iter();
             ranges
@@ -195,7 +195,7 @@ mod tests {
         };
         [
             nodes().count(),
-            cluster.world(0).members().voters.len(),
+            cluster.group(0).members().voters.len(),
             loads().filter(|load| *load > 0).count(),
             loads().max().unwrap(),
             nodes().filter(leads).count(),

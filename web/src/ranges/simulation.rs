@@ -7,7 +7,7 @@ use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::LandmarkKind::{Commit, Fault, Leader};
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
-use raftwerk_sim::{ActionError, Note, Simulation, Subject};
+use raftwerk_sim::{ActionError, MarkSubject, Note, Simulation};
 use raftwerk_wire::view::NodeCondition;
 
 /// A branch ends after five minutes, because opening a link replays all of it.
@@ -43,24 +43,24 @@ impl Simulation for State {
 
     fn hash(&self) -> u64 {
         self.cluster.groups().fold(self.tick, |hash, group| {
-            hash.rotate_left(7) ^ self.cluster.world(group).hash()
+            hash.rotate_left(7) ^ self.cluster.group(group).hash()
         })
     }
 
     fn memory_estimate(&self) -> u64 {
-        let size = |group| self.cluster.world(group).memory_estimate();
+        let size = |group| self.cluster.group(group).memory_estimate();
         self.cluster.groups().map(size).sum()
     }
 
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
         self.cluster.nodes().map(|(node, condition)| {
-            let member = self.cluster.world(0).node_status(node);
+            let member = self.cluster.group(0).node_status(node);
             (node, member.unwrap_or((Role::Follower, 0, condition)))
         })
     }
 
-    fn marks(&self, _: Option<&Operation>) -> Vec<Subject> {
-        self.notes.iter().cloned().map(Subject::Note).collect()
+    fn marks(&self, _: Option<&Operation>) -> Vec<MarkSubject> {
+        self.notes.iter().cloned().map(MarkSubject::Note).collect()
     }
 }
 
@@ -99,11 +99,11 @@ struct Counters {
 
 impl Counters {
     fn of(cluster: &Cluster) -> Counters {
-        let elections = |group| cluster.world(group).counts().elections;
+        let elections = |group| cluster.group(group).counts().elections;
         Counters {
             generation: cluster.map().generation,
             elections: cluster.groups().map(elections).collect(),
-            newest_member: cluster.world(0).members().all().last().map_or(0, |id| id.0),
+            newest_member: cluster.group(0).members().all().last().map_or(0, |id| id.0),
         }
     }
 
@@ -126,7 +126,7 @@ impl Counters {
         }
         for range in map.groups() {
             let group = range.group as usize;
-            let leader = cluster.world(range.group).newest_leader();
+            let leader = cluster.group(range.group).newest_leader();
             if let Some(node) = leader.and_then(|replica| range.node_of(replica))
                 && now.elections.get(group) > self.elections.get(group)
             {

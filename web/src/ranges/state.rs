@@ -5,7 +5,7 @@ use super::script::Lesson;
 use crate::text::t;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{ActionError, Note};
-use raftwerk_wire::ranges::{Phase, RangeChange, RangeMap};
+use raftwerk_wire::ranges::{MigrationPhase, RangeChange, RangeMap};
 use raftwerk_wire::view::NodeCondition;
 
 /// The keys that background clients cycle through. Consecutive keys are far apart on the ring.
@@ -17,10 +17,10 @@ const WORDS: [&str; 19] = [
 const WRITE_INTERVAL_TICKS: u64 = 14;
 /// Writes are animated in slow motion. At these ages, in ticks, a write reaches its letter on the
 /// ring, leaves it, and reaches the leader. Replication to the followers takes the last duration.
-pub const AT_RING: u64 = 4;
-pub const LEAVES_RING: u64 = 6;
-pub const AT_LEADER: u64 = 10;
-pub const COPIED: u64 = 4;
+pub const REACHES_RING_AGE: u64 = 4;
+pub const LEAVES_RING_AGE: u64 = 6;
+pub const REACHES_LEADER_AGE: u64 = 10;
+pub const REPLICATION_TICKS: u64 = 4;
 /// Ticks after which a simulated client has timed out.
 const CLIENT_TIMEOUT_TICKS: u64 = 210;
 
@@ -31,27 +31,27 @@ pub struct Write {
     /// Ticks since it began.
     pub age: u64,
     /// The age at which it was acknowledged.
-    pub done: Option<u64>,
+    pub acked_at: Option<u64>,
     /// The key's revision before this write. A different revision means that it has been applied.
-    pub before: Option<u64>,
+    pub previous_revision: Option<u64>,
     /// The source and target groups, if this is a migrating key instead of a client write.
-    pub handed: Option<(u32, u32)>,
+    pub migration: Option<(u32, u32)>,
 }
 
 /// Starts animating `key` if a migration is copying keys and this one is not already animated.
-pub fn hand_over(writes: &mut Vec<Write>, map: &RangeMap, key: &str) {
+pub fn animate_migration(writes: &mut Vec<Write>, map: &RangeMap, key: &str) {
     if let Some(state) = map
-        .hand_over
+        .migration
         .as_ref()
-        .filter(|migration| migration.phase == Phase::Copying)
+        .filter(|migration| migration.phase == MigrationPhase::Copying)
         && !writes
             .iter()
-            .any(|write| write.key == key && write.handed.is_some())
+            .any(|write| write.key == key && write.migration.is_some())
     {
         writes.push(Write {
             key: key.to_string(),
-            done: Some(AT_LEADER),
-            handed: Some((state.source, state.target)),
+            acked_at: Some(REACHES_LEADER_AGE),
+            migration: Some((state.source, state.target)),
             ..Write::default()
         });
     }
@@ -61,12 +61,12 @@ pub fn hand_over(writes: &mut Vec<Write>, map: &RangeMap, key: &str) {
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct Progress {
     /// The step whose text is shown, and the tick at which it began.
-    pub scene: usize,
-    pub since: u64,
+    pub step: usize,
+    pub started_at: u64,
     /// The tick at which its task was done.
-    pub done: Option<u64>,
+    pub completed_at: Option<u64>,
     /// The tick at which the reader departed from the script.
-    pub aside: Option<u64>,
+    pub detour_tick: Option<u64>,
 }
 
 #[derive(Clone)]
@@ -90,8 +90,8 @@ impl State {
         let (nodes, ranges) = lesson.map_or((3, 4), |lesson| lesson.start);
         let mut cluster = Cluster::playground(nodes, ranges);
         // Turn off the simulator's own load, so that every write is animated.
-        cluster.after_rest(vec![Event::Load(0)]);
-        (0..AT_LEADER).for_each(|_| cluster.tick());
+        cluster.act_when_idle(vec![Event::Load(0)]);
+        (0..REACHES_LEADER_AGE).for_each(|_| cluster.tick());
         State {
             cluster,
             tick: 0,
@@ -123,7 +123,7 @@ impl State {
         match event {
             Event::CutOff(nodes) => self.cut_off = nodes,
             Event::Write { key, .. } => self.writes.push(Write {
-                before: self.cluster.receipt(&key).map(|receipt| receipt.revision),
+                previous_revision: self.cluster.receipt(&key).map(|receipt| receipt.revision),
                 key,
                 ..Write::default()
             }),
@@ -134,22 +134,23 @@ impl State {
 
     /// The action that the lesson is waiting for.
     pub fn task(&self) -> Option<Event> {
-        let is_waiting = self.progress.done.is_none() && self.progress.aside.is_none();
+        let is_waiting =
+            self.progress.completed_at.is_none() && self.progress.detour_tick.is_none();
         self.lesson
             .filter(|_| is_waiting)?
-            .task(self.progress.scene, &self.cluster)
+            .task(self.progress.step, &self.cluster)
     }
 
     /// Runs one tick, which begins with this action. The tick passes even if the action fails.
     pub fn advance(&mut self, action: Option<&Event>) -> Result<(), ActionError> {
         let lesson = self.lesson;
-        let scene = self.progress.scene;
+        let scene = self.progress.step;
         let mut outcome = Ok(());
         if let Some(action) = action {
             if self.task().as_ref() == Some(action) {
-                self.progress.done = Some(self.tick);
+                self.progress.completed_at = Some(self.tick);
             } else {
-                self.progress.aside.get_or_insert(self.tick);
+                self.progress.detour_tick.get_or_insert(self.tick);
             }
             outcome = self.apply(action);
         } else if lesson.is_none_or(|lesson| scene >= lesson.busy_from) {
@@ -164,13 +165,16 @@ impl State {
             Some(Event::Change(RangeChange::Split { .. })) => self
                 .writes
                 .iter()
-                .any(|write| write.handed.is_some() && write.age > 1),
-            _ => self.tick >= since + AT_LEADER + COPIED && self.cluster.is_at_rest(),
+                .any(|write| write.migration.is_some() && write.age > 1),
+            _ => {
+                self.tick >= since + REACHES_LEADER_AGE + REPLICATION_TICKS
+                    && self.cluster.is_idle()
+            }
         };
-        if self.progress.aside.is_none() && self.progress.done.is_some_and(is_over) {
+        if self.progress.detour_tick.is_none() && self.progress.completed_at.is_some_and(is_over) {
             self.progress = Progress {
-                scene: scene + 1,
-                since: self.tick,
+                step: scene + 1,
+                started_at: self.tick,
                 ..Progress::default()
             };
         }
@@ -182,7 +186,7 @@ impl State {
     fn generate_load(&mut self) {
         let key = WORDS[(self.tick / WRITE_INTERVAL_TICKS) as usize % WORDS.len()];
         let owner = |key: &str| Some(self.cluster.map().range_of(key.as_bytes())?.group);
-        let waiting = || self.writes.iter().filter(|write| write.done.is_none());
+        let waiting = || self.writes.iter().filter(|write| write.acked_at.is_none());
         let is_free =
             waiting().count() < 2 && waiting().all(|other| owner(&other.key) != owner(key));
         if self.tick.is_multiple_of(WRITE_INTERVAL_TICKS) && owner(key).is_some() && is_free {
@@ -196,19 +200,22 @@ impl State {
         self.writes.retain_mut(|write| {
             write.age += 1;
             let revision = cluster.receipt(&write.key).map(|receipt| receipt.revision);
-            if write.done.is_none() && write.age >= AT_LEADER && revision != write.before {
-                write.done = Some(write.age);
+            if write.acked_at.is_none()
+                && write.age >= REACHES_LEADER_AGE
+                && revision != write.previous_revision
+            {
+                write.acked_at = Some(write.age);
             }
             write.age
                 < write
-                    .done
-                    .map_or(CLIENT_TIMEOUT_TICKS, |done| done + COPIED)
+                    .acked_at
+                    .map_or(CLIENT_TIMEOUT_TICKS, |done| done + REPLICATION_TICKS)
         });
         if let Some(key) = cluster
             .copying()
             .and_then(|migration| migration.key.as_ref())
         {
-            hand_over(
+            animate_migration(
                 &mut self.writes,
                 cluster.map(),
                 &String::from_utf8_lossy(key),

@@ -1,22 +1,22 @@
 //! The table of replica placement and range sizes. It is the text equivalent of the ring.
 
-use super::ring::shortened;
-use super::{Board, Owner, Part, Portion, name_of};
+use super::ring::ellipsize;
+use super::{Owner, RangesProps, ReplicaRole, Section, owner_name};
 use crate::action::Action;
 use crate::stage::node;
 use crate::text::t;
-use crate::units::{counted, size};
+use crate::units::{counted, format_size};
 use yew::prelude::*;
 
-impl Board {
+impl RangesProps {
     pub(super) fn table(&self) -> Html {
         let scene = &self.scene;
         let head = |(node, _): &(u64, _)| {
-            let class = (!scene.answers(*node)).then_some("down");
+            let class = (!scene.is_reachable(*node)).then_some("down");
             html! { <th scope="col" {class}>{ format!("S{node}") }</th> }
         };
         let owners = scene.view.map.groups().map(Some).chain([None]);
-        let legend_entry = |part: Part| {
+        let legend_entry = |part: ReplicaRole| {
             html! { <span>{ replica(part, 0, None) }{ part.label() }</span> }
         };
         html! {
@@ -28,19 +28,19 @@ impl Board {
                     </tr></thead>
                     <tbody>{ for owners.map(|owner| self.row(owner)) }</tbody>
                 </table>
-                { for self.hand_over() }
+                { for self.migration_progress() }
                 <p class="signs-of-parts soft" aria-hidden="true">
-                    { for [Part::Leads, Part::Follows, Part::Learns, Part::Leaves].map(legend_entry) }</p>
+                    { for [ReplicaRole::Leader, ReplicaRole::Follower, ReplicaRole::Learner, ReplicaRole::Leaving].map(legend_entry) }</p>
             </div>
         }
     }
 
     fn row(&self, owner: Owner) -> Html {
         let scene = &self.scene;
-        let name = name_of(owner);
+        let name = owner_name(owner);
         let cell = |(node, _): &(u64, _)| {
-            let part = scene.part(owner, *node);
-            let class = (!scene.answers(*node)).then_some("down");
+            let part = scene.replica_role(owner, *node);
+            let class = (!scene.is_reachable(*node)).then_some("down");
             html! {
                 <td {class} data-on={node.to_string()}>
                     if let Some(part) = part { { replica(part, scene.term(owner).unwrap_or(0), Some(part.label())) } }
@@ -53,8 +53,8 @@ impl Board {
                 class={classes!(self.is_written(owner).then_some("written"))}>
                 <th scope="row">
                     <button data-range={name.to_string()} {title}
-                        onclick={self.click(Action::Group(name.to_string()))}>{ name }</button>
-                    { for owner.and_then(|range| self.changes_of(range)) }
+                        onclick={self.click(Action::ShowGroup(name.to_string()))}>{ name }</button>
+                    { for owner.and_then(|range| self.range_buttons(range)) }
                     <span class="soft">{ self.summary(owner) }</span>
                 </th>
                 { for scene.nodes.iter().map(cell) }
@@ -67,8 +67,8 @@ impl Board {
         let scene = &self.scene;
         let mut facts = vec![match owner {
             Some(range) => {
-                let from = shortened(&range.from, 24);
-                let to = shortened(&range.to, 24);
+                let from = ellipsize(&range.from, 24);
+                let to = ellipsize(&range.to, 24);
                 let key = t!("ranges.any-key");
                 match (from.is_empty(), to.is_empty()) {
                     (true, true) => t!("ranges.all-keys").to_string(),
@@ -85,27 +85,27 @@ impl Board {
         }
         let report = owner.and_then(|range| scene.view.report(range.group));
         if let Some(stats) = scene
-            .figures
+            .stats
             .iter()
-            .find(|stats| stats.name == name_of(owner))
+            .find(|stats| stats.name == owner_name(owner))
         {
-            facts.extend([counted(stats.keys, "key"), size(stats.bytes)]);
+            facts.extend([counted(stats.keys, "key"), format_size(stats.bytes)]);
             facts.push(counted(stats.writes, "write") + "/s");
             if !stats.trouble.is_empty() {
                 facts.push(stats.trouble.clone() + " " + &stats.remedy);
             }
-        } else if let Some(report) = report.filter(|_| self.portion == Portion::All) {
+        } else if let Some(report) = report.filter(|_| self.section == Section::All) {
             facts.push(t!("ranges.key-count", count = report.keys));
         }
         facts.join(" \u{b7} ")
     }
 }
 
-fn replica(part: Part, term: u64, label: Option<&'static str>) -> Html {
+fn replica(part: ReplicaRole, term: u64, label: Option<&'static str>) -> Html {
     let model = part.model(term);
     html! {
         <svg class={classes!("replica", part.class())} viewBox="-12 -12 24 24" role="img" aria-label={label}>
-            <g class={node::class(&model)}>{ node::symbol(&model, if part == Part::Leads { 12.0 } else { 10.0 }) }</g>
+            <g class={node::class(&model)}>{ node::symbol(&model, if part == ReplicaRole::Leader { 12.0 } else { 10.0 }) }</g>
         </svg>
     }
 }

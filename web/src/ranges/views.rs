@@ -16,7 +16,7 @@ impl State {
         let cluster = &self.cluster;
         let mut view = cluster.view().clone();
         // The map records migration progress only periodically, so use the current counts.
-        if let Some((state, copying)) = view.map.hand_over.as_mut().zip(cluster.copying()) {
+        if let Some((state, copying)) = view.map.migration.as_mut().zip(cluster.copying()) {
             state.copied = copying.copied;
             state.keys = copying.keys;
         }
@@ -25,7 +25,7 @@ impl State {
             nodes: cluster.nodes().collect(),
             cut_off: self.cut_off.clone(),
             writes: self.writes.clone(),
-            pace,
+            tick_ms: pace,
             status: self.status(is_over),
             ..Scene::default()
         }
@@ -75,28 +75,28 @@ impl State {
     pub fn lesson_view(&self) -> Option<LessonView> {
         let lesson = self.lesson?;
         let progress = self.progress;
-        let place = (progress.scene + 1, lesson.scenes.len());
+        let place = (progress.step + 1, lesson.steps.len());
         // A placeholder: no single-group action represents a cluster-wide task.
         let request = |event| Task {
             text: action_label(&event),
-            what: SimAction::StopFaults,
+            action: SimAction::StopFaults,
         };
         Some(LessonView {
             id: lesson.id.to_string(),
             title: text::get(lesson.title).to_string(),
             sections: Vec::new(),
-            place,
-            text: text::get(lesson.scenes[progress.scene].text).to_string(),
-            fresh: progress.done.is_none(),
+            caption_number: place,
+            text: text::get(lesson.steps[progress.step].text).to_string(),
+            is_current: progress.completed_at.is_none(),
             question: None,
             task: self.task().map(request),
             status: if place.0 == place.1 {
-                LessonStatus::Over
+                LessonStatus::Finished
             } else {
                 LessonStatus::Running
             },
-            here: progress.aside.is_none() || place.0 == place.1,
-            ways: Vec::new(),
+            is_on_branch: progress.detour_tick.is_none() || place.0 == place.1,
+            forks: Vec::new(),
             challenge: None,
         })
     }
@@ -109,7 +109,7 @@ impl State {
         };
         // The current map omits replicas that have moved away, so read every earlier map too.
         let mut replicas = Replicas::of(name);
-        for index in 0..=cluster.world(0).committed() {
+        for index in 0..=cluster.group(0).committed() {
             replicas.learn(cluster.map_at(index));
         }
         (cluster.run_of(range.group).into(), replicas)

@@ -12,7 +12,7 @@ use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{ClusterView, MessageView, NodeView};
 
 /// Removes every node, message and link that involves a replica outside `members`.
-pub fn keep(view: &mut ClusterView, members: &[u64]) {
+pub fn retain_members(view: &mut ClusterView, members: &[u64]) {
     let connects = |from: u64, to: u64| members.contains(&from) && members.contains(&to);
     view.nodes.retain(|card| members.contains(&card.id));
     view.flights
@@ -28,7 +28,7 @@ pub fn keep(view: &mut ClusterView, members: &[u64]) {
 }
 
 /// Rewrites every replica ID in a cluster view, including those in its texts.
-pub fn of_view(view: &mut ClusterView, replicas: &Replicas) {
+pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
     let mut ids: Vec<&mut u64> = Vec::new();
     for card in &mut view.nodes {
         ids.push(&mut card.id);
@@ -36,7 +36,7 @@ pub fn of_view(view: &mut ClusterView, replicas: &Replicas) {
             of_node(state, replicas);
         }
         if let Some(last) = &mut card.last_event {
-            of_event(&mut last.event, replicas);
+            rewrite_event(&mut last.event, replicas);
         }
     }
     for flight in &mut view.flights {
@@ -120,7 +120,7 @@ fn of_node(view: &mut NodeView, replicas: &Replicas) {
 
 /// Rewrites every replica ID in a trace event. Autopilot events are skipped, because ranges have no
 /// autopilot.
-pub fn of_event(event: &mut Event, replicas: &Replicas) {
+pub fn rewrite_event(event: &mut Event, replicas: &Replicas) {
     let mut ids = vec![&mut event.node];
     if let Cause::Message { from: id } | Cause::Link(id) = &mut event.cause {
         ids.push(id);
@@ -223,7 +223,7 @@ fn of_members(members: &mut Members) -> impl Iterator<Item = &mut NodeId> {
 }
 
 /// Mutable references to every node ID in an action.
-pub fn of_intervention(action: &mut SimAction) -> Vec<&mut u64> {
+pub fn node_ids_mut(action: &mut SimAction) -> Vec<&mut u64> {
     use SimAction as A;
     match action {
         A::Crash(node)
@@ -242,16 +242,16 @@ pub fn of_intervention(action: &mut SimAction) -> Vec<&mut u64> {
         | A::Reconnect(node)
         | A::Wipe(node)
         | A::LoseWrite(node)
-        | A::RotVote(node)
-        | A::RotSnapshot(node)
+        | A::CorruptVote(node)
+        | A::CorruptSnapshot(node)
         | A::Join(node)
-        | A::Confirm(node)
+        | A::ConfirmMap(node)
         | A::Propose { node, .. }
-        | A::Ask { node, .. }
-        | A::RunClock { node, .. }
+        | A::Request { node, .. }
+        | A::SetClockRate { node, .. }
         | A::JumpClock { node, .. }
         | A::FillDisk { node, .. }
-        | A::Rot { node, .. }
+        | A::CorruptRecord { node, .. }
         | A::Misdirect { node, .. } => vec![node],
         A::Cut { from, to }
         | A::Restore { from, to }

@@ -6,7 +6,7 @@ use crate::action::Action;
 use crate::lessons;
 use crate::page::Page;
 use crate::text::t;
-use raftwerk_sim::scenario::File;
+use raftwerk_sim::scenario::ScenarioFile;
 use yew::prelude::*;
 
 /// A card for each rule that can be disabled.
@@ -16,7 +16,7 @@ pub fn cards(act: &Callback<Action>) -> Html {
     let cards = files
         .iter()
         .map(|file| card(act, file, done.contains(&file.id)));
-    let learn = lessons::follow(act, Action::Visit(Page::Lessons));
+    let learn = lessons::follow(act, Action::OpenPage(Page::Lessons));
     html! {
         <div id="rules">
             <a id="to-learn" href="?lessons" onclick={learn}>{ t!("course.title") }</a>
@@ -27,7 +27,7 @@ pub fn cards(act: &Callback<Action>) -> Html {
     }
 }
 
-fn card(act: &Callback<Action>, file: &File, is_done: bool) -> Html {
+fn card(act: &Callback<Action>, file: &ScenarioFile, is_done: bool) -> Html {
     let onclick = lessons::open(act, &file.id);
     html! {
         <li>

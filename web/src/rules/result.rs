@@ -2,24 +2,24 @@
 //! its end. For other lessons, these functions render nothing.
 
 use super::source::source;
-use super::{ALL, about, text};
-use crate::action::Course;
+use super::{ALL, scenario_for, text};
+use crate::action::LessonCommand;
 use crate::text::t;
-use raftwerk_sim::scenario::{KEPT, LessonStatus, LessonView};
+use raftwerk_sim::scenario::{LessonStatus, LessonView, WITHOUT_MUTANT_SUFFIX};
 use raftwerk_wire::view::ClusterView;
 use yew::prelude::*;
 
 /// The source diff, shown at the first caption of a run with a disabled rule.
 pub fn opening(lesson: &LessonView) -> Html {
-    let file = about(&lesson.id).filter(|file| file.id == lesson.id);
-    let file = file.filter(|_| lesson.here && lesson.place.0 == 1);
+    let file = scenario_for(&lesson.id).filter(|file| file.id == lesson.id);
+    let file = file.filter(|_| lesson.is_on_branch && lesson.caption_number.0 == 1);
     file.map(|file| source(&file)).unwrap_or_default()
 }
 
 /// The checks' verdict on this run, shown once it has finished.
 pub fn ending(lesson: &LessonView, view: &ClusterView) -> Html {
-    let is_finished = lesson.here && lesson.status == LessonStatus::Over;
-    if !is_finished || about(&lesson.id).is_none() {
+    let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
+    if !is_finished || scenario_for(&lesson.id).is_none() {
         return html! {};
     }
     verdict(view)
@@ -48,14 +48,14 @@ pub fn verdict(view: &ClusterView) -> Html {
 /// The button after a rule scenario: its element ID, label and command. It replays with the rule
 /// enabled, or continues to the next rule.
 #[must_use]
-pub fn next(id: &str) -> Option<(&'static str, String, Course)> {
-    let file = about(id)?;
+pub fn next(id: &str) -> Option<(&'static str, String, LessonCommand)> {
+    let file = scenario_for(id)?;
     if file.id == id {
         let label = t!("rules.keep");
         return Some((
             "rule-keep",
             label.into(),
-            Course::Begin(format!("{id}{KEPT}")),
+            LessonCommand::Start(format!("{id}{WITHOUT_MUTANT_SUFFIX}")),
         ));
     }
     let next = ALL.with(|all| {
@@ -63,5 +63,5 @@ pub fn next(id: &str) -> Option<(&'static str, String, Course)> {
         all.get((index + 1) % all.len()).cloned()
     })?;
     let label = t!("rules.next", title = text(&next, "title"));
-    Some(("rule-next", label, Course::Begin(next.id.clone())))
+    Some(("rule-next", label, LessonCommand::Start(next.id.clone())))
 }

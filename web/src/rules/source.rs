@@ -1,11 +1,11 @@
 //! The source diff that disables a rule.
 
 use crate::text::t;
-use raftwerk_sim::scenario::File;
+use raftwerk_sim::scenario::ScenarioFile;
 use yew::prelude::*;
 
 /// Renders the diff's first hunk, which is the most instructive one.
-pub fn source(file: &File) -> Html {
+pub fn source(file: &ScenarioFile) -> Html {
     let hunks = file.broken.as_ref().map(|broken| &broken.source[..]);
     let Some([hunk, others @ ..]) = hunks else {
         return html! {};

@@ -16,13 +16,13 @@ const COLLAPSED_HEIGHT: f64 = 28.0;
 
 /// A period of time and its vertical extent.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Part {
+pub struct Segment {
     /// The start and end, in microseconds.
     pub time: (u64, u64),
     /// The top and bottom, in pixels.
-    pub place: (f64, f64),
+    pub extent: (f64, f64),
     /// Whether the period is idle, and so collapsed.
-    pub quiet: bool,
+    pub is_collapsed: bool,
 }
 
 /// The time axis of one branch.
@@ -30,7 +30,7 @@ pub struct Part {
 pub struct Axis {
     /// The periods around notable events, sorted and disjoint.
     busy: Vec<(u64, u64)>,
-    parts: Vec<Part>,
+    parts: Vec<Segment>,
 }
 
 /// The period around the playhead that is never collapsed.
@@ -80,7 +80,7 @@ impl Axis {
     /// Appends the segment from the end of the last one to `to`.
     fn push_segment(&mut self, to: u64, quiet: bool, scale: f64) {
         let last = self.parts.last();
-        let (from, top) = last.map_or((0, 0.0), |part| (part.time.1, part.place.1));
+        let (from, top) = last.map_or((0, 0.0), |part| (part.time.1, part.extent.1));
         if to <= from {
             return;
         }
@@ -90,29 +90,29 @@ impl Axis {
         } else {
             height
         };
-        self.parts.push(Part {
+        self.parts.push(Segment {
             time: (from, to),
-            place: (top, top + height),
-            quiet,
+            extent: (top, top + height),
+            is_collapsed: quiet,
         });
     }
 
     /// The segments that overlap a vertical range.
-    pub fn between(&self, top: f64, bottom: f64) -> impl Iterator<Item = &Part> {
-        let first = self.parts.partition_point(|part| part.place.1 < top);
+    pub fn between(&self, top: f64, bottom: f64) -> impl Iterator<Item = &Segment> {
+        let first = self.parts.partition_point(|part| part.extent.1 < top);
         let parts = self.parts[first..].iter();
-        parts.take_while(move |part| part.place.0 <= bottom)
+        parts.take_while(move |part| part.extent.0 <= bottom)
     }
 
     /// The total height in pixels.
     #[must_use]
     pub fn height(&self) -> f64 {
-        self.parts.last().map_or(0.0, |part| part.place.1)
+        self.parts.last().map_or(0.0, |part| part.extent.1)
     }
 
     /// The vertical position of a time.
     #[must_use]
-    pub fn place(&self, time: f64) -> f64 {
+    pub fn position(&self, time: f64) -> f64 {
         let at = self
             .parts
             .partition_point(|part| (part.time.1 as f64) < time);
@@ -120,26 +120,26 @@ impl Axis {
             return self.height();
         };
         let (from, to) = (part.time.0 as f64, part.time.1 as f64);
-        part.place.0 + (time - from) / (to - from) * (part.place.1 - part.place.0)
+        part.extent.0 + (time - from) / (to - from) * (part.extent.1 - part.extent.0)
     }
 
     /// The time at a vertical position.
     #[must_use]
     pub fn time(&self, y: f64) -> u64 {
-        let at = self.parts.partition_point(|part| part.place.1 < y);
+        let at = self.parts.partition_point(|part| part.extent.1 < y);
         let Some(part) = self.parts.get(at) else {
             return self.parts.last().map_or(0, |part| part.time.1);
         };
-        let (top, bottom) = part.place;
+        let (top, bottom) = part.extent;
         let fraction = ((y - top) / (bottom - top)).clamp(0.0, 1.0);
         part.time.0 + (fraction * (part.time.1 - part.time.0) as f64) as u64
     }
 
     /// Whether a time is in a collapsed period.
     #[must_use]
-    pub fn is_folded(&self, time: u64) -> bool {
+    pub fn is_collapsed(&self, time: u64) -> bool {
         let at = self.parts.partition_point(|part| part.time.1 < time);
-        self.parts.get(at).is_some_and(|part| part.quiet)
+        self.parts.get(at).is_some_and(|part| part.is_collapsed)
     }
 }
 
@@ -162,16 +162,16 @@ mod tests {
     fn idle_hours_are_collapsed() {
         let axis = axis(2 * HOUR);
         assert!(axis.height() < 2_500.0, "{}", axis.height());
-        assert!(axis.is_folded(HOUR / 2) && axis.is_folded(0));
-        assert!(!axis.is_folded(HOUR) && !axis.is_folded(200_000));
-        assert!(axis.place(HOUR as f64) - axis.place(HOUR as f64 - 40_000.0) > 79.0);
+        assert!(axis.is_collapsed(HOUR / 2) && axis.is_collapsed(0));
+        assert!(!axis.is_collapsed(HOUR) && !axis.is_collapsed(200_000));
+        assert!(axis.position(HOUR as f64) - axis.position(HOUR as f64 - 40_000.0) > 79.0);
     }
 
     #[test]
     fn playhead_is_never_collapsed() {
         for now in [0, 777_777, HOUR / 2, HOUR + 5, 2 * HOUR] {
             let axis = axis(now);
-            let is_expanded = |time| !axis.is_folded(time);
+            let is_expanded = |time| !axis.is_collapsed(time);
             assert!(
                 is_expanded(now)
                     && is_expanded(now + PLAYHEAD_CONTEXT)
@@ -185,7 +185,7 @@ mod tests {
         let axis = axis(HOUR / 2);
         let mut before = -1.0;
         for time in [0, 100_000, 260_000, HOUR / 2, HOUR - 9, HOUR, 2 * HOUR] {
-            let place = axis.place(time as f64);
+            let place = axis.position(time as f64);
             assert!(place > before);
             before = place;
             let error = axis.time(place).abs_diff(time);

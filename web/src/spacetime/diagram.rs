@@ -2,16 +2,16 @@
 //! while the diagram is closed. Otherwise it loads a batch of events and redraws if anything
 //! changed.
 
-mod hands;
+mod input;
 
 use super::axis::{self, Axis};
 use super::paint::{Emphasis, Painter};
 use super::scene::{EDGE, Line, Scene, selected};
 use super::search::Search;
-use super::thing::{Thing, light};
+use super::target::{HitTarget, highlight};
 use crate::action::Selection;
 use crate::driver::{Driver, real_now};
-use raftwerk_sim::{History, Messages, Timeline};
+use raftwerk_sim::{History, MessageCache, Timeline};
 use std::cell::RefCell;
 use std::rc::Rc;
 use web_sys::{Element, HtmlCanvasElement, HtmlElement};
@@ -78,8 +78,8 @@ pub struct DiagramState {
     search: Search,
     selection: Selection,
     /// The hovered item in any view, and the item that is currently highlighted for it.
-    hovered: Option<Thing>,
-    highlighted: Option<Thing>,
+    hovered: Option<HitTarget>,
+    highlighted: Option<HitTarget>,
     /// The size in diagram units, and the number of CSS pixels per unit.
     size: (f64, f64),
     unit: f64,
@@ -111,7 +111,7 @@ pub struct DiagramState {
 
 /// The cached messages, timeline and layout of the displayed branch.
 struct BranchData {
-    messages: Messages,
+    messages: MessageCache,
     axis: Axis,
     timeline: Timeline,
     timeline_updated_at: f64,
@@ -126,7 +126,7 @@ struct BranchData {
 impl BranchData {
     fn new(history: &History) -> BranchData {
         BranchData {
-            messages: Messages::new(history),
+            messages: MessageCache::new(history),
             axis: Axis::default(),
             timeline: history.timeline(),
             timeline_updated_at: real_now(),
@@ -202,7 +202,7 @@ impl Diagram {
             .is_some_and(|state| state.elements.canvas == *canvas)
         {
             *state = None;
-            light("");
+            highlight("");
         }
     }
 
@@ -235,9 +235,9 @@ impl DiagramState {
             return;
         }
         let branch = self.branch.take();
-        let branch = branch.filter(|branch| branch.messages.are_of(history));
+        let branch = branch.filter(|branch| branch.messages.belongs_to(history));
         let mut branch = branch.unwrap_or_else(|| {
-            self.search.again();
+            self.search.restart();
             self.stale = true;
             self.following = true;
             BranchData::new(history)
@@ -319,7 +319,7 @@ impl DiagramState {
             Some(_) if !self.following => branch.axis.time(middle),
             _ => self.now,
         };
-        let before = branch.axis.place(anchor as f64);
+        let before = branch.axis.position(anchor as f64);
         let last = branch.timeline.end_time.max(self.now);
         branch.axis.lay_out(self.now, last, self.scale);
         branch.layout_key = key;
@@ -330,7 +330,7 @@ impl DiagramState {
             let height = format!("{:.0}px", self.sheet * self.unit);
             let _ = self.elements.sheet.style().set_property("height", &height);
         }
-        let shift = branch.axis.place(anchor as f64) - before;
+        let shift = branch.axis.position(anchor as f64) - before;
         if shift.abs() > 0.5 {
             self.scroll_to(self.top + shift);
         }
@@ -349,7 +349,7 @@ impl DiagramState {
         if !self.following || self.dragged {
             return;
         }
-        let y = branch.axis.place(self.now as f64);
+        let y = branch.axis.position(self.now as f64);
         let height = self.size.1;
         let comfortable = 0.1 * height..0.88 * height;
         if !comfortable.contains(&(y - self.top)) && (y > self.top || self.top > 0.0) {
@@ -364,7 +364,7 @@ impl DiagramState {
         if (self.top - self.auto_scroll_top).abs() > 1.0
             && let Some(branch) = &self.branch
         {
-            let y = branch.axis.place(self.now as f64) - self.top;
+            let y = branch.axis.position(self.now as f64) - self.top;
             self.following = (0.0..self.size.1).contains(&y);
             self.auto_scroll_top = f64::NAN;
         }
@@ -390,7 +390,7 @@ impl DiagramState {
         let parts = branch.axis.between(range.0, range.1);
         let times = (branch.axis.time(range.0), branch.axis.time(range.1));
         let mut remaining = MAX_VISIBLE_EVENTS;
-        for part in parts.filter(|part| !part.quiet) {
+        for part in parts.filter(|part| !part.is_collapsed) {
             let from = history.position_of_time(part.time.0.max(times.0));
             let to = history.position_of_time(part.time.1.min(times.1));
             let to = to.min(from + remaining);
@@ -402,7 +402,7 @@ impl DiagramState {
             }
         }
         let hits_before = self.search.hits().len();
-        while real_now() - started_at < LOAD_BUDGET_MS && self.search.read(history, BATCH_EVENTS) {}
+        while real_now() - started_at < LOAD_BUDGET_MS && self.search.scan(history, BATCH_EVENTS) {}
         if self.search.hits().len() != hits_before {
             self.stale = true;
             self.count(branch);
@@ -428,17 +428,20 @@ impl DiagramState {
         self.redraw();
         let scene = self.scene(branch);
         let (selector, text) = match self.hovered {
-            Some(target) => (scene.elsewhere(target), scene.describe(history, target)),
+            Some(target) => (
+                scene.related_selector(target),
+                scene.describe(history, target),
+            ),
             None => Default::default(),
         };
-        light(&selector);
+        highlight(&selector);
         self.elements.about.set_text_content(Some(&text));
     }
 
     fn draw(&mut self, branch: &BranchData) {
         let emphasis = Emphasis {
-            things: [self.hovered, selected(self.selection)],
-            found: self.search.hits(),
+            targets: [self.hovered, selected(self.selection)],
+            search_hits: self.search.hits(),
         };
         let scene = branch.scene(self.top, self.size, self.now);
         self.painter.draw(&scene, &emphasis, self.unit);
@@ -447,9 +450,9 @@ impl DiagramState {
     /// Moves the overlay to the playhead. Below it, recorded events are dimmed and the rest is
     /// hidden.
     fn cover(&mut self, branch: &BranchData, history: &History) {
-        let y = branch.axis.place(self.now as f64) - self.top;
+        let y = branch.axis.position(self.now as f64) - self.top;
         let y = (y.clamp(-4.0, self.size.1 + 4.0) * self.unit).round();
-        let end = branch.axis.place(branch.timeline.end_time as f64) - self.top;
+        let end = branch.axis.position(branch.timeline.end_time as f64) - self.top;
         let recorded = ((end * self.unit).round() - y).max(0.0);
         let is_past = history.position() < history.end();
         let cover = (y, if is_past { recorded } else { 0.0 });

@@ -6,10 +6,10 @@
 use super::glyphs;
 use super::scene::{Arrow, MARGIN, Scene};
 use super::search::Hit;
-use super::thing::Thing;
-use crate::export::{Colours, colours};
+use super::target::HitTarget;
+use crate::export::{Colors, theme_colors};
 use crate::message::Message;
-use crate::panel::span;
+use crate::panel::format_duration;
 use crate::text::t;
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{LandmarkKind, Span};
@@ -31,18 +31,18 @@ const TIME_LABEL_SPACING: f64 = 46.0;
 #[derive(Default)]
 pub struct Emphasis<'a> {
     /// The hovered and selected items.
-    pub things: [Option<Thing>; 2],
+    pub targets: [Option<HitTarget>; 2],
     /// The search results.
-    pub found: &'a [Hit],
+    pub search_hits: &'a [Hit],
 }
 
 /// Draws on one canvas.
 pub struct Painter {
     canvas: HtmlCanvasElement,
-    pen: CanvasRenderingContext2d,
-    colours: Colours,
+    context: CanvasRenderingContext2d,
+    colors: Colors,
     /// The background color, used to detect a theme change.
-    ground: String,
+    background: String,
     /// The color of violations.
     danger: String,
     path_cache: Vec<(&'static str, Path2d)>,
@@ -56,9 +56,9 @@ impl Painter {
         let pen = canvas.get_context("2d").ok()??.dyn_into().ok()?;
         Some(Painter {
             canvas,
-            pen,
-            colours: Colours::default(),
-            ground: String::new(),
+            context: pen,
+            colors: Colors::default(),
+            background: String::new(),
             danger: String::new(),
             path_cache: Vec::new(),
             dashes: js_sys::Array::of2(&3.into(), &4.into()).into(),
@@ -75,7 +75,7 @@ impl Painter {
     /// Reloads the colors and returns true if the theme has changed. This forces a style
     /// recalculation, so do not call it on every frame.
     pub fn has_new_theme(&mut self) -> bool {
-        let changed = self.css_color("--paper") != self.ground;
+        let changed = self.css_color("--paper") != self.background;
         if changed {
             self.load_colors();
         }
@@ -85,15 +85,15 @@ impl Painter {
     /// Reads the current theme's colors.
     fn load_colors(&mut self) {
         let window = web_sys::window();
-        let found = window.and_then(|window| colours(&window, &window.document()?));
-        self.colours = found.unwrap_or_default();
+        let found = window.and_then(|window| theme_colors(&window, &window.document()?));
+        self.colors = found.unwrap_or_default();
         self.danger = self.css_color("--danger");
-        self.ground = self.css_color("--paper");
+        self.background = self.css_color("--paper");
     }
 
     /// Draws the visible part of the diagram, scaled by `zoom`.
     pub fn draw(&mut self, scene: &Scene<'_>, emphasis: &Emphasis<'_>, zoom: f64) {
-        if self.ground.is_empty() {
+        if self.background.is_empty() {
             self.load_colors();
         }
         let ratio = zoom * web_sys::window().map_or(1.0, |window| window.device_pixel_ratio());
@@ -103,7 +103,7 @@ impl Painter {
             self.canvas.set_width(pixels.0);
             self.canvas.set_height(pixels.1);
         }
-        let context = self.pen.clone();
+        let context = self.context.clone();
         let _ = context.set_transform(ratio, 0.0, 0.0, ratio, 0.0, 0.0);
         context.clear_rect(0.0, 0.0, width, height);
         context.set_font("11px system-ui, sans-serif");
@@ -117,44 +117,44 @@ impl Painter {
 
     /// Starts a new path with this stroke style.
     fn begin_stroke(&self, color: &str, width: f64, alpha: f64) {
-        self.pen.set_stroke_style_str(color);
-        self.pen.set_line_width(width);
-        self.pen.set_global_alpha(alpha);
-        self.pen.begin_path();
+        self.context.set_stroke_style_str(color);
+        self.context.set_line_width(width);
+        self.context.set_global_alpha(alpha);
+        self.context.begin_path();
     }
 
     fn line(&self, from: (f64, f64), to: (f64, f64)) {
-        self.pen.move_to(from.0, from.1);
-        self.pen.line_to(to.0, to.1);
+        self.context.move_to(from.0, from.1);
+        self.context.line_to(to.0, to.1);
     }
 
     /// Draws text with an outline, so that it is legible on any background.
     fn outlined_text(&self, text: &str, (x, y): (f64, f64), color: &str) {
-        self.begin_stroke(&self.colours.paper, 4.0, 1.0);
-        let _ = self.pen.stroke_text(text, x, y);
-        self.pen.set_fill_style_str(color);
-        let _ = self.pen.fill_text(text, x, y);
+        self.begin_stroke(&self.colors.paper, 4.0, 1.0);
+        let _ = self.context.stroke_text(text, x, y);
+        self.context.set_fill_style_str(color);
+        let _ = self.context.fill_text(text, x, y);
     }
 
     fn lanes(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
         for lane in &scene.timeline.lanes {
             let x = scene.x(lane.node);
-            if emphasis.things.contains(&Some(Thing::Node(lane.node))) {
-                self.pen.set_global_alpha(0.12);
-                self.pen.set_fill_style_str(&self.colours.soft);
+            if emphasis.targets.contains(&Some(HitTarget::Node(lane.node))) {
+                self.context.set_global_alpha(0.12);
+                self.context.set_fill_style_str(&self.colors.soft);
                 let width = scene.pitch().min(44.0);
-                self.pen
+                self.context
                     .fill_rect(x - width / 2.0, 0.0, width, scene.size.1);
             }
         }
         self.each_span(scene, |span, x, extent| self.span(span, x, extent));
         if scene.clients {
             let x = scene.x(0);
-            self.begin_stroke(&self.colours.soft, 1.0, 0.6);
+            self.begin_stroke(&self.colors.soft, 1.0, 0.6);
             self.line((x, 0.0), (x, scene.size.1));
-            self.pen.stroke();
+            self.context.stroke();
         }
-        self.pen.set_global_alpha(1.0);
+        self.context.set_global_alpha(1.0);
     }
 
     /// Calls `draw` with the x position and vertical extent of each visible span of constant node state.
@@ -184,13 +184,13 @@ impl Painter {
         let top = top.max(0.0);
         if bottom - top > 16.0 {
             let position = (x + 10.0, top + 13.0);
-            self.outlined_text(&span.term.to_string(), position, &self.colours.ink);
+            self.outlined_text(&span.term.to_string(), position, &self.colors.ink);
         }
     }
 
     /// Draws one span of a lane: wide for a leader, dashed for a candidate, unfilled for a stopped node.
     fn span(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
-        let (pen, (fill, _)) = (&self.pen, self.colours.of(span.term));
+        let (pen, (fill, _)) = (&self.context, self.colors.for_term(span.term));
         let is_up = span.condition == NodeCondition::Up;
         let half_width = match span.role {
             _ if !is_up => 5.0,
@@ -209,7 +209,7 @@ impl Painter {
         );
         if crashed {
             // Align the hatching to a fixed grid, so that it stays still during scrolling.
-            self.begin_stroke(&self.colours.soft, 1.0, 0.8);
+            self.begin_stroke(&self.colors.soft, 1.0, 0.8);
             let mut y = top - (top + 20.0).rem_euclid(6.0);
             while y < bottom {
                 self.line((x - half_width, y + 5.0), (x + half_width, y));
@@ -224,7 +224,7 @@ impl Painter {
                 let _ = pen.set_line_dash(&self.dashes);
             }
             self.begin_stroke(
-                &self.colours.ink,
+                &self.colors.ink,
                 if dashed { 1.0 } else { 1.5 },
                 if is_up { 1.0 } else { 0.5 },
             );
@@ -237,17 +237,20 @@ impl Painter {
 
     /// Draws the time axis, and the duration of each collapsed idle period.
     fn time_axis(&self, scene: &Scene<'_>) {
-        let pen = &self.pen;
+        let pen = &self.context;
         let mut next_free_y = f64::MIN;
         for part in scene.axis.between(scene.top, scene.top + scene.size.1) {
-            let (top, bottom) = (part.place.0 - scene.top, part.place.1 - scene.top);
-            if part.quiet {
+            let (top, bottom) = (part.extent.0 - scene.top, part.extent.1 - scene.top);
+            if part.is_collapsed {
                 pen.set_global_alpha(0.85);
-                pen.set_fill_style_str(&self.colours.paper);
+                pen.set_fill_style_str(&self.colors.paper);
                 pen.fill_rect(MARGIN, top + 4.0, scene.size.0 - MARGIN, bottom - top - 8.0);
-                let text = t!("spacetime.idle", span = span(part.time.1 - part.time.0));
+                let text = t!(
+                    "spacetime.idle",
+                    span = format_duration(part.time.1 - part.time.0)
+                );
                 let middle = (MARGIN + 8.0, (top + bottom) / 2.0 + 4.0);
-                self.outlined_text(&text, middle, &self.colours.soft);
+                self.outlined_text(&text, middle, &self.colors.soft);
                 continue;
             }
             // Choose the smallest round interval that keeps the labels apart.
@@ -265,8 +268,8 @@ impl Painter {
                     break;
                 }
                 if y > next_free_y {
-                    self.outlined_text(&seconds(time), (2.0, y + 4.0), &self.colours.soft);
-                    self.begin_stroke(&self.colours.soft, 1.0, 0.18);
+                    self.outlined_text(&seconds(time), (2.0, y + 4.0), &self.colors.soft);
+                    self.begin_stroke(&self.colors.soft, 1.0, 0.18);
                     self.line((MARGIN, y), (scene.size.0, y));
                     pen.stroke();
                     next_free_y = y + 16.0;
@@ -282,23 +285,23 @@ impl Painter {
         let visible: Vec<_> = all
             .filter_map(|message| Some((message, scene.arrow(message)?)))
             .collect();
-        let ink = self.colours.ink.clone();
+        let ink = self.colors.ink.clone();
         for (routine, width, alpha) in [(true, 1.0, 0.22), (false, 1.2, 0.75)] {
             self.begin_stroke(&ink, width, alpha);
             for (_, arrow) in visible
                 .iter()
-                .filter(|(message, _)| message.routine == routine)
+                .filter(|(message, _)| message.is_heartbeat == routine)
             {
                 self.arrow(arrow);
             }
-            self.pen.stroke();
+            self.context.stroke();
         }
         let is_highlighted = |message| {
             emphasis
-                .things
+                .targets
                 .iter()
                 .flatten()
-                .any(|target| scene.is_of(*target, message))
+                .any(|target| scene.relates_to_message(*target, message))
         };
         self.begin_stroke(&ink, 2.6, 1.0);
         for (_, arrow) in visible
@@ -307,19 +310,19 @@ impl Painter {
         {
             self.arrow(arrow);
         }
-        self.pen.stroke();
+        self.context.stroke();
         let notable_count = visible
             .iter()
-            .filter(|(message, _)| !message.routine)
+            .filter(|(message, _)| !message.is_heartbeat)
             .count();
         if notable_count <= MAX_GLYPHS {
             for (message, arrow) in &visible {
-                if !message.routine || is_highlighted(message) {
-                    self.shape(&Message::from(&message.sent), arrow);
+                if !message.is_heartbeat || is_highlighted(message) {
+                    self.shape(&Message::from(&message.message), arrow);
                 }
             }
         }
-        self.pen.set_global_alpha(1.0);
+        self.context.set_global_alpha(1.0);
     }
 
     /// Adds a message's arrow to the current path. A lost message ends in a cross.
@@ -358,13 +361,13 @@ impl Painter {
         let (Some((_, outline)), Some((_, mark))) = (find(outline), find(mark)) else {
             return;
         };
-        let pen = &self.pen;
+        let pen = &self.context;
         let (fill_color, text_color) = if message.has_term() {
-            self.colours.of(content.term)
+            self.colors.for_term(content.term)
         } else {
-            (self.colours.soft.as_str(), self.colours.paper.as_str())
+            (self.colors.soft.as_str(), self.colors.paper.as_str())
         };
-        let ink = &self.colours.ink;
+        let ink = &self.colors.ink;
         pen.save();
         pen.set_global_alpha(1.0);
         let _ = pen.translate(x, y);
@@ -376,7 +379,7 @@ impl Painter {
             pen.set_line_width(2.4);
             pen.set_stroke_style_str(fill_color);
             pen.stroke_with_path(outline);
-            pen.set_fill_style_str(&self.colours.paper);
+            pen.set_fill_style_str(&self.colors.paper);
             pen.fill_with_path_2d(outline);
             pen.set_line_width(2.0);
             pen.set_stroke_style_str(ink);
@@ -408,40 +411,42 @@ impl Painter {
 
     /// Draws a dot for each notable event, larger for an election win, and circles the search results.
     fn dots(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
-        let pen = &self.pen;
+        let pen = &self.context;
         for event in scene.messages.events() {
             let Some((x, y)) = scene.dot(event) else {
                 continue;
             };
             let won = matches!(event.event.kind, Kind::BecameLeader { .. });
-            let things = emphasis.things.iter().flatten();
-            let is_highlighted = things.copied().any(|target| scene.is_about(target, event));
+            let things = emphasis.targets.iter().flatten();
+            let is_highlighted = things
+                .copied()
+                .any(|target| scene.relates_to_event(target, event));
             self.begin_stroke(
-                &self.colours.ink,
+                &self.colors.ink,
                 if is_highlighted { 3.0 } else { 1.2 },
                 1.0,
             );
             let _ = pen.arc(x, y, if won { 5.5 } else { 3.0 }, 0.0, TAU);
             pen.set_fill_style_str(if won {
-                &self.colours.ink
+                &self.colors.ink
             } else {
-                &self.colours.paper
+                &self.colors.paper
             });
             pen.fill();
             pen.stroke();
             if won {
-                self.outlined_text("leads", (x + 11.0, y - 5.0), &self.colours.ink);
+                self.outlined_text("leads", (x + 11.0, y - 5.0), &self.colors.ink);
             }
         }
         let first = emphasis
-            .found
+            .search_hits
             .partition_point(|hit| scene.y(hit.time) < 0.0);
-        for hit in &emphasis.found[first..] {
+        for hit in &emphasis.search_hits[first..] {
             let y = scene.y(hit.time);
             if y > scene.size.1 {
                 break;
             }
-            self.begin_stroke(&self.colours.ink, 2.0, 1.0);
+            self.begin_stroke(&self.colors.ink, 2.0, 1.0);
             let _ = pen.arc(scene.x(hit.node), y, 9.0, 0.0, TAU);
             pen.stroke();
         }
@@ -449,13 +454,15 @@ impl Painter {
 
     /// Draws the timeline's markers with the same symbols, and labels faults and violations.
     fn marks(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
-        let pen = &self.pen;
+        let pen = &self.context;
         for mark in &scene.timeline.marks {
             let Some((x, y)) = scene.mark(mark) else {
                 continue;
             };
-            let ink = &self.colours.ink;
-            let is_highlighted = emphasis.things.contains(&Some(Thing::Event(mark.position)));
+            let ink = &self.colors.ink;
+            let is_highlighted = emphasis
+                .targets
+                .contains(&Some(HitTarget::Event(mark.position)));
             self.begin_stroke(ink, if is_highlighted { 3.0 } else { 1.2 }, 1.0);
             pen.set_fill_style_str(ink);
             match mark.kind {
@@ -470,7 +477,7 @@ impl Painter {
                     pen.line_to(x, y + 4.0);
                     pen.line_to(x - 4.0, y);
                     pen.close_path();
-                    pen.set_fill_style_str(&self.colours.soft);
+                    pen.set_fill_style_str(&self.colors.soft);
                 }
                 LandmarkKind::Fault => {
                     self.line((x - 3.0, y - 4.5), (x + 5.0, y));
@@ -494,7 +501,7 @@ impl Painter {
                 let _ = pen.set_line_dash(&js_sys::Array::new());
                 // Truncate to fit. The Events tab has the full text.
                 let max_chars = ((scene.size.0 - MARGIN) / CHAR_WIDTH) as usize;
-                let text = crate::replicas::shown().text(&mark.text);
+                let text = crate::replicas::current_replicas().text(&mark.text);
                 let text: String = match text.char_indices().nth(max_chars) {
                     Some((end, _)) => format!("{}…", &text[..end]),
                     None => text,

@@ -2,15 +2,17 @@
 //! accessible list share them.
 
 use super::axis::Axis;
-use super::thing::Thing;
+use super::target::HitTarget;
 use crate::action::Selection;
 use crate::message::Message;
-use crate::panel::moment;
+use crate::panel::format_time;
 use crate::replicas;
-use crate::stage::geometry::Way;
+use crate::stage::geometry::Endpoints;
 use crate::text::t;
 use raftwerk_core::trace::{Event, Kind};
-use raftwerk_sim::{History, Landmark, LandmarkKind, Messages, Sent, Timeline, TracedMessage};
+use raftwerk_sim::{
+    History, Landmark, LandmarkKind, MessageCache, MessageInFlight, Timeline, TracedMessage,
+};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 
@@ -29,7 +31,7 @@ const MAX_LINES: usize = 150;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Line {
     /// The item that it describes.
-    pub thing: Thing,
+    pub target: HitTarget,
     /// The description.
     pub text: String,
 }
@@ -39,7 +41,7 @@ pub struct Scene<'a> {
     /// Maps times to vertical positions.
     pub axis: &'a Axis,
     /// The messages and events loaded so far.
-    pub messages: &'a Messages,
+    pub messages: &'a MessageCache,
     /// Each node's roles over time, and the markers.
     pub timeline: &'a Timeline,
     /// Whether there are clients, which share a lane.
@@ -65,11 +67,11 @@ pub struct Arrow {
     pub lost: bool,
 }
 
-impl<'a> From<&'a Sent> for Message<'a> {
-    fn from(sent: &'a Sent) -> Message<'a> {
+impl<'a> From<&'a MessageInFlight> for Message<'a> {
+    fn from(sent: &'a MessageInFlight) -> Message<'a> {
         match sent {
-            Sent::Peer(flight) => flight.into(),
-            Sent::Client(flight) => flight.into(),
+            MessageInFlight::Peer(flight) => flight.into(),
+            MessageInFlight::Client(flight) => flight.into(),
         }
     }
 }
@@ -89,7 +91,7 @@ fn entries(event: &Event) -> Option<(u64, u64)> {
 
 /// Describes an event, including the contents of the first few entries that it affects.
 #[must_use]
-pub fn words(history: &History, event: &EventView) -> String {
+pub fn describe_event(history: &History, event: &EventView) -> String {
     let mut text = explain(&event.event).what;
     if let Some((first, last)) = entries(&event.event) {
         let node = event.event.node.0;
@@ -106,7 +108,7 @@ impl Scene<'_> {
     /// The screen position of a time.
     #[must_use]
     pub fn y(&self, time: u64) -> f64 {
-        self.axis.place(time as f64) - self.top
+        self.axis.position(time as f64) - self.top
     }
 
     /// The distance between lanes.
@@ -133,23 +135,29 @@ impl Scene<'_> {
     /// A message's arrow, or `None` if it is off screen or is a heartbeat in a collapsed period.
     #[must_use]
     pub fn arrow(&self, traced: &TracedMessage) -> Option<Arrow> {
-        let message = Message::from(&traced.sent);
-        let (from, to) = match message.way {
-            Way::None => return None,
-            Way::Link(from, to) => (from, to),
-            Way::Request(_, node) => (0, node),
-            Way::Answer(_, node) => (node, 0),
+        let message = Message::from(&traced.message);
+        let (from, to) = match message.endpoints {
+            Endpoints::None => return None,
+            Endpoints::Link(from, to) => (from, to),
+            Endpoints::Request(_, node) => (0, node),
+            Endpoints::Response(_, node) => (node, 0),
         };
         let sent = message.sent;
-        let end = traced.end.map_or(self.now, |end| end.time).max(sent + 1);
+        let end = traced
+            .outcome
+            .map_or(self.now, |end| end.time)
+            .max(sent + 1);
         // A held message has no arrival time yet.
         let due = message.due.unwrap_or(end).max(sent + 1);
-        if sent > self.time.1 || due < self.time.0 || traced.routine && self.axis.is_folded(sent) {
+        if sent > self.time.1
+            || due < self.time.0
+            || traced.is_heartbeat && self.axis.is_collapsed(sent)
+        {
             return None;
         }
         let (top, bottom) = (self.y(sent), self.y(due));
-        let is_delivered = traced.end.is_none_or(|end| end.heard);
-        let fraction = match traced.end {
+        let is_delivered = traced.outcome.is_none_or(|end| end.delivered);
+        let fraction = match traced.outcome {
             _ if message.lost || message.held => LOST_AT,
             Some(end) if !is_delivered => (end.time - sent) as f64 / (due - sent) as f64,
             _ => 1.0,
@@ -184,7 +192,7 @@ impl Scene<'_> {
 
     /// Hit test: the nearest event, message or node at a position, in that order of priority.
     #[must_use]
-    pub fn under(&self, at: (f64, f64)) -> Option<Thing> {
+    pub fn hit_test(&self, at: (f64, f64)) -> Option<HitTarget> {
         let marks = self.timeline.marks.iter();
         let marks = marks.filter_map(|mark| Some((self.mark(mark)?, mark.position)));
         let events = self.messages.events();
@@ -193,80 +201,81 @@ impl Scene<'_> {
         let points = points.map(|(point, step)| (distance(at, point, point), step));
         let point = points.min_by(|a, b| a.0.total_cmp(&b.0));
         if let Some((_, step)) = point.filter(|(gap, _)| *gap < HIT_RADIUS) {
-            return Some(Thing::Event(step));
+            return Some(HitTarget::Event(step));
         }
         let messages = self.messages.all().filter_map(|traced| {
             let arrow = self.arrow(traced)?;
             // Penalize heartbeats by a pixel, so that other messages are easier to hit.
-            let gap = distance(at, arrow.from, arrow.to) + f64::from(u8::from(traced.routine));
-            Some((gap, Message::from(&traced.sent).id))
+            let gap = distance(at, arrow.from, arrow.to) + f64::from(u8::from(traced.is_heartbeat));
+            Some((gap, Message::from(&traced.message).id))
         });
         let message = messages.min_by(|a, b| a.0.total_cmp(&b.0));
         if let Some((_, id)) = message.filter(|(gap, _)| *gap < HIT_RADIUS) {
-            return Some(Thing::Message(id));
+            return Some(HitTarget::Message(id));
         }
         let mut nodes = self.timeline.lanes.iter().map(|lane| lane.node);
         let node = nodes.find(|node| (self.x(*node) - at.0).abs() < HIT_RADIUS);
-        node.map(Thing::Node)
+        node.map(HitTarget::Node)
     }
 
     /// Whether an event is related to the hovered or selected item.
     #[must_use]
-    pub fn is_about(&self, target: Thing, event: &EventView) -> bool {
+    pub fn relates_to_event(&self, target: HitTarget, event: &EventView) -> bool {
         match target {
-            Thing::Event(step) => event.step == step,
-            Thing::Node(_) => false,
-            Thing::Entry { index, .. } => {
+            HitTarget::Event(step) => event.step == step,
+            HitTarget::Node(_) => false,
+            HitTarget::Entry { index, .. } => {
                 entries(&event.event).is_some_and(|(first, last)| (first..=last).contains(&index))
             }
-            Thing::Message(id) => self.messages.get(id).is_some_and(|traced| {
-                traced.end.is_some_and(|end| end.event == event.step)
-                    || traced.left == Some(event.step)
+            HitTarget::Message(id) => self.messages.get(id).is_some_and(|traced| {
+                traced.outcome.is_some_and(|end| end.event == event.step)
+                    || traced.sent_in_event == Some(event.step)
             }),
         }
     }
 
     /// Whether a message is related to the hovered or selected item.
     #[must_use]
-    pub fn is_of(&self, target: Thing, traced: &TracedMessage) -> bool {
+    pub fn relates_to_message(&self, target: HitTarget, traced: &TracedMessage) -> bool {
         match target {
-            Thing::Message(id) => Message::from(&traced.sent).id == id,
-            Thing::Event(step) => {
-                traced.left == Some(step) || traced.end.is_some_and(|end| end.event == step)
+            HitTarget::Message(id) => Message::from(&traced.message).id == id,
+            HitTarget::Event(step) => {
+                traced.sent_in_event == Some(step)
+                    || traced.outcome.is_some_and(|end| end.event == step)
             }
-            Thing::Node(_) | Thing::Entry { .. } => false,
+            HitTarget::Node(_) | HitTarget::Entry { .. } => false,
         }
     }
 
     /// A CSS selector for the elements of other views that are related to an item.
     #[must_use]
-    pub fn elsewhere(&self, target: Thing) -> String {
+    pub fn related_selector(&self, target: HitTarget) -> String {
         let flight = |id: u64| format!("[data-flight='{id}']");
         let row = |step: u64| format!(".events [data-step='{step}']");
         let mut selectors = Vec::new();
-        let replicas = replicas::shown();
+        let replicas = replicas::current_replicas();
         match target {
-            Thing::Node(node) => {
+            HitTarget::Node(node) => {
                 selectors.push(format!(".node[data-node='{}']", replicas.node(node)));
             }
-            Thing::Entry { node, index } => {
+            HitTarget::Entry { node, index } => {
                 let node = replicas.node(node);
                 selectors.push(format!("[data-log='{node}'][data-entry='{index}']"));
             }
-            Thing::Message(id) => {
+            HitTarget::Message(id) => {
                 selectors.push(flight(id));
                 if let Some(traced) = self.messages.get(id) {
-                    selectors.extend(traced.left.map(row));
-                    selectors.extend(traced.end.map(|end| row(end.event)));
+                    selectors.extend(traced.sent_in_event.map(row));
+                    selectors.extend(traced.outcome.map(|end| row(end.event)));
                 }
             }
-            Thing::Event(step) => {
+            HitTarget::Event(step) => {
                 selectors.push(row(step));
                 let messages = self
                     .messages
                     .all()
-                    .filter(|traced| self.is_of(target, traced));
-                selectors.extend(messages.map(|traced| flight(Message::from(&traced.sent).id)));
+                    .filter(|traced| self.relates_to_message(target, traced));
+                selectors.extend(messages.map(|traced| flight(Message::from(&traced.message).id)));
                 for event in self.messages.events().filter(|event| event.step == step) {
                     let node = event.event.node;
                     let entries = entries(&event.event).map_or(0..=0, |(from, to)| from..=to);
@@ -285,30 +294,30 @@ impl Scene<'_> {
 
     /// Describes an item, with replica IDs translated to node names.
     #[must_use]
-    pub fn describe(&self, history: &History, target: Thing) -> String {
-        replicas::shown().text(&self.raw_description(history, target))
+    pub fn describe(&self, history: &History, target: HitTarget) -> String {
+        replicas::current_replicas().text(&self.raw_description(history, target))
     }
 
-    fn raw_description(&self, history: &History, target: Thing) -> String {
+    fn raw_description(&self, history: &History, target: HitTarget) -> String {
         match target {
-            Thing::Node(node) => format!("S{node}"),
-            Thing::Entry { node, index } => {
+            HitTarget::Node(node) => format!("S{node}"),
+            HitTarget::Entry { node, index } => {
                 let said = history.entry_text(node, index).unwrap_or_default();
                 t!("spacetime.entry", index, node, said)
             }
-            Thing::Message(id) => match self.messages.get(id) {
+            HitTarget::Message(id) => match self.messages.get(id) {
                 Some(traced) => describe_message(traced),
                 None => String::new(),
             },
-            Thing::Event(step) => {
+            HitTarget::Event(step) => {
                 let marks = self.timeline.marks.iter();
                 let mark =
                     marks.filter(|mark| mark.position == step && mark.kind != LandmarkKind::Commit);
-                let mark = mark.map(|mark| format!("{}: {}.", moment(mark.time), mark.text));
+                let mark = mark.map(|mark| format!("{}: {}.", format_time(mark.time), mark.text));
                 let events = self.messages.events().filter(|event| event.step == step);
                 let events = events.map(|event| {
-                    let at = moment(event.event.at.0);
-                    format!("{at}: {}", words(history, event))
+                    let at = format_time(event.event.at.0);
+                    format!("{at}: {}", describe_event(history, event))
                 });
                 let sentences: Vec<String> = mark.chain(events).take(3).collect();
                 sentences.join(" ")
@@ -325,21 +334,21 @@ impl Scene<'_> {
             .iter()
             .filter(|mark| mark.kind == LandmarkKind::Fault);
         let marks = marks.filter(|mark| self.mark(mark).is_some());
-        let marks = marks.map(|mark| (mark.time, Thing::Event(mark.position)));
-        let messages = self.messages.all().filter(|traced| !traced.routine);
+        let marks = marks.map(|mark| (mark.time, HitTarget::Event(mark.position)));
+        let messages = self.messages.all().filter(|traced| !traced.is_heartbeat);
         let messages = messages.filter(|traced| self.arrow(traced).is_some());
         let messages = messages.map(|traced| {
-            let message = Message::from(&traced.sent);
-            (message.sent, Thing::Message(message.id))
+            let message = Message::from(&traced.message);
+            (message.sent, HitTarget::Message(message.id))
         });
         let events = self.messages.events();
         let events = events.filter(|event| self.dot(event).is_some());
-        let events = events.map(|event| (event.event.at.0, Thing::Event(event.step)));
-        let mut items: Vec<(u64, Thing)> = marks.chain(messages).chain(events).collect();
+        let events = events.map(|event| (event.event.at.0, HitTarget::Event(event.step)));
+        let mut items: Vec<(u64, HitTarget)> = marks.chain(messages).chain(events).collect();
         items.sort_by_key(|(time, _)| *time);
         items.dedup();
         let line = |(_, thing)| Line {
-            thing,
+            target: thing,
             text: self.describe(history, thing),
         };
         items.into_iter().take(MAX_LINES).map(line).collect()
@@ -348,9 +357,9 @@ impl Scene<'_> {
 
 /// Describes a message, with its send time and outcome.
 fn describe_message(traced: &TracedMessage) -> String {
-    let message = Message::from(&traced.sent);
-    let end = match (traced.end, message.held) {
-        (Some(end), _) if end.heard => t!("spacetime.arrived", time = moment(end.time)),
+    let message = Message::from(&traced.message);
+    let end = match (traced.outcome, message.held) {
+        (Some(end), _) if end.delivered => t!("spacetime.arrived", time = format_time(end.time)),
         (Some(_), _) => t!("spacetime.lost").to_string(),
         (None, true) => t!("spacetime.held").to_string(),
         (None, false) => t!("spacetime.in-flight").to_string(),
@@ -358,7 +367,7 @@ fn describe_message(traced: &TracedMessage) -> String {
     t!(
         "spacetime.message",
         message = message.line(),
-        time = moment(message.sent),
+        time = format_time(message.sent),
         end
     )
 }
@@ -373,12 +382,14 @@ fn distance((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> f64 {
 
 /// The diagram item that corresponds to the app's selection.
 #[must_use]
-pub fn selected(selection: Selection) -> Option<Thing> {
+pub fn selected(selection: Selection) -> Option<HitTarget> {
     match selection {
-        Selection::Message(id) => Some(Thing::Message(id)),
-        Selection::Node(node) => Some(Thing::Node(replicas::shown().on(node))),
-        Selection::Entry { node, index } => Some(Thing::Entry {
-            node: replicas::shown().on(node),
+        Selection::Message(id) => Some(HitTarget::Message(id)),
+        Selection::Node(node) => Some(HitTarget::Node(
+            replicas::current_replicas().replica_on(node),
+        )),
+        Selection::Entry { node, index } => Some(HitTarget::Entry {
+            node: replicas::current_replicas().replica_on(node),
             index,
         }),
         Selection::Nothing | Selection::Link(..) | Selection::Client(_) => None,

@@ -1,6 +1,6 @@
 //! Incremental full-text search over the events of a branch. Each frame scans a batch.
 
-use super::scene::words;
+use super::scene::describe_event;
 use crate::text::t;
 use raftwerk_sim::History;
 use raftwerk_wire::explain::explain;
@@ -39,7 +39,7 @@ impl Search {
     }
 
     /// Restarts the search, for example on another branch.
-    pub fn again(&mut self) {
+    pub fn restart(&mut self) {
         let terms = std::mem::take(&mut self.terms);
         *self = Search {
             terms,
@@ -48,7 +48,7 @@ impl Search {
     }
 
     /// Scans up to `limit` more events. Returns false once the search is complete.
-    pub fn read(&mut self, history: &History, limit: u64) -> bool {
+    pub fn scan(&mut self, history: &History, limit: u64) -> bool {
         let last = history.last_event();
         if self.terms.is_empty() || self.scanned >= last {
             return false;
@@ -59,8 +59,10 @@ impl Search {
                 continue;
             };
             let compared = explain(&event.event).compared.unwrap_or_default();
-            let text = format!("{} {compared}", words(history, &event));
-            let text = crate::replicas::shown().text(&text).to_ascii_lowercase();
+            let text = format!("{} {compared}", describe_event(history, &event));
+            let text = crate::replicas::current_replicas()
+                .text(&text)
+                .to_ascii_lowercase();
             if self.terms.iter().all(|word| text.contains(word)) {
                 let step = event.step;
                 let event = event.event;
@@ -82,7 +84,7 @@ impl Search {
 
     /// The first hit after `position`, or the last one before it.
     #[must_use]
-    pub fn from(&self, position: u64, forward: bool) -> Option<Hit> {
+    pub fn next_hit(&self, position: u64, forward: bool) -> Option<Hit> {
         if forward {
             let at = self.hits.partition_point(|hit| hit.step <= position);
             return self.hits.get(at).copied();
@@ -119,7 +121,7 @@ mod tests {
             key: "x".to_string(),
             value: "1".to_string(),
         };
-        let request = SimAction::Ask {
+        let request = SimAction::Request {
             client: 1,
             node: leader,
             op,
@@ -130,15 +132,15 @@ mod tests {
         history.run_until(history.now() + 200_000, 10_000);
         let found = |text: &str| {
             let mut search = Search::new(text);
-            while search.read(&history, 7) {}
+            while search.scan(&history, 7) {}
             search
         };
         let votes = found("VOTE s1");
         assert!(!votes.hits().is_empty());
         let written = found("x=1");
-        let first = written.from(0, true).expect("the write is found");
+        let first = written.next_hit(0, true).expect("the write is found");
         assert_eq!(first.node, leader);
-        assert!(written.from(first.step, false).is_none());
+        assert!(written.next_hit(first.step, false).is_none());
         assert!(written.count(first.step).starts_with("1 of "));
         assert_eq!(found("x=2").count(0), "0 found");
         assert_eq!(found("  ").count(0), "");

@@ -1,8 +1,8 @@
 //! The controls below the cluster: a key and value, Write, Read, Crash, Partition and Heal.
 
 use super::headline::Suggestion;
-use super::{Msg, Stage, StageProps, offers, partition};
-use crate::action::{Action, Faults, Selection};
+use super::{Msg, Stage, StageProps, menus, partition};
+use crate::action::{Action, FaultSupport, Selection};
 use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;
@@ -32,7 +32,7 @@ impl Stage {
     fn request_controls(&self, ctx: &Context<Self>, suggestion: Option<Suggestion>) -> Html {
         let props = ctx.props();
         let link = ctx.link();
-        let Some(node) = offers::likely_leader(&props.view) else {
+        let Some(node) = menus::likely_leader(&props.view) else {
             return html! {};
         };
         let field = |name: &'static str,
@@ -52,7 +52,7 @@ impl Stage {
             (event.key() == "Enter").then_some(Msg::Write(node))
         });
         // With one leader, the buttons need not name their target.
-        let target = (offers::leaders(&props.view).len() > 1)
+        let target = (menus::leaders(&props.view).len() > 1)
             .then(|| html! { <span class="target">{ format!(" \u{2192} S{node}") }</span> });
         let class = |wanted| (suggestion == Some(wanted)).then_some("primary");
         html! { <>
@@ -90,7 +90,7 @@ fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
     let label = target.map_or(t!("stage.crash_short").to_string(), |node| {
         t!("stage.crash_node", node)
     });
-    let crash = Vec::from_iter(target.map(|node| Action::Do(SimAction::Crash(node))));
+    let crash = Vec::from_iter(target.map(|node| Action::Intervene(SimAction::Crash(node))));
     let partition = Vec::from_iter((view.nodes.len() > 1).then(|| partition::begin(view)));
     let split = if view.groups.len() > 1 {
         t!("stage.split_again")
@@ -98,7 +98,7 @@ fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
         t!("stage.partition")
     };
     let is_broken = !view.cuts.is_empty() || !view.clogs.is_empty();
-    let heal = Vec::from_iter(is_broken.then_some(Action::Do(SimAction::Heal)));
+    let heal = Vec::from_iter(is_broken.then_some(Action::Intervene(SimAction::Heal)));
     html! { <>
         if can_crash(props) { { button(ctx, "crash", &label, suggestion == Some(Suggestion::Crash), crash) } }
         { button(ctx, "partition", split, suggestion == Some(Suggestion::Partition), partition) }
@@ -111,27 +111,32 @@ fn picking_buttons(ctx: &Context<Stage>, picked: &[u64]) -> Html {
     let props = ctx.props();
     let names: String = picked.iter().map(|id| format!(" S{id}")).collect();
     let cut = partition::cut_off(&props.view, picked);
-    let cut = cut.map_or(Vec::new(), |cut| vec![Action::Do(cut), Action::Pick(None)]);
+    let cut = cut.map_or(Vec::new(), |cut| {
+        vec![Action::Intervene(cut), Action::PickPartitionSide(None)]
+    });
     let crashes = picked
         .iter()
-        .map(|node| Action::Do(SimAction::Crash(*node)));
-    let crash = Vec::from_iter(crashes.chain([Action::Pick(None)]));
+        .map(|node| Action::Intervene(SimAction::Crash(*node)));
+    let crash = Vec::from_iter(crashes.chain([Action::PickPartitionSide(None)]));
     html! { <>
         { button(ctx, "cut-off", t!("stage.cut_off", names).trim(), true, cut) }
         if can_crash(props) && picked.len() > 1 {
             { button(ctx, "crash-picked", &t!("stage.crash_these", count = picked.len()), false, crash) }
         }
-        { button(ctx, "cancel", t!("common.cancel"), false, vec![Action::Pick(None)]) }
+        { button(ctx, "cancel", t!("common.cancel"), false, vec![Action::PickPartitionSide(None)]) }
     </> }
 }
 
 pub(super) fn can_crash(props: &StageProps) -> bool {
-    props.faults == Faults::All && props.look.allows(&Action::Do(SimAction::Crash(1)))
+    props.faults == FaultSupport::All
+        && props
+            .display
+            .allows(&Action::Intervene(SimAction::Crash(1)))
 }
 
 /// The selected node if it is running, otherwise the leader or a candidate.
 fn crash_target(props: &StageProps) -> Option<u64> {
-    let is_running = |id: &u64| offers::condition(&props.view, *id) != NodeCondition::Crashed;
+    let is_running = |id: &u64| menus::condition(&props.view, *id) != NodeCondition::Crashed;
     match props.selection {
         Selection::Node(id) if is_running(&id) => Some(id),
         _ => {
@@ -139,7 +144,7 @@ fn crash_target(props: &StageProps) -> Option<u64> {
             let candidate = nodes
                 .filter_map(|card| card.view.as_ref())
                 .find(|node| node.role == Role::Candidate);
-            offers::newest_leader(&props.view)
+            menus::newest_leader(&props.view)
                 .or(candidate)
                 .map(|node| node.id)
         }

@@ -6,8 +6,8 @@ use super::islands::Islands;
 use super::links::{self, Links};
 use super::node::{Node, NodeModel};
 use super::quorums::Quorums;
-use super::{Msg, Stage, StageProps, gesture, offers};
-use crate::action::{Action, Faults, Selection};
+use super::{Msg, Stage, StageProps, gesture, menus};
+use crate::action::{Action, FaultSupport, Selection};
 use crate::membership;
 use crate::text::t;
 use raftwerk_sim::Action as SimAction;
@@ -20,12 +20,13 @@ impl Stage {
         let link = ctx.link();
         let view = &props.view;
         let geometry = &self.geometry;
-        let lang = props.look.lang;
+        let lang = props.display.lang;
         let board = self.board.clone();
         let scale = self.scale;
         let oncontextmenu = link.callback(move |event: MouseEvent| {
             event.prevent_default();
-            let at = gesture::place(&board, scale, event.client_x(), event.client_y());
+            let at =
+                gesture::to_stage_coordinates(&board, scale, event.client_x(), event.client_y());
             Msg::OpenMenu(gesture::target_of(event.target()), at)
         });
         let selected = match props.selection {
@@ -36,8 +37,8 @@ impl Stage {
             .clients
             .iter()
             .filter_map(|client| Some((client.id, client.current.as_ref()?.node)));
-        let outside = membership::outside(view);
-        let mut halves = membership::halves(view);
+        let outside = membership::non_members(view);
+        let mut halves = membership::pending_voter_sets(view);
         let confirmed = membership::confirmed(&halves);
         halves.retain(|_| self.islands.is_empty());
         let nodes = geometry
@@ -77,20 +78,22 @@ impl Stage {
     ) -> Option<Html> {
         let id = slot.id;
         let card = props.view.nodes.iter().find(|card| card.id == id)?;
-        let mut model = NodeModel::of(card, props.caps.reported, &props.look);
-        model.is_outside = outside.contains(&id);
-        let newest = offers::newest_leader(&props.view);
+        let mut model = NodeModel::of(card, props.caps.reported, &props.display);
+        model.is_non_member = outside.contains(&id);
+        let newest = menus::newest_leader(&props.view);
         model.is_superseded = newest.is_some_and(|leader| leader.term > model.term);
-        model.confirms = confirmed.contains(&id);
+        model.has_pending_config = confirmed.contains(&id);
         model.can_restart = (props.actions || props.tap_crashes)
-            && props.faults == Faults::All
+            && props.faults == FaultSupport::All
             && !props.past
-            && props.look.allows(&Action::Do(SimAction::Restart(id)));
+            && props
+                .display
+                .allows(&Action::Intervene(SimAction::Restart(id)));
         // Historical states are sampled seconds apart, so their age does not indicate a problem.
         model.age.take_if(|_| props.past);
         Some(html! {
             <Node key={id} {model} {slot} radius={self.geometry.radius} labels={self.geometry.labels}
-                selected={props.selection == Selection::Node(id)} lang={props.look.lang}
+                selected={props.selection == Selection::Node(id)} lang={props.display.lang}
                 picked={props.picked.as_ref().is_some_and(|picked| picked.contains(&id))} />
         })
     }
@@ -98,12 +101,12 @@ impl Stage {
     pub(super) fn clients(&self, props: &StageProps) -> Html {
         let model = |(id, rect): &(u64, Rect)| {
             let client = props.view.clients.iter().find(|client| client.id == *id)?;
-            Some(ClientModel::of(client, *rect, &props.look))
+            Some(ClientModel::of(client, *rect, &props.display))
         };
         let clients = Vec::from_iter(self.geometry.clients.iter().filter_map(model));
         html! {
             if !clients.is_empty() && !props.view.nodes.is_empty() {
-                <Clients {clients} is_lesson={props.look.is_lesson} scale={self.scale} selection={props.selection} lang={props.look.lang} act={&props.act} />
+                <Clients {clients} is_lesson={props.display.is_lesson} scale={self.scale} selection={props.selection} lang={props.display.lang} dispatch={&props.dispatch} />
             }
         }
     }

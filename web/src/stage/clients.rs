@@ -2,7 +2,7 @@
 
 use super::geometry::Rect;
 use crate::action::{Action, Selection};
-use crate::look::{Look, Name, cut};
+use crate::display::{DisplayOptions, Mention, truncate};
 use crate::text::t;
 use raftwerk_wire::view::{ClientView, ClusterView, OperationView};
 use yew::prelude::*;
@@ -42,7 +42,7 @@ pub struct ClientModel {
 
 impl ClientModel {
     #[must_use]
-    pub fn of(client: &ClientView, rect: Rect, look: &Look) -> ClientModel {
+    pub fn of(client: &ClientView, rect: Rect, look: &DisplayOptions) -> ClientModel {
         let id = client.id;
         let op = client.current.as_ref().or(client.done.last());
         let leader_hint = match client.leader {
@@ -65,10 +65,10 @@ impl ClientModel {
                 .map_or("idle", |op| op.outcome.as_deref().unwrap_or("waits"))
                 .to_string(),
             status: op.map_or(t!("stage.idle").to_string(), |op| {
-                cut(&status(op), MAX_CHARS)
+                truncate(&status(op), MAX_CHARS)
             }),
-            tooltip: cut(&tooltip, 4 * MAX_CHARS),
-            is_named: look.names(&Name::Client(id)),
+            tooltip: truncate(&tooltip, 4 * MAX_CHARS),
+            is_named: look.highlights(&Mention::Client(id)),
         }
     }
 }
@@ -102,7 +102,7 @@ pub struct ClientsProps {
     pub selection: Selection,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 #[function_component]
@@ -124,7 +124,7 @@ pub fn Clients(props: &ClientsProps) -> Html {
                 style={format!("left:{left:.0}px;top:{top:.0}px;width:{width:.0}px;height:{height:.0}px")}
                 data-client={id.to_string()} data-outcome={client.outcome.clone()} title={client.tooltip.clone()}
                 aria-pressed={is_selected.to_string()}
-                onclick={props.act.reform(move |_| Action::Select(Selection::Client(id)))}>
+                onclick={props.dispatch.reform(move |_| Action::Select(Selection::Client(id)))}>
                 <b>{ name }if is_problem { { ":" } }</b>{ " " }<span>{ &client.status }</span>
             </button>
         }

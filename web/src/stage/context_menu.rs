@@ -1,9 +1,9 @@
 //! Selects the actions that the open menu offers in this view.
 
 use super::menu::{Item, Menu};
-use super::offers::{self, Target};
+use super::menus::{self, Target};
 use super::{Msg, Stage};
-use crate::action::{Action, ONLY_NOW, Selection};
+use crate::action::{Action, READ_ONLY_IN_PAST, Selection};
 use crate::text::t;
 use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;
@@ -12,31 +12,32 @@ impl Stage {
     pub(super) fn menu(&self, ctx: &Context<Self>) -> Option<Html> {
         let props = ctx.props();
         let (target, (x, y)) = self.menu?;
-        let mut content = offers::menu(
+        let mut content = menus::menu(
             &props.view,
             target,
             props.caps,
-            props.past.then_some(ONLY_NOW),
+            props.past.then_some(READ_ONLY_IN_PAST),
         )?;
-        let is_allowed =
-            |action: &Action| props.faults.rejects(action).is_none() && props.look.allows(action);
+        let is_allowed = |action: &Action| {
+            props.faults.rejects(action).is_none() && props.display.allows(action)
+        };
         content
             .items
-            .retain(|item| item.does.iter().all(is_allowed));
+            .retain(|item| item.actions.iter().all(is_allowed));
         let mut requests = Vec::new();
         if let Target::Node(id) = target {
             // Without the inspector, a node offers only its basic actions: those with a shortcut.
-            if !props.look.details {
+            if !props.display.details {
                 content.items.retain(|item| item.key.is_some());
                 // Otherwise the Crash button would keep aiming at this node.
                 content
                     .items
                     .iter_mut()
-                    .for_each(|item| item.does.push(Action::Select(Selection::Nothing)));
+                    .for_each(|item| item.actions.push(Action::Select(Selection::Nothing)));
             }
             if props.has_action_bar()
                 && !props.view.clients.is_empty()
-                && offers::condition(&props.view, id) != NodeCondition::Crashed
+                && menus::condition(&props.view, id) != NodeCondition::Crashed
             {
                 let request = |msg: fn(u64) -> Msg| {
                     let deselect = || Msg::Press(vec![Action::Select(Selection::Nothing)]);
@@ -49,7 +50,7 @@ impl Stage {
                 ];
             }
         }
-        if !props.large && !props.look.details && target != Target::Stage {
+        if !props.large && !props.display.details && target != Target::Stage {
             content
                 .items
                 .push(Item::new(t!("panel.inspect"), None, vec![Action::Inspect]));
@@ -63,7 +64,7 @@ impl Stage {
         };
         Some(html! {
             <Menu key={format!("{target:?}")} at={(x * self.scale, y * self.scale)} stage={self.size} {content} {requests}
-                {clearance} focus={self.menu_takes_focus} act={&props.act} close={ctx.link().callback(|()| Msg::CloseMenu)} />
+                {clearance} focus={self.menu_takes_focus} dispatch={&props.dispatch} close={ctx.link().callback(|()| Msg::CloseMenu)} />
         })
     }
 }

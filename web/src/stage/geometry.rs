@@ -19,7 +19,7 @@ mod paths;
 mod rings;
 mod shapes;
 
-pub use shapes::{Point, Rect, Segment, inside};
+pub use shapes::{Point, Rect, Segment, polygon_contains};
 
 use super::layout::Layout;
 
@@ -30,7 +30,7 @@ const COMPACT: (f64, f64) = (520.0, 280.0);
 
 /// The sender and receiver of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Way {
+pub enum Endpoints {
     #[default]
     None,
     /// From node to node.
@@ -38,7 +38,7 @@ pub enum Way {
     /// From a client to a node.
     Request(u64, u64),
     /// From a node back to a client, as (client, node).
-    Answer(u64, u64),
+    Response(u64, u64),
 }
 
 /// How much space each node's label has.
@@ -187,7 +187,7 @@ impl Geometry {
         let mean_x = |nodes: &[u64]| {
             let sum: f64 = nodes
                 .iter()
-                .filter_map(|id| self.place(*id))
+                .filter_map(|id| self.node_center(*id))
                 .map(|at| at.x)
                 .sum();
             (sum / nodes.len().max(1) as f64).round() as i64
@@ -244,7 +244,7 @@ impl Geometry {
         blended.radius = from.radius + (self.radius - from.radius) * t;
         for slot in &mut blended.slots {
             slot.at = from
-                .place(slot.id)
+                .node_center(slot.id)
                 .map_or(slot.at, |start| start.lerp(slot.at, t));
         }
         blended
@@ -261,7 +261,7 @@ impl Geometry {
 
     /// The center of a node.
     #[must_use]
-    pub fn place(&self, node: u64) -> Option<Point> {
+    pub fn node_center(&self, node: u64) -> Option<Point> {
         self.slots
             .iter()
             .find(|slot| slot.id == node)
@@ -323,7 +323,8 @@ mod tests {
     #[test]
     fn only_messages_between_islands_cross_the_cut() {
         let geometry = Geometry::new((820.0, 560.0), &contents(5, 2), &Layout::default());
-        let crossing = |from, to| geometry.crossing(geometry.segment(Way::Link(from, to)).unwrap());
+        let crossing =
+            |from, to| geometry.crossing(geometry.segment(Endpoints::Link(from, to)).unwrap());
         assert!(crossing(1, 3).is_some() && crossing(5, 2).is_some());
         assert!(crossing(1, 2).is_none() && crossing(3, 5).is_none());
     }
@@ -336,7 +337,7 @@ mod tests {
                 ..contents(5, cut_off)
             };
             let geometry = Geometry::new((820.0, 560.0), &contents, &Layout::default());
-            let path = geometry.segment(Way::Request(1, node)).unwrap();
+            let path = geometry.segment(Endpoints::Request(1, node)).unwrap();
             assert_eq!(geometry.crossing(path), None, "{cut_off} {node}");
             for other in geometry.slots.iter().filter(|slot| slot.id != node) {
                 let is_clear =
@@ -354,7 +355,7 @@ mod tests {
         };
         let geometry = Geometry::new((352.0, 170.0), &contents, &Layout::default());
         assert_eq!(
-            geometry.crossing(geometry.segment(Way::Request(1, 1)).unwrap()),
+            geometry.crossing(geometry.segment(Endpoints::Request(1, 1)).unwrap()),
             None
         );
     }
@@ -375,8 +376,8 @@ mod tests {
         layout.put(2, (0.25, 0.75));
         layout.put(4, (0.0, 1.0));
         let geometry = Geometry::new((600.0, 600.0), &contents(5, 0), &layout);
-        assert_eq!(geometry.place(2), Some(Point { x: 150.0, y: 450.0 }));
-        let corner = geometry.place(4).unwrap();
+        assert_eq!(geometry.node_center(2), Some(Point { x: 150.0, y: 450.0 }));
+        let corner = geometry.node_center(4).unwrap();
         assert!(corner.x > geometry.radius && corner.y + geometry.radius < 600.0);
     }
 }

@@ -2,7 +2,7 @@
 //! drag from one node to another.
 
 use super::geometry::{self, Geometry, Point, Slot};
-use super::offers::Target;
+use super::menus::Target;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
 use yew::NodeRef;
@@ -32,13 +32,13 @@ pub enum Outcome {
     /// A click on this target.
     Click(Target),
     /// A drag from one node to another.
-    Band(u64, u64),
+    NodeToNode(u64, u64),
     /// A loop around these nodes.
     Lasso(Vec<u64>),
     /// A stroke through the cluster, with these nodes on one side.
     Swipe(Vec<u64>),
     /// A node was moved.
-    Carried,
+    Moved,
 }
 
 impl Gesture {
@@ -54,7 +54,7 @@ impl Gesture {
     /// Makes this gesture move the pressed node.
     pub fn carry(&mut self, geometry: &Geometry) {
         if let Some((Target::Node(id), at)) = self.from {
-            self.carry = geometry.place(id).map(|center| Point {
+            self.carry = geometry.node_center(id).map(|center| Point {
                 x: center.x - at.x,
                 y: center.y - at.y,
             });
@@ -63,7 +63,7 @@ impl Gesture {
 
     /// The node being moved, and its center for this pointer position.
     #[must_use]
-    pub fn carried(&self, at: (f64, f64)) -> Option<(u64, Point)> {
+    pub fn dragged_node(&self, at: (f64, f64)) -> Option<(u64, Point)> {
         match (self.from, self.carry) {
             (Some((Target::Node(id), _)), Some(offset)) if self.is_drag => {
                 let to = Point {
@@ -78,7 +78,7 @@ impl Gesture {
 
     /// Whether a pointer is down.
     #[must_use]
-    pub fn is_on(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         self.from.is_some()
     }
 
@@ -88,7 +88,7 @@ impl Gesture {
     }
 
     /// Handles a pointer move. Returns whether the gesture has become a drag.
-    pub fn go_on(&mut self, at: (f64, f64), geometry: &Geometry) -> bool {
+    pub fn on_move(&mut self, at: (f64, f64), geometry: &Geometry) -> bool {
         let Some((_, start)) = self.from else {
             return false;
         };
@@ -109,7 +109,7 @@ impl Gesture {
         let mut d = String::new();
         let points: Vec<Point> = match self.from {
             Some((Target::Node(id), _)) => {
-                let ends = [geometry.place(id), self.path.last().copied()];
+                let ends = [geometry.node_center(id), self.path.last().copied()];
                 ends.into_iter().flatten().collect()
             }
             Some(_) => self.path.clone(),
@@ -136,10 +136,10 @@ impl Gesture {
             return Outcome::Click(target);
         }
         match target {
-            Target::Node(_) if self.carry.is_some() => Outcome::Carried,
+            Target::Node(_) if self.carry.is_some() => Outcome::Moved,
             Target::Node(from) => node_near(geometry, at.into())
                 .filter(|to| *to != from)
-                .map_or(Outcome::Nothing, |to| Outcome::Band(from, to)),
+                .map_or(Outcome::Nothing, |to| Outcome::NodeToNode(from, to)),
             _ => {
                 if let Some(side) = swiped(&self.path, geometry) {
                     return Outcome::Swipe(side);
@@ -147,7 +147,7 @@ impl Gesture {
                 let slots = geometry.slots.iter();
                 let enclosed = Vec::from_iter(
                     slots
-                        .filter(|slot| geometry::inside(&self.path, slot.at))
+                        .filter(|slot| geometry::polygon_contains(&self.path, slot.at))
                         .map(|slot| slot.id),
                 );
                 if enclosed.is_empty() {
@@ -221,7 +221,12 @@ pub fn target_of(target: Option<web_sys::EventTarget>) -> Target {
 
 /// Converts viewport coordinates to stage coordinates. The stage is scaled by `unit`.
 #[must_use]
-pub fn place(board: &NodeRef, unit: f64, client_x: i32, client_y: i32) -> (f64, f64) {
+pub fn to_stage_coordinates(
+    board: &NodeRef,
+    unit: f64,
+    client_x: i32,
+    client_y: i32,
+) -> (f64, f64) {
     let rect = board
         .cast::<web_sys::Element>()
         .map(|board| board.get_bounding_client_rect());

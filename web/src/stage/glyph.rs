@@ -1,9 +1,9 @@
 //! What a message in flight looks like.
 
-use super::geometry::{Point, Way};
+use super::geometry::{Endpoints, Point};
+use crate::display::truncate;
 use crate::export::escape;
 use crate::logs::entry;
-use crate::look::cut;
 use crate::message::Message;
 use crate::palette::term_class;
 use crate::text::t;
@@ -43,10 +43,14 @@ impl Glyph {
     pub fn of(message: &Message, view: &ClusterView, is_compact: bool) -> Glyph {
         let (content, response) = (message.content, Shape::Response(message.content.accepted));
         let is_rejection = content.accepted == Some(false);
-        let (shape, label) = match (message.way, content.kind.as_str()) {
-            (Way::Request(..), "OpenSession") => (Shape::Request, t!("entry.session").to_string()),
-            (Way::Request(client, _), kind) => (Shape::Request, request_label(view, client, kind)),
-            (Way::Answer(..), _) => {
+        let (shape, label) = match (message.endpoints, content.kind.as_str()) {
+            (Endpoints::Request(..), "OpenSession") => {
+                (Shape::Request, t!("entry.session").to_string())
+            }
+            (Endpoints::Request(client, _), kind) => {
+                (Shape::Request, request_label(view, client, kind))
+            }
+            (Endpoints::Response(..), _) => {
                 let label = match content.accepted {
                     Some(true) => t!("glyph.confirmed"),
                     Some(false) => t!("glyph.rejected"),
@@ -56,11 +60,11 @@ impl Glyph {
             }
             (_, "Append") if content.entries == 0 => (Shape::Dot, String::new()),
             (_, "Append") => return Glyph::entries(message),
-            (Way::Link(from, to), "AppendReply") if is_receipt(message, view, from, to) => {
+            (Endpoints::Link(from, to), "AppendReply") if is_receipt(message, view, from, to) => {
                 let label = if is_compact { "" } else { t!("glyph.received") };
                 (response, label.to_string())
             }
-            (Way::Link(from, to), "AppendReply")
+            (Endpoints::Link(from, to), "AppendReply")
                 if is_heartbeat_response(message, view, from, to) =>
             {
                 (Shape::Dot, String::new())
@@ -76,7 +80,7 @@ impl Glyph {
             (_, "PreVoteReply") => (response, t!("logs.pre_vote").to_string()),
             _ if content.reply => (response, String::new()),
             (_, "SnapshotOffer" | "SnapshotChunk") => (Shape::Request, "Snapshot".to_string()),
-            (_, kind) => (Shape::Request, cut(kind, MAX_LABEL_CHARS)),
+            (_, kind) => (Shape::Request, truncate(kind, MAX_LABEL_CHARS)),
         };
         Glyph {
             shape,
@@ -88,7 +92,7 @@ impl Glyph {
     fn entries(message: &Message) -> Glyph {
         let count = message.content.entries;
         let (label, term) = match message.content.last_entry.as_deref() {
-            Some(last) if count == 1 => (cut(entry::label(last), MAX_LABEL_CHARS), last.term),
+            Some(last) if count == 1 => (truncate(entry::label(last), MAX_LABEL_CHARS), last.term),
             Some(last) => (t!("glyph.entries", count), last.term),
             None => (t!("glyph.entries", count), message.content.term),
         };
@@ -123,7 +127,7 @@ impl Glyph {
     }
 
     /// The drawing for a view that has no [`Layer`](super::layer::Layer), centered on the origin.
-    pub fn still(&self) -> Html {
+    pub fn static_html(&self) -> Html {
         let markup = format!(
             r#"<svg overflow="visible"><g class="flight {}">{}</g></svg>"#,
             term_class(self.term),
@@ -187,7 +191,7 @@ fn request_label(view: &ClusterView, client: u64, kind: &str) -> String {
         Some(op) => op.label.clone(),
         None => kind.to_string(),
     };
-    cut(&label, MAX_LABEL_CHARS)
+    truncate(&label, MAX_LABEL_CHARS)
 }
 
 fn rejection_label(message: &Message) -> String {

@@ -6,9 +6,9 @@ mod repair;
 
 pub use repair::Repair;
 
-use super::offers::{self, condition, is_cut};
+use super::menus::{self, condition, is_cut};
+use crate::display::DisplayOptions;
 use crate::logs::entry::{self, CommittedLog, Status};
-use crate::look::Look;
 use crate::membership;
 use crate::narration::node_list;
 use crate::text::t;
@@ -47,7 +47,7 @@ impl Headline {
     #[must_use]
     pub fn of(view: &ClusterView, reported: bool, repair: &Repair, tried: Tried) -> Headline {
         let situation = Situation { view, reported };
-        let (title, detail) = match offers::leaders(view)[..] {
+        let (title, detail) = match menus::leaders(view)[..] {
             [] => situation.without_leader(),
             [leader] if situation.has_quorum(leader) => situation
                 .repairing(leader, repair)
@@ -83,7 +83,7 @@ impl<'a> Situation<'a> {
 
     /// Members that have crashed or are frozen.
     fn down(self) -> Vec<u64> {
-        let outside = membership::outside(self.view);
+        let outside = membership::non_members(self.view);
         let cards = self
             .view
             .nodes
@@ -219,7 +219,8 @@ impl<'a> Situation<'a> {
         let is_connected =
             |id: u64| !self.reported && self.connected(leader).any(|node| node.id == id);
         let cards = self.view.nodes.iter().filter(|card| is_connected(card.id));
-        let mut entries = cards.flat_map(|card| committed.statuses(card, &Look::default()));
+        let mut entries =
+            cards.flat_map(|card| committed.statuses(card, &DisplayOptions::default()));
         let doomed = entries
             .find(|(entry, status)| *status == Status::Conflicting && entry::is_write(entry));
         doomed.map(|(entry, _)| entry.clone())
@@ -366,7 +367,7 @@ impl<'a> Situation<'a> {
                 String::new(),
             );
         }
-        let count = match offers::leaders(self.view).len() {
+        let count = match menus::leaders(self.view).len() {
             2 => t!("headline.two").to_string(),
             more => more.to_string(),
         };
@@ -432,7 +433,7 @@ mod tests {
             let value = value.to_string();
             let op = Op::Put { key, value };
             history
-                .act(Action::Ask { client, node, op }, history.now())
+                .act(Action::Request { client, node, op }, history.now())
                 .unwrap();
         };
         write(&mut history, 1, "1");

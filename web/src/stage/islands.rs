@@ -1,10 +1,10 @@
 //! The sides of a partition: which nodes form an island, and how islands are drawn.
 
 use super::geometry::{Geometry, Rect};
-use super::offers::{condition, is_cut};
+use super::menus::{condition, is_cut};
 use crate::membership;
 use crate::text::t;
-use raftwerk_wire::view::{ClusterView, Group, NodeCondition};
+use raftwerk_wire::view::{ClusterView, NodeCondition, PartitionView};
 use yew::prelude::*;
 
 /// The groups between which no message passes in either direction. Empty if there is only one.
@@ -12,7 +12,7 @@ use yew::prelude::*;
 /// Groups that are still joined by a one-way link form one island, with the quorum of its largest
 /// group.
 #[must_use]
-pub fn of(view: &ClusterView) -> Vec<Group> {
+pub fn of(view: &ClusterView) -> Vec<PartitionView> {
     // A live node that is down does not report its cut links.
     let is_running = |id: &&u64| {
         matches!(
@@ -20,7 +20,7 @@ pub fn of(view: &ClusterView) -> Vec<Group> {
             NodeCondition::Up | NodeCondition::Frozen
         )
     };
-    let reaches = |from: &Group, to: &Group| {
+    let reaches = |from: &PartitionView, to: &PartitionView| {
         let mut senders = from.nodes.iter().filter(is_running);
         senders.any(|from| {
             to.nodes
@@ -29,9 +29,9 @@ pub fn of(view: &ClusterView) -> Vec<Group> {
                 .any(|to| !is_cut(view, *from, *to))
         })
     };
-    let mut islands: Vec<Group> = Vec::new();
+    let mut islands: Vec<PartitionView> = Vec::new();
     for group in membership::sides(view) {
-        let mut joined: Vec<Group>;
+        let mut joined: Vec<PartitionView>;
         (joined, islands) = islands
             .into_iter()
             .partition(|island| reaches(island, &group) || reaches(&group, island));
@@ -41,7 +41,7 @@ pub fn of(view: &ClusterView) -> Vec<Group> {
         let largest = joined
             .into_iter()
             .max_by_key(|group| (group.quorum, group.voters));
-        islands.extend(largest.map(|group| Group { nodes, ..group }));
+        islands.extend(largest.map(|group| PartitionView { nodes, ..group }));
     }
     if islands.len() < 2 {
         islands.clear();
@@ -52,7 +52,7 @@ pub fn of(view: &ClusterView) -> Vec<Group> {
 #[derive(Properties, PartialEq)]
 pub struct IslandsProps {
     pub geometry: Geometry,
-    pub islands: Vec<Group>,
+    pub islands: Vec<PartitionView>,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
 }
@@ -100,7 +100,7 @@ fn px(value: f64) -> String {
 }
 
 /// The longest heading that fits, such as "2 of 5, needs 3".
-fn heading(group: &Group, width: f64, is_compact: bool) -> String {
+fn heading(group: &PartitionView, width: f64, is_compact: bool) -> String {
     let (count, all) = (group.voters, group.of);
     let size = if count < group.nodes.len() {
         t!("island.running", count, all)

@@ -1,7 +1,7 @@
 //! Keyboard commands on the selection: open its menu, nudge a node, restore the focus.
 
-use super::geometry::{Point, Way};
-use super::offers::Target;
+use super::geometry::{Endpoints, Point};
+use super::menus::Target;
 use super::{Stage, StageProps};
 use crate::action::{Action, Selection};
 use crate::message;
@@ -17,30 +17,30 @@ impl Stage {
         let Selection::Node(node) = props.selection else {
             return;
         };
-        let (_, right, down) = props.pushed;
-        if let Some(at) = self.geometry.place(node) {
+        let (_, right, down) = props.nudge;
+        if let Some(at) = self.geometry.node_center(node) {
             let to = Point {
                 x: at.x + NUDGE_DISTANCE * f64::from(right),
                 y: at.y + NUDGE_DISTANCE * f64::from(down),
             };
             let at = self.geometry.fraction(to);
-            props.act.emit(Action::Place { node, at });
+            props.dispatch.emit(Action::MoveNode { node, at });
         }
     }
 
     /// Opens the context menu of the selection, at its position on the stage.
     pub(super) fn open_selected(&mut self, props: &StageProps) {
         let (target, at) = match props.selection {
-            Selection::Node(id) => (Target::Node(id), self.geometry.place(id)),
+            Selection::Node(id) => (Target::Node(id), self.geometry.node_center(id)),
             Selection::Link(from, to) => (
                 Target::Link(from, to),
                 self.geometry
-                    .segment(Way::Link(from, to))
+                    .segment(Endpoints::Link(from, to))
                     .map(|segment| segment.at(0.5)),
             ),
             Selection::Message(id) => {
                 let flight = message::find(&props.view, id);
-                let segment = flight.and_then(|flight| self.geometry.segment(flight.way));
+                let segment = flight.and_then(|flight| self.geometry.segment(flight.endpoints));
                 (Target::Message(id), segment.map(|segment| segment.at(0.5)))
             }
             _ => (

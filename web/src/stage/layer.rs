@@ -3,7 +3,7 @@
 //! Yew renders once per event. This layer writes positions directly to the DOM on every animation
 //! frame, and creates no elements between events.
 
-use super::geometry::{Geometry, Way};
+use super::geometry::{Endpoints, Geometry};
 use super::glyph::Glyph;
 use super::route::{Route, dead_end};
 use super::sprite::{Motion, Sprite};
@@ -69,7 +69,8 @@ impl Layer {
         let mut messages = Vec::from_iter(message::all(view).take(MAX_SPRITES));
         // An unknown outcome acknowledges nothing. The client's box reports it.
         messages.retain(|message| {
-            !matches!(message.way, Way::Answer(..)) || message.content.accepted.is_some()
+            !matches!(message.endpoints, Endpoints::Response(..))
+                || message.content.accepted.is_some()
         });
         // Of the messages that a node sends into a cut at once, draw only the slowest.
         messages.sort_by_key(|message| Reverse(message.due));
@@ -142,7 +143,9 @@ impl Layer {
         route: Route,
     ) -> Option<()> {
         let mut sprite = match self.sprites.remove(&message.id) {
-            Some(sprite) if sprite.way == message.way && sprite.glyph == glyph => sprite,
+            Some(sprite) if sprite.endpoints == message.endpoints && sprite.glyph == glyph => {
+                sprite
+            }
             // Another branch may use the same ID for a different message.
             stale => {
                 if let Some(stale) = stale {

@@ -1,20 +1,20 @@
 //! The links between nodes. A link is visible only while it is in use, broken, hovered or selected.
 
-use super::geometry::{Geometry, Segment, Way};
+use super::geometry::{Endpoints, Geometry, Segment};
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::view::{Clog, ClusterView, LinkQuality, NodeCondition, RunSettings};
+use raftwerk_wire::view::{ClusterView, LinkQuality, NodeCondition, RunSettings, StalledLink};
 use yew::prelude::*;
 
 /// Where the plug of a clogged link is, as a fraction of its length.
-pub const PLUG: f64 = 0.45;
+pub const CLOG_POSITION: f64 = 0.45;
 
 #[derive(Properties, PartialEq)]
 pub struct LinksProps {
     pub geometry: Geometry,
     /// The directions that are cut.
     pub cuts: Vec<(u64, u64)>,
-    pub clogs: Vec<Clog>,
+    pub clogs: Vec<StalledLink>,
     /// Link quality, where it can be set.
     pub settings: Option<RunSettings>,
     pub selected: Option<(u64, u64)>,
@@ -69,7 +69,7 @@ pub fn Links(props: &LinksProps) -> Html {
     let ids = || props.geometry.slots.iter().map(|slot| slot.id);
     let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
     let request = |(client, node): &(u64, u64)| {
-        let segment = props.geometry.segment(Way::Request(*client, *node))?;
+        let segment = props.geometry.segment(Endpoints::Request(*client, *node))?;
         Some(html! { <path class="request-line" d={segment.path(1.0)} /> })
     };
     let mut dead_ends = Vec::from_iter(
@@ -89,7 +89,7 @@ pub fn Links(props: &LinksProps) -> Html {
 }
 
 fn link(props: &LinksProps, from: u64, to: u64) -> Option<Html> {
-    let segment = props.geometry.segment(Way::Link(from, to))?;
+    let segment = props.geometry.segment(Endpoints::Link(from, to))?;
     let is_cut = props.cuts.contains(&(from, to));
     let is_cut_back = props.cuts.contains(&(to, from));
     let is_across = props
@@ -160,9 +160,11 @@ pub const BLOCKED: &str = "M-11-6-4 0-11 6M1-9V9";
 /// A bar across a clogged link, with the number of messages that wait behind it.
 fn plug(segment: Segment, held: usize) -> Html {
     let along = segment.start.direction(segment.end);
-    let count = segment.at(PLUG).toward((-along.y, along.x).into(), 20.0);
+    let count = segment
+        .at(CLOG_POSITION)
+        .toward((-along.y, along.x).into(), 20.0);
     html! { <>
-        <rect class="plug" x="-2.5" y="-10" width="5" height="20" rx="1.5" transform={segment.transform(PLUG)} />
+        <rect class="plug" x="-2.5" y="-10" width="5" height="20" rx="1.5" transform={segment.transform(CLOG_POSITION)} />
         <text class="held" x={format!("{:.1}", count.x)} y={format!("{:.1}", count.y + 4.0)}>{ held }</text>
     </> }
 }
@@ -171,7 +173,7 @@ fn title(
     from: u64,
     to: u64,
     is_cut: bool,
-    clog: Option<&Clog>,
+    clog: Option<&StalledLink>,
     quality: Option<LinkQuality>,
 ) -> String {
     let link = if is_cut {

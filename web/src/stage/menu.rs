@@ -1,7 +1,7 @@
 //! The menu beside a node, link or message: its name, its fields and its actions.
 
 use crate::action::Action;
-use crate::keys::{self, Does};
+use crate::shortcuts::{self, Shortcut};
 use yew::prelude::*;
 
 /// Maximum width of a menu in CSS pixels.
@@ -13,18 +13,18 @@ pub struct Item {
     /// The visible text.
     pub label: String,
     /// The equivalent keyboard shortcut.
-    pub key: Option<Does>,
+    pub key: Option<Shortcut>,
     /// The actions, in order.
-    pub does: Vec<Action>,
+    pub actions: Vec<Action>,
 }
 
 impl Item {
     #[must_use]
-    pub fn new(label: impl Into<String>, key: Option<Does>, does: Vec<Action>) -> Item {
+    pub fn new(label: impl Into<String>, key: Option<Shortcut>, does: Vec<Action>) -> Item {
         Item {
             label: label.into(),
             key,
-            does,
+            actions: does,
         }
     }
 }
@@ -59,7 +59,7 @@ pub struct MenuProps {
     /// Client requests, which come before the other items.
     pub requests: Vec<(&'static str, Callback<()>)>,
     /// Receives the chosen item's actions.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
     /// Closes the menu.
     pub close: Callback<()>,
 }
@@ -105,9 +105,9 @@ pub fn Menu(props: &MenuProps) -> Html {
     };
     let content = &props.content;
     let item_button = |item: &Item| {
-        let act = props.act.clone();
+        let act = props.dispatch.clone();
         let close = props.close.clone();
-        let actions = item.does.clone();
+        let actions = item.actions.clone();
         let onclick = Callback::from(move |_| {
             close.emit(());
             for action in actions.clone() {
@@ -117,7 +117,7 @@ pub fn Menu(props: &MenuProps) -> Html {
         html! {
             <button role="menuitem" {onclick} disabled={content.locked.is_some()}>
                 <span>{ &item.label }</span>
-                { keys::cap(item.key) }
+                { shortcuts::key_hint(item.key) }
             </button>
         }
     };

@@ -3,8 +3,8 @@
 //! The timer ring is static here. [`Layer`](super::layer::Layer) shortens it on every frame.
 
 use super::geometry::{LabelSize, Slot};
-use crate::live::OLD_NEWS;
-use crate::look::{Look, Name, cut};
+use crate::display::{DisplayOptions, Mention, truncate};
+use crate::live::STALE_AFTER;
 use crate::palette::term_class;
 use crate::text::t;
 use raftwerk_core::trace::Role;
@@ -34,11 +34,11 @@ pub struct NodeModel {
     pub last_index: u64,
     pub is_learner: bool,
     /// It is not a member.
-    pub is_outside: bool,
+    pub is_non_member: bool,
     /// Another node leads a later term.
     pub is_superseded: bool,
     /// It has persisted a membership change that is not committed yet.
-    pub confirms: bool,
+    pub has_pending_config: bool,
     /// Votes received and votes needed.
     pub votes: Option<(usize, usize)>,
     /// The value to print inside it, such as `x=1`.
@@ -51,18 +51,18 @@ pub struct NodeModel {
     pub has_timer: bool,
     pub can_restart: bool,
     /// The caption names it.
-    pub is_named: bool,
+    pub is_highlighted: bool,
 }
 
 impl NodeModel {
     /// `reported` is true for a real node.
     #[must_use]
-    pub fn of(card: &NodeCard, reported: bool, look: &Look) -> NodeModel {
+    pub fn of(card: &NodeCard, reported: bool, look: &DisplayOptions) -> NodeModel {
         let mut model = NodeModel {
             id: card.id,
             condition: card.condition,
             shows_term: look.terms,
-            is_named: look.names(&Name::Node(card.id)),
+            is_highlighted: look.highlights(&Mention::Node(card.id)),
             ..NodeModel::default()
         };
         let Some(view) = &card.view else {
@@ -93,14 +93,14 @@ impl NodeModel {
                 .note
                 .clone()
                 .or_else(|| note(view, look.details && !reported)),
-            age: (reported && card.age > OLD_NEWS).then(|| age_text(card.age)),
+            age: (reported && card.age > STALE_AFTER).then(|| age_text(card.age)),
             has_timer: look.timers
                 && !leads
                 && view.election.is_some()
                 && card.condition != NodeCondition::Unknown,
-            is_named: model.is_named
-                || leads && look.names(&Name::Leader)
-                || look.names(&Name::Term(view.term)),
+            is_highlighted: model.is_highlighted
+                || leads && look.highlights(&Mention::Leader)
+                || look.highlights(&Mention::Term(view.term)),
             ..model
         }
     }
@@ -114,12 +114,12 @@ impl NodeModel {
     fn status(&self) -> &'static str {
         match (self.condition, self.role) {
             // A machine that is not a member may never have been started.
-            (NodeCondition::Crashed, _) if self.is_outside => t!("node.off"),
+            (NodeCondition::Crashed, _) if self.is_non_member => t!("node.off"),
             (NodeCondition::Crashed, _) => t!("node.crashed"),
             (NodeCondition::Unknown, _) => t!("node.no_contact"),
             (NodeCondition::Frozen, _) => t!("node.frozen"),
             (_, None) => t!("node.no_report"),
-            _ if self.is_outside && !self.leads() => t!("node.not_member"),
+            _ if self.is_non_member && !self.leads() => t!("node.not_member"),
             (_, Some(Role::Follower)) if self.is_learner => t!("node.learner"),
             (_, Some(Role::Leader)) if self.is_superseded => t!("node.old_leader"),
             (_, Some(role)) => role_name(role),
@@ -134,7 +134,7 @@ impl NodeModel {
 
     fn term_text(&self) -> Option<String> {
         // currentTerm is on disk, so it survives a crash.
-        let is_known = self.role.is_some() || self.term > 0 && !self.is_outside;
+        let is_known = self.role.is_some() || self.term > 0 && !self.is_non_member;
         (self.shows_term && is_known).then(|| t!("node.term", term = self.term))
     }
 
@@ -159,7 +159,7 @@ impl NodeModel {
             .into_iter()
             .filter_map(|(text, has_term)| Some((text?, has_term)));
         let fitting = options.find(|(text, _)| text.chars().count() <= max_chars);
-        fitting.unwrap_or_else(|| (cut(status, max_chars), false))
+        fitting.unwrap_or_else(|| (truncate(status, max_chars), false))
     }
 
     /// The tooltip and accessible name.
@@ -288,9 +288,9 @@ pub fn class(model: &NodeModel) -> Classes {
         term_class(model.term),
         condition_attribute(model.condition),
         role_attribute(model.role),
-        model.is_named.then_some("named"),
+        model.is_highlighted.then_some("named"),
         model.age.is_some().then_some("old"),
-        (model.is_outside && !model.leads()).then_some("outside"),
+        (model.is_non_member && !model.leads()).then_some("outside"),
     )
 }
 
@@ -329,7 +329,7 @@ fn outline(model: &NodeModel, radius: f64) -> Html {
         if model.condition == NodeCondition::Frozen {
             <g class="flag" transform={corner(1.0)}><circle r="9" /><path d="M-2.6-4V4M2.6-4V4" /></g>
         }
-        if model.confirms {
+        if model.has_pending_config {
             <g class="flag confirms" data-confirms={model.id.to_string()} transform={corner(-1.0)}>
                 <title>{ t!("stage.has_configuration", id = model.id) }</title>
                 <circle r="9" /><path d="M-4 .4-1.2 3.4 4.2-3" />
@@ -343,7 +343,7 @@ fn contents(model: &NodeModel, radius: f64) -> Html {
     let text = |class, middle: f64, size, label| text(class, middle * radius, size, label);
     let name = |middle: f64, size: f64| text("name", middle, size, format!("S{}", model.id));
     let value = |middle: f64, value: &str| {
-        let value = cut(value, MAX_VALUE_CHARS);
+        let value = truncate(value, MAX_VALUE_CHARS);
         let size = (0.46 * radius).min(2.4 * radius / value.chars().count() as f64);
         text("value", middle, size, value)
     };

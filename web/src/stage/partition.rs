@@ -1,13 +1,13 @@
 //! Choosing the sides of a partition.
 
-use super::offers;
+use super::menus;
 use crate::action::Action;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::ClusterView;
 
 /// Starts choosing a side. The leader is preselected, so confirming at once has a visible effect.
 pub fn begin(view: &ClusterView) -> Action {
-    Action::Pick(Some(Vec::from_iter(offers::likely_leader(view))))
+    Action::PickPartitionSide(Some(Vec::from_iter(menus::likely_leader(view))))
 }
 
 /// Adds a node to the chosen side, or removes it.
@@ -17,7 +17,7 @@ pub fn toggle(picked: &[u64], node: u64) -> Action {
         Ok(at) => drop(picked.remove(at)),
         Err(at) => picked.insert(at, node),
     }
-    Action::Pick(Some(picked))
+    Action::PickPartitionSide(Some(picked))
 }
 
 /// Separates `side` from the other nodes. Existing groups stay separated, so repeating this gives

@@ -1,7 +1,7 @@
 //! Pointer and keyboard handlers for the stage. Those that return a `bool` ask for a render with `true`.
 
 use super::gesture::{self, Outcome};
-use super::offers::{self, Target};
+use super::menus::{self, Target};
 use super::{Msg, Stage, partition};
 use crate::action::{Action, Selection};
 use gloo_timers::callback::Timeout;
@@ -13,18 +13,25 @@ use yew::prelude::*;
 const LONG_PRESS_MS: u32 = 500;
 
 impl Stage {
-    pub(super) fn down(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
+    pub(super) fn on_pointer_down(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
         if event.button() != 0 {
             return false;
         }
         let target = gesture::target_of(event.target());
-        let at = gesture::place(&self.board, self.scale, event.client_x(), event.client_y());
+        let at = gesture::to_stage_coordinates(
+            &self.board,
+            self.scale,
+            event.client_x(),
+            event.client_y(),
+        );
         let had_menu = self.menu.take().is_some();
         self.menu_takes_focus = true;
         if let Target::Message(_) = target {
             // Select a message on press, because it will have moved away by the release.
-            ctx.props().act.emit(Action::Play(false));
-            ctx.props().act.emit(Action::Select(target.selection()));
+            ctx.props().dispatch.emit(Action::Play(false));
+            ctx.props()
+                .dispatch
+                .emit(Action::Select(target.selection()));
             self.menu = Some((target, at));
             return true;
         }
@@ -43,21 +50,26 @@ impl Stage {
         had_menu
     }
 
-    pub(super) fn moved(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
-        if !self.gesture.is_on() {
+    pub(super) fn on_pointer_move(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
+        if !self.gesture.is_active() {
             return false;
         }
-        let at = gesture::place(&self.board, self.scale, event.client_x(), event.client_y());
-        if self.gesture.go_on(at, &self.geometry) {
+        let at = gesture::to_stage_coordinates(
+            &self.board,
+            self.scale,
+            event.client_x(),
+            event.client_y(),
+        );
+        if self.gesture.on_move(at, &self.geometry) {
             self.long_press = None;
             // Capture the pointer so that the drag can continue outside the stage. Capturing it
             // before the drag starts would keep clicks from reaching their target.
             if let Some(board) = self.board.cast::<Element>() {
                 let _ = board.set_pointer_capture(event.pointer_id());
             }
-            if let Some((node, to)) = self.gesture.carried(at) {
+            if let Some((node, to)) = self.gesture.dragged_node(at) {
                 let at = self.geometry.fraction(to);
-                ctx.props().act.emit(Action::Place { node, at });
+                ctx.props().dispatch.emit(Action::MoveNode { node, at });
                 return false;
             }
             let trail = self.gesture.trail(&self.geometry);
@@ -66,16 +78,21 @@ impl Stage {
         false
     }
 
-    pub(super) fn up(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
+    pub(super) fn on_pointer_up(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
         self.long_press = None;
-        let at = gesture::place(&self.board, self.scale, event.client_x(), event.client_y());
+        let at = gesture::to_stage_coordinates(
+            &self.board,
+            self.scale,
+            event.client_x(),
+            event.client_y(),
+        );
         self.draw_trail("");
         let props = ctx.props();
-        let act = &ctx.props().act;
+        let act = &ctx.props().dispatch;
         match self.gesture.end(at, &self.geometry) {
-            Outcome::Nothing | Outcome::Carried => false,
+            Outcome::Nothing | Outcome::Moved => false,
             Outcome::Click(Target::Restart(id)) if props.picked.is_none() => {
-                super::press(props, vec![Action::Do(SimAction::Restart(id))]);
+                super::press(props, vec![Action::Intervene(SimAction::Restart(id))]);
                 false
             }
             Outcome::Click(Target::Node(id) | Target::Restart(id)) => {
@@ -85,7 +102,7 @@ impl Stage {
             }
             Outcome::Click(_) if props.picked.is_some() => false,
             Outcome::Click(Target::Cut) => {
-                act.emit(Action::Do(SimAction::Heal));
+                act.emit(Action::Intervene(SimAction::Heal));
                 false
             }
             Outcome::Click(target) => {
@@ -97,20 +114,20 @@ impl Stage {
             }
             Outcome::Swipe(side) => {
                 if let Some(cut) = partition::cut_off(&props.view, &side) {
-                    act.emit(Action::Pick(None));
-                    act.emit(Action::Do(cut));
+                    act.emit(Action::PickPartitionSide(None));
+                    act.emit(Action::Intervene(cut));
                 }
                 false
             }
-            Outcome::Band(from, to) => {
-                for action in offers::toggle_link(&ctx.props().view, from, to) {
+            Outcome::NodeToNode(from, to) => {
+                for action in menus::toggle_link(&ctx.props().view, from, to) {
                     act.emit(action);
                 }
                 true
             }
             Outcome::Lasso(mut enclosed) => {
                 enclosed.sort_unstable();
-                act.emit(Action::Pick(Some(enclosed)));
+                act.emit(Action::PickPartitionSide(Some(enclosed)));
                 false
             }
         }
@@ -121,14 +138,14 @@ impl Stage {
         let props = ctx.props();
         if props.tap_crashes {
             return props
-                .act
-                .emit(Action::Do(offers::crash_or_restart(&props.view, id)));
+                .dispatch
+                .emit(Action::Intervene(menus::crash_or_restart(&props.view, id)));
         }
         if let Some(picked) = &props.picked {
-            return props.act.emit(partition::toggle(picked, id));
+            return props.dispatch.emit(partition::toggle(picked, id));
         }
-        props.act.emit(Action::Select(Selection::Node(id)));
-        let at = self.geometry.place(id).unwrap_or_default();
+        props.dispatch.emit(Action::Select(Selection::Node(id)));
+        let at = self.geometry.node_center(id).unwrap_or_default();
         self.menu = Some((Target::Node(id), (at.x, at.y)));
         self.menu_takes_focus = focus;
     }
@@ -138,34 +155,36 @@ impl Stage {
         self.gesture.cancel();
         self.long_press = None;
         if matches!(target, Target::Message(_)) {
-            ctx.props().act.emit(Action::Play(false));
+            ctx.props().dispatch.emit(Action::Play(false));
         }
         if target != Target::Stage {
-            ctx.props().act.emit(Action::Select(target.selection()));
+            ctx.props()
+                .dispatch
+                .emit(Action::Select(target.selection()));
         }
         self.menu = Some((target, at));
     }
 
-    pub(super) fn double_click(&mut self, ctx: &Context<Self>, event: &MouseEvent) -> bool {
+    pub(super) fn on_double_click(&mut self, ctx: &Context<Self>, event: &MouseEvent) -> bool {
         let props = ctx.props();
         let actions = match gesture::target_of(event.target()) {
             _ if props.picked.is_some() || props.tap_crashes => return false,
-            Target::Node(id) => vec![Action::Do(offers::crash_or_restart(&props.view, id))],
-            Target::Link(from, to) => offers::toggle_link(&props.view, from, to),
+            Target::Node(id) => vec![Action::Intervene(menus::crash_or_restart(&props.view, id))],
+            Target::Link(from, to) => menus::toggle_link(&props.view, from, to),
             Target::Message(id) if props.caps.message_faults => {
-                vec![Action::Do(SimAction::Deliver(id))]
+                vec![Action::Intervene(SimAction::Deliver(id))]
             }
             _ => return false,
         };
         self.menu = None;
         for action in actions {
-            props.act.emit(action);
+            props.dispatch.emit(action);
         }
         true
     }
 
     /// Enter activates the focused node, unless something else is selected. Other keys close the menu.
-    pub(super) fn key_down(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
+    pub(super) fn on_key_down(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
         let Target::Node(id) = gesture::target_of(event.target()) else {
             return false;
         };

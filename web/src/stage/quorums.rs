@@ -2,13 +2,13 @@
 
 use super::geometry::{Geometry, Point};
 use super::hull;
-use crate::membership::Half;
+use crate::membership::VoterSet;
 use yew::prelude::*;
 
 #[derive(Properties, PartialEq)]
 pub struct QuorumsProps {
     pub geometry: Geometry,
-    pub halves: Vec<Half>,
+    pub halves: Vec<VoterSet>,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
 }
@@ -17,11 +17,11 @@ pub struct QuorumsProps {
 #[function_component]
 pub fn Quorums(props: &QuorumsProps) -> Html {
     let geometry = &props.geometry;
-    let outline = |(index, half): (usize, &Half)| {
+    let outline = |(index, half): (usize, &VoterSet)| {
         let points: Vec<Point> = half
             .nodes
             .iter()
-            .filter_map(|id| geometry.place(*id))
+            .filter_map(|id| geometry.node_center(*id))
             .collect();
         let margin = geometry.radius + 7.0 - 4.0 * index as f64;
         let (x, sample, anchor) = match index {

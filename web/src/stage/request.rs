@@ -79,7 +79,7 @@ impl Draft {
         let value = self.value(view, caps);
         let number = value.parse();
         let action = send(view, node, Op::Put { key, value });
-        if let (Action::Do(_), Ok(number)) = (&action, number) {
+        if let (Action::Intervene(_), Ok(number)) = (&action, number) {
             (self.value, self.last_number) = (None, number);
         }
         action
@@ -100,7 +100,7 @@ fn send(view: &ClusterView, node: u64, op: Op) -> Action {
     match (validate(&op), idle.map(|client| client.id)) {
         (Err(err), _) => Action::Toast(err),
         (Ok(()), None) => Action::Toast(t!("stage.clients_busy").to_string()),
-        (Ok(()), Some(client)) => Action::Do(SimAction::Ask { client, node, op }),
+        (Ok(()), Some(client)) => Action::Intervene(SimAction::Request { client, node, op }),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Where a message is drawn in flight, and where it stops.
 
-use super::geometry::{Geometry, Point, Segment, Way};
+use super::geometry::{Endpoints, Geometry, Point, Segment};
 use super::glyph::{Glyph, HEIGHT, Shape};
-use super::links::PLUG;
-use super::offers::condition;
+use super::links::CLOG_POSITION;
+use super::menus::condition;
 use crate::message::Message;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ impl Route {
         queues: &mut BTreeMap<(u64, u64), u32>,
     ) -> Option<Route> {
         let dead_end = dead_end(message, geometry);
-        let segment = dead_end.or_else(|| geometry.segment(message.way))?;
+        let segment = dead_end.or_else(|| geometry.segment(message.endpoints))?;
         let along = segment.start.direction(segment.end);
         let length = segment.length().max(1.0);
         // Half the glyph's size along the path, which must stay clear of both nodes.
@@ -55,14 +55,14 @@ impl Route {
         let margin = (half_extent / length).min(0.5);
         // It stops with its front at the obstacle.
         let before = |t: f64| (t - margin).max(margin);
-        let (receiver, queue) = match message.way {
-            Way::Link(from, to) => (Some(to), queues.get_mut(&(from, to))),
-            Way::Request(_, node) => (Some(node), None),
-            Way::Answer(..) | Way::None => (None, None),
+        let (receiver, queue) = match message.endpoints {
+            Endpoints::Link(from, to) => (Some(to), queues.get_mut(&(from, to))),
+            Endpoints::Request(_, node) => (Some(node), None),
+            Endpoints::Response(..) | Endpoints::None => (None, None),
         };
         let limit = queue.map_or(1.0, |waiting| {
             *waiting += 1;
-            (before(PLUG) - 0.025 * f64::from(*waiting - 1)).max(0.08)
+            (before(CLOG_POSITION) - 0.025 * f64::from(*waiting - 1)).max(0.08)
         });
         let is_dead = |node: u64| condition(view, node) == NodeCondition::Crashed;
         let dropped_at = match (message.lost, dead_end) {
@@ -111,22 +111,22 @@ impl Route {
 
 /// The path to the cut, for a message that a partition drops.
 pub fn dead_end(message: &Message, geometry: &Geometry) -> Option<Segment> {
-    match message.way {
-        Way::Link(from, to) if message.lost && !message.held => geometry.to_cut(from, to),
+    match message.endpoints {
+        Endpoints::Link(from, to) if message.lost && !message.held => geometry.to_cut(from, to),
         _ => None,
     }
 }
 
 /// Requests fan out from their sender, and responses converge on their receiver.
 fn fan(message: &Message, glyph: &Glyph, geometry: &Geometry) -> Option<(Point, f64)> {
-    let (hub, peer) = match message.way {
+    let (hub, peer) = match message.endpoints {
         _ if glyph.shape == Shape::Dot => return None,
-        Way::Link(from, to) if message.content.reply => (to, from),
-        Way::Link(from, to) => (from, to),
+        Endpoints::Link(from, to) if message.content.reply => (to, from),
+        Endpoints::Link(from, to) => (from, to),
         _ => return None,
     };
-    let center = geometry.place(hub)?;
-    let peer_direction = center.direction(geometry.place(peer)?);
+    let center = geometry.node_center(hub)?;
+    let peer_direction = center.direction(geometry.node_center(peer)?);
     let is_neighbor = |start: Point| geometry.crossing(Segment { start, end: center }).is_none();
     let others = geometry
         .slots

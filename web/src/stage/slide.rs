@@ -33,8 +33,8 @@ impl Stage {
                 .iter()
                 .map(|group| group.nodes.clone())
                 .collect(),
-            clients: if props.look.clients {
-                clients::visible(&props.view, props.look.is_lesson)
+            clients: if props.display.clients {
+                clients::visible(&props.view, props.display.is_lesson)
             } else {
                 Vec::new()
             },
@@ -42,7 +42,7 @@ impl Stage {
         if !force && contents == self.contents {
             return;
         }
-        if !force && !props.calm && contents.islands != self.contents.islands {
+        if !force && !props.reduced_motion && contents.islands != self.contents.islands {
             let was_sliding = self
                 .slide
                 .replace((self.geometry.clone(), real_now()))

@@ -1,6 +1,6 @@
 //! The SVG elements of one message, and its position as a pure function of time.
 
-use super::geometry::{Point, Way};
+use super::geometry::{Endpoints, Point};
 use super::glyph::Glyph;
 use super::route::Route;
 use crate::message::Message;
@@ -42,7 +42,7 @@ pub struct Sprite {
     tail: Option<Element>,
     direction: Point,
     pub glyph: Glyph,
-    pub way: Way,
+    pub endpoints: Endpoints,
     /// The last [`Layer::sync`](super::layer::Layer::sync) that included this message.
     pub generation: u64,
     route: Route,
@@ -76,7 +76,7 @@ impl Sprite {
             group,
             at: PARKED,
             glyph,
-            way: Way::None,
+            endpoints: Endpoints::None,
             generation: 0,
             route,
             sent: 0.0,
@@ -89,7 +89,7 @@ impl Sprite {
     /// Uses the elements for another message with the same glyph.
     pub fn assign(&mut self, message: &Message) {
         let mut class = format!("flight {}", term_class(self.glyph.term));
-        if !matches!(message.way, Way::Link(..)) {
+        if !matches!(message.endpoints, Endpoints::Link(..)) {
             class += " client-flight";
         }
         if message.content.reply {
@@ -100,7 +100,7 @@ impl Sprite {
         let _ = self
             .group
             .set_attribute("data-flight", &message.id.to_string());
-        (self.way, self.is_dropped) = (message.way, false);
+        (self.endpoints, self.is_dropped) = (message.endpoints, false);
         self.held = message.held.then_some(0.5);
         self.due = Some(0.0);
     }

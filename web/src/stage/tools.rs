@@ -1,7 +1,7 @@
 //! The stage's toolbar: a tool that moves nodes, and a button that returns them to the ring.
 
 use crate::action::Action;
-use crate::keys::{self, Does};
+use crate::shortcuts::{self, Shortcut};
 use crate::text::t;
 use yew::prelude::*;
 
@@ -15,7 +15,7 @@ pub struct ToolsProps {
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
     /// Receives the toolbar's actions.
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 const MOVE_ICON: &str = "M12 3 15 6.5H13V11H17.5V9L21 12 17.5 15V13H13V17.5H15L12 21 9 17.5H11V13H6.5V15L3 \
@@ -27,19 +27,21 @@ const RING_ICON: &str =
 #[function_component]
 pub fn Tools(props: &ToolsProps) -> Html {
     let on = props.move_tool;
-    let toggle = props.act.reform(move |_: MouseEvent| Action::MoveTool(!on));
-    let ring = props.act.reform(|_: MouseEvent| Action::Ring);
+    let toggle = props
+        .dispatch
+        .reform(move |_: MouseEvent| Action::MoveTool(!on));
+    let ring = props.dispatch.reform(|_: MouseEvent| Action::ResetLayout);
     let icon =
         |d: &'static str| html! { <svg viewBox="0 0 24 24" aria-hidden="true"><path {d} /></svg> };
 
     html! {
         <div class="tools" role="group" aria-label={t!("stage.tools")}>
             <button id="move-tool" class="icon" aria-pressed={on.to_string()} onclick={toggle}
-                title={keys::tip(t!("stage.move_nodes_or_drag"), Does::Arrange)}
-                aria-label={t!("stage.move_nodes")} aria-keyshortcuts={keys::name(Does::Arrange)}>{ icon(MOVE_ICON) }</button>
+                title={shortcuts::tooltip(t!("stage.move_nodes_or_drag"), Shortcut::Arrange)}
+                aria-label={t!("stage.move_nodes")} aria-keyshortcuts={shortcuts::name(Shortcut::Arrange)}>{ icon(MOVE_ICON) }</button>
             if props.moved {
-                <button id="ring" class="icon" onclick={ring} title={keys::tip(t!("stage.nodes_back_ring"), Does::Ring)}
-                    aria-label={t!("stage.nodes_back_ring")} aria-keyshortcuts={keys::name(Does::Ring)}>
+                <button id="ring" class="icon" onclick={ring} title={shortcuts::tooltip(t!("stage.nodes_back_ring"), Shortcut::ResetLayout)}
+                    aria-label={t!("stage.nodes_back_ring")} aria-keyshortcuts={shortcuts::name(Shortcut::ResetLayout)}>
                     { icon(RING_ICON) }</button>
             }
         </div>

@@ -3,12 +3,12 @@
 use super::is_on_screen;
 use crate::action::{Action, Selection};
 use crate::cluster::Capabilities;
+use crate::display::DisplayOptions;
 use crate::driver::Driver;
-use crate::look::Look;
-use crate::picture::Picture;
 use crate::stage::layout::Layout;
-use crate::stage::{SharedLayer, Stage, offers};
+use crate::stage::{SharedLayer, Stage, menus};
 use crate::text::t;
+use crate::view_prop::ViewProp;
 use gloo_timers::callback::Interval;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::view::{ClusterView, NodeCondition};
@@ -29,7 +29,7 @@ const POLL_INTERVAL_MS: u32 = 250;
 pub struct CoverProps {
     pub place: Element,
     pub lang: &'static str,
-    pub calm: bool,
+    pub reduced_motion: bool,
 }
 
 pub enum Msg {
@@ -56,12 +56,12 @@ impl Component for Cover {
     type Properties = CoverProps;
 
     fn create(ctx: &Context<Self>) -> Cover {
-        let mut setup = crate::address::first_run();
+        let mut setup = crate::url_state::default_setup();
         // Give up early, so that writes resume soon after a failover.
         setup.client_timeouts.attempt = WRITE_INTERVAL;
         let mut driver = Driver::new(setup);
         driver.skip_first_election();
-        driver.set_notch(SPEED);
+        driver.set_speed(SPEED);
         let (frames, polls) = (ctx.link().clone(), ctx.link().clone());
         let mut cover = Cover {
             driver,
@@ -78,13 +78,13 @@ impl Component for Cover {
         // Start with a value on every node.
         cover.write();
         while cover.driver.history().now() < cover.next_write && cover.driver.forward() {}
-        cover.driver.play(!ctx.props().calm);
+        cover.driver.play(!ctx.props().reduced_motion);
         cover
     }
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         let changed = match msg {
-            Msg::Act(Action::Do(fault @ (SimAction::Crash(_) | SimAction::Restart(_)))) => {
+            Msg::Act(Action::Intervene(fault @ (SimAction::Crash(_) | SimAction::Restart(_)))) => {
                 self.driver.play(true);
                 self.driver.act(fault).is_ok()
             }
@@ -95,7 +95,7 @@ impl Component for Cover {
             Msg::Act(_) | Msg::Poll => false,
             Msg::Frame(time) => {
                 self.requested_frame = None;
-                self.driver.set_calm(ctx.props().calm);
+                self.driver.set_reduced_motion(ctx.props().reduced_motion);
                 let changed = self
                     .driver
                     .frame(time - std::mem::replace(&mut self.last_frame, time));
@@ -125,20 +125,20 @@ impl Component for Cover {
         cluster.clients.clear();
         cluster.client_flights.clear();
         self.layer.0.borrow_mut().set_now(self.driver.playhead());
-        let timers = offers::newest_leader(&view).is_none();
-        let look = Look {
+        let timers = menus::newest_leader(&view).is_none();
+        let look = DisplayOptions {
             values: true,
             terms: false,
             details: false,
             timers,
-            ..Look::default()
+            ..DisplayOptions::default()
         };
         let caption = caption(&view);
         html! { <>
-            <Stage view={Picture(view)} {look} selection={Selection::Nothing} caps={Capabilities::SIMULATED}
-                actions=false tap_crashes=true past=false calm={ctx.props().calm} menu=0 large=true
-                layout={self.layout.clone()} move_tool=false pushed={(0, 0, 0)} layer={self.layer.clone()}
-                act={self.act.clone()} />
+            <Stage view={ViewProp(view)} display={look} selection={Selection::Nothing} caps={Capabilities::SIMULATED}
+                actions=false tap_crashes=true past=false reduced_motion={ctx.props().reduced_motion} menu=0 large=true
+                layout={self.layout.clone()} move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()}
+                dispatch={self.act.clone()} />
             <figcaption>
                 <span role="status">{ caption }</span>
                 <button onclick={self.act.reform(|_| Action::TogglePlay)}>
@@ -158,7 +158,7 @@ impl Cover {
     /// Sends the next write, if one is due and the previous one has finished.
     fn write(&mut self) {
         let view = self.driver.view();
-        let Some(leader) = offers::newest_leader(&view).filter(|_| view.now >= self.next_write)
+        let Some(leader) = menus::newest_leader(&view).filter(|_| view.now >= self.next_write)
         else {
             return;
         };
@@ -169,7 +169,7 @@ impl Cover {
         };
         if self
             .driver
-            .act(SimAction::Ask {
+            .act(SimAction::Request {
                 client: 1,
                 node: leader.id,
                 op,
@@ -190,7 +190,7 @@ fn caption(view: &ClusterView) -> &'static str {
         .count();
     if 2 * down > view.nodes.len() {
         t!("story.cover_stopped")
-    } else if offers::newest_leader(view).is_none() {
+    } else if menus::newest_leader(view).is_none() {
         t!("story.cover_electing")
     } else if down > 0 {
         t!("story.cover_survived")

@@ -2,7 +2,7 @@
 
 use super::horizon;
 use crate::action::Action;
-use crate::lanes::{self, Stretch, use_scrub};
+use crate::lanes::{self, LaneSegment, use_scrub};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{LandmarkKind, Span, Timeline};
 use raftwerk_wire::view::NodeCondition;
@@ -14,7 +14,7 @@ pub struct NodeLanesProps {
     pub data: Rc<Timeline>,
     /// The time shown, in microseconds.
     pub now: u64,
-    pub act: Callback<Action>,
+    pub dispatch: Callback<Action>,
 }
 
 /// The per-node timeline. It is pointer-only, because the main timeline has the keyboard controls.
@@ -24,7 +24,7 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
     let horizon = horizon(data.end_time) as f64;
     let scrub = use_scrub(
         props
-            .act
+            .dispatch
             .reform(move |at: f64| Action::SeekTime((at * horizon) as u64)),
     );
     let rows = data.lanes.iter().map(|lane| {
@@ -36,7 +36,7 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
                 .collect(),
         )
     });
-    let mut row = lanes::Row::default();
+    let mut row = lanes::MarkerRow::default();
     let marks = data.marks.iter().filter_map(|mark| {
         let at = mark.time as f64 / horizon;
         let position = mark.position;
@@ -48,8 +48,8 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
             LandmarkKind::Request => return None,
         };
         let title = format!("{:.3} s: {}", mark.time as f64 / 1e6, mark.text);
-        let seek = props.act.reform(move |_| Action::Seek(position));
-        row.has_room(mark.kind, at, mark.kind == LandmarkKind::Commit)
+        let seek = props.dispatch.reform(move |_| Action::Seek(position));
+        row.try_place(mark.kind, at, mark.kind == LandmarkKind::Commit)
             .then(|| lanes::mark(position, kind, at, title, seek))
     });
     html! {
@@ -65,7 +65,7 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
     }
 }
 
-fn stretch(span: &Span, horizon: f64) -> Stretch {
+fn stretch(span: &Span, horizon: f64) -> LaneSegment {
     let state = match (span.condition, span.role) {
         (NodeCondition::Crashed, _) => "crashed",
         (NodeCondition::Frozen, _) => "frozen",
@@ -73,8 +73,8 @@ fn stretch(span: &Span, horizon: f64) -> Stretch {
         (_, Role::Candidate | Role::PreCandidate) => "candidate",
         _ => "follower",
     };
-    Stretch {
-        place: (span.from as f64 / horizon, span.to as f64 / horizon),
+    LaneSegment {
+        extent: (span.from as f64 / horizon, span.to as f64 / horizon),
         state,
         term: span.term,
     }

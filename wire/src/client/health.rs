@@ -173,9 +173,9 @@ impl Status {
     /// the next quorum, and any two members may share a range.
     #[must_use]
     pub fn peer_problem(&self, member: &MemberStatus) -> Option<HealthProblem> {
-        let is_participating = self.outside.is_none() && !self.removed;
+        let is_participating = self.exclusion.is_none() && !self.removed;
         let id = member.id;
-        let trouble = member.trouble.as_ref().filter(|_| is_participating)?;
+        let trouble = member.last_error.as_ref().filter(|_| is_participating)?;
         let problem = if member.connected {
             let message = format!("it has a conflict with node {id}: {trouble}");
             Severity::Degraded.problem(PEER_CONFLICT, &message, "Check the logs of both nodes.")
@@ -191,7 +191,7 @@ impl Status {
     fn node_problems(&self) -> Vec<HealthProblem> {
         use Severity::{Critical, Degraded, Warning};
         let mut problems = Vec::new();
-        if let Some(reason) = &self.outside {
+        if let Some(reason) = &self.exclusion {
             problems.push(Degraded.problem("not_participating", reason, ""));
         } else if self.removed {
             problems.push(Degraded.problem("not_participating", "it was removed", "Stop it."));

@@ -1,6 +1,6 @@
 //! Explanations of membership changes (thesis chapter 4).
 
-use super::{names, span};
+use super::{format_duration, names};
 use crate::text::t;
 use raftwerk_core::autopilot::{Decision, Reason};
 use raftwerk_core::trace::Step;
@@ -33,7 +33,7 @@ pub fn decision(decision: &Decision) -> String {
             voter,
             dead: Some(silent),
             ..
-        } => t!("event.demote_dead", voter, time = span(silent.0)),
+        } => t!("event.demote_dead", voter, time = format_duration(silent.0)),
         Reason::Shrink { voter, .. } => {
             t!("event.demote", voter)
         }
@@ -42,12 +42,21 @@ pub fn decision(decision: &Decision) -> String {
             silent,
             spare,
             ..
-        } => t!("event.replace", spare, dead, time = span(silent.0)),
+        } => t!(
+            "event.replace",
+            spare,
+            dead,
+            time = format_duration(silent.0)
+        ),
         Reason::Promote { learner, .. } => {
             t!("event.promote", learner)
         }
         Reason::Forget { learner, silent } => {
-            t!("event.remove_learner", learner, time = span(silent.0))
+            t!(
+                "event.remove_learner",
+                learner,
+                time = format_duration(silent.0)
+            )
         }
     }
 }
@@ -60,8 +69,8 @@ pub(super) fn compared(reason: Reason) -> String {
         }
         Reason::Replace { silent, steady, .. } => t!(
             "compared.replace",
-            silent = span(silent.0),
-            steady = span(steady.0)
+            silent = format_duration(silent.0),
+            steady = format_duration(steady.0)
         ),
         Reason::Promote {
             steady,
@@ -72,10 +81,10 @@ pub(super) fn compared(reason: Reason) -> String {
             "compared.too_few_voters",
             voters,
             wanted,
-            steady = span(steady.0)
+            steady = format_duration(steady.0)
         ),
         Reason::Forget { silent, .. } => {
-            t!("compared.unreachable", time = span(silent.0))
+            t!("compared.unreachable", time = format_duration(silent.0))
         }
     }
 }

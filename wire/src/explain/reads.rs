@@ -1,6 +1,6 @@
 //! Explanations of reads and leader leases (thesis 6.4; HotCloud 2017).
 
-use super::words::{refusal, span};
+use super::phrases::{format_duration, refusal};
 use crate::text::t;
 use raftwerk_core::trace::{FallBack, Kind, ReadProof, Silence};
 use raftwerk_core::{Index, LogId, NodeId, ReadPath, Span, Ticket};
@@ -10,7 +10,7 @@ pub(super) fn read(node: NodeId, kind: &Kind) -> String {
     match kind {
         Kind::ReadQueued { ticket, path } => queued(node, *ticket, *path),
         Kind::LeaseTaken { until } => {
-            let until = span(until.0);
+            let until = format_duration(until.0);
             t!("event.lease", node, until)
         }
         Kind::LeaseSurrendered { to, .. } => {
@@ -57,7 +57,7 @@ fn confirmed(node: NodeId, proof: &ReadProof, index: Index, reads: usize) -> Str
             t!("event.read_confirmed", round, node, reads, index)
         }
         ReadProof::Lease { until } => {
-            let until = span(until.0);
+            let until = format_duration(until.0);
             t!("event.lease_confirmed", node, until, reads, index)
         }
         ReadProof::Marks { marks, .. } => {
@@ -84,8 +84,8 @@ fn fell_back(node: NodeId, reads: usize, why: FallBack) -> String {
 }
 
 /// Why a node must not vote yet: a leader lease may still be valid.
-pub(super) fn silent(node: NodeId, why: Silence, left: Span) -> String {
-    let left = span(left.0);
+pub(super) fn vote_embargo(node: NodeId, why: Silence, left: Span) -> String {
+    let left = format_duration(left.0);
     let why = match why {
         Silence::Started => t!("reason.just_started"),
         Silence::HeardLeader => t!("reason.just_heard"),
@@ -95,11 +95,11 @@ pub(super) fn silent(node: NodeId, why: Silence, left: Span) -> String {
 }
 
 /// Why a node does not campaign although its timer fired.
-pub(super) fn put_off(node: NodeId, why: Silence, left: Span) -> String {
+pub(super) fn election_postponed(node: NodeId, why: Silence, left: Span) -> String {
     t!(
         "event.election_postponed",
         node,
-        why = silent(node, why, left)
+        why = vote_embargo(node, why, left)
     )
 }
 

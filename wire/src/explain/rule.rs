@@ -1,6 +1,6 @@
 //! Maps each event to the catalog message for its rule.
 
-use super::suspect;
+use super::corruption;
 use crate::text::t;
 use raftwerk_core::Fence;
 use raftwerk_core::trace::{
@@ -117,7 +117,7 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         | Kind::ElectionForgone { .. }
         | Kind::Trusted { .. }
         | Kind::PeerSuspect { .. }
-        | Kind::PeerTrusted { .. } => suspect::rule(kind),
+        | Kind::PeerTrusted { .. } => corruption::rule(kind),
         Kind::Ignored { reason, .. } => ignored(*reason),
         Kind::Fenced { why } => fenced(*why),
         Kind::SnapshotTaken { .. } => {
@@ -192,7 +192,7 @@ fn refused_vote(reason: VoteRefusal) -> &'static str {
         }
         VoteRefusal::NoMembership => t!("rule.unconfigured_vote"),
         VoteRefusal::Silent { .. } => t!("rule.lease_vote"),
-        VoteRefusal::Suspect => suspect::silent(),
+        VoteRefusal::Suspect => corruption::no_vote_rule(),
         VoteRefusal::Leading => t!("rule.leader_vote"),
     }
 }
@@ -235,7 +235,7 @@ fn ignored(reason: IgnoreReason) -> &'static str {
         }
         IgnoreReason::MayNotCampaign => t!("rule.may_not_campaign"),
         IgnoreReason::NoMembership => t!("rule.unconfigured"),
-        IgnoreReason::Suspect => suspect::silent(),
+        IgnoreReason::Suspect => corruption::no_vote_rule(),
     }
 }
 

@@ -25,7 +25,7 @@ fn every_kind_has_a_well_formed_explanation() {
         read_kinds(),
         transfer_kinds(),
         membership_kinds(),
-        trouble_kinds(),
+        failure_kinds(),
         snapshot_kinds(),
     ]
     .concat();

@@ -4,7 +4,7 @@
 //! of which names its snapshot and replication session. Every chunk, even a useless one, is
 //! acknowledged with the number of bytes that the receiver has.
 
-use super::{FrameError, HEAD, KIND_CHUNK, KIND_GOT, seal, start};
+use super::{FrameError, HEADER_BYTES, KIND_CHUNK, KIND_CHUNK_ACK, begin_frame, finish_frame};
 use raftwerk_core::{Lane, LogId, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +28,7 @@ pub struct Chunk {
 
 /// The acknowledgement of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Got {
+pub struct ChunkAck {
     /// Raft group.
     pub group: u32,
     /// The chunk's replication session.
@@ -49,11 +49,11 @@ impl Chunk {
     /// Never: a chunk is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let bytes = start(KIND_CHUNK, 256 + self.bytes.len());
+        let bytes = begin_frame(KIND_CHUNK, 256 + self.bytes.len());
         let head = (self.group, self.lane, &self.meta, self.offset);
         let mut bytes = postcard::to_extend(&head, bytes).expect("a chunk is always encodable");
         bytes.extend_from_slice(&self.bytes);
-        seal(bytes)
+        finish_frame(bytes)
     }
 
     /// Decodes a frame's body.
@@ -61,7 +61,7 @@ impl Chunk {
         let head = postcard::take_from_bytes::<(u32, Lane, SnapshotMeta, u64)>(body);
         let ((group, lane, meta, offset), bytes) = head.map_err(|_| FrameError::Malformed)?;
         if bytes.len() > MAX_CHUNK_BYTES {
-            let bytes = HEAD + body.len();
+            let bytes = HEADER_BYTES + body.len();
             return Err(FrameError::TooLong { bytes });
         }
         Ok(Chunk {
@@ -74,7 +74,7 @@ impl Chunk {
     }
 }
 
-impl Got {
+impl ChunkAck {
     /// Encodes the acknowledgement as a frame.
     ///
     /// # Panics
@@ -82,7 +82,9 @@ impl Got {
     /// Never: an acknowledgement is always encodable.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let bytes = start(KIND_GOT, 64);
-        seal(postcard::to_extend(self, bytes).expect("an acknowledgement is always encodable"))
+        let bytes = begin_frame(KIND_CHUNK_ACK, 64);
+        finish_frame(
+            postcard::to_extend(self, bytes).expect("an acknowledgement is always encodable"),
+        )
     }
 }

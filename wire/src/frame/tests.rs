@@ -48,7 +48,7 @@ fn hello() -> PeerHello {
         boot: 5,
         disk: 6,
         to,
-        founders: founders_sum([1, 2, 3]),
+        founders: initial_members_checksum([1, 2, 3]),
         url: "http://127.0.0.1:7901".to_string(),
     }
 }
@@ -56,8 +56,14 @@ fn hello() -> PeerHello {
 #[test]
 fn hello_round_trips() {
     assert_eq!(decode(&hello().encode()), Ok(Incoming::Hello(hello())));
-    assert_ne!(founders_sum([1, 2, 3]), founders_sum([1, 2, 4]));
-    assert_eq!(founders_sum([3, 1, 2]), founders_sum([1, 2, 3]));
+    assert_ne!(
+        initial_members_checksum([1, 2, 3]),
+        initial_members_checksum([1, 2, 4])
+    );
+    assert_eq!(
+        initial_members_checksum([3, 1, 2]),
+        initial_members_checksum([1, 2, 3])
+    );
 }
 
 #[test]
@@ -138,14 +144,14 @@ fn chunks_and_acks_round_trip() {
     }
     chunk.bytes.push(7);
     assert!(decode(&chunk.encode()).is_err(), "a chunk that is too long");
-    let ack = Got {
+    let ack = ChunkAck {
         group: 0,
         lane: Lane::default(),
         last: LogId::new(3, 50),
         upto: 77,
         staged: true,
     };
-    assert_eq!(decode(&ack.encode()), Ok(Incoming::Got(ack)));
+    assert_eq!(decode(&ack.encode()), Ok(Incoming::ChunkAck(ack)));
 }
 
 proptest! {
@@ -166,7 +172,7 @@ proptest! {
         prop_assert!(decode(&bytes).is_err());
         // With a valid version byte, the checksum rejects them.
         let framed = [&[PROTOCOL], &bytes[..]].concat();
-        let err = if framed.len() < HEAD { FrameError::TooShort } else { FrameError::Damaged };
+        let err = if framed.len() < HEADER_BYTES { FrameError::TooShort } else { FrameError::BadChecksum };
         prop_assert_eq!(decode(&framed), Err(err));
     }
 
@@ -176,12 +182,12 @@ proptest! {
         kind in 0u8..7,
         body in proptest::collection::vec(any::<u8>(), 0..300),
     ) {
-        let mut bytes = start(kind, 0);
+        let mut bytes = begin_frame(kind, 0);
         bytes.extend_from_slice(&body);
-        let frame = match decode(&seal(bytes)) {
+        let frame = match decode(&finish_frame(bytes)) {
             Ok(frame) => frame,
             Err(err) => {
-                let is_short = kind == KIND_MESSAGE && body.len() < ENVELOPE;
+                let is_short = kind == KIND_MESSAGE && body.len() < ENVELOPE_BYTES;
                 let expected = if is_short { FrameError::TooShort } else { FrameError::Malformed };
                 prop_assert_eq!(err, expected);
                 return Ok(());
@@ -193,7 +199,7 @@ proptest! {
                 encode(inner.group, inner.serial, inner.boot, &inner.message).expect("fits")
             }
             Incoming::Chunk(chunk) => chunk.encode(),
-            Incoming::Got(ack) => ack.encode(),
+            Incoming::ChunkAck(ack) => ack.encode(),
             Incoming::Leaders(reports) => encode_leaders(reports),
         };
         prop_assert_eq!(reencoded[1], kind);

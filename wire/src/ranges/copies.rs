@@ -7,10 +7,10 @@
 //! The map must have been confirmed after the client's request arrived. Any copy that the search
 //! misses is then activated later still, and so starts with a sufficient TTL.
 
-use super::{Phase, RangeMap};
+use super::{MigrationPhase, RangeMap};
 use raftwerk_kv::{Lease, SharedLease};
 
-/// A breadth-first search. The driver queries the leader of each group that [`CopySearch::due`]
+/// A breadth-first search. The driver queries the leader of each group that [`CopySearch::next_group`]
 /// returns.
 #[derive(Clone, Debug)]
 pub struct CopySearch {
@@ -40,12 +40,12 @@ impl CopySearch {
 
     /// The next group to query, or `None` when the search is complete.
     #[must_use]
-    pub fn due(&self) -> Option<u32> {
+    pub fn next_group(&self) -> Option<u32> {
         self.groups.get(self.queried).copied()
     }
 
     /// Handles the current group's response: its lease with this ID, if any.
-    pub fn hear(&mut self, map: &RangeMap, lease: Option<&Lease>) {
+    pub fn on_response(&mut self, map: &RangeMap, lease: Option<&Lease>) {
         let group = self.groups[self.queried];
         let is_first = self.queried == 0;
         self.queried += 1;
@@ -107,8 +107,8 @@ impl CopySearch {
 
     /// Whether a migration may have staged another copy.
     #[must_use]
-    pub fn meets_hand_over(&self, map: &RangeMap) -> bool {
-        let state = map.hand_over.as_ref().filter(|_| self.lease.is_some());
+    pub fn overlaps_migration(&self, map: &RangeMap) -> bool {
+        let state = map.migration.as_ref().filter(|_| self.lease.is_some());
         state.is_some_and(|migration| {
             self.groups.contains(&migration.source) || self.groups.contains(&migration.target)
         })
@@ -116,10 +116,10 @@ impl CopySearch {
 
     /// Whether the search may have reached a migration's target before it activated its copy.
     #[must_use]
-    pub fn is_early(&self, map: &RangeMap) -> bool {
-        let state = map.hand_over.as_ref().filter(|_| self.lease.is_some());
+    pub fn awaits_activation(&self, map: &RangeMap) -> bool {
+        let state = map.migration.as_ref().filter(|_| self.lease.is_some());
         state.is_some_and(|migration| {
-            migration.phase == Phase::Switched && self.groups.contains(&migration.target)
+            migration.phase == MigrationPhase::Switched && self.groups.contains(&migration.target)
         })
     }
 }
@@ -127,7 +127,7 @@ impl CopySearch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ranges::{HandOver, KeyRange};
+    use crate::ranges::{KeyMigration, KeyRange};
     use raftwerk_kv::Copies;
 
     /// Group 1 owns `b..c`, and group 2 owns `c..`.
@@ -156,8 +156,8 @@ mod tests {
     fn search(last: Option<Lease>) -> CopySearch {
         let leases = [copy(5, &["a", "b"]), copy(5, &["a", "b", "c"]), last];
         let mut search = CopySearch::new(0);
-        while let Some(group) = search.due() {
-            search.hear(&map(), leases[group as usize].as_ref());
+        while let Some(group) = search.next_group() {
+            search.on_response(&map(), leases[group as usize].as_ref());
         }
         search
     }
@@ -177,10 +177,10 @@ mod tests {
         let leases = [copy(5, &["a", "b"]), None, copy(5, &["b", "c"])];
         for (first, found) in [(0, [0, 2]), (1, [2, 0])] {
             let mut search = CopySearch::new(first);
-            while let Some(group) = search.due() {
+            while let Some(group) = search.next_group() {
                 match group {
                     1 => search.skip(&map()),
-                    _ => search.hear(&map(), leases[group as usize].as_ref()),
+                    _ => search.on_response(&map(), leases[group as usize].as_ref()),
                 }
             }
             assert!(search.found() == found && !search.has_gap());
@@ -190,38 +190,41 @@ mod tests {
     #[test]
     fn a_missing_copy_does_not_widen_the_search() {
         let mut search = CopySearch::new(0);
-        search.hear(&map(), copy(5, &["a", "b"]).as_ref());
-        search.hear(&map(), None);
-        assert!(search.has_gap() && search.due().is_none());
+        search.on_response(&map(), copy(5, &["a", "b"]).as_ref());
+        search.on_response(&map(), None);
+        assert!(search.has_gap() && search.next_group().is_none());
     }
 
     #[test]
     fn an_unavailable_group_neither_hides_a_gap_nor_causes_one() {
         for (anchors, has_gap) in [(&["a", "b"][..], false), (&["a", "b", "c"], true)] {
             let mut search = CopySearch::new(0);
-            search.hear(&map(), copy(5, anchors).as_ref());
+            search.on_response(&map(), copy(5, anchors).as_ref());
             search.skip(&map());
-            search.hear(&map(), None);
-            assert_eq!((search.has_gap(), search.due()), (has_gap, None));
+            search.on_response(&map(), None);
+            assert_eq!((search.has_gap(), search.next_group()), (has_gap, None));
         }
     }
 
     #[test]
     fn a_renewal_waits_only_for_a_target_that_has_the_interval() {
         let waits = |source, target, phase| {
-            let state = HandOver {
+            let state = KeyMigration {
                 source,
                 target,
                 phase,
-                ..HandOver::default()
+                ..KeyMigration::default()
             };
             let mut map = map();
             let search = search(None);
-            map.hand_over = Some(state.into());
-            (search.is_early(&map), search.meets_hand_over(&map))
+            map.migration = Some(state.into());
+            (
+                search.awaits_activation(&map),
+                search.overlaps_migration(&map),
+            )
         };
-        assert_eq!(waits(1, 2, Phase::Switched), (true, true));
-        assert_eq!(waits(2, 3, Phase::Copying), (false, true));
-        assert_eq!(waits(3, 4, Phase::Switched), (false, false));
+        assert_eq!(waits(1, 2, MigrationPhase::Switched), (true, true));
+        assert_eq!(waits(2, 3, MigrationPhase::Copying), (false, true));
+        assert_eq!(waits(3, 4, MigrationPhase::Switched), (false, false));
     }
 }

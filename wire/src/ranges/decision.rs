@@ -1,6 +1,6 @@
 //! Placement decisions: changes to the range map or to the membership of `main`.
 
-use super::{KeyRange, NodeLabel, Progress, RangeMap, Reason, Replica};
+use super::{KeyRange, MigrationEvent, NodeLabel, RangeMap, Reason, Replica};
 use crate::client::MemberChange;
 
 /// The number of recent decisions that the map records.
@@ -32,11 +32,11 @@ pub enum Action {
         pinned: bool,
     },
     /// Reverses this group's move.
-    CallOff(u32),
+    CancelMove(u32),
     /// Completes this group's move, after which the removed replica may be destroyed.
-    Finish(u32),
+    FinishMove(u32),
     /// Sets a range's preferred leader.
-    Prefer {
+    PreferLeader {
         /// The range.
         group: u32,
         /// The replica.
@@ -49,13 +49,13 @@ pub enum Action {
     /// The host changes the members of `main`.
     Members(MemberChange),
     /// The host transfers the leadership of `main` to this node.
-    HandOver(u64),
+    TransferLeadership(u64),
     /// Starts, advances or ends a key migration.
-    HandOverKeys(Progress),
+    Migrate(MigrationEvent),
 }
 
 impl Action {
-    pub(super) fn because(self, reason: Reason) -> Option<Decision> {
+    pub(super) fn with_reason(self, reason: Reason) -> Option<Decision> {
         Some(Decision {
             action: self,
             reason,
@@ -71,12 +71,12 @@ impl RangeMap {
         self.log(&decision.reason);
         match decision.action {
             Action::Add(ref new) => {
-                if self.hand_overs > 0 {
+                if self.migration_count > 0 {
                     self.last_group = self.last_group.max(new.group);
                 }
                 self.insert(new.clone());
             }
-            Action::HandOverKeys(ref progress) => self.advance(progress),
+            Action::Migrate(ref progress) => self.advance(progress),
             Action::Move {
                 group,
                 from,
@@ -99,14 +99,14 @@ impl RangeMap {
                     });
                 }
             }
-            Action::CallOff(group) => {
+            Action::CancelMove(group) => {
                 let range = self.range_mut(group);
                 range.moving = generation;
                 for replica in &mut range.replicas {
                     replica.leaving = std::mem::take(&mut replica.arriving);
                 }
             }
-            Action::Finish(group) => {
+            Action::FinishMove(group) => {
                 let range = self.range_mut(group);
                 range.moving = 0;
                 range.replicas.retain(|replica| !replica.leaving);
@@ -114,7 +114,7 @@ impl RangeMap {
                     replica.arriving = false;
                 }
             }
-            Action::Prefer {
+            Action::PreferLeader {
                 group,
                 replica,
                 pinned,
@@ -125,11 +125,11 @@ impl RangeMap {
             }
             Action::Label(ref label) => {
                 self.labels.retain(|old| old.node != label.node);
-                if !label.serves() || label.full || !label.zone.is_empty() {
+                if !label.accepts_replicas() || label.full || !label.zone.is_empty() {
                     self.labels.push(label.clone());
                 }
             }
-            Action::Members(_) | Action::HandOver(_) => {}
+            Action::Members(_) | Action::TransferLeadership(_) => {}
         }
     }
 

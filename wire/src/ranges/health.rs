@@ -50,7 +50,7 @@ impl HealthTracker {
     }
 
     /// Records whether the node is reachable now, and returns its health.
-    pub fn look(&mut self, now: Time, is_reachable: bool) -> Health {
+    pub fn observe(&mut self, now: Time, is_reachable: bool) -> Health {
         if self.is_reachable.replace(is_reachable) != Some(is_reachable) {
             self.since = now;
         }

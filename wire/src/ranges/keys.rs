@@ -1,6 +1,6 @@
 //! Routes keys to groups, and keeps `main` and the ranges disjoint.
 //!
-//! [`RangeMap::claims`] and [`KeyRange::hides_keys_of`] are checked when `main` applies an entry,
+//! [`RangeMap::claiming_range`] and [`KeyRange::hides_keys_of`] are checked when `main` applies an entry,
 //! because only the log order decides whether a write preceded a new range.
 
 use super::{KeyRange, MAIN, RangeMap};
@@ -19,7 +19,7 @@ impl KeyRange {
     /// The keys that have migrated out of the range. A split gives away only the upper end, and a
     /// merge adds only adjacent keys, so they are contiguous.
     #[must_use]
-    pub fn fence(&self) -> Vec<Keys> {
+    pub fn fenced_keys(&self) -> Vec<Keys> {
         match &self.former_to {
             Some(end) if !self.to.is_empty() => range_keys(&self.to, end),
             _ => Vec::new(),
@@ -110,7 +110,7 @@ impl RangeMap {
 
     /// A range that owns some of these keys, which `main` must then not serve.
     #[must_use]
-    pub fn claims(&self, keys: &[Keys]) -> Option<&str> {
+    pub fn claiming_range(&self, keys: &[Keys]) -> Option<&str> {
         let mut owners = keys.iter().flat_map(|keys| self.owners(keys));
         owners.find(|owner| *owner != MAIN)
     }

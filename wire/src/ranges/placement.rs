@@ -17,7 +17,7 @@ use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView,
 use crate::reason;
 
 /// A node with its load.
-pub(super) struct Host {
+pub(super) struct NodeLoad {
     pub label: NodeLabel,
     health: Health,
     pub is_voter: bool,
@@ -26,9 +26,9 @@ pub(super) struct Host {
 }
 
 /// A view with each node's load, in the same order as its nodes.
-pub(super) struct Placement<'a> {
+pub(super) struct Planner<'a> {
     view: &'a RangesView,
-    hosts: Vec<Host>,
+    hosts: Vec<NodeLoad>,
 }
 
 impl RangesView {
@@ -42,7 +42,7 @@ impl RangesView {
     /// The next decision about ranges, ignoring the membership of `main`.
     #[must_use]
     pub fn place(&self) -> Option<Decision> {
-        let placement = Placement::new(self);
+        let placement = Planner::new(self);
         let progress = self
             .map
             .ranges
@@ -52,12 +52,12 @@ impl RangesView {
             return progress;
         }
         let rules = [
-            Placement::trim,
-            Placement::evacuate,
-            Placement::replenish,
-            Placement::separate,
-            Placement::balance,
-            Placement::spread_leaders,
+            Planner::trim,
+            Planner::evacuate,
+            Planner::replenish,
+            Planner::separate,
+            Planner::balance,
+            Planner::spread_leaders,
         ];
         let is_ready = |range: &&KeyRange| range.moving == 0 && self.report(range.group).is_some();
         // Ranges take turns (by `last_replica`), or the first one's clients would suffer every
@@ -67,7 +67,7 @@ impl RangesView {
         ready.sort_by_key(|range| {
             let departing = placement
                 .hosts_of(range)
-                .filter(|host| !host.label.serves());
+                .filter(|host| !host.label.accepts_replicas());
             (std::cmp::Reverse(departing.count()), range.last_replica)
         });
         rules
@@ -91,34 +91,34 @@ impl KeyRange {
     /// The decision that keeps leadership on a node after an operator's transfer, or `None` if the
     /// map already does. It is `pinned` if the operator chose the node.
     #[must_use]
-    pub fn keep_lead_on(&self, node: u64, pinned: bool) -> Option<Decision> {
+    pub fn prefer_leader_on(&self, node: u64, pinned: bool) -> Option<Decision> {
         let group = self.group;
-        let replica = self.on(node)?.id;
+        let replica = self.replica_on(node)?.id;
         if (self.preferred, self.leader_pinned) == (replica, pinned) {
             return None;
         }
-        Action::Prefer {
+        Action::PreferLeader {
             group,
             replica,
             pinned,
         }
-        .because(
+        .with_reason(
             reason!("placement.leader", node, name = self.name)
                 .due_to(reason!("placement.requested")),
         )
     }
 }
 
-impl<'a> Placement<'a> {
-    pub fn new(view: &'a RangesView) -> Placement<'a> {
-        let hosts = view.nodes.iter().map(|node| Host {
+impl<'a> Planner<'a> {
+    pub fn new(view: &'a RangesView) -> Planner<'a> {
+        let hosts = view.nodes.iter().map(|node| NodeLoad {
             label: view.map.label(node.id),
             health: node.health,
             is_voter: node.voter,
             replicas: 0,
             leads: 0,
         });
-        let mut placement = Placement {
+        let mut placement = Planner {
             view,
             hosts: hosts.collect(),
         };
@@ -140,7 +140,7 @@ impl<'a> Placement<'a> {
         let name = &range.name;
         let report = view.report(range.group).filter(|_| range.moving > 0)?;
         if report.generation >= range.moving && range.matches(report) {
-            return Action::Finish(range.group).because(reason!("placement.moved", name));
+            return Action::FinishMove(range.group).with_reason(reason!("placement.moved", name));
         }
         let staying = range.replicas.iter().filter(|replica| !replica.leaving);
         let nodes: Vec<u64> = staying.clone().map(|replica| replica.node).collect();
@@ -152,7 +152,11 @@ impl<'a> Placement<'a> {
         if !replicas.any(|replica| replica.arriving || replica.leaving) {
             return None;
         }
-        Action::CallOff(range.group).because(reason!("placement.move_canceled", name, node = dead))
+        Action::CancelMove(range.group).with_reason(reason!(
+            "placement.move_canceled",
+            name,
+            node = dead
+        ))
     }
 
     /// Removes an extra replica, which remains if the reversal of a move is cancelled too.
@@ -164,10 +168,10 @@ impl<'a> Placement<'a> {
         let least_healthy = nodes.max_by_key(|node| {
             (
                 self.view.health(*node),
-                !self.view.map.label(*node).serves(),
+                !self.view.map.label(*node).accepts_replicas(),
             )
         });
-        self.shift(
+        self.plan_move(
             range,
             least_healthy,
             None,
@@ -186,10 +190,12 @@ impl<'a> Placement<'a> {
                 Some(host) if host.health == Health::Dead => reason!("placement.dead", node = from),
                 Some(_) => return None,
             };
-            let to = self.best(range, Some(from), Health::Alive);
+            let to = self.best_target(range, Some(from), Health::Alive);
             // Wait rather than shrink: a dead node may return, and so may an unreachable target.
-            let should_wait = host.is_some_and(|host| host.label.serves())
-                || self.best(range, Some(from), Health::Silent).is_some();
+            let should_wait = host.is_some_and(|host| host.label.accepts_replicas())
+                || self
+                    .best_target(range, Some(from), Health::Silent)
+                    .is_some();
             if to.is_none() && should_wait {
                 return None;
             }
@@ -197,19 +203,19 @@ impl<'a> Placement<'a> {
             // could never leave.
             let is_stuck = range.replicas.len() == 1 && host.is_some_and(|host| host.label.leaving);
             let can_take =
-                |other: &&Host| is_stuck && other.health.is_alive() && !other.label.leaving;
+                |other: &&NodeLoad| is_stuck && other.health.is_alive() && !other.label.leaving;
             let to = to.or_else(|| self.hosts.iter().find(can_take));
-            self.shift(range, Some(from), to, cause)
+            self.plan_move(range, Some(from), to, cause)
         })
     }
 
     fn replenish(&self, range: &KeyRange) -> Option<Decision> {
         let count = range.replicas.len();
-        if count >= REPLICAS || (count == 1 && !self.has_nodes_for_all(Health::Steady)) {
+        if count >= REPLICAS || (count == 1 && !self.has_enough_nodes(Health::Steady)) {
             return None;
         }
-        let to = self.best(range, None, Health::Steady)?;
-        self.shift(
+        let to = self.best_target(range, None, Health::Steady)?;
+        self.plan_move(
             range,
             None,
             Some(to),
@@ -219,8 +225,9 @@ impl<'a> Placement<'a> {
 
     /// Whether there are enough nodes for a full replica set. If not, a single replica stays alone,
     /// because a range with two stops when either fails.
-    pub fn has_nodes_for_all(&self, worst_health: Health) -> bool {
-        let eligible = |host: &&Host| host.health <= worst_health && host.label.serves();
+    pub fn has_enough_nodes(&self, worst_health: Health) -> bool {
+        let eligible =
+            |host: &&NodeLoad| host.health <= worst_health && host.label.accepts_replicas();
         self.hosts.iter().filter(eligible).take(REPLICAS).count() == REPLICAS
     }
 
@@ -230,17 +237,17 @@ impl<'a> Placement<'a> {
             if self.same_zone_count(range, from, host) == 0 {
                 return None;
             }
-            let to = self.best(range, from, Health::Steady);
+            let to = self.best_target(range, from, Health::Steady);
             let to = to.filter(|to| self.same_zone_count(range, from, to) == 0)?;
             let cause = reason!("placement.same_zone", zone = host.label.zone);
-            self.shift(range, from, Some(to), cause)
+            self.plan_move(range, from, Some(to), cause)
         })
     }
 
     fn balance(&self, range: &KeyRange) -> Option<Decision> {
         let pairs = self.movable_hosts(range)?.into_iter().filter_map(|host| {
             let from = Some(host.label.node);
-            let to = self.best(range, from, Health::Steady)?;
+            let to = self.best_target(range, from, Health::Steady)?;
             let as_safe =
                 self.same_zone_count(range, from, to) <= self.same_zone_count(range, from, host);
             (as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
@@ -253,7 +260,7 @@ impl<'a> Placement<'a> {
             to_node = to.label.node,
             fewer = to.replicas
         );
-        self.shift(range, Some(from.label.node), Some(to), cause)
+        self.plan_move(range, Some(from.label.node), Some(to), cause)
     }
 
     fn spread_leaders(&self, range: &KeyRange) -> Option<Decision> {
@@ -263,12 +270,12 @@ impl<'a> Placement<'a> {
         let from = self.host(self.leader(range)?)?;
         let eligible = self
             .hosts_of(range)
-            .filter(|host| host.health == Health::Steady && host.label.serves());
+            .filter(|host| host.health == Health::Steady && host.label.accepts_replicas());
         let to = eligible
             .min_by_key(|host| host.leads)
             .filter(|to| from.leads >= to.leads + 2)?;
         let group = range.group;
-        let replica = range.on(to.label.node)?.id;
+        let replica = range.replica_on(to.label.node)?.id;
         let summary = reason!("placement.leader", node = to.label.node, name = range.name);
         let cause = reason!(
             "placement.leader_load",
@@ -278,20 +285,20 @@ impl<'a> Placement<'a> {
             fewer = to.leads
         );
         let pinned = false;
-        Action::Prefer {
+        Action::PreferLeader {
             group,
             replica,
             pinned,
         }
-        .because(summary.due_to(cause))
+        .with_reason(summary.due_to(cause))
     }
 
     /// Plans a move, if a majority of the replicas is alive afterwards.
-    pub fn shift(
+    pub fn plan_move(
         &self,
         range: &KeyRange,
         from: Option<u64>,
-        to: Option<&Host>,
+        to: Option<&NodeLoad>,
         cause: Reason,
     ) -> Option<Decision> {
         let group = range.group;
@@ -313,16 +320,21 @@ impl<'a> Placement<'a> {
             to,
             pinned,
         }
-        .because(summary.due_to(cause))
+        .with_reason(summary.due_to(cause))
     }
 
     /// The best node for a new replica, assuming that the one on `from` is removed.
-    pub fn best(&self, range: &KeyRange, from: Option<u64>, worst_health: Health) -> Option<&Host> {
-        let is_enough = self.has_nodes_for_all(worst_health);
+    pub fn best_target(
+        &self,
+        range: &KeyRange,
+        from: Option<u64>,
+        worst_health: Health,
+    ) -> Option<&NodeLoad> {
+        let is_enough = self.has_enough_nodes(worst_health);
         let free = self.hosts.iter().filter(|host| {
             host.health <= worst_health
-                && host.label.serves()
-                && range.on(host.label.node).is_none()
+                && host.label.accepts_replicas()
+                && range.replica_on(host.label.node).is_none()
         });
         free.min_by_key(|host| {
             (
@@ -335,7 +347,7 @@ impl<'a> Placement<'a> {
     }
 
     /// The number of replicas in a node's zone, excluding the one on `from`.
-    fn same_zone_count(&self, range: &KeyRange, from: Option<u64>, host: &Host) -> usize {
+    fn same_zone_count(&self, range: &KeyRange, from: Option<u64>, host: &NodeLoad) -> usize {
         if host.label.zone.is_empty() {
             return 0;
         }
@@ -349,8 +361,8 @@ impl<'a> Placement<'a> {
 
     /// A range's nodes, if it is eligible for optional moves. A single replica is replenished
     /// first.
-    fn movable_hosts(&self, range: &KeyRange) -> Option<Vec<&Host>> {
-        let hosts: Vec<&Host> = self.hosts_of(range).collect();
+    fn movable_hosts(&self, range: &KeyRange) -> Option<Vec<&NodeLoad>> {
+        let hosts: Vec<&NodeLoad> = self.hosts_of(range).collect();
         let steady = hosts.iter().all(|host| host.health == Health::Steady);
         (steady && !range.pinned && hosts.len() > 1).then_some(hosts)
     }
@@ -362,14 +374,14 @@ impl<'a> Placement<'a> {
         preferred.or_else(|| range.node_of(self.view.report(range.group)?.replica))
     }
 
-    fn hosts_of<'s>(&'s self, range: &KeyRange) -> impl Iterator<Item = &'s Host> {
+    fn hosts_of<'s>(&'s self, range: &KeyRange) -> impl Iterator<Item = &'s NodeLoad> {
         range
             .replicas
             .iter()
             .filter_map(|replica| self.host(replica.node))
     }
 
-    pub fn host(&self, node: u64) -> Option<&Host> {
+    pub fn host(&self, node: u64) -> Option<&NodeLoad> {
         self.view.position(node).map(|at| &self.hosts[at])
     }
 }

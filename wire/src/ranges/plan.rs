@@ -1,6 +1,6 @@
 //! The key migration that a range change would start.
 
-use super::{Action, Progress, RangeChange, RangeChangeError, RangesView};
+use super::{Action, MigrationEvent, RangeChange, RangeChangeError, RangesView};
 use serde::{Deserialize, Serialize};
 
 /// Response to `POST /v1/ranges/plan`.
@@ -60,7 +60,7 @@ impl RangesView {
             .map(|decision| decision.action)
         {
             Some(Action::Add(new)) => (0, new.group, new.from.clone(), new.to.clone(), Some(new)),
-            Some(Action::HandOverKeys(Progress::Begin(migration))) => (
+            Some(Action::Migrate(MigrationEvent::Begin(migration))) => (
                 migration.source,
                 migration.target,
                 migration.from,

@@ -130,7 +130,7 @@ mod tests {
     use crate::ranges::{Action, RangeMap};
 
     fn record(map: &mut RangeMap, reason: Reason) {
-        map.apply(&Action::HandOver(1).because(reason).unwrap());
+        map.apply(&Action::TransferLeadership(1).with_reason(reason).unwrap());
     }
 
     #[test]

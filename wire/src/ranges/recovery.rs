@@ -6,10 +6,10 @@
 //! keys and a revision far above the old ones.
 
 use super::error::RangeChangeError;
-use super::{Action, Decision, KeyRange, Phase, RangeMap, RangesView, Replica};
+use super::{Action, Decision, KeyRange, MigrationPhase, RangeMap, RangesView, Replica};
 use crate::reason;
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
-use raftwerk_kv::{Command, HandOverStep, ImportStep, Request};
+use raftwerk_kv::{Command, ImportStep, MigrationStep, Request};
 
 /// Each recovery skips this many terms. Nodes follow the leader with the highest term, which must
 /// not be from the old group.
@@ -19,7 +19,7 @@ impl KeyRange {
     /// A replica's initial log. All initial members share it, and later replicas get theirs from
     /// the leader.
     #[must_use]
-    pub fn first_entries(&self, replica: u64) -> Vec<Entry> {
+    pub fn initial_entries(&self, replica: u64) -> Vec<Entry> {
         if replica > self.founders {
             return Vec::new();
         }
@@ -74,16 +74,16 @@ impl RangeMap {
     /// The command that a recovered range must apply before its keys are restored, if any.
     #[must_use]
     pub fn after_recovery(&self, range: &KeyRange) -> Option<Command> {
-        let id = self.hand_overs;
-        let gone = range.fence();
-        let step = HandOverStep::Recover { gone };
-        (range.recoveries > 0 && id > 0).then_some(Command::HandOver { id, step })
+        let id = self.migration_count;
+        let gone = range.fenced_keys();
+        let step = MigrationStep::Recover { gone };
+        (range.recoveries > 0 && id > 0).then_some(Command::Migration { id, step })
     }
 
     /// Gives every range a new group on the only node of a recovered cluster.
-    pub fn gather_on(&mut self, node: u64) {
+    pub fn recover_all_on(&mut self, node: u64) {
         let spare = self
-            .hand_over
+            .migration
             .as_mut()
             .and_then(|migration| migration.spare.as_mut());
         for range in self.ranges.iter_mut().chain(spare) {
@@ -130,11 +130,11 @@ impl RangesView {
         if self.leader.is_none() || !self.has_lost_majority(range) {
             return None;
         }
-        let remedy = match (self.map.hand_over.as_ref(), self.awaited_target(range)) {
+        let remedy = match (self.map.migration.as_ref(), self.awaited_target(range)) {
             (Some(state), _) if state.is_spare(range.group) => match state.phase {
-                Phase::Copying => "`raftwerk range abort`".to_string(),
+                MigrationPhase::Copying => "`raftwerk range abort`".to_string(),
                 // The migration can finish without this range.
-                Phase::Switched | Phase::Aborting => return None,
+                MigrationPhase::Switched | MigrationPhase::Aborting => return None,
             },
             (_, Some(target)) => format!(
                 "`raftwerk range recover {name}` once {target} is \
@@ -154,17 +154,17 @@ impl RangesView {
 
     /// The advice for a group that blocks the migration in progress.
     #[must_use]
-    pub fn obstacle_to_hand_over(&self) -> Option<String> {
-        let state = self.map.hand_over.as_ref()?;
+    pub fn migration_blocker(&self) -> Option<String> {
+        let state = self.map.migration.as_ref()?;
         let mut groups = [state.target, state.source].into_iter();
         groups.find_map(|group| self.advice(self.map.group(group)?))
     }
 
     /// The target of this range's migration, if that may still need its sealed keys.
     fn awaited_target(&self, source: &KeyRange) -> Option<&str> {
-        let state = self.map.hand_over.as_ref()?;
+        let state = self.map.migration.as_ref()?;
         let target = self.map.group(state.target)?;
-        let is_source = state.phase == Phase::Switched && state.source == source.group;
+        let is_source = state.phase == MigrationPhase::Switched && state.source == source.group;
         let lacks_keys = self.report(target.group).is_none() || self.awaits_keys(target);
         (is_source && lacks_keys).then_some(&target.name)
     }
@@ -190,11 +190,11 @@ impl RangesView {
         let nodes = Vec::from_iter(placed.replicas.iter().map(|replica| replica.node));
         let mut reason = reason!("placement.recovered", name = range.name);
         // The new group has none of the sealed or copied data, so the migration must abort.
-        if let Some(state) = &mut view.map.hand_over
-            && state.phase == Phase::Copying
+        if let Some(state) = &mut view.map.migration
+            && state.phase == MigrationPhase::Copying
             && [state.source, state.target].contains(&range.group)
         {
-            state.phase = Phase::Aborting;
+            state.phase = MigrationPhase::Aborting;
             reason = reason!("placement.recovered_migrating", name = range.name);
         }
         let action = Action::Add(range.with_new_group(&nodes));

@@ -1,7 +1,7 @@
 //! Validates an operator's range change, and turns it into a decision.
 
 use super::error::{InvalidName, MAX_NAME_BYTES, RangeChangeError};
-use super::placement::{Host, Placement};
+use super::placement::{NodeLoad, Planner};
 use super::{
     Action, Decision, Health, KeyRange, MAIN, MAX_GROUPS, MAX_RANGES, NodeLabel, REPLICAS,
     RangeChange, RangesView, Replica,
@@ -48,7 +48,7 @@ impl RangesView {
             RangeChange::Remove { name } => self.merge(name, MAIN),
             RangeChange::Abort {} => self.abort(),
         };
-        decision?.map_or(Ok(None), |decision| self.in_turn(decision))
+        decision?.map_or(Ok(None), |decision| self.check_no_migration(decision))
     }
 
     fn check_range_limit(&self, name: &str) -> Result<(), RangeChangeError> {
@@ -98,17 +98,17 @@ impl RangesView {
                 to: to.clone(),
             });
         }
-        let placement = Placement::new(self);
+        let placement = Planner::new(self);
         let mut fewest_leaders = usize::MAX;
         // If a third node exists but is down or drained, use two voters of `main`. With one
         // replica, the range's keys would be on fewer disks than `main`'s.
         let labels = self.nodes.iter().map(|node| self.map.label(node.id));
         let has_third = labels.filter(|label| !label.leaving).count() >= REPLICAS;
-        let may_join = |host: &Host| {
-            (host.is_voter && has_third) || placement.has_nodes_for_all(Health::Alive)
+        let may_join = |host: &NodeLoad| {
+            (host.is_voter && has_third) || placement.has_enough_nodes(Health::Alive)
         };
         while range.replicas.len() < REPLICAS
-            && let Some(host) = placement.best(&range, None, Health::Alive)
+            && let Some(host) = placement.best_target(&range, None, Health::Alive)
             && (range.replicas.is_empty() || may_join(host))
         {
             let id = range.founders + 1;
@@ -128,7 +128,7 @@ impl RangesView {
         if range.replicas.is_empty() {
             return Err(RangeChangeError::NoUsableNode);
         }
-        Ok(Action::Add(range).because(reason!("placement.added", name)))
+        Ok(Action::Add(range).with_reason(reason!("placement.added", name)))
     }
 
     /// An operator's replica move. It pins the range, so that balancing does not undo it.
@@ -142,7 +142,11 @@ impl RangesView {
             .map
             .named(name)
             .ok_or(RangeChangeError::NoRangeToMove)?;
-        let has_replica = |node| range.on(node).is_some_and(|replica| !replica.leaving);
+        let has_replica = |node| {
+            range
+                .replica_on(node)
+                .is_some_and(|replica| !replica.leaving)
+        };
         if has_replica(to) && !has_replica(from) {
             return Ok(None);
         }
@@ -159,11 +163,11 @@ impl RangesView {
                 to,
             });
         }
-        if !self.health(to).is_alive() || !self.map.label(to).serves() {
+        if !self.health(to).is_alive() || !self.map.label(to).accepts_replicas() {
             return Err(RangeChangeError::UnusableNode(to));
         }
-        let placement = Placement::new(self);
-        let decision = placement.shift(
+        let placement = Planner::new(self);
+        let decision = placement.plan_move(
             range,
             Some(from),
             placement.host(to),
@@ -186,9 +190,9 @@ impl RangesView {
         let others = self
             .nodes
             .iter()
-            .filter(|other| other.id != node && self.map.label(other.id).serves());
+            .filter(|other| other.id != node && self.map.label(other.id).accepts_replicas());
         // Draining must not reduce replication. A range's only replica can move to any other node.
-        let mut held = self.map.held_by(node);
+        let mut held = self.map.groups_on(node);
         let has_replicated_range =
             self.health(node).is_alive() && held.any(|range| range.replicas.len() > 1);
         if draining && others.count() < if has_replicated_range { REPLICAS } else { 1 } {
@@ -200,6 +204,6 @@ impl RangesView {
             reason!("placement.undrained", node)
         };
         Ok(Action::Label(NodeLabel { draining, ..label })
-            .because(summary.due_to(reason!("placement.requested"))))
+            .with_reason(summary.due_to(reason!("placement.requested"))))
     }
 }

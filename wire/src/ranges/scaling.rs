@@ -21,7 +21,9 @@ impl RangesView {
     }
 
     fn transfer_from_departing(&self) -> Option<Decision> {
-        let leader = self.leader.filter(|id| !self.map.label(*id).serves())?;
+        let leader = self
+            .leader
+            .filter(|id| !self.map.label(*id).accepts_replicas())?;
         let eligible = self
             .nodes
             .iter()
@@ -30,26 +32,33 @@ impl RangesView {
         // drained node.
         let is_leaving = self.map.label(leader).leaving;
         let labels = eligible.map(|node| self.map.label(node.id));
-        let candidates = labels.filter(|label| label.serves() || (is_leaving && !label.leaving));
+        let candidates =
+            labels.filter(|label| label.accepts_replicas() || (is_leaving && !label.leaving));
         let to = candidates.min_by_key(|label| label.draining)?.node;
         let summary = reason!("placement.leader", node = to, name = MAIN);
-        Action::HandOver(to).because(summary.due_to(reason!("placement.draining", node = leader)))
+        Action::TransferLeadership(to)
+            .with_reason(summary.due_to(reason!("placement.draining", node = leader)))
     }
 
     /// Transfers leadership of `main` away from a node with a full disk, if there are ranges. It
     /// goes to the next voter by ID, so that it passes each other full disk only once.
     #[must_use]
-    pub fn relieve(&self, full: u64) -> Option<Decision> {
+    pub fn transfer_from_full_disk(&self, full: u64) -> Option<Decision> {
         if self.leader != Some(full) || self.map.ranges.is_empty() {
             return None;
         }
         let eligible = self.nodes.iter().filter(|node| {
             let label = self.map.label(node.id);
-            node.id != full && node.voter && node.health.is_alive() && label.serves() && !label.full
+            node.id != full
+                && node.voter
+                && node.health.is_alive()
+                && label.accepts_replicas()
+                && !label.full
         });
         let to = eligible.min_by_key(|node| node.id < full)?.id;
         let summary = reason!("placement.leader", node = to, name = MAIN);
-        Action::HandOver(to).because(summary.due_to(reason!("placement.disk_full", node = full)))
+        Action::TransferLeadership(to)
+            .with_reason(summary.due_to(reason!("placement.disk_full", node = full)))
     }
 
     /// Promotes or demotes one node, toward the largest odd voter count that the nodes allow.
@@ -82,14 +91,14 @@ impl RangesView {
                 .keeps_majority_without(id)
                 .then_some(MemberChange::Demote { id })?;
             return Action::Members(change)
-                .because(reason!("placement.demote", node = id).due_to(cause));
+                .with_reason(reason!("placement.demote", node = id).due_to(cause));
         }
         let id = staying()
             .find(|node| !node.voter && node.health == Health::Steady)?
             .id;
         let too_few = staying().filter(|node| node.voter).count() < wanted;
         let change = too_few.then_some(MemberChange::Promote { id })?;
-        Action::Members(change).because(reason!("placement.promote", node = id).due_to(cause))
+        Action::Members(change).with_reason(reason!("placement.promote", node = id).due_to(cause))
     }
 
     fn remove(&self, floor: Option<usize>) -> Option<Decision> {
@@ -104,10 +113,10 @@ impl RangesView {
             };
             // With a floor, a voter is demoted before it is removed.
             let is_needed =
-                (node.voter && floor.is_some()) || self.map.held_by(id).next().is_some();
+                (node.voter && floor.is_some()) || self.map.groups_on(id).next().is_some();
             let change = (!is_needed && self.keeps_majority_without(id))
                 .then_some(MemberChange::Remove { id })?;
-            Action::Members(change).because(cause)
+            Action::Members(change).with_reason(cause)
         })
     }
 
@@ -118,7 +127,7 @@ impl RangesView {
             node,
             ..NodeLabel::default()
         })
-        .because(reason!("placement.left", node))
+        .with_reason(reason!("placement.left", node))
     }
 
     /// Lets a stopping node leave, unless fewer than `floor` live nodes would remain. This keeps a
@@ -135,7 +144,7 @@ impl RangesView {
             leaving: true,
             ..self.map.label(node)
         })
-        .because(reason!("placement.stopping", node))
+        .with_reason(reason!("placement.stopping", node))
     }
 
     fn not_leaving(&self) -> impl Iterator<Item = &NodeState> {

@@ -4,9 +4,9 @@
 //! that it was split from, its *span*, such a key would be a hidden duplicate of a sibling's key.
 //!
 //! A range gets its span when it is created, and extends it in a merge. Keys that
-//! it gives away later are rejected by its store instead ([`KeyRange::fence`]).
+//! it gives away later are rejected by its store instead ([`KeyRange::fenced_keys`]).
 
-use super::{KeyRange, RangeMap, range_keys, without};
+use super::{KeyRange, RangeMap, range_keys, subtract};
 use raftwerk_kv::Keys;
 
 impl RangeMap {
@@ -24,7 +24,7 @@ impl RangeMap {
         for other in self.ranges.iter().rev() {
             if other.from < *border && other.to == *border {
                 border = &other.from;
-                if other.group < range.group && other.fence().iter().any(has_start) {
+                if other.group < range.group && other.fenced_keys().iter().any(has_start) {
                     span = hull(span, extent(other));
                 }
             }
@@ -48,7 +48,7 @@ impl RangeMap {
     pub fn sibling_keys(&self, range: &KeyRange) -> Vec<Keys> {
         let [start, end] = self.span_of(range);
         let [from, to] = extent(range);
-        without(&range_keys(&start, &end), &range_keys(&from, &to))
+        subtract(&range_keys(&start, &end), &range_keys(&from, &to))
     }
 }
 

@@ -41,7 +41,7 @@ pub struct LeaderReport {
 
 /// A request from a range's leader to its core. If rejected, it is retried later.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum ReconfigureStep {
     /// Change to these members.
     Reconfigure(Members),
     /// Transfer leadership to this replica.
@@ -81,14 +81,14 @@ impl LeaderReport {
 impl KeyRange {
     /// The voters after the move in progress.
     #[must_use]
-    pub fn target(&self) -> Vec<u64> {
+    pub fn target_voters(&self) -> Vec<u64> {
         let staying = self.replicas.iter().filter(|replica| !replica.leaving);
         staying.map(|replica| replica.id).collect()
     }
 
     /// Whether the reported membership matches the map.
     pub(super) fn matches(&self, report: &LeaderReport) -> bool {
-        report.settled && report.learners.is_empty() && report.voters == self.target()
+        report.settled && report.learners.is_empty() && report.voters == self.target_voters()
     }
 }
 
@@ -96,13 +96,13 @@ impl RangesView {
     /// The next step for the leader that sent this report. Confirm the map first, because acting on
     /// a stale one could undo a move.
     #[must_use]
-    pub fn next_step(&self, report: &LeaderReport) -> Option<Step> {
+    pub fn next_step(&self, report: &LeaderReport) -> Option<ReconfigureStep> {
         let range = self.map.group(report.group)?;
         let mut members = report.voters.iter().chain(&report.learners);
         if !report.settled || members.any(|id| *id > range.last_replica) {
             return None;
         }
-        let target = range.target();
+        let target = range.target_voters();
         let health = |id: u64| {
             range
                 .node_of(id)
@@ -116,20 +116,21 @@ impl RangesView {
                 let mut others = target.into_iter();
                 return others
                     .find(|id| may_lead(*id) && health(*id) == Health::Steady)
-                    .map(Step::Transfer);
+                    .map(ReconfigureStep::Transfer);
             }
             let to = range.preferred;
-            return (may_lead(to) && health(to) == Health::Steady).then_some(Step::Transfer(to));
+            return (may_lead(to) && health(to) == Health::Steady)
+                .then_some(ReconfigureStep::Transfer(to));
         }
         if !target.contains(&report.replica)
             && let Some(to) = target
                 .iter()
                 .find(|id| may_lead(**id) && health(**id).is_alive())
         {
-            return Some(Step::Transfer(*to));
+            return Some(ReconfigureStep::Transfer(*to));
         }
         let alive = target.iter().filter(|id| health(**id).is_alive()).count();
         let members = Members::of_voters(target.iter().copied().map(NodeId));
-        (alive > target.len() / 2).then_some(Step::Reconfigure(members))
+        (alive > target.len() / 2).then_some(ReconfigureStep::Reconfigure(members))
     }
 }

@@ -23,7 +23,7 @@ fn join(view: &mut RangesView) {
     });
 }
 
-fn ask(view: &mut RangesView, change: &RangeChange) {
+fn apply_request(view: &mut RangesView, change: &RangeChange) {
     if let Ok(Some(decision)) = view.request(change) {
         view.map.apply(&decision);
         assert_eq!(view.request(change), Ok(None), "the request is idempotent");
@@ -32,7 +32,7 @@ fn ask(view: &mut RangesView, change: &RangeChange) {
 
 fn add(view: &mut RangesView, from: &str, to: &str) {
     let name = format!("r{}", view.map.ranges.len());
-    ask(
+    apply_request(
         view,
         &RangeChange::Add {
             name,
@@ -47,15 +47,15 @@ fn the_name_of_a_range_is_not_taken_for_an_abort() {
     let mut view = cluster(3);
     add(&mut view, "b", "");
     let split = r#"{"do":"split","name":"r0","at":"m","new":"aborted"}"#;
-    ask(&mut view, &serde_json::from_str(split).unwrap());
+    apply_request(&mut view, &serde_json::from_str(split).unwrap());
     assert_eq!(view.map.last_abort(), None);
-    ask(&mut view, &RangeChange::Abort {});
+    apply_request(&mut view, &RangeChange::Abort {});
     let abort = view.map.reasons.last().cloned();
-    let end = view.map.record(Progress::End).unwrap();
+    let end = view.map.migration_decision(MigrationEvent::End).unwrap();
     view.map.apply(&end);
     let quoted = Reason::from("the transaction is aborted".to_string());
     view.map
-        .apply(&Action::HandOver(1).because(quoted).unwrap());
+        .apply(&Action::TransferLeadership(1).with_reason(quoted).unwrap());
     assert_eq!(view.map.last_abort(), abort.as_ref());
 }
 
@@ -65,10 +65,10 @@ fn migration_changes_bounds_once_and_retires_groups() {
     let mut view = cluster(3);
     let change = |json: &str| serde_json::from_str::<RangeChange>(json).unwrap();
     let record = |view: &mut RangesView, progress| {
-        let decision = view.map.record(progress).unwrap();
+        let decision = view.map.migration_decision(progress).unwrap();
         view.map.apply(&decision);
     };
-    let switch = Progress::Switch {
+    let switch = MigrationEvent::Switch {
         keys: 1,
         revision: 9,
     };
@@ -78,28 +78,28 @@ fn migration_changes_bounds_once_and_retires_groups() {
     };
     add(&mut view, "b", "");
     let split = change(r#"{"do":"split","name":"r0","at":"m","new":"top"}"#);
-    ask(&mut view, &split);
+    apply_request(&mut view, &split);
     assert!(
         view.request(&change(r#"{"do":"remove","name":"r0"}"#))
             .is_err()
     );
-    ask(&mut view, &RangeChange::Abort {});
-    record(&mut view, Progress::End);
+    apply_request(&mut view, &RangeChange::Abort {});
+    record(&mut view, MigrationEvent::End);
     assert!(view.map.is_retired(2) && bounds(&view) == ["1 b.."]);
 
-    ask(&mut view, &split);
+    apply_request(&mut view, &split);
     record(&mut view, switch.clone());
     assert!(view.request(&RangeChange::Abort {}).is_err());
-    record(&mut view, Progress::End);
+    record(&mut view, MigrationEvent::End);
     assert_eq!(bounds(&view), ["1 b..m", "3 m.."]);
 
-    ask(
+    apply_request(
         &mut view,
         &change(r#"{"do":"merge","name":"r0","into":"top"}"#),
     );
     record(&mut view, switch);
     assert!(!view.map.is_retired(1) && bounds(&view) == ["3 b.."]);
-    record(&mut view, Progress::End);
+    record(&mut view, MigrationEvent::End);
     assert!(view.map.is_retired(1));
     add(&mut view, "", "b");
     assert_eq!(bounds(&view), ["4 ..b", "3 b.."]);
@@ -110,9 +110,9 @@ fn run_placement(view: &mut RangesView) {
     for _ in 0..1_000 {
         let report = |range: &KeyRange| LeaderReport {
             group: range.group,
-            replica: range.target()[0],
+            replica: range.target_voters()[0],
             generation: view.map.generation,
-            voters: range.target(),
+            voters: range.target_voters(),
             settled: true,
             ..LeaderReport::default()
         };
@@ -138,7 +138,7 @@ fn only_pinned_leaders_resist_balancing() {
         let mut view = cluster(3);
         for (at, (from, to)) in [("a", "b"), ("b", "c"), ("c", "d")].into_iter().enumerate() {
             add(&mut view, from, to);
-            if let Some(decision) = view.map.ranges[at].keep_lead_on(2, pinned) {
+            if let Some(decision) = view.map.ranges[at].prefer_leader_on(2, pinned) {
                 view.map.apply(&decision);
             }
         }
@@ -151,20 +151,23 @@ fn only_pinned_leaders_resist_balancing() {
 #[test]
 fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     let mut view = cluster(2);
-    ask(&mut view, &RangeChange::Drain { node: 1 });
+    apply_request(&mut view, &RangeChange::Drain { node: 1 });
     add(&mut view, "a", "b");
     view.map.apply(&view.leave(2, 1).unwrap());
     run_placement(&mut view);
-    assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [1, 0]);
+    assert_eq!([1, 2].map(|node| view.map.groups_on(node).count()), [1, 0]);
 }
 
 #[test]
 fn only_leaving_leader_transfers_to_drained_node() {
     let mut view = cluster(2);
-    ask(&mut view, &RangeChange::Drain { node: 1 });
+    apply_request(&mut view, &RangeChange::Drain { node: 1 });
     view.map.apply(&view.leave(2, 1).unwrap());
     view.leader = Some(2);
-    assert_eq!(view.decide(Some(1)).unwrap().action, Action::HandOver(1));
+    assert_eq!(
+        view.decide(Some(1)).unwrap().action,
+        Action::TransferLeadership(1)
+    );
     view.leader = Some(1);
     assert!(matches!(
         view.decide(Some(1)).unwrap().action,
@@ -187,7 +190,7 @@ fn a_range_keeps_one_replica_until_there_are_three_nodes() {
         add(&mut view, "c", "d");
         run_placement(&mut view);
         assert_eq!(replica_counts(&view), [1, 1, 1]);
-        assert_eq!(view.map.held_by(2).count(), usize::from(voter));
+        assert_eq!(view.map.groups_on(2).count(), usize::from(voter));
         join(&mut view);
         view.nodes[2].voter = voter;
         run_placement(&mut view);
@@ -200,9 +203,9 @@ fn a_drained_node_gives_the_only_replica_to_the_second_node() {
     let mut view = cluster(2);
     add(&mut view, "a", "b");
     add(&mut view, "b", "c");
-    ask(&mut view, &RangeChange::Drain { node: 1 });
+    apply_request(&mut view, &RangeChange::Drain { node: 1 });
     run_placement(&mut view);
-    assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [0, 2]);
+    assert_eq!([1, 2].map(|node| view.map.groups_on(node).count()), [0, 2]);
 }
 
 #[test]
@@ -219,7 +222,7 @@ fn new_range_has_two_replicas_if_third_node_is_down() {
 #[test]
 fn new_range_has_two_replicas_if_third_node_is_drained() {
     let mut view = cluster(3);
-    ask(&mut view, &RangeChange::Drain { node: 1 });
+    apply_request(&mut view, &RangeChange::Drain { node: 1 });
     add(&mut view, "a", "b");
     assert_eq!(replica_counts(&view), [2]);
 }
@@ -243,9 +246,9 @@ fn leaders_are_spread_over_the_nodes() {
     }
     let report = |range: &KeyRange| LeaderReport {
         group: range.group,
-        replica: range.on(1).unwrap().id,
+        replica: range.replica_on(1).unwrap().id,
         generation: u64::MAX,
-        voters: range.target(),
+        voters: range.target_voters(),
         settled: true,
         ..LeaderReport::default()
     };
@@ -258,7 +261,7 @@ fn leaders_are_spread_over_the_nodes() {
     for _ in 0..10 {
         let Some(decision) = view.place() else { break };
         view.map.apply(&decision);
-        if let Action::Prefer { group, replica, .. } = decision.action {
+        if let Action::PreferLeader { group, replica, .. } = decision.action {
             let at = group as usize - 1;
             let mut replicas = view.map.ranges[at].replicas.iter();
             let node = replicas
@@ -278,7 +281,7 @@ fn twice_cancelled_move_leaves_three_replicas() {
     let mut view = cluster(4);
     add(&mut view, "a", "b");
     let name = "r0".to_string();
-    ask(
+    apply_request(
         &mut view,
         &RangeChange::Move {
             name,
@@ -286,11 +289,13 @@ fn twice_cancelled_move_leaves_three_replicas() {
             to: 4,
         },
     );
-    let cancel = Action::CallOff(1).because(String::new().into()).unwrap();
+    let cancel = Action::CancelMove(1)
+        .with_reason(String::new().into())
+        .unwrap();
     (0..2).for_each(|_| view.map.apply(&cancel));
     view.nodes[1].health = Health::Silent;
     run_placement(&mut view);
-    assert_eq!(view.map.ranges[0].target(), [1, 3, 4]);
+    assert_eq!(view.map.ranges[0].target_voters(), [1, 3, 4]);
 }
 
 proptest! {
@@ -316,7 +321,7 @@ proptest! {
             let is_used = |zone: &u64| range.replicas.iter().any(|candidate| candidate.node % zones == *zone);
             prop_assert_eq!((0..zones).filter(is_used).count() as u64, zones.min(nodes));
         }
-        let loads = || (1..=nodes).map(|node| view.map.held_by(node).count());
+        let loads = || (1..=nodes).map(|node| view.map.groups_on(node).count());
         prop_assert!(zones > 1 || loads().max().unwrap() <= loads().min().unwrap() + 1);
     }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Identifies a WAL file's format and owner. It comes first in every format, so that another
 /// version's file is not mistaken for corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Opening {
+pub struct FileIdentity {
     /// Version of the format.
     pub format: u16,
     /// The cluster.
@@ -18,13 +18,13 @@ pub struct Opening {
 /// The first record of a file. It lets replay start at any file, once the earlier files hold no
 /// needed entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Start {
+pub struct FileStart {
     /// The file's format and owner.
-    pub opening: Opening,
+    pub opening: FileIdentity,
     /// This file restarts the log after a repair or conversion, and supersedes all earlier files.
     pub replaces: bool,
     /// Each group's state when the file was created.
-    pub heads: Vec<Head>,
+    pub heads: Vec<GroupState>,
 }
 
 /// The replica of a group that a node hosts.
@@ -38,7 +38,7 @@ pub struct Replica {
 
 /// The state of a group that must survive even if its entries are lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
+pub struct GroupState {
     /// The group; `main` is 0.
     pub group: u32,
     /// The replica on this node.
@@ -88,7 +88,7 @@ pub enum Record {
         /// `heads` covers every group changed by a record from this number on.
         from: u64,
         /// The state of those groups.
-        heads: Vec<Head>,
+        heads: Vec<GroupState>,
     },
 }
 

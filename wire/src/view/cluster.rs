@@ -1,6 +1,6 @@
 //! The state of a cluster as the simulator or supervisor sees it.
 
-use super::{ClientFlight, ClientView, EntryView, Flight, NodeView, RunSettings};
+use super::{ClientView, EntryView, InFlightClientMessage, InFlightMessage, NodeView, RunSettings};
 use raftwerk_core::trace::Event;
 use serde::{Deserialize, Serialize};
 
@@ -12,17 +12,17 @@ pub struct ClusterView {
     /// Members in order of ID.
     pub nodes: Vec<NodeCard>,
     /// Raft messages in flight.
-    pub flights: Vec<Flight>,
+    pub flights: Vec<InFlightMessage>,
     /// Client requests and responses in flight.
     #[serde(default)]
-    pub client_flights: Vec<ClientFlight>,
+    pub client_flights: Vec<InFlightClientMessage>,
     /// Directions that are cut, as (from, to).
     pub cuts: Vec<(u64, u64)>,
     /// Links that delay their messages without losing them.
     #[serde(default)]
-    pub clogs: Vec<Clog>,
+    pub clogs: Vec<StalledLink>,
     /// The network partitions, if there is more than one.
-    pub groups: Vec<Group>,
+    pub groups: Vec<PartitionView>,
     /// The clients to show.
     pub clients: Vec<ClientView>,
     /// State of each check.
@@ -80,7 +80,7 @@ pub enum NodeCondition {
 
 /// One direction of a link that is holding back its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Clog {
+pub struct StalledLink {
     /// The sender.
     pub from: u64,
     /// The receiver.
@@ -91,7 +91,7 @@ pub struct Clog {
 
 /// A network partition, and whether it has a quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Group {
+pub struct PartitionView {
     /// The nodes.
     pub nodes: Vec<u64>,
     /// Running voters among them.
@@ -135,6 +135,6 @@ pub struct EventView {
     /// write that completed, and so on.
     pub cause: Option<u64>,
     /// The event itself.
-    #[serde(with = "crate::packed")]
+    #[serde(with = "crate::event_json")]
     pub event: Event,
 }

@@ -50,7 +50,7 @@ pub struct NodeView {
     pub transfer: Option<TransferView>,
     /// A leader's autopilot, if it is switched on.
     #[serde(default)]
-    pub autopilot: Option<PilotView>,
+    pub autopilot: Option<AutopilotView>,
     /// The log.
     pub log: LogView,
     /// The first index in the log. Earlier entries are in the snapshot.
@@ -134,7 +134,7 @@ pub struct TransferView {
 
 /// The state of a leader's autopilot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PilotView {
+pub struct AutopilotView {
     /// The target number of voters.
     pub wanted: u64,
     /// The time and description of its last decision in this term.

@@ -46,7 +46,7 @@ pub struct RunSettings {
 impl RunSettings {
     /// A link's override, if any. The order of the two nodes does not matter.
     #[must_use]
-    pub fn own(&self, a: u64, b: u64) -> Option<LinkQuality> {
+    pub fn link_override(&self, a: u64, b: u64) -> Option<LinkQuality> {
         let ends = (a.min(b), a.max(b));
         let mut own = self.own_links.iter();
         own.find(|(link, _)| *link == ends).map(|(_, own)| *own)
@@ -55,7 +55,7 @@ impl RunSettings {
     /// The quality of a link.
     #[must_use]
     pub fn link(&self, a: u64, b: u64) -> LinkQuality {
-        self.own(a, b).unwrap_or(self.links)
+        self.link_override(a, b).unwrap_or(self.links)
     }
 }
 

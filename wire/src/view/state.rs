@@ -161,7 +161,7 @@ impl EntryView {
     /// Like [`From`], but shows only the size of a large command. A node builds its view many times
     /// per second on its event loop, which must not decode megabytes.
     #[must_use]
-    pub fn briefly(entry: &Entry) -> EntryView {
+    pub fn abbreviated(entry: &Entry) -> EntryView {
         match &entry.body {
             EntryBody::Command(bytes) if bytes.len() > MAX_DECODED_BYTES => EntryView {
                 index: entry.id.index.0,
@@ -245,8 +245,8 @@ mod tests {
             }
         };
         let short = entry(100);
-        assert_eq!(EntryView::briefly(&short), EntryView::from(&short));
-        let long = EntryView::briefly(&entry(64 << 10));
+        assert_eq!(EntryView::abbreviated(&short), EntryView::from(&short));
+        let long = EntryView::abbreviated(&entry(64 << 10));
         assert_eq!((long.index, &*long.text), (2, "a command of 64 KiB"));
     }
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::Run;
 use crate::setup;
-use crate::workspace::{command_line, must};
+use crate::workspace::{command_line, run_checked};
 
 /// The path of the load generator's binary.
 pub struct Clients(PathBuf);
@@ -22,7 +22,7 @@ impl Clients {
         let mut build = workspace.cargo();
         build.args(["build", "--locked", "--manifest-path"]);
         build.args(["bench/clients/Cargo.toml", "--target-dir"]);
-        must(build.arg(&target).args((!run.debug).then_some("--release")))?;
+        run_checked(build.arg(&target).args((!run.debug).then_some("--release")))?;
         let directory = target.join(if run.debug { "debug" } else { "release" });
         Ok(Clients(directory.join("raftwerk-bench-clients")))
     }

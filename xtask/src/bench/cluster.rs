@@ -75,15 +75,16 @@ impl<'a> Servers<'a> {
     /// Configures an empty cluster without starting its nodes. Its data is on the same disk as the
     /// checkout.
     pub fn down(&self, system: System, nodes: usize) -> Nodes {
-        let raftwerk_nodes = |binary: &PathBuf| Nodes::down(&binary.to_string_lossy(), nodes, &[]);
+        let raftwerk_nodes =
+            |binary: &PathBuf| Nodes::stopped(&binary.to_string_lossy(), nodes, &[]);
         let cluster = match system {
             System::Raftwerk => raftwerk_nodes(&self.raftwerk),
             System::Baseline => {
                 raftwerk_nodes(self.baseline.as_ref().expect("--baseline was given"))
             }
-            System::Etcd => Nodes::of_etcd(&etcd_program(self.workspace).to_string_lossy(), nodes),
+            System::Etcd => Nodes::etcd(&etcd_program(self.workspace).to_string_lossy(), nodes),
         };
-        cluster.below(&self.data_dir)
+        cluster.with_data_root(&self.data_dir)
     }
 
     pub fn certificates(&self) -> Result<Certificates> {
@@ -146,7 +147,7 @@ impl Cluster {
     }
 
     fn reserve_address(&mut self) -> SocketAddr {
-        let port = Port::of_node();
+        let port = Port::for_node();
         let address = SocketAddr::from(([127, 0, 0, 1], port.number));
         self.extra_ports.push(port);
         address

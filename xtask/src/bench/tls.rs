@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use super::cluster::System;
-use crate::workspace::must;
+use crate::workspace::run_checked;
 
 /// A directory with a CA and a P-256 certificate for 127.0.0.1.
 pub struct Certificates(PathBuf);
@@ -21,7 +21,7 @@ impl Certificates {
              -addext extendedKeyUsage=serverAuth,clientAuth",
         ] {
             let args = common.split(' ').chain(specific.split(' '));
-            must(Command::new("openssl").current_dir(directory).args(args))?;
+            run_checked(Command::new("openssl").current_dir(directory).args(args))?;
         }
         Ok(Certificates(directory.to_owned()))
     }

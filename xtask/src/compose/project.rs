@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use crate::image;
-use crate::workspace::{Workspace, command_line, must};
+use crate::workspace::{Workspace, command_line, run_checked};
 
 /// The name of the project and its image. It differs from the default, to leave the user's cluster
 /// alone.
@@ -146,7 +146,7 @@ impl Drop for Project<'_> {
 
 fn run_verbose(command: &mut Command) -> Result<()> {
     println!("\n$ {}", command_line(command));
-    must(command)
+    run_checked(command)
 }
 
 fn output(command: &mut Command) -> Result<String> {

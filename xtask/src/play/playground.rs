@@ -96,7 +96,7 @@ fn unavailable(progress: Progress) -> Response {
     let mut answer = Response::text("503 Service Unavailable", progress.why());
     if matches!(progress, Progress::NoPage | Progress::Building) {
         // A browser that came too early gets what it asked for without a reload by hand.
-        answer.head.push_str("Refresh: 2\r\nRetry-After: 2\r\n");
+        answer.headers.push_str("Refresh: 2\r\nRetry-After: 2\r\n");
     }
     answer
 }

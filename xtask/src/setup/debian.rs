@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 
 use super::try_output;
 use crate::tools;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 pub fn install(workspace: &Workspace, packages: &[&str]) -> Result<()> {
     let names = packages.join(" ");
@@ -29,7 +29,7 @@ pub fn install(workspace: &Workspace, packages: &[&str]) -> Result<()> {
         command
     };
     eprintln!("installing {names}");
-    must(apt().arg("update"))?;
+    run_checked(apt().arg("update"))?;
     let install = ["install", "--yes", "--no-install-recommends"];
-    must(apt().args(install).args(packages))
+    run_checked(apt().args(install).args(packages))
 }

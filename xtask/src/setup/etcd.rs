@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Result, ensure};
 
 use super::try_output;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 const MIN_VERSION: (u32, u32) = (3, 5);
 const SUITE: &str = "trixie";
@@ -80,7 +80,7 @@ pub fn install(workspace: &Workspace) -> Result<()> {
         let file = file?.path();
         if file.extension() == Some(OsStr::new("deb")) {
             let mut dpkg = workspace.command("dpkg-deb");
-            must(dpkg.arg("--extract").arg(file).arg(unpacked(workspace)))?;
+            run_checked(dpkg.arg("--extract").arg(file).arg(unpacked(workspace)))?;
         }
     }
     Ok(fs::remove_dir_all(dir)?)
@@ -108,8 +108,8 @@ fn download(workspace: &Workspace, dir: &Path, mirror: &str) -> Result<()> {
         }
         apt
     };
-    must(apt().arg("update"))?;
-    must(apt().arg("download").args(PACKAGES))
+    run_checked(apt().arg("update"))?;
+    run_checked(apt().arg("download").args(PACKAGES))
 }
 
 /// The major and minor version in a text such as `etcd Version: 3.5.16`.

@@ -1,6 +1,6 @@
 //! Installs PyPI packages into one virtual environment per test suite, under `target/`.
 
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use anyhow::Result;
 use std::fs;
 use std::path::PathBuf;
@@ -25,10 +25,10 @@ pub fn install(workspace: &Workspace, name: &str) -> Result<()> {
     let venv = dir(workspace, name);
     let packages = requirements(workspace, name);
     let mut python = workspace.command("python3");
-    must(python.args(["-m", "venv", "--clear"]).arg(&venv))?;
+    run_checked(python.args(["-m", "venv", "--clear"]).arg(&venv))?;
     let mut pip = workspace.command(venv.join("bin/pip"));
     pip.args(["install", "--quiet", "--disable-pip-version-check"]);
-    must(pip.args(["--no-deps", "--requirement"]).arg(&packages))?;
+    run_checked(pip.args(["--no-deps", "--requirement"]).arg(&packages))?;
     fs::copy(packages, venv.join(MARKER))?;
     Ok(())
 }

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 
 use super::try_output;
 use crate::tools;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 /// Queries rustc, because a distribution's toolchain has no rustup.
 pub fn has_target(workspace: &Workspace, target: &str) -> bool {
@@ -21,5 +21,5 @@ pub fn add(workspace: &Workspace, kind: &str, name: &str) -> Result<()> {
         tools::find("rustup").is_some(),
         "install this Rust {kind} with your package manager, or use rustup (https://rustup.rs)"
     );
-    must(workspace.command("rustup").args([kind, "add", name]))
+    run_checked(workspace.command("rustup").args([kind, "add", name]))
 }

@@ -6,7 +6,7 @@ use super::suite::BROWSER;
 use super::{Outcome, WITH_MUTANTS, build_server, cargo, passed};
 use crate::setup;
 use crate::ui::{self, Profile};
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 /// The default set: at least one test for each view.
 const VIEWS: &[&str] = &[
@@ -58,12 +58,14 @@ pub fn details(workspace: &Workspace) -> Result<Outcome> {
 pub fn release(workspace: &Workspace) -> Result<Outcome> {
     let mut tests = BROWSER.command(workspace)?;
     tests.env("RAFTWERK_DIST", &workspace.dist);
-    passed(must(tests.args(["page::", "playground::native_and_wasm"])))
+    passed(run_checked(
+        tests.args(["page::", "playground::native_and_wasm"]),
+    ))
 }
 
 /// Runs axe-core, taken from a Python package, on every view.
 pub fn axe(workspace: &Workspace) -> Result<Outcome> {
     let mut tests = BROWSER.command(workspace)?;
     tests.env("RAFTWERK_AXE", setup::venv_dir(workspace, "axe"));
-    passed(must(tests.args(["--ignored", "axe::"])))
+    passed(run_checked(tests.args(["--ignored", "axe::"])))
 }

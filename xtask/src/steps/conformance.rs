@@ -2,7 +2,7 @@
 
 use super::{Outcome, passed, server};
 use crate::setup::{self, Need};
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use anyhow::Result;
 
 /// The prerequisites of the quick subset.
@@ -60,5 +60,5 @@ fn run_suites(workspace: &Workspace, args: &[impl AsRef<str>]) -> Result<()> {
     if !args.any(|arg| arg.starts_with("--program")) {
         runner.arg("--program").arg(server(workspace)?);
     }
-    must(&mut runner)
+    run_checked(&mut runner)
 }

@@ -1,7 +1,7 @@
 //! Checks `raftwerk-core` as a published crate: its package, its rustdoc and its API compatibility.
 
 use super::Outcome;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -24,8 +24,8 @@ pub fn package(workspace: &Workspace) -> Result<Outcome> {
         let is_unwanted = file == "build.rs" || file.starts_with("sabotage");
         ensure!(!is_unwanted, "the core's package must not contain {file}");
     }
-    must(&mut cargo("publish --dry-run --allow-dirty --all-features"))?;
-    must(cargo("doc --no-deps --features serde").env("RUSTDOCFLAGS", "-D warnings"))?;
+    run_checked(&mut cargo("publish --dry-run --allow-dirty --all-features"))?;
+    run_checked(cargo("doc --no-deps --features serde").env("RUSTDOCFLAGS", "-D warnings"))?;
     Ok(Outcome::Passed)
 }
 
@@ -76,7 +76,7 @@ fn rustdoc_json(workspace: &Workspace, root: &Path) -> Result<Value> {
         "rustdoc -p raftwerk-core --lib --features serde -Z unstable-options --output-format json";
     let mut cargo = workspace.cargo();
     cargo.args(args.split(' ')).current_dir(root);
-    must(
+    run_checked(
         cargo
             .env("RUSTC_BOOTSTRAP", "1")
             .env("CARGO_TARGET_DIR", &target),

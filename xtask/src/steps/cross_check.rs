@@ -4,7 +4,7 @@
 use super::rust::{CRATES, lint_level};
 use super::{Outcome, passed};
 use crate::setup::{self, Need};
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use anyhow::Result;
 
 /// Each target triple, and the cargo targets to check for it.
@@ -38,6 +38,6 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         for tool in ["CC", "AR"] {
             check.env(format!("{tool}_{}", target.replace('-', "_")), "true");
         }
-        must(&mut check)
+        run_checked(&mut check)
     }))
 }

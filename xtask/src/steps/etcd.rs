@@ -2,7 +2,7 @@
 
 use super::{Outcome, passed, server};
 use crate::setup::{self, Need};
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use anyhow::Result;
 
 pub const NEEDS: &[Need] = &[setup::LINUX, setup::ETCD, Need::Python("etcd")];
@@ -15,7 +15,7 @@ pub fn run(workspace: &Workspace, args: &[&str]) -> Result<Outcome> {
         .args(["-m", "pytest", "--quiet", "tests/etcd"])
         .args(args);
     tests.env("PYTHONDONTWRITEBYTECODE", "1");
-    passed(must(
+    passed(run_checked(
         tests.arg(format!("--raftwerk={}", server(workspace)?.display())),
     ))
 }

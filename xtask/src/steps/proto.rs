@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 
 use super::Outcome;
 use crate::bundle;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 const GENERATE: &str = "run -p raftwerk-proto";
 const COMMITTED: &str = "native/api/proto/generated";
@@ -18,7 +18,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     if fresh.exists() {
         fs::remove_dir_all(&fresh)?;
     }
-    must(workspace.cargo().args(GENERATE.split(' ')).arg(&fresh))?;
+    run_checked(workspace.cargo().args(GENERATE.split(' ')).arg(&fresh))?;
     ensure!(
         contents(&fresh)? == contents(&workspace.root.join(COMMITTED))?,
         "{COMMITTED} is out of date; run `cargo {GENERATE}`"

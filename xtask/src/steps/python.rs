@@ -6,13 +6,13 @@ use anyhow::{Result, ensure};
 
 use super::Outcome;
 use crate::setup;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
     let tools = setup::venv_dir(workspace, "lint").join("bin");
     let ruff = || workspace.command(tools.join("ruff"));
-    must(ruff().arg("check"))?;
-    must(ruff().args(["format", "--check"]))?;
+    run_checked(ruff().arg("check"))?;
+    run_checked(ruff().args(["format", "--check"]))?;
     let listed = ruff().args(["check", "--show-files"]).output()?;
     ensure!(listed.status.success(), "ruff cannot list the files");
     let listed = String::from_utf8(listed.stdout)?;
@@ -21,7 +21,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         if !file.iter().any(|part| part == "tests") {
             let mut mypy = workspace.command(tools.join("mypy"));
             mypy.arg("--cache-dir").arg(workspace.target.join("mypy"));
-            must(mypy.arg("--strict").arg(file))?;
+            run_checked(mypy.arg("--strict").arg(file))?;
         }
     }
     Ok(Outcome::Passed)

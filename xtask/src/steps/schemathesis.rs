@@ -2,7 +2,7 @@
 
 use super::{Outcome, passed};
 use crate::setup;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use anyhow::Result;
 
 /// Tests the HTTP API of a node that a test starts.
@@ -11,5 +11,5 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     let mut tests = workspace.cargo();
     tests.args(["test", "-p", "raftwerk-native"]);
     tests.args(["--test", "cluster", "--", "--ignored", "schemathesis"]);
-    passed(must(tests.env("RAFTWERK_SCHEMATHESIS", program)))
+    passed(run_checked(tests.env("RAFTWERK_SCHEMATHESIS", program)))
 }

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::bench::list;
 use crate::setup::Need;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 
 pub const PROCESSES: Suite = Suite::new("raftwerk-native", "processes");
 pub const NETWORK: Suite = Suite::new("raftwerk-native", "network");
@@ -54,7 +54,7 @@ impl Suite {
     }
 
     pub fn build(self, workspace: &Workspace) -> Result<()> {
-        must(self.cargo_test(workspace).arg("--no-run"))
+        run_checked(self.cargo_test(workspace).arg("--no-run"))
     }
 
     /// The command that runs the tests. Further arguments go to the test binary.
@@ -71,7 +71,7 @@ impl Suite {
     }
 
     pub fn run(self, workspace: &Workspace, args: &[&str]) -> Result<()> {
-        must(self.command(workspace)?.args(args))
+        run_checked(self.command(workspace)?.args(args))
     }
 
     /// Runs the tests that match a filter. A filter that matches nothing is an error, so renaming a test

@@ -2,7 +2,7 @@
 
 use super::suite::BROWSER;
 use super::{Outcome, passed, server};
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use anyhow::Result;
 
 /// The output directory set in `Trunk.toml`.
@@ -11,11 +11,11 @@ const DIST: &str = "dist-trunk";
 /// Builds with Trunk, then tests the result and `trunk serve` in a browser.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
     // This also warms the cache for `trunk serve`, whose cold build would outlast the test's timeout.
-    must(workspace.command("trunk").args(["build", "--offline"]))?;
+    run_checked(workspace.command("trunk").args(["build", "--offline"]))?;
     server(workspace)?;
     let test = |filters: &[&str]| {
         let mut tests = BROWSER.command(workspace)?;
-        must(tests.args(filters).env("RAFTWERK_DIST", DIST))
+        run_checked(tests.args(filters).env("RAFTWERK_DIST", DIST))
     };
     test(&["page::"])?;
     passed(test(&["--ignored", "trunk::"]))

@@ -2,7 +2,7 @@
 
 use super::Outcome;
 use super::suite::PROCESSES;
-use crate::workspace::{Workspace, must};
+use crate::workspace::{Workspace, run_checked};
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -49,7 +49,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         let mut tests = PROCESSES.command(workspace)?;
         tests.arg("--ignored").args(filters);
         tests.env("RAFTWERK_PREVIOUS", &intermediate);
-        must(tests.env("RAFTWERK_RELEASED", released))?;
+        run_checked(tests.env("RAFTWERK_RELEASED", released))?;
     }
     Ok(Outcome::Passed)
 }
@@ -86,6 +86,6 @@ fn build(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
     // The releases declare a newer minimum Rust version than they need.
     cargo.arg("--ignore-rust-version");
     cargo.arg("--target-dir").arg(dir.join("target"));
-    must(cargo.current_dir(&source))?;
+    run_checked(cargo.current_dir(&source))?;
     Ok(dir.join("target/debug/raftwerk"))
 }

@@ -46,7 +46,7 @@ mod tests {
     /// A correct cluster whose disks lose writes that they reported as synced.
     fn lying(seed: u64) -> Setup {
         let mut setup = Setup::random(seed);
-        setup.disk.lies = 8;
+        setup.disk.volatile_syncs = 8;
         setup
     }
 

@@ -4,7 +4,7 @@ use super::options::Options;
 use super::report;
 use super::summary::coverage;
 use crate::runner::{Script, check_title};
-use raftwerk_sim::{Claim, Recording, Run, decode, unfenced};
+use raftwerk_sim::{Claim, Recording, Run, decode, strip_code_fence};
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
@@ -35,7 +35,7 @@ pub fn script(options: &Options, file: &Path) -> Result<ExitCode, String> {
 fn read(file: &Path) -> Result<Script, String> {
     let bytes = fs::read(file).map_err(|err| err.to_string())?;
     let text = decode(&bytes).ok_or("it is not a text file")?;
-    let script = unfenced(&text).parse::<Script>();
+    let script = strip_code_fence(&text).parse::<Script>();
     script.map_err(|err| err.to_string())
 }
 

@@ -11,7 +11,7 @@ static LYING: Profile = Profile {
     about: "",
     setup: |seed| {
         let mut setup = Setup::random(seed);
-        setup.disk.lies = 8;
+        setup.disk.volatile_syncs = 8;
         setup
     },
     driver: Driver::Events,
@@ -115,7 +115,7 @@ struct NeedsFirstNode;
 
 impl Plugin for NeedsFirstNode {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        match cx.cluster.world(0).raft(1) {
+        match cx.cluster.group(0).raft(1) {
             None if cx.phase == Phase::Faults => Err("node 1 is down".into()),
             _ => Ok(()),
         }

@@ -1,19 +1,19 @@
-//! How a host gets its cluster and ID: it polls all other hosts in rounds, and [`Search`] decides.
+//! How a host gets its cluster and ID: it polls all other hosts in rounds, and [`Discovery`] decides.
 
 use super::host::{Flags, Process};
 use super::operator::change_members;
 use super::{HostId, Hosts};
 use raftwerk_core::{ClusterId, ReadPath};
-use raftwerk_kv::Answer;
-use raftwerk_node::admission::Newcomer;
+use raftwerk_kv::CommandResult;
+use raftwerk_node::admission::UnassignedNode;
 use raftwerk_node::admission::joining::{
-    Assignment, Decision, Search, Survey, check_id, has_removed, is_committed,
+    Assignment, Discovery, DiscoveryRound, JoinDecision, check_id, has_removed, is_committed,
 };
 use raftwerk_node::forward::RetryWindow;
-use raftwerk_node::members::Objection;
+use raftwerk_node::members::MembershipError;
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
-use raftwerk_node::{AdminOutcome, Reply, Request, Subject, WriteOutcome};
+use raftwerk_node::{AdminOutcome, ReadSubject, Reply, Request, WriteOutcome};
 use raftwerk_sim::World;
 use raftwerk_wire::client::{MemberChange, MemberStatus, Status};
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ const RESERVATION_TIMEOUT: u64 = 2_000_000;
 pub enum Message {
     GetStatus(u64),
     Member(u64, Box<Status>),
-    Newcomer(u64, Newcomer),
+    Newcomer(u64, UnassignedNode),
     ReserveId(u64),
     Reserved(u64, Option<Assignment>),
     /// Add the node with this ID as a learner.
@@ -39,7 +39,7 @@ pub struct Round {
     id: u64,
     deadline: u64,
     members: BTreeMap<HostId, Status>,
-    newcomers: BTreeMap<HostId, Newcomer>,
+    newcomers: BTreeMap<HostId, UnassignedNode>,
     /// The member that was asked for an ID.
     id_provider: Option<HostId>,
 }
@@ -72,11 +72,11 @@ impl Hosts {
         }
     }
 
-    fn search(&self, name: HostId) -> Option<Search> {
-        Some(Search {
+    fn search(&self, name: HostId) -> Option<Discovery> {
+        Some(Discovery {
             record: self.hosts.get(&name)?.data.record.clone()?,
             expect: Some(self.initial_members.len() as u8),
-            ..Search::default()
+            ..Discovery::default()
         })
     }
 
@@ -118,23 +118,23 @@ impl Hosts {
             check_id(machine, "", status).ok()?;
             return self.assign(name, Assignment::new(machine, status));
         }
-        let survey = Survey {
+        let survey = DiscoveryRound {
             members,
             newcomers: round.newcomers.into_values().collect(),
-            silent: unresponsive
+            unreachable: unresponsive
                 .iter()
                 .map(|name| format!("{name:?}"))
                 .collect(),
         };
         let mut search = self.search(name)?;
         match search.decide(&survey, ClusterId(self.rng.bits().into())) {
-            Decision::Wait(_) => Some(()),
-            Decision::Plan(plan, _) => {
+            JoinDecision::Wait(_) => Some(()),
+            JoinDecision::Plan(plan, _) => {
                 search.record.plan = plan;
                 self.persist(machine, |data| data.record = Some(search.record))
             }
-            Decision::Start(assignment) => self.assign(name, assignment),
-            Decision::AskForId(candidates) => {
+            JoinDecision::Start(assignment) => self.assign(name, assignment),
+            JoinDecision::RequestId(candidates) => {
                 let member = names[candidates[self.rng.below(candidates.len() as u64) as usize]];
                 let round = self.round(name)?;
                 round.id_provider = Some(member);
@@ -184,7 +184,7 @@ impl Hosts {
             }
             (Message::GetStatus(round), None) => {
                 self.round(to)?;
-                Message::Newcomer(round, self.search(to)?.shown())
+                Message::Newcomer(round, self.search(to)?.published_state())
             }
             (Message::ReserveId(round), Some(_)) => self.reserve_id(world, machine, round)?,
             (Message::Add(id), Some(_)) => {
@@ -252,7 +252,7 @@ impl Hosts {
                     ..MemberStatus::default()
                 })
                 .collect(),
-            founders: identity.initial_members.clone(),
+            initial_members: identity.initial_members.clone(),
             used_ids,
             ..Status::default()
         })
@@ -262,7 +262,7 @@ impl Hosts {
     fn reserve_id(&mut self, world: &mut World, machine: u64, round: u64) -> Option<Message> {
         let reservation = self.reservations.entry(round).or_insert_with(|| {
             let path = Some(ReadPath::Follower);
-            let subject = Subject::Store;
+            let subject = ReadSubject::Store;
             world.platform_call(
                 machine,
                 round,
@@ -284,7 +284,7 @@ impl Hosts {
         round: u64,
         reply: &Reply,
     ) -> Option<()> {
-        if let Reply::Admin(AdminOutcome::Impossible(Objection::UsedId(_))) = reply {
+        if let Reply::Admin(AdminOutcome::Invalid(MembershipError::UsedId(_))) = reply {
             self.counters.add("bootstrap.used_ids_rejected", 1);
         }
         let next = match (self.reservations.remove(&round)?, reply) {
@@ -300,8 +300,8 @@ impl Hosts {
             }
             (Reservation::Writing(assignment), Reply::Write(WriteOutcome::Applied(write)))
                 if matches!(
-                    write.answer,
-                    Answer::Compared {
+                    write.result,
+                    CommandResult::Compared {
                         succeeded: true,
                         ..
                     }

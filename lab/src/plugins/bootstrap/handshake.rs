@@ -2,9 +2,9 @@
 
 use super::Hosts;
 use raftwerk_core::{Body, NodeId};
-use raftwerk_node::admission::{Refusal, check_greeting, level_of};
+use raftwerk_node::admission::{HandshakeError, check_handshake, level_of};
 use raftwerk_sim::{Handshake, World};
-use raftwerk_wire::frame::{PeerHello, founders_sum};
+use raftwerk_wire::frame::{PeerHello, initial_members_checksum};
 use std::rc::Rc;
 
 /// A handshake message.
@@ -54,7 +54,7 @@ impl Hosts {
             boot,
             disk: identity.disk,
             to: NodeId(to),
-            founders: founders_sum(identity.initial_members.iter().copied()),
+            founders: initial_members_checksum(identity.initial_members.iter().copied()),
             url: "http://node:1".to_string(),
         })
     }
@@ -91,9 +91,9 @@ impl Hosts {
             return None;
         }
         if let Phase::Reject { is_leader } = message.phase {
-            let knew_before = world.admission(id)?.has_forgotten();
-            world.handshake(id, Handshake::SaidForgot(peer, is_leader));
-            let knows_now = world.admission(id)?.has_forgotten();
+            let knew_before = world.admission(id)?.has_lost_data();
+            world.handshake(id, Handshake::DataLossReported(peer, is_leader));
+            let knows_now = world.admission(id)?.has_lost_data();
             self.counters.add(
                 "bootstrap.lost_disks_detected",
                 (knows_now != knew_before).into(),
@@ -104,14 +104,16 @@ impl Hosts {
         match self.admit(world, &ours, message)? {
             Ok(()) if has_dialed => {
                 self.connections.entry((id, peer)).or_insert(world.now());
-                world.handshake(id, Handshake::Greeted(peer));
+                world.handshake(id, Handshake::Accepted(peer));
             }
             Ok(()) => self.send_phase(world, id, peer, Phase::Accept)?,
-            Err(Refusal::OtherDisk(_)) => {
+            Err(HandshakeError::DiskChanged(_)) => {
                 let is_leader = has_dialed && world.leaders().any(|leader| leader.0 == id);
                 self.send_phase(world, id, peer, Phase::Reject { is_leader })?;
             }
-            Err(Refusal::TooOld { .. }) => self.counters.add("bootstrap.old_peers_rejected", 1),
+            Err(HandshakeError::TooOld { .. }) => {
+                self.counters.add("bootstrap.old_peers_rejected", 1)
+            }
             Err(_) => {}
         }
         Some(())
@@ -123,22 +125,22 @@ impl Hosts {
         world: &mut World,
         ours: &PeerHello,
         theirs: &Message,
-    ) -> Option<Result<(), Refusal>> {
+    ) -> Option<Result<(), HandshakeError>> {
         let id = ours.node.0;
         let peer = theirs.hello.node.0;
         let admission = world.admission(id)?;
-        match check_greeting(ours, &theirs.hello)
-            .and_then(|_| admission.meet(ours, &theirs.hello, |_| true))
+        match check_handshake(ours, &theirs.hello)
+            .and_then(|_| admission.check_peer(ours, &theirs.hello, |_| true))
         {
             Err(rejection) => return Some(Err(rejection)),
             Ok(None) => {}
             Ok(Some(known_disks)) => {
                 self.persist(id, |data| data.known_disks.clone_from(&known_disks))?;
-                world.handshake(id, Handshake::Met(known_disks));
+                world.handshake(id, Handshake::DiskIdsStored(known_disks));
             }
         }
         Some(world.roster(id).levels.as_mut().map_or(Ok(()), |levels| {
-            levels.note(peer, theirs.level);
+            levels.record_peer(peer, theirs.level);
             levels.check(peer)
         }))
     }

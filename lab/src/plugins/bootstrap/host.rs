@@ -3,11 +3,11 @@
 use super::Hosts;
 use super::discovery::{Message, Round};
 use raftwerk_core::{ClusterId, NodeId, Time};
-use raftwerk_node::admission::joining::Record;
+use raftwerk_node::admission::joining::JoinState;
 use raftwerk_node::admission::{
-    Admission, Disks, Joining, Levels, Start, asks_to_join, first_log, level_of,
+    Admission, JoinRequest, Levels, PeerDiskIds, StartState, initial_log, join_request, level_of,
 };
-use raftwerk_node::node::Options;
+use raftwerk_node::node::NodeConfig;
 use raftwerk_sim::World;
 use raftwerk_sim::ranges::TICK;
 use std::collections::BTreeMap;
@@ -41,10 +41,10 @@ pub struct Host {
 /// The files in the data directory, other than the WAL.
 #[derive(Default)]
 pub struct DataDir {
-    pub record: Option<Record>,
+    pub record: Option<JoinState>,
     pub identity: Option<Identity>,
     /// The disk ID of each peer that this node has seen.
-    pub known_disks: Disks,
+    pub known_disks: PeerDiskIds,
     /// The highest feature level in the log.
     log_level: u8,
     // The rest is written in the background, so a crash loses the latest changes.
@@ -117,7 +117,7 @@ impl Host {
             .roster(self.machine)
             .levels
             .as_mut()?
-            .hold(self.data.log_level);
+            .require(self.data.log_level);
         Some(())
     }
 }
@@ -128,7 +128,7 @@ impl Hosts {
         &mut self,
         world: &mut World,
         id: u64,
-        options: &mut Options,
+        options: &mut NodeConfig,
     ) -> Option<()> {
         let host = self
             .host_at(id)
@@ -150,7 +150,7 @@ impl Hosts {
             ..
         } = self.host_at(id)?;
         let initial_members = &data.identity.as_ref()?.initial_members;
-        let start = Start::of(id, initial_members, &world.synced(id));
+        let start = StartState::of(id, initial_members, &world.synced(id));
         options.admission = Admission::new(
             data.known_disks.clone(),
             data.rejected_by.clone(),
@@ -158,7 +158,7 @@ impl Hosts {
         );
         options
             .admission
-            .begin(world.own_time(id, Time(world.now())), &start);
+            .start(world.local_time(id, Time(world.now())), &start);
         world.roster(id).levels =
             has_versions.then(|| Levels::new(id, *level, data.peer_levels.clone(), data.log_level));
         let is_joining = initial_members.contains(&id).then_some(false);
@@ -177,9 +177,9 @@ impl Hosts {
         let configured_members = self.initial_members.clone();
         let round = self.rng.bits();
         let host = self.host_at(id)?;
-        let record = host.data.record.get_or_insert(Record {
+        let record = host.data.record.get_or_insert(JoinState {
             token,
-            ..Record::default()
+            ..JoinState::default()
         });
         let (cluster, initial_members) = match &record.assignment {
             _ if host.flags == Flags::InitialMember => (NAMED_CLUSTER, configured_members),
@@ -193,7 +193,7 @@ impl Hosts {
                 return None;
             }
         };
-        let log = first_log(!initial_members.contains(&id), &initial_members);
+        let log = initial_log(!initial_members.contains(&id), &initial_members);
         host.data.identity = Some(Identity {
             cluster,
             disk,
@@ -205,10 +205,10 @@ impl Hosts {
 
     /// Restarts a removed node without `--id` with an empty data directory, so that it joins again.
     pub(super) fn start_over(&mut self, id: u64) -> Option<()> {
-        let record = Some(Record {
+        let record = Some(JoinState {
             token: self.rng.bits(),
             was_member: true,
-            ..Record::default()
+            ..JoinState::default()
         });
         self.kill(id)?.data = DataDir {
             record,
@@ -229,7 +229,7 @@ impl Hosts {
         // On the first call, decide from the log whether the node must request to be added.
         let mut was_addition_lost = false;
         let is_joining = node.is_joining.get_or_insert_with(|| {
-            let reason = asks_to_join(raft, is_removed);
+            let reason = join_request(raft, is_removed);
             let entry = view
                 .membership()
                 .map(|membership| membership.id)
@@ -237,7 +237,7 @@ impl Hosts {
             let is_replaced = world
                 .committed_term(entry.index.0)
                 .is_some_and(|term| term != entry.term.0);
-            was_addition_lost = reason == Some(Joining::Unconfirmed) && is_replaced;
+            was_addition_lost = reason == Some(JoinRequest::Unconfirmed) && is_replaced;
             reason.is_some()
         });
         // It stops requesting once its addition is committed.
@@ -270,7 +270,7 @@ impl Hosts {
             let data = &mut self.host_at(id)?.data;
             let admission = world.admission(id)?;
             data.is_removed = admission.is_removed();
-            data.rejected_by = admission.forgot();
+            data.rejected_by = admission.data_loss_reporters();
             if let Some(levels) = &world.roster(id).levels {
                 data.peer_levels.clone_from(levels.peers());
             }

@@ -9,10 +9,10 @@ use crate::plugins::schedule::{Choice, Picker, Schedule};
 use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_core::NodeId;
 use raftwerk_kv::{Command, Detail, Transaction};
-use raftwerk_node::admission::{FIRST_LEVEL, Outside};
+use raftwerk_node::admission::{Exclusion, FIRST_LEVEL};
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::{AdminRequest, Request};
-use raftwerk_sim::ranges::{Event, FLOOR};
+use raftwerk_sim::ranges::{Event, MIN_NODES};
 use raftwerk_sim::{HostAction, Stream, World};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::newer::LEVEL;
@@ -54,7 +54,7 @@ impl Plugin for Operator {
     fn install(&mut self, cx: &mut Context) {
         let installed = with_hosts(cx, |hosts, _| {
             hosts.has_operator = true;
-            let has_ids = hosts.initial_members.len() == FLOOR && hosts.chance_percent(65);
+            let has_ids = hosts.initial_members.len() == MIN_NODES && hosts.chance_percent(65);
             for machine in 1..=HOSTS {
                 let (flags, level) = match has_ids {
                     false => (Flags::Expect, LEVEL),
@@ -79,8 +79,8 @@ impl Plugin for Operator {
 
     fn stop(&mut self, cx: &mut Context) {
         for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
-            if cx.act(Event::Host(machine, HostAction::Upgrade)) {
-                cx.act(Event::Crash(machine));
+            if cx.perform(Event::Host(machine, HostAction::Upgrade)) {
+                cx.perform(Event::Crash(machine));
             }
         }
     }
@@ -92,7 +92,7 @@ impl Plugin for Operator {
             with_hosts(cx, Hosts::tick)?;
             for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
                 if self.0.below(80) == 0 {
-                    cx.act(Event::Start(machine));
+                    cx.perform(Event::Start(machine));
                 }
             }
             cx.cluster.tick();
@@ -139,7 +139,7 @@ impl Hosts {
         };
         let leader = self.any_leader(world)?;
         let members = &world.raft(leader)?.view().membership()?.members;
-        let is_needed = members.is_voter(NodeId(id)) && members.voters.len() <= FLOOR;
+        let is_needed = members.is_voter(NodeId(id)) && members.voters.len() <= MIN_NODES;
         (action != HostAction::Remove || !is_needed).then(|| change_members(world, leader, change))
     }
 
@@ -232,8 +232,8 @@ impl Hosts {
         let waits_forever = |id: &u64| {
             let not_admitted = world
                 .admission(*id)
-                .and_then(|admission| admission.outside(String::new));
-            matches!(not_admitted, Some(Outside::Waiting(peers)) if peers.iter().any(|peer| removed.contains(peer)))
+                .and_then(|admission| admission.exclusion(String::new));
+            matches!(not_admitted, Some(Exclusion::Waiting(peers)) if peers.iter().any(|peer| removed.contains(peer)))
         };
         let id = lost.or_else(|| self.initial_members.iter().copied().find(waits_forever))?;
         let leader = self.any_leader(world)?;

@@ -5,7 +5,7 @@
 
 use crate::plugins::clients::Clients;
 use raftwerk_core::Time;
-use raftwerk_kv::{Answer, Lease, SharedLease};
+use raftwerk_kv::{CommandResult, Lease, SharedLease};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
@@ -135,15 +135,18 @@ impl LeaseLedger {
 
     /// Advances the clock, records the leases that ended in this tick, and checks the copies.
     pub(super) fn follow(&mut self, cluster: &Cluster, clients: &Clients) -> Result<(), String> {
-        let main = cluster.world(MAIN);
+        let main = cluster.group(MAIN);
         let elapsed = (1..=main.setup().nodes).filter_map(|node| {
-            let time = main.own_time(node, Time(cluster.now())).0;
+            let time = main.local_time(node, Time(cluster.now())).0;
             Some(time - self.clocks.insert(node, time)?)
         });
         self.now += elapsed.max().unwrap_or(0);
         for (observation, _, result) in clients.applied() {
             // Migrations and imports remove copies without ending their leases.
-            if matches!(result, Answer::Staged { .. } | Answer::Imported { .. }) {
+            if matches!(
+                result,
+                CommandResult::Staged { .. } | CommandResult::Imported { .. }
+            ) {
                 continue;
             }
             for lease in observation.previous.iter().flat_map(|store| store.leases()) {
@@ -158,8 +161,8 @@ impl LeaseLedger {
             }
         }
         let map = cluster.map();
-        if map.hand_over.is_none() && map.hand_overs > self.migrations {
-            self.migrations = map.hand_overs;
+        if map.migration.is_none() && map.migration_count > self.migrations {
+            self.migrations = map.migration_count;
             self.check_copies(map, clients)?;
         }
         map.ranges
@@ -238,15 +241,15 @@ impl LeaseLedger {
 
 /// Finds a stale copy at the range's leader, and returns it with the leader's applied index.
 fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
-    let main = cluster.world(MAIN);
-    let group = cluster.world(range.group);
+    let main = cluster.group(MAIN);
+    let group = cluster.group(range.group);
     let leader = group.leaders().next()?.0;
     let node = range.node_of(leader)?;
     let raft = group.raft(leader)?;
     let store = group.store(leader)?;
     let is_migrating = cluster
         .map()
-        .hand_over
+        .migration
         .as_ref()
         .is_some_and(|migration| [migration.source, migration.target].contains(&range.group));
     if is_migrating || main.raft(node)?.view().leader().is_none() {

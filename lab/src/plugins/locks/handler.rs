@@ -4,7 +4,7 @@
 
 use crate::plugins::clients::{Response, TIMEOUT, Target, local_read, write};
 use crate::runner::Context;
-use raftwerk_kv::{Answer, Command, Operation, Range, StoreError};
+use raftwerk_kv::{Command, CommandResult, Operation, Range, StoreError};
 use raftwerk_node::locks::{KeyUpdate, Waiter, revision_of};
 use raftwerk_node::node::LockStep;
 use raftwerk_node::node::MAIN;
@@ -91,7 +91,7 @@ impl Handler {
         }
         if now < self.starts_at
             || matches!(
-                cx.cluster.world(group).node_status(replica),
+                cx.cluster.group(group).node_status(replica),
                 Some((.., Frozen))
             )
         {
@@ -112,7 +112,7 @@ impl Handler {
     /// Performs the next read or write. Returns the outcome if the call ends instead.
     fn step(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<Outcome> {
         let (group, replica) = self.target;
-        if cx.cluster.world(group).raft(replica).is_none() {
+        if cx.cluster.group(group).raft(replica).is_none() {
             return Some(Outcome::Failed);
         }
         let step = match (self.next_step.take(), &mut self.job) {
@@ -142,7 +142,7 @@ impl Handler {
                     _ => (cx.send(self.target, request), None),
                 }
             }
-            LockStep::Sleeps { .. } => return None,
+            LockStep::Waiting { .. } => return None,
             LockStep::Granted {
                 revision,
                 created: token,
@@ -177,11 +177,13 @@ impl Handler {
             }
             (Some(_), _) => Some(Outcome::Failed),
             (None, Response::Written(write, _)) => {
-                let revision = revision_of(&write.answer);
+                let revision = revision_of(&write.result);
                 self.notify_node(cx, LockInput::Wrote(revision));
-                match (&write.answer, &self.job) {
-                    (Answer::Refused(StoreError::NoSuchLease), _) => Some(Outcome::NoLease),
-                    (_, Job::Unlock(update)) if revision.is_some() || !update.is_same_turn() => {
+                match (&write.result, &self.job) {
+                    (CommandResult::Rejected(StoreError::NoSuchLease), _) => Some(Outcome::NoLease),
+                    (_, Job::Unlock(update))
+                        if revision.is_some() || !update.is_same_acquisition() =>
+                    {
                         Some(Outcome::Unlocked)
                     }
                     _ => None,
@@ -199,7 +201,7 @@ impl Handler {
         let (group, replica) = self.target;
         cx.cluster.in_world(MAIN, |world| {
             world.in_replica(group, replica, |world| {
-                world.tell_lock(replica, self.id, input)
+                world.send_lock_input(replica, self.id, input)
             });
         });
     }

@@ -10,7 +10,7 @@ use raftwerk_node::access::{Caller, LeaseGuard, LeaseTicket, TicketStep};
 use raftwerk_node::forward::{Executor, RetryWindow};
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::settings::Settings;
-use raftwerk_node::{Request, Subject};
+use raftwerk_node::{ReadSubject, Request};
 use raftwerk_sim::Stream;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -145,7 +145,7 @@ impl SharedLeases {
                 unchecked,
                 key,
                 term: None,
-                migrations: map.hand_overs,
+                migrations: map.migration_count,
                 call: None,
             });
         }
@@ -211,11 +211,11 @@ impl Attempt {
         }
         let read = Request::Read {
             path: Some(ReadPath::Leader),
-            subject: Subject::Store,
+            subject: ReadSubject::Store,
         };
         let Some(term) = self.term else {
             let (_, leader) = cx.leader(self.home)?;
-            let raft = cx.cluster.world(self.home).raft(leader)?;
+            let raft = cx.cluster.group(self.home).raft(leader)?;
             self.term = Some(raft.view().term().0);
             self.call = Some(self.send(cx, self.home, TicketStep::Reserve, read)?);
             return Some(());
@@ -249,18 +249,18 @@ impl Attempt {
         request: Request,
     ) -> Option<u64> {
         let map = cx.cluster.map();
-        if map.hand_over.is_some() || map.hand_overs != self.migrations {
+        if map.migration.is_some() || map.migration_count != self.migrations {
             return None;
         }
         let guard = LeaseGuard {
             caller: self.ticket.user.clone(),
             leases: vec![self.lease.id],
             settings: Arc::clone(&self.settings),
-            ticket: Some(self.ticket.at(step)),
+            ticket: Some(self.ticket.with_step(step)),
         };
         let mut call = Call::new(group, request, RetryWindow::Short);
         call.guard = Some(Arc::new(guard));
-        call.policy.executor = Executor::LeaderHere;
+        call.policy.executor = Executor::LocalLeader;
         cx.send_call(cx.leader(group)?.1, call, TIMEOUT)
     }
 }

@@ -12,7 +12,7 @@ use raftwerk_core::{Index, Raft};
 use raftwerk_kv::{KeyValue, Keys, Lease, Store, StoreError};
 use raftwerk_sim::GroupView;
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_wire::ranges::{HandOver, RangesView, without};
+use raftwerk_wire::ranges::{KeyMigration, RangesView, subtract};
 
 impl Content {
     /// Whether this write or a later one is restored. A leased key may be missing only if the survivor's
@@ -34,7 +34,7 @@ impl Content {
         survivor: Option<&Store>,
     ) -> Result<(), String> {
         let group = self.range.group;
-        let world = cluster.world(self.range.group);
+        let world = cluster.group(self.range.group);
         let nodes = self.range.replicas.iter().map(|replica| replica.node);
         let committed = nodes
             .filter(|node| view.health(*node).is_alive())
@@ -109,9 +109,9 @@ impl Content {
     ) -> Result<(), String> {
         let parts = cluster
             .map()
-            .arriving_at(self.range.group)
-            .map(HandOver::parts);
-        let promised = without(&parts.unwrap_or_default(), &self.missing);
+            .incoming_migration(self.range.group)
+            .map(KeyMigration::intervals);
+        let promised = subtract(&parts.unwrap_or_default(), &self.missing);
         let is_promised = |item: &KeyValue| promised.iter().any(|keys| keys.contains(&item.key));
         match ledger
             .in_transit()
@@ -161,7 +161,7 @@ pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
             .map_while(|index| Some(group.model_change(index)?.revision))
             .max()
     };
-    let lost = cluster.lost_worlds(group).flat_map(changes);
+    let lost = cluster.lost_groups(group).flat_map(changes);
     let highest_seen = lost.max().unwrap_or(0);
     match cluster.store_at(group, LATEST).map_or(0, Store::revision) {
         new if new <= highest_seen => Err(format!(

@@ -6,18 +6,18 @@ use super::task::{Handle, Task};
 use crate::plugins::RECOVERY_CLIENT;
 use crate::plugins::backups::Backup;
 use raftwerk_core::Raft;
-use raftwerk_disk::backup::{Head, RevisionClock, Source, import_chunks};
+use raftwerk_disk::backup::{BackupHeader, BackupSource, RevisionClock, import_chunks};
 use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_disk::recover::plan::{Plan, Planner};
 use raftwerk_disk::recover::range::{
-    Data, Driver, Error, Loss, ReplicaUnavailable, Saved, recover,
+    Driver, Loss, RangeRecoveryError, RecoverySource, ReplicaUnavailable, Saved, recover,
 };
-use raftwerk_kv::{Answer, Command, ImportStep, KeyValue, Keys, Lease, Store, StoreError};
+use raftwerk_kv::{Command, CommandResult, ImportStep, KeyValue, Keys, Lease, Store, StoreError};
 use raftwerk_node::node::MAIN;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_sim::{Ending, Purpose, Stream};
-use raftwerk_wire::ranges::{HandOver, KeyRange, RangeMap, RangesView};
+use raftwerk_sim::{OperationOutcome, Purpose, Stream};
+use raftwerk_wire::ranges::{KeyMigration, KeyRange, RangeMap, RangesView};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ impl Content {
 
 /// Whether `migration` is the group's incoming migration, or there is none.
 fn matches_incoming_migration(map: &RangeMap, group: u32, migration: Option<u64>) -> bool {
-    map.arriving_at(group)
+    map.incoming_migration(group)
         .is_none_or(|incoming| Some(incoming.id) == migration)
 }
 
@@ -64,7 +64,12 @@ enum Stop {
 }
 
 /// Starts one run of the command, with `--accept-loss`.
-pub(super) fn start(view: RangesView, range: KeyRange, data: Data<Backup>, seed: u64) -> Task {
+pub(super) fn start(
+    view: RangesView,
+    range: KeyRange,
+    data: RecoverySource<Backup>,
+    seed: u64,
+) -> Task {
     let handle = Handle::default();
     let view = Rc::new(view);
     let data = Rc::new(data);
@@ -79,7 +84,7 @@ pub(super) fn start(view: RangesView, range: KeyRange, data: Data<Backup>, seed:
     };
     let future = Box::pin(async move {
         match recover(&mut recovery, &view, &range, &data).await {
-            Err(Error::Driver(Stop::Violation(violation))) => Err(violation),
+            Err(RangeRecoveryError::Driver(Stop::Violation(violation))) => Err(violation),
             _ => Ok(()),
         }
     });
@@ -91,7 +96,7 @@ struct Recovery {
     sim: Handle,
     view: Rc<RangesView>,
     range: KeyRange,
-    data: Rc<Data<Backup>>,
+    data: Rc<RecoverySource<Backup>>,
     file: Option<Backup>,
     /// Whether the file lacks the keys of a migration in progress.
     needs_source: bool,
@@ -127,8 +132,12 @@ impl Driver for Recovery {
             let replicas =
                 Vec::from_iter(alive.filter_map(|node| replica_on(cluster, group, node)));
             let (_, store) = replicas[choice.checked_rem(replicas.len())?];
-            let source = Source::new(store.clone(), Unapplied::default());
-            Some(source.finish(cluster.map(), group, Head::default()).1)
+            let source = BackupSource::new(store.clone(), Unapplied::default());
+            Some(
+                source
+                    .finish(cluster.map(), group, BackupHeader::default())
+                    .1,
+            )
         });
         let store = store.await;
         let leases = store.iter().flat_map(|store| store.leases());
@@ -151,7 +160,7 @@ impl Driver for Recovery {
     async fn save(
         &mut self,
         node: u64,
-        source_of: Option<&HandOver>,
+        source_of: Option<&KeyMigration>,
     ) -> Result<Saved<Backup>, Stop> {
         let group = source_of.map_or(self.range.group, |source| source.source);
         let migration = source_of.map(|source| source.id);
@@ -190,7 +199,11 @@ impl Driver for Recovery {
         let leases = scanned.and_then(|()| plan.leases(copies));
         let content = Content {
             range: self.range.clone(),
-            migration: self.view.map.arriving_at(group).map(|incoming| incoming.id),
+            migration: self
+                .view
+                .map
+                .incoming_migration(group)
+                .map(|incoming| incoming.id),
             leases: leases.expect("the stores are in memory"),
             items,
             revision: plan.revision(),
@@ -206,7 +219,7 @@ impl Driver for Recovery {
         let checked = self.sim.with(move |cx, state| {
             let cluster = &cx.cluster;
             let store = file.as_ref().map(|file| &file.store);
-            if content.fits(cluster.map()) && !matches!(*data, Data::Backup(_)) {
+            if content.fits(cluster.map()) && !matches!(*data, RecoverySource::Backup(_)) {
                 if store.is_some() {
                     content.check_survived(cluster, &view, store)?;
                 }
@@ -220,9 +233,9 @@ impl Driver for Recovery {
                 state.fenced = cluster.workload_keys().to_vec();
                 state.fenced.retain(is_fenced);
                 state.counter = match *data {
-                    Data::Survivors => "recoveries.from_survivors",
-                    Data::Backup(_) => "recoveries.from_backup",
-                    Data::Empty => "recoveries.empty",
+                    RecoverySource::Survivors => "recoveries.from_survivors",
+                    RecoverySource::Backup(_) => "recoveries.from_backup",
+                    RecoverySource::Empty => "recoveries.empty",
                 };
             }
             cx.count("recoveries.reruns", state.awaits_keys.into());
@@ -286,7 +299,7 @@ impl Driver for Recovery {
         }
         let now = START + Duration::from_micros(self.now().await);
         let clock = RevisionClock::covering(store.revision);
-        let revision = clock.after_restore(&Head::default(), store.revision, now);
+        let revision = clock.after_restore(&BackupHeader::default(), store.revision, now);
         import(ImportStep::Finish { keys, revision }).await
     }
 }
@@ -310,11 +323,11 @@ impl Recovery {
                     return None;
                 }
                 let last = world.last_operation(RECOVERY_CLIENT).filter(|_| is_sent);
-                if let Some(Ending::Written(result)) = last.map(|last| &last.ending) {
+                if let Some(OperationOutcome::Written(result)) = last.map(|last| &last.outcome) {
                     return Some(match result {
-                        Answer::Imported { .. } => Ok(()),
+                        CommandResult::Imported { .. } => Ok(()),
                         // A delayed `Begin` of an interrupted command has displaced this import.
-                        Answer::Refused(StoreError::NoSuchImport) => Err(Stop::Interrupted),
+                        CommandResult::Rejected(StoreError::NoSuchImport) => Err(Stop::Interrupted),
                         other => Err(Stop::Violation(format!("a recovery gets {other:?}"))),
                     });
                 }
@@ -332,9 +345,9 @@ impl Recovery {
 pub fn replica_on(cluster: &Cluster, group: u32, node: u64) -> Option<(&Raft, &Store)> {
     let id = match group {
         MAIN => node,
-        _ => cluster.map().group(group)?.on(node)?.id,
+        _ => cluster.map().group(group)?.replica_on(node)?.id,
     };
-    let world = cluster.world(group);
+    let world = cluster.group(group);
     Unapplied::of(world.raft(id)?.view())?;
     world.raft(id).zip(world.store(id))
 }
@@ -347,23 +360,23 @@ fn save(
     migration: Option<u64>,
 ) -> Result<Saved<Backup>, Stop> {
     let map = cluster.map();
-    if migration.is_some() && migration != map.hand_over.as_ref().map(|current| current.id) {
+    if migration.is_some() && migration != map.migration.as_ref().map(|current| current.id) {
         return Ok(Err(ReplicaUnavailable("the migration has ended".into())));
     }
     let Some((raft, store)) = replica_on(cluster, group, node) else {
         return Ok(Err(ReplicaUnavailable("it is not running".into())));
     };
     let unapplied = Unapplied::of(raft.view()).unwrap_or_default();
-    let mut source = Source::new(store.clone(), unapplied);
+    let mut source = BackupSource::new(store.clone(), unapplied);
     if let Some(id) = migration {
         source.include_migration(id);
     }
     source
         .apply_log(group == MAIN)
         .map_err(|err| Stop::Violation(err.to_string()))?;
-    let head = Head {
+    let head = BackupHeader {
         range: map.name_of(group).to_string(),
-        ..Head::default()
+        ..BackupHeader::default()
     };
     Ok(match source.finish(map, group, head) {
         (_, store) if store.is_importing() => Err(ReplicaUnavailable("it is importing".into())),

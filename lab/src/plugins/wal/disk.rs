@@ -5,9 +5,9 @@ use super::snapshots::SnapshotWriter;
 use super::space::{TrimChecker, max_batch_bytes};
 use crate::runner::Counters;
 use raftwerk_core::{ClusterId, Index, LogId, NodeId, Write, WriteSeq};
-use raftwerk_disk::boot::{self, Loaded, Others};
-use raftwerk_disk::identity::applied::{self, APPLIED, Applied, Records};
-use raftwerk_disk::snapshots::folder::Folder;
+use raftwerk_disk::boot::{self, LoadedGroup, OtherNodes};
+use raftwerk_disk::identity::applied::{self, APPLIED, Applied, AppliedRecords};
+use raftwerk_disk::snapshots::directory::SnapshotDir;
 use raftwerk_disk::wal::faulty::{Crash, MemFiles};
 use raftwerk_disk::wal::{
     Files, LogFile, MAIN, Sizes, TornTail, Wal, WalError, free_reserve, segment_name,
@@ -15,7 +15,7 @@ use raftwerk_disk::wal::{
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_sim::{HostAction, Purpose, Stream, World};
 use raftwerk_wire::ranges::KeyRange;
-use raftwerk_wire::record::{FORMAT, Opening, Replica};
+use raftwerk_wire::record::{FORMAT, FileIdentity, Replica};
 use std::collections::BTreeMap;
 use std::error::Error;
 
@@ -68,7 +68,7 @@ struct GroupState {
 struct Process {
     wal: Wal<MemFiles>,
     applied_at_start: Applied,
-    records: Records,
+    records: AppliedRecords,
     replicas: BTreeMap<u32, RunningReplica>,
     trimming: TrimChecker,
 }
@@ -125,7 +125,7 @@ impl Disk {
     }
 
     fn open_wal(&self) -> Result<(Wal<MemFiles>, Option<TornTail>), WalError> {
-        let opening = Opening {
+        let opening = FileIdentity {
             format: FORMAT,
             cluster: CLUSTER,
             node: NodeId(self.machine),
@@ -139,7 +139,7 @@ impl Disk {
             Err(error) if error.is_full() && free_reserve(&self.wal_dir) => self.open_wal(),
             opened => opened,
         }?;
-        wal.keep_reserve(self.reserve);
+        wal.ensure_reserve(self.reserve);
         let is_trimmed = !self.wal_dir.names()?.contains(&segment_name(1));
         counters.add("wal.torn_tails", torn.is_some().into());
         counters.add("wal.starts_after_trim", is_trimmed.into());
@@ -163,7 +163,7 @@ impl Disk {
         let applied_at_start = applied::decode(&self.data_dir.bytes(APPLIED));
         self.process = Some(Process {
             wal,
-            records: Records::new(&applied_at_start),
+            records: AppliedRecords::new(&applied_at_start),
             applied_at_start,
             replicas: BTreeMap::new(),
             trimming: TrimChecker::default(),
@@ -181,17 +181,18 @@ impl Disk {
     ) -> Result<(), Failure> {
         let process = self.process.as_mut().expect("the process is running");
         let state = self.groups.entry(group).or_default();
-        let snapshot_dir = Folder::new(state.snapshot_dir.clone(), CLUSTER);
-        let others = Others {
+        let snapshot_dir = SnapshotDir::new(state.snapshot_dir.clone(), CLUSTER);
+        let others = OtherNodes {
             me: NodeId(id),
-            noted: None,
-            addresses: true,
+            recorded_membership: None,
+            has_peer_addresses: true,
         };
         let log = process.wal.group(group).clone();
         let loaded = boot::load(log, &snapshot_dir, &others, |repair| {
             process.wal.repair(group, repair)
         });
-        let Loaded { durable, store, .. } = loaded.map_err(|err| Failure::Io(err.to_string()))?;
+        let LoadedGroup { durable, store, .. } =
+            loaded.map_err(|err| Failure::Io(err.to_string()))?;
         let expected = state
             .expected
             .take()
@@ -237,7 +238,7 @@ impl Disk {
                     replica: state.replica,
                     ..GroupState::default()
                 };
-                (id, false, range.first_entries(id))
+                (id, false, range.initial_entries(id))
             }
         };
         let replica = *state.unsynced_replica.insert(Replica { id, destroyed });
@@ -256,8 +257,11 @@ impl Disk {
             return Ok(());
         };
         counters.add("wal.shared_batches", (first.0 != last.0).into());
-        counters.add("wal.batches_on_reserve", process.wal.is_low().into());
-        let free_bytes = self.wal_dir.room().unwrap_or(u64::MAX);
+        counters.add(
+            "wal.batches_on_reserve",
+            process.wal.is_low_on_space().into(),
+        );
+        let free_bytes = self.wal_dir.free_space().unwrap_or(u64::MAX);
         let needed = max_batch_bytes(&batch, process.wal.groups().count(), self.sizes);
         match process.wal.append(&batch) {
             Err(error) if error.is_full() && !self.will_fail && free_bytes >= needed => {
@@ -269,10 +273,7 @@ impl Disk {
         }
         for (group, write) in &batch {
             if let Some(meta) = &write.install {
-                process.replicas[group]
-                    .snapshots
-                    .folder
-                    .install(meta.last)?;
+                process.replicas[group].snapshots.dir.install(meta.last)?;
                 counters.add("wal.snapshots_installed", 1);
             }
         }
@@ -319,7 +320,7 @@ impl Disk {
     /// Updates the snapshot files, and tells the replicas whether the disk is full.
     pub fn follow(&mut self, world: &mut World) -> Result<(), Failure> {
         let process = self.process.as_mut().expect("the process is running");
-        let is_low = process.wal.is_low();
+        let is_low = process.wal.is_low_on_space();
         self.shares_blocks |= is_low;
         process
             .replicas
@@ -358,7 +359,9 @@ impl Disk {
             HostAction::FillDisk(free) => self
                 .wal_dir
                 .set_space(Some(self.wal_dir.used().saturating_add(free))),
-            HostAction::FreeDisk if self.wal_dir.room().is_some() => self.wal_dir.set_space(None),
+            HostAction::FreeDisk if self.wal_dir.free_space().is_some() => {
+                self.wal_dir.set_space(None)
+            }
             _ => return false,
         }
         self.restore_reserve();
@@ -367,9 +370,13 @@ impl Disk {
 
     /// Lets a WAL that is low on space try to reclaim its reserve.
     fn restore_reserve(&mut self) {
-        if let Some(process) = self.process.as_mut().filter(|process| process.wal.is_low()) {
+        if let Some(process) = self
+            .process
+            .as_mut()
+            .filter(|process| process.wal.is_low_on_space())
+        {
             self.shares_blocks = true;
-            process.wal.keep_reserve(self.reserve);
+            process.wal.ensure_reserve(self.reserve);
         }
     }
 
@@ -381,7 +388,7 @@ impl Disk {
     }
 
     pub fn has_fault(&self) -> bool {
-        self.will_fail || self.wal_dir.room().is_some()
+        self.will_fail || self.wal_dir.free_space().is_some()
     }
 
     /// Simulates a process exit or a power cut, and records what the next start must find.
@@ -389,7 +396,7 @@ impl Disk {
         // Garbling a block that is shared, or that startup rewrites, would corrupt synced records.
         let mut may_garble = false;
         if let Some(process) = self.process.take() {
-            self.shares_blocks |= process.wal.is_low();
+            self.shares_blocks |= process.wal.is_low_on_space();
             may_garble = !self.shares_blocks;
             for (group, RunningReplica { id, .. }) in process.replicas {
                 let expected = world.in_replica(group, id, |world| Expected::of(world, id));
@@ -417,7 +424,7 @@ impl Disk {
         if kind > 1 {
             let is_migrating = world
                 .settings_of(self.machine)
-                .is_some_and(|settings| settings.ranges.hand_over.is_some());
+                .is_some_and(|settings| settings.ranges.migration.is_some());
             counters.add("wal.power_cuts", 1);
             counters.add("wal.power_cuts_during_migration", is_migrating.into());
             // The applied index is only a hint, which a power cut may lose.

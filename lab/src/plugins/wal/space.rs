@@ -42,7 +42,7 @@ impl TrimChecker {
         // The WAL's own limit is half of this. The rest allows for preallocated zeros.
         let limit = 2 * (2 * needed + SPARE_SEGMENTS * sizes.segment) + reserve;
         // On a full disk, copying is postponed.
-        if used <= limit || files.room().is_some() {
+        if used <= limit || files.free_space().is_some() {
             self.oldest = None;
             return Ok(());
         }

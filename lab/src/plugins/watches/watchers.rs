@@ -7,10 +7,10 @@ use super::model::{Model, Position};
 use crate::plugins::transactions::PREFIX;
 use crate::plugins::users::{AccessHistory, is_allowed};
 use crate::runner::Counters;
-use raftwerk_kv::{Answer, Command, Compacted, HandOverStep, Keys, Request, Store, Watch};
+use raftwerk_kv::{Command, CommandResult, Compacted, Keys, MigrationStep, Request, Store, Watch};
 use raftwerk_node::watches::OpenWatchError;
 use raftwerk_sim::{HostState, NodeEvent, Purpose, Stream, World};
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 use std::collections::BTreeMap;
 
 const CLIENTS: u64 = 4;
@@ -89,7 +89,7 @@ impl Watchers {
                 }
             }
             NodeEvent::Installed => *compactions += TOLERATED_COMPACTIONS,
-            NodeEvent::Applied(command, Answer::Compacted { .. }) => {
+            NodeEvent::Applied(command, CommandResult::Compacted { .. }) => {
                 *compactions += 1;
                 // Client requests have sessions, so one without is an automatic compaction.
                 let is_automatic =
@@ -98,7 +98,7 @@ impl Watchers {
                     .add("watches.auto_compactions", u64::from(is_automatic));
             }
             // An import replaces all keys.
-            NodeEvent::Applied(_, Answer::Imported { replaced: true, .. }) => {
+            NodeEvent::Applied(_, CommandResult::Imported { replaced: true, .. }) => {
                 let open = self
                     .clients
                     .iter_mut()
@@ -106,7 +106,10 @@ impl Watchers {
                 open.filter(|connection| connection.node == node)
                     .for_each(|connection| connection.safe_until = 0);
             }
-            NodeEvent::Applied(command, Answer::Staged { .. } | Answer::Imported { .. }) => {
+            NodeEvent::Applied(
+                command,
+                CommandResult::Staged { .. } | CommandResult::Imported { .. },
+            ) => {
                 self.observe_migration_step(node, command);
             }
             NodeEvent::KnowsLeader(_) | NodeEvent::Applied(..) | NodeEvent::Replied(..) => {}
@@ -116,17 +119,22 @@ impl Watchers {
     /// Handles a migration step. `Seal` and `Keep` compact the store, which may cancel only the
     /// watches of the migrating keys.
     fn observe_migration_step(&mut self, node: u64, entry: &[u8]) -> Option<()> {
-        let Command::HandOver { id, step } = Request::decode(entry).ok()?.command else {
+        let Command::Migration { id, step } = Request::decode(entry).ok()?.command else {
             return None;
         };
         match &step {
-            HandOverStep::Seal { whole: true, .. } => self.migrations.insert(id, vec![Keys::all()]),
-            HandOverStep::Seal { parts, .. } | HandOverStep::Receive { parts } => {
+            MigrationStep::Seal { whole: true, .. } => {
+                self.migrations.insert(id, vec![Keys::all()])
+            }
+            MigrationStep::Seal { parts, .. } | MigrationStep::Receive { parts } => {
                 self.migrations.insert(id, parts.clone())
             }
             _ => None,
         };
-        let compacts = matches!(step, HandOverStep::Seal { .. } | HandOverStep::Keep { .. });
+        let compacts = matches!(
+            step,
+            MigrationStep::Seal { .. } | MigrationStep::Keep { .. }
+        );
         let parts = self.migrations.get(&id).filter(|_| compacts)?;
         *self.compactions.get_mut(&node)? += 1;
         let open = self
@@ -192,7 +200,7 @@ impl Watchers {
             self.disconnect(index, world);
         } else if index == USER_CLIENT
             && !is_allowed(world, connection.node, |permissions| {
-                permissions.keys(Right::Read, &connection.watch.keys)
+                permissions.keys(PermissionType::Read, &connection.watch.keys)
             })
         {
             self.counters.add("watches.denied", 1);

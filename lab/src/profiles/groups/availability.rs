@@ -141,7 +141,7 @@ pub(super) fn put_as(world: &mut World, client: u64, node: u64, value: &str) {
         key: "x".into(),
         value: value.into(),
     };
-    act(world, Action::Ask { client, node, op });
+    act(world, Action::Request { client, node, op });
 }
 
 pub(super) fn act(world: &mut World, action: Action) {

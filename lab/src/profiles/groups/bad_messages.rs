@@ -40,7 +40,7 @@ pub(super) fn late_response(world: &mut World) {
     hold(world, link, is_response);
     run_until(world, 500_000, |world| world.committed() > before);
     hold(world, link, is_response);
-    act(world, Action::Rot { node, before: 0 });
+    act(world, Action::CorruptRecord { node, before: 0 });
     act(world, Action::Crash(node));
     act(world, Action::Restart(node));
     // Keep the follower from recovering the lost entry.

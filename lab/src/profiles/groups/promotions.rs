@@ -19,10 +19,10 @@ pub(super) fn random(seed: u64) -> Setup {
     setup.faults = FaultPlan {
         pause_min: 20_000,
         pause_max: rng.between(100_000, 500_000),
-        lasts_min: 200_000,
-        lasts_max: rng.between(500_000, 2_000_000),
+        duration_min: 200_000,
+        duration_max: rng.between(500_000, 2_000_000),
         max_down: 2,
-        aim_per_million: 800_000,
+        target_leader_per_million: 800_000,
         crash: rng.below(4) as u32,
         isolate: 4,
         partition: 4,
@@ -32,8 +32,8 @@ pub(super) fn random(seed: u64) -> Setup {
         pause_min: 5_000,
         pause_max: rng.between(20_000, 100_000),
         transfer: 0,
-        one: 4,
-        many: rng.below(3) as u32,
+        change_one: 4,
+        change_many: rng.below(3) as u32,
     };
     setup
 }

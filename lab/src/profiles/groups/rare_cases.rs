@@ -127,7 +127,7 @@ pub(super) fn lying_disk(world: &mut World) {
     let third = 6 - leader - node;
     act(world, Action::Isolate(third));
     act(world, Action::StallDisk(leader));
-    world.let_disk_lie(node, 1);
+    world.set_volatile_syncs(node, 1);
     put(world, leader, "late");
     let timing = world.setup().timing;
     run_for(world, timing.heartbeat.0);

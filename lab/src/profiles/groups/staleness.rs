@@ -61,6 +61,6 @@ pub(super) fn joint_consensus(world: &mut World) {
         key: "x".into(),
         mode: ReadMode::Stale,
     };
-    act(world, Action::Ask { client, node, op });
+    act(world, Action::Request { client, node, op });
     run_for(world, 1_000_000);
 }

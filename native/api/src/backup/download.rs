@@ -1,13 +1,13 @@
 //! `GET /v1/backup`.
 
-use super::moment::Moment;
+use super::consistent_cut::ConsistentCut;
 use super::{copy, permit, source_from, source_query, stream, with_uncommitted};
-use crate::group::{Group, Served};
-use crate::groups::Groups;
-use crate::kv::own_path;
+use crate::group::{GroupHandle, Served};
+use crate::groups::GroupRouter;
+use crate::kv::local_read_path;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::{Context, Operation};
-use crate::{ApiCall, HttpResult, stamped};
+use crate::{HttpCall, HttpResult, with_revision_headers};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, header};
@@ -22,16 +22,16 @@ use std::sync::Arc;
 use tokio::sync::SemaphorePermit;
 
 /// `GET /v1/backup?read=&prefix=&uncommitted=`.
-pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn backup(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     serve(&groups, &call).await
 }
 
 /// Serves a request whose body has been read.
-pub async fn serve(groups: &Groups, call: &ApiCall) -> HttpResult {
+pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
     let query = call.parameters()?;
-    let path = own_path(&query, "a backup")?;
-    let uncommitted = query.widens("uncommitted")?;
+    let path = local_read_path(&query, "a backup")?;
+    let uncommitted = query.strict_flag("uncommitted")?;
     let hand_over = query.number("hand_over")?;
     if (uncommitted || hand_over.is_some()) && path.is_some() {
         let message = "uncommitted and hand_over require read=stale; other read modes already \
@@ -48,7 +48,7 @@ pub async fn serve(groups: &Groups, call: &ApiCall) -> HttpResult {
     };
     Ok(match groups.request(call, &download).await?.1 {
         Backup::Proxied(response) => response,
-        Backup::Local(file) => stamped(
+        Backup::Local(file) => with_revision_headers(
             respond(call, file.result),
             file.node,
             file.term,
@@ -58,7 +58,7 @@ pub async fn serve(groups: &Groups, call: &ApiCall) -> HttpResult {
 }
 
 struct Download<'a> {
-    call: &'a ApiCall,
+    call: &'a HttpCall,
     path: Option<ReadPath>,
     prefix: Payload,
     uncommitted: bool,
@@ -149,11 +149,11 @@ impl Operation for Download<'_> {
 }
 
 /// The local replica of a migration's source, which has no name after a merge.
-fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
+fn source_of(groups: &GroupRouter, id: u64) -> Result<Arc<GroupHandle>, ApiError> {
     let settings = groups.node.settings();
     let state = settings
         .ranges
-        .hand_over
+        .migration
         .as_ref()
         .filter(|migration| migration.id == id);
     let local = state.and_then(|state| match state.source {
@@ -170,10 +170,10 @@ fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
 }
 
 /// Backs up a cluster with ranges. The response headers carry the term and revision of `main`.
-async fn backup_all_groups(groups: &Groups, call: &ApiCall) -> Result<Backup, ApiError> {
+async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Backup, ApiError> {
     let node = &groups.node;
     let permit = permit()?;
-    let moment = Moment::take(groups).await?;
+    let moment = ConsistentCut::take(groups).await?;
     // Authorize again: only now has this node applied the permissions at the backup's revision.
     node.authorize(&call.caller, |permissions| permissions.root())?;
     let length = moment.length;
@@ -194,7 +194,7 @@ async fn backup_all_groups(groups: &Groups, call: &ApiCall) -> Result<Backup, Ap
     }))
 }
 
-fn respond(call: &ApiCall, file: File) -> Response<Body> {
+fn respond(call: &HttpCall, file: File) -> Response<Body> {
     let body = match call.method {
         Method::HEAD => Body::empty(),
         _ => Body::from_stream(stream(file.permit, file.write)),
@@ -215,7 +215,7 @@ fn respond(call: &ApiCall, file: File) -> Response<Body> {
 }
 
 /// Whether the client accepts the newest format. Older clients do not, and cannot read it.
-fn accepts_leases_and_users(call: &ApiCall) -> bool {
+fn accepts_leases_and_users(call: &HttpCall) -> bool {
     let lists = call.headers.get_all(header::ACCEPT).iter();
     let mut types = lists.flat_map(|list| list.to_str().unwrap_or_default().split([',', ';']));
     types.any(|media_type| media_type.trim().eq_ignore_ascii_case(MEDIA_TYPE))

@@ -1,23 +1,23 @@
 //! A group leader's part in a cluster-wide backup, which another node may coordinate. The leader
 //! briefly pauses writes, pins a copy of its store, and serves that copy in chunks.
 //!
-//! No write waits longer than [`HOLD`]. Copies are dropped if the coordinator is silent for
-//! [`SILENCE`].
+//! No write waits longer than [`MAX_WRITE_PAUSE`]. Copies are dropped if the coordinator is silent for
+//! [`COORDINATOR_TIMEOUT`].
 
 use super::{copy_with, stream};
-use crate::forwarding::Operation;
-use crate::group::{Group, Located, Origin, Served};
+use crate::forwarding::ForwardedOperation;
+use crate::group::{GroupHandle, Located, RequestContext, Served};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use raftwerk_channels::clock;
 use raftwerk_channels::node::{NodeHandle, NodeInput};
 use raftwerk_core::{Span, Time};
-use raftwerk_disk::backup::{Copy, Head, keep_owned_keys};
+use raftwerk_disk::backup::{BackupHeader, StoreBackup, keep_owned_keys};
 use raftwerk_kv::Store;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::backup::Rounds;
+use raftwerk_node::backup::BackupRounds;
 use raftwerk_wire::problem::ErrorKind;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -28,17 +28,17 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// The maximum time for which writes are paused.
-pub const HOLD: Duration = Duration::from_millis(200);
+pub const MAX_WRITE_PAUSE: Duration = Duration::from_millis(200);
 
 /// A backup is abandoned if its coordinator sends no keep-alive for this long.
-pub const SILENCE: Duration = Duration::from_secs(60);
+pub const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The maximum number of concurrent backups for which a node pins copies.
 const MAX_PINNED_BACKUPS: usize = 16;
 
 /// A request from the backup's coordinator to a group leader.
 #[derive(Clone, Serialize, Deserialize)]
-pub enum Step {
+pub enum BackupStep {
     /// At the leader: pin an up-to-date copy of the store, replacing any earlier copy. Returns its
     /// revision.
     Pin {
@@ -52,7 +52,7 @@ pub enum Step {
         /// The group whose copy to prepare.
         group: u32,
         /// The backup header, with the revision that the copy must have.
-        head: Box<Head>,
+        head: Box<BackupHeader>,
         /// Whether the group owns the keys that a migration has staged in it.
         owns_staged: bool,
         /// The backup's revision is raised to at least this value.
@@ -91,7 +91,7 @@ struct Backup {
 /// The stages of one group's copy.
 enum Pinned {
     Store(Box<Store>),
-    Measured(Box<Copy>),
+    Measured(Box<StoreBackup>),
     Streaming(BoxStream<'static, Result<Bytes, Infallible>>),
 }
 
@@ -108,7 +108,7 @@ impl Pins {
     fn pause(&self, id: u64) {
         let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
         if pause.1 <= clock::now() {
-            *pause = (id, clock::now() + Span(HOLD.as_micros() as u64));
+            *pause = (id, clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64));
             self.node.send(NodeInput::PauseWrites(pause.1));
         }
     }
@@ -144,7 +144,8 @@ impl Pins {
         );
         let pins = Arc::clone(self);
         tokio::spawn(async move {
-            while let Ok(deadline) = pins.with_backup(id, |backup| backup.last_contact + SILENCE)
+            while let Ok(deadline) =
+                pins.with_backup(id, |backup| backup.last_contact + COORDINATOR_TIMEOUT)
                 && Instant::now() < deadline
             {
                 sleep_until(deadline).await;
@@ -182,21 +183,21 @@ impl Pins {
     }
 }
 
-/// Performs [`Step::Pin`] at the group's leader. Returns the revision of its copy.
+/// Performs [`BackupStep::Pin`] at the group's leader. Returns the revision of its copy.
 pub async fn pin(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     id: u64,
     hold: bool,
 ) -> Result<Served<u64>, ApiError> {
     let pins = &group.node.pins;
-    if hold && group.leads() {
+    if hold && group.is_leader() {
         pins.open(id)?;
         pins.pause(id);
     }
-    let operation = Operation::Backup(id, Step::Pin { hold });
+    let operation = ForwardedOperation::Backup(id, BackupStep::Pin { hold });
     match group
-        .locate(origin, Rounds::read_path(), &operation)
+        .locate(origin, BackupRounds::read_path(), &operation)
         .await?
     {
         Located::Remote(pinned) => Ok(pinned),
@@ -210,16 +211,16 @@ pub async fn pin(
 }
 
 /// Executes one step of backup `id`.
-pub async fn take_step(
-    group: &Group,
-    origin: Origin<'_>,
+pub async fn execute_step(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     id: u64,
-    step: Step,
+    step: BackupStep,
 ) -> Result<Bytes, ApiError> {
     let pins = &group.node.pins;
     match step {
-        Step::Pin { hold } => return Ok(json(&pin(group, origin, id, hold).await?.result)),
-        Step::Measure {
+        BackupStep::Pin { hold } => return Ok(json(&pin(group, origin, id, hold).await?.result)),
+        BackupStep::Measure {
             group,
             head,
             owns_staged,
@@ -238,7 +239,8 @@ pub async fn take_step(
             });
             let store = store.await.map_err(|_| ApiError::stopping())?;
             let copy = copy_with(*head, store, Default::default()).await?;
-            let (length, Head { revision, keys, .. }) = (copy.length(), &copy.preamble().head);
+            let (length, BackupHeader { revision, keys, .. }) =
+                (copy.length(), &copy.preamble().header);
             let reply = json(&Size {
                 length,
                 revision: *revision,
@@ -247,7 +249,7 @@ pub async fn take_step(
             pins.put(id, group, Pinned::Measured(copy.into()))?;
             return Ok(reply);
         }
-        Step::Read(group) => {
+        BackupStep::Read(group) => {
             let mut chunks = match pins.take(id, group)? {
                 Some(Pinned::Measured(copy)) => stream((), move |to| copy.write(to)).boxed(),
                 Some(Pinned::Streaming(chunks)) => chunks,
@@ -258,9 +260,9 @@ pub async fn take_step(
                 return Ok(chunk);
             }
         }
-        Step::Resume => pins.resume(id),
-        Step::Keep => pins.with_backup(id, |backup| backup.last_contact = Instant::now())?,
-        Step::Release => pins.release(id),
+        BackupStep::Resume => pins.resume(id),
+        BackupStep::Keep => pins.with_backup(id, |backup| backup.last_contact = Instant::now())?,
+        BackupStep::Release => pins.release(id),
     }
     Ok(Bytes::new())
 }

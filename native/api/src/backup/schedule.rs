@@ -6,11 +6,11 @@
 //! A cluster that replaces a lost one writes to a subdirectory until it is restored, so that the lost
 //! cluster's last backup remains the newest file.
 
-use super::moment::Moment;
-use super::{copy_with, head_of, queued_permit};
+use super::consistent_cut::ConsistentCut;
+use super::{base_header, copy_with, queued_permit};
 use crate::comparison;
-use crate::groups::Groups;
-use raftwerk_disk::backup::{LOST_REVISIONS, Partial};
+use crate::groups::GroupRouter;
+use raftwerk_disk::backup::{LOST_REVISIONS, PartialBackup};
 use raftwerk_kv::Store;
 use raftwerk_net::problem::ApiError;
 use std::cmp::Ordering;
@@ -158,7 +158,8 @@ impl Backups {
         ));
         // The disk may be full, for example until a lower --backup-keep takes effect.
         self.prune(revision);
-        let partial = Partial::begin(&path).map_err(|err| ScheduleError::File(err.into()))?;
+        let partial =
+            PartialBackup::create(&path).map_err(|err| ScheduleError::File(err.into()))?;
         write(&mut BufWriter::new(&partial.file)).map_err(failed)?;
         partial
             .finish(true)
@@ -247,7 +248,7 @@ fn files_in(dir: &Path) -> impl Iterator<Item = BackupFile> + use<> {
 }
 
 /// Writes the backups of this node, if it has a schedule. Never returns.
-pub async fn keep_schedule(groups: &Groups) {
+pub async fn run_schedule(groups: &GroupRouter) {
     let main = &groups.main;
     let Some(backups) = &main.node.backups else {
         return std::future::pending().await;
@@ -308,12 +309,12 @@ enum ScheduleError {
 }
 
 async fn back_up(
-    groups: &Groups,
+    groups: &GroupRouter,
     backups: Arc<Backups>,
     time: u64,
 ) -> Result<Option<PathBuf>, ScheduleError> {
     // Backups of wrong data would rotate out the good ones.
-    if let Some(problem) = comparison::own_problem(&groups.node) {
+    if let Some(problem) = comparison::local_problem(&groups.node) {
         return Err(ScheduleError::Diverged(problem.message));
     }
     let permit = queued_permit().await.map_err(ScheduleError::Read)?;
@@ -334,13 +335,13 @@ fn is_restored(store: &Store) -> bool {
 }
 
 /// A backup of the cluster, and the highest revision of its groups.
-async fn content(groups: &Groups, store: Store) -> Result<(WriteBackup, u64), ApiError> {
+async fn content(groups: &GroupRouter, store: Store) -> Result<(WriteBackup, u64), ApiError> {
     if groups.node.settings().ranges.groups().next().is_none() {
         let revision = store.revision();
-        let copy = copy_with(head_of(&groups.main), store, Default::default()).await?;
+        let copy = copy_with(base_header(&groups.main), store, Default::default()).await?;
         return Ok((Box::new(move |output| copy.write(output)), revision));
     }
-    let moment = Moment::take(groups).await?;
+    let moment = ConsistentCut::take(groups).await?;
     let revision = moment.revisions.iter().copied().fold(0, u64::max);
     Ok((Box::new(move |output| moment.write(output)), revision))
 }
@@ -357,7 +358,7 @@ fn now() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_kv::{Command, HandOverStep, ImportStep, Keys, Request};
+    use raftwerk_kv::{Command, ImportStep, Keys, MigrationStep, Request};
 
     #[test]
     fn surplus_backups_are_removed_even_if_the_new_one_fails() {
@@ -445,10 +446,10 @@ mod tests {
         )));
         let parts = vec![Keys::prefix(b"a")];
         let migration = [
-            HandOverStep::Receive { parts },
-            HandOverStep::Keep { revision: 5 },
+            MigrationStep::Receive { parts },
+            MigrationStep::Keep { revision: 5 },
         ];
-        let mut store = after(migration.map(|step| Command::HandOver { id: 1, step }));
+        let mut store = after(migration.map(|step| Command::Migration { id: 1, step }));
         assert!(store.origin() > 0 && !is_restored(&store));
         store.skip_to(store.revision() + LOST_REVISIONS);
         assert!(is_restored(&store));

@@ -54,14 +54,14 @@ impl Entry {
     pub fn named(name: &[u8]) -> Entry {
         let key = bytes::key_text(name);
         Entry {
-            key_base64: bytes::unless_text(name, &key),
+            key_base64: bytes::base64_if_lossy(name, &key),
             key: key.into_owned(),
             ..Entry::default()
         }
     }
 
     /// A key with its value truncated, at a character boundary if it is text.
-    pub fn of(item: &KeyValue, max_bytes: usize) -> Entry {
+    pub fn from_item(item: &KeyValue, max_bytes: usize) -> Entry {
         let preview = &item.value[..item.value.len().min(max_bytes)];
         let text = match std::str::from_utf8(preview) {
             Err(err) if err.error_len().is_none() && preview.len() < item.value.len() => {
@@ -83,7 +83,7 @@ impl Entry {
 
     /// The bytes of its key.
     pub fn name(&self) -> Vec<u8> {
-        bytes::exact(&self.key, self.key_base64.as_deref()).unwrap_or_default()
+        bytes::decode_field(&self.key, self.key_base64.as_deref()).unwrap_or_default()
     }
 }
 
@@ -135,7 +135,7 @@ impl BrowsePage {
 
     /// Merges in one range's page. A folder may have keys in both pages. The result ends where the
     /// shorter page does, because names and counts beyond that point would be incomplete.
-    pub fn join(&mut self, range: String, part: BrowsePage, limit: usize) {
+    pub fn merge(&mut self, range: String, part: BrowsePage, limit: usize) {
         let mut end = self.end().into_iter().chain(part.end()).min();
         let mut all = BTreeMap::<Vec<u8>, Entry>::new();
         for entry in self.items.drain(..).chain(part.items) {

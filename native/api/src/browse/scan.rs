@@ -145,7 +145,7 @@ impl PageBuilder<'_> {
                             keys: Some(count(store, readable, &Keys::prefix(folder))),
                             ..Entry::named(folder)
                         },
-                        None => Entry::of(&item, PREVIEW_BYTES),
+                        None => Entry::from_item(&item, PREVIEW_BYTES),
                     };
                     if !self.offer(folder.unwrap_or(&item.key), &item.value, entry) {
                         return;
@@ -173,7 +173,7 @@ impl PageBuilder<'_> {
             let entry = || Entry {
                 deleted: Some(*revision),
                 ..match &last {
-                    Some(last) => Entry::of(last, PREVIEW_BYTES),
+                    Some(last) => Entry::from_item(last, PREVIEW_BYTES),
                     None => Entry::named(key),
                 }
             };
@@ -233,7 +233,7 @@ pub fn versions(
     let mut deleted = None;
     while !page.more {
         let (entry, written) = if let Some(item) = get_at_revision(store, key, revision) {
-            (Entry::of(&item, max_bytes), item.mod_revision)
+            (Entry::from_item(&item, max_bytes), item.mod_revision)
         } else {
             let all = deleted.get_or_insert_with(|| store.deletions(&Keys::One(key.clone())));
             let Some(&(_, deleted_at)) =

@@ -18,9 +18,9 @@ type Divergences = BTreeMap<u32, Divergence>;
 /// The latest divergence records that name a local replica. An older node drops all records when it
 /// writes the settings, and that must not make this node ready again.
 #[derive(Default)]
-pub struct OwnDivergences(Mutex<Divergences>);
+pub struct LocalDivergences(Mutex<Divergences>);
 
-impl OwnDivergences {
+impl LocalDivergences {
     /// Returns `recorded` plus any dropped local records. `is_local` takes a group and a replica
     /// ID.
     fn restore_dropped(
@@ -77,7 +77,7 @@ fn host_of(map: &RangeMap, group: u32, replica: u64) -> Option<u64> {
 pub(super) fn divergences(node: &LocalNode) -> Divergences {
     let settings = node.settings();
     let is_local = |group, replica| host_of(&settings.ranges, group, replica) == Some(node.id);
-    node.own_divergences
+    node.local_divergences
         .restore_dropped(&settings.diverged, is_local)
 }
 
@@ -89,7 +89,7 @@ pub fn problems(node: &LocalNode) -> Vec<HealthProblem> {
 }
 
 /// A problem of this node, if one of its replicas is known to hold wrong data.
-pub fn own_problem(node: &LocalNode) -> Option<HealthProblem> {
+pub fn local_problem(node: &LocalNode) -> Option<HealthProblem> {
     let all = divergences(node).into_iter();
     let mut decided = all.flat_map(|(group, mut divergence)| {
         divergence.undecided.clear();
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn dropped_record_persists_until_cleared() {
-        let local = OwnDivergences::default();
+        let local = LocalDivergences::default();
         let known =
             |recorded: &Divergences| local.restore_dropped(recorded, |_, replica| replica == 3);
         let mut divergence = Divergence::default();

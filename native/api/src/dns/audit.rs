@@ -1,8 +1,8 @@
 //! Reports the keys below `/skydns/` that DNS skips because their values are not valid records.
 
 use super::records::check_target;
-use super::service::{ROOT, Service};
-use crate::group::Group;
+use super::service::{ROOT, ServiceRecord};
+use crate::group::GroupHandle;
 use raftwerk_kv::{KeyValue, Store};
 use raftwerk_net::background;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
@@ -23,7 +23,7 @@ const LISTED_KEY_BYTES: usize = 128;
 const PAGE_KEYS: usize = 1_024;
 
 /// Scans the records whenever the store has changed. Never returns.
-pub async fn run(main: &Group) {
+pub async fn run(main: &GroupHandle) {
     let mut scanned = 0;
     let mut pause = MIN_PAUSE;
     loop {
@@ -54,7 +54,8 @@ fn scan(store: &Store) -> Option<HealthProblem> {
         let after = last.as_ref().map(|item| &item.key[..]);
         let mut page = store.range(prefix.as_bytes(), after, PAGE_KEYS);
         for item in &page.items {
-            let Err(reason) = Service::read(item).and_then(|service| check_target(&service)) else {
+            let Err(reason) = ServiceRecord::read(item).and_then(|service| check_target(&service))
+            else {
                 continue;
             };
             count += 1;

@@ -3,7 +3,7 @@
 //! Node 3 is `3.nodes` in [`DOMAIN`]. The SRV records have the names that etcd and its clients ask for.
 
 use super::DOMAIN;
-use super::service::{Service, key_of};
+use super::service::{ServiceRecord, key_of};
 use raftwerk_wire::peer_url::PeerUrl;
 use std::net::IpAddr;
 
@@ -21,7 +21,7 @@ pub struct NodeUrls {
 }
 
 /// The address and SRV services of all members.
-pub fn services(nodes: &[NodeUrls]) -> Vec<Service> {
+pub fn services(nodes: &[NodeUrls]) -> Vec<ServiceRecord> {
     let mut services = Vec::new();
     for NodeUrls { id, peer, client } in nodes {
         let node = format!("{id}.nodes.{DOMAIN}");
@@ -39,12 +39,12 @@ pub fn services(nodes: &[NodeUrls]) -> Vec<Service> {
     services
 }
 
-fn service(name: &str, url: &PeerUrl) -> Service {
-    Service {
+fn service(name: &str, url: &PeerUrl) -> ServiceRecord {
+    ServiceRecord {
         key: key_of(name),
         host: url.host().trim_matches(['[', ']']).to_string(),
         port: url.port(),
         ttl: TTL,
-        ..Service::default()
+        ..ServiceRecord::default()
     }
 }

@@ -3,7 +3,7 @@
 //! A bound stays valid, because renewals and elections only extend a lease. If the leader does not
 //! respond, the bound runs down to 0: the record is still served, but is not cached.
 
-use super::Source;
+use super::DnsSource;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -35,7 +35,7 @@ struct Expiry {
 
 impl Expiries {
     /// The number of whole seconds for which all these leases are certain to exist.
-    pub async fn shortest(&self, source: &impl Source, leases: &BTreeSet<i64>) -> u32 {
+    pub async fn shortest(&self, source: &impl DnsSource, leases: &BTreeSet<i64>) -> u32 {
         join_all(
             self.take_due(leases)
                 .into_iter()
@@ -83,7 +83,7 @@ impl Expiries {
         due
     }
 
-    async fn refresh(&self, source: &impl Source, lease: i64) -> Option<()> {
+    async fn refresh(&self, source: &impl DnsSource, lease: i64) -> Option<()> {
         let checked_at = Instant::now();
         let seconds = timeout(LEADER_TIMEOUT, source.seconds_left(lease))
             .await

@@ -1,6 +1,6 @@
 //! Builds DNS records from services.
 
-use super::service::{Directory, Service};
+use super::service::{Directory, ServiceRecord};
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::rdata::{CNAME, MX, SOA, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
@@ -34,7 +34,7 @@ pub struct Lookup {
     /// Whether the last name in the chain of aliases exists (RFC 6604).
     pub code: ResponseCode,
     /// A search limit was reached, so answers may be missing.
-    pub is_cut: bool,
+    pub is_truncated: bool,
     /// The shortest time to live of the services that were used.
     pub ttl: u32,
     /// The leases of those services.
@@ -54,7 +54,7 @@ impl Lookup {
             additionals: Vec::new(),
             authority: None,
             code: ResponseCode::NoError,
-            is_cut: false,
+            is_truncated: false,
             ttl: MAX_TTL,
             leases: BTreeSet::new(),
         };
@@ -90,7 +90,7 @@ impl Lookup {
                 return Ok(());
             }
             let mut services = self.directory.find(&name);
-            self.is_cut = self.directory.is_cut;
+            self.is_truncated = self.directory.is_truncated;
             match services.len() {
                 0 if is_domain => {}
                 0 => self.code = ResponseCode::NXDomain,
@@ -113,7 +113,7 @@ impl Lookup {
             let Some((service, alias)) = alias(&name, &services) else {
                 // The keys that were not read may hold the answer, so do not claim that none
                 // exists.
-                if self.is_cut {
+                if self.is_truncated {
                     return Err(ResponseCode::ServFail);
                 }
                 self.authority = Some(soa(&name));
@@ -129,10 +129,10 @@ impl Lookup {
     }
 
     /// Adds an SRV record for each service, and the targets' addresses as additional records.
-    fn add_srv(&mut self, name: &Name, services: &[Service]) {
+    fn add_srv(&mut self, name: &Name, services: &[ServiceRecord]) {
         let services = || services.iter().filter(|service| !service.host.is_empty());
-        let priority = |service: &Service| or_default(service.priority, PRIORITY);
-        let weight = |service: &Service| u32::from(or_default(service.weight, WEIGHT));
+        let priority = |service: &ServiceRecord| or_default(service.priority, PRIORITY);
+        let weight = |service: &ServiceRecord| u32::from(or_default(service.weight, WEIGHT));
         let mut sums = BTreeMap::<u16, u32>::new();
         for service in services() {
             *sums.entry(priority(service)).or_default() += weight(service);
@@ -140,7 +140,7 @@ impl Lookup {
         for service in services() {
             let has_address = address(service).is_some();
             let target = if has_address {
-                service.own_name()
+                service.target_name()
             } else {
                 host_name(service)
             };
@@ -164,13 +164,13 @@ impl Lookup {
         }
     }
 
-    fn answer(&mut self, name: &Name, service: &Service, data: RData) {
+    fn answer(&mut self, name: &Name, service: &ServiceRecord, data: RData) {
         self.depend_on(service);
         self.answers.push(Record::from_rdata(name.clone(), 0, data));
     }
 
     /// Limits the response's TTL by the service's TTL and lease.
-    fn depend_on(&mut self, service: &Service) {
+    fn depend_on(&mut self, service: &ServiceRecord) {
         self.ttl = self.ttl.min(or_default(service.ttl, TTL));
         if service.lease != 0 {
             self.leases.insert(service.lease);
@@ -188,13 +188,13 @@ fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
 
 /// The CNAME of a name. There is at most one, and none alongside other records (RFC 1034, section
 /// 3.6.2).
-fn alias<'a>(name: &Name, services: &'a [Service]) -> Option<(&'a Service, Name)> {
+fn alias<'a>(name: &Name, services: &'a [ServiceRecord]) -> Option<(&'a ServiceRecord, Name)> {
     // Resolvers ask for A before they ask for SRV (RFC 9156), and would then see only one target.
     let is_for_srv = name
         .iter()
         .next()
         .is_some_and(|label| label.starts_with(b"_"));
-    let has_record = |service: &Service| {
+    let has_record = |service: &ServiceRecord| {
         address(service).is_some() || service.mail || (is_for_srv && service.port != 0)
     };
     if services.iter().any(has_record) {
@@ -222,7 +222,7 @@ fn soa(name: &Name) -> Record {
 }
 
 /// Checks that a service yields a record, and that its host is usable.
-pub fn check_target(service: &Service) -> Result<(), &'static str> {
+pub fn check_target(service: &ServiceRecord) -> Result<(), &'static str> {
     match service.host.as_str() {
         "" if text(service).is_none() => Err("no host and no text"),
         "" => Ok(()),
@@ -231,7 +231,7 @@ pub fn check_target(service: &Service) -> Result<(), &'static str> {
     }
 }
 
-fn mail(service: &Service) -> Option<RData> {
+fn mail(service: &ServiceRecord) -> Option<RData> {
     let is_named = service.mail && address(service).is_none();
     let host = is_named.then(|| host_name(service))??;
     Some(RData::MX(MX::new(
@@ -240,17 +240,17 @@ fn mail(service: &Service) -> Option<RData> {
     )))
 }
 
-fn address(service: &Service) -> Option<RData> {
+fn address(service: &ServiceRecord) -> Option<RData> {
     service.host.parse::<IpAddr>().ok().map(RData::from)
 }
 
-fn host_name(service: &Service) -> Option<Name> {
+fn host_name(service: &ServiceRecord) -> Option<Name> {
     let mut name = Name::from_ascii(&service.host).ok()?;
     name.set_fqdn(true);
     Some(name).filter(|name| !name.is_root())
 }
 
-fn text(service: &Service) -> Option<RData> {
+fn text(service: &ServiceRecord) -> Option<RData> {
     let txt = TXT::try_new(service.text.as_bytes().chunks(STRING_BYTES)).ok()?;
     (!service.text.is_empty()).then_some(RData::TXT(txt))
 }
@@ -269,7 +269,7 @@ mod tests {
     fn resolve(store: &Store, name: &str) -> Result<(usize, bool), ResponseCode> {
         let query = Query::query(Name::from_ascii(name).unwrap(), RecordType::A);
         let lookup = Lookup::run(Directory::new(store.clone(), Vec::new()), &query, 0)?;
-        Ok((lookup.answers.len(), lookup.is_cut))
+        Ok((lookup.answers.len(), lookup.is_truncated))
     }
 
     #[test]

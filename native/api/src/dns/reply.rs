@@ -3,7 +3,7 @@
 use super::expiry::Expiries;
 use super::records::Lookup;
 use super::service::Directory;
-use super::{Source, cluster};
+use super::{DnsSource, cluster};
 use hickory_proto::op::{
     Edns, Header, Message, MessageType, Metadata, OpCode, Query, ResponseCode,
 };
@@ -25,7 +25,7 @@ pub struct Responder<S> {
     expiries: Expiries,
 }
 
-impl<S: Source> Responder<S> {
+impl<S: DnsSource> Responder<S> {
     pub fn new(source: Arc<S>) -> Self {
         Responder {
             source,
@@ -108,7 +108,7 @@ impl<S: Source> Responder<S> {
             record.ttl = ttl;
         }
         reply.authorities.extend(lookup.authority);
-        reply.metadata.truncation = lookup.is_cut;
+        reply.metadata.truncation = lookup.is_truncated;
         Ok(lookup.code)
     }
 }

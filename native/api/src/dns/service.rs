@@ -22,7 +22,7 @@ pub const RECORD_BYTES: usize = 4 << 10;
 /// A parsed service record. As in CoreDNS, 0 selects a field's default.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct Service {
+pub struct ServiceRecord {
     /// An address, or another name.
     pub host: String,
     pub port: u16,
@@ -42,9 +42,9 @@ pub struct Service {
     pub lease: i64,
 }
 
-impl Service {
+impl ServiceRecord {
     /// The error never quotes the value, because users without permission to read it see the error.
-    pub fn read(item: &KeyValue) -> Result<Service, &'static str> {
+    pub fn read(item: &KeyValue) -> Result<ServiceRecord, &'static str> {
         if item.value.len() > RECORD_BYTES {
             return Err("larger than 4 KiB");
         }
@@ -55,7 +55,7 @@ impl Service {
         let fields = fields.into_iter().filter(|(_, value)| !value.is_null());
         let fields = fields.map(|(name, value)| (name.to_lowercase(), value));
         let service = serde_json::from_value(fields.collect());
-        Ok(Service {
+        Ok(ServiceRecord {
             key: String::from_utf8(item.key.to_vec()).or(Err("the key is not UTF-8"))?,
             lease: item.lease,
             ..service.or(Err("a field has the wrong type or is out of range"))?
@@ -63,7 +63,7 @@ impl Service {
     }
 
     /// The name that resolves to this service's address.
-    pub fn own_name(&self) -> Option<Name> {
+    pub fn target_name(&self) -> Option<Name> {
         let labels = self
             .key
             .strip_prefix(ROOT)?
@@ -86,26 +86,26 @@ pub fn key_of(name: &str) -> String {
 pub struct Directory {
     store: Store,
     /// The services of the cluster's own nodes.
-    built_in: Vec<Service>,
+    built_in: Vec<ServiceRecord>,
     keys_left: usize,
     records_left: usize,
     /// A search has reached a limit, so services may be missing.
-    pub is_cut: bool,
+    pub is_truncated: bool,
 }
 
 impl Directory {
-    pub fn new(store: Store, built_in: Vec<Service>) -> Directory {
+    pub fn new(store: Store, built_in: Vec<ServiceRecord>) -> Directory {
         Directory {
             store,
             built_in,
             keys_left: MAX_SCANNED_KEYS,
             records_left: MAX_RECORDS,
-            is_cut: false,
+            is_truncated: false,
         }
     }
 
     /// The services that match a name.
-    pub fn find(&mut self, name: &Name) -> Vec<Service> {
+    pub fn find(&mut self, name: &Name) -> Vec<ServiceRecord> {
         if !self.has_domain(name) {
             return Vec::new();
         }
@@ -128,14 +128,16 @@ impl Directory {
             })
         };
         items.retain(|item| matches(&item.key));
-        self.is_cut |= page.more || items.len() > self.records_left;
+        self.is_truncated |= page.more || items.len() > self.records_left;
         items.truncate(self.records_left);
         self.records_left -= items.len();
         let built_in = self
             .built_in
             .iter()
             .filter(|service| matches(service.key.as_bytes()));
-        let stored = items.iter().filter_map(|item| Service::read(item).ok());
+        let stored = items
+            .iter()
+            .filter_map(|item| ServiceRecord::read(item).ok());
         one_group(stored.chain(built_in.cloned()).collect())
     }
 
@@ -162,8 +164,8 @@ impl Directory {
 }
 
 /// If the shortest keys agree on a group, services of other groups are left out.
-fn one_group(mut services: Vec<Service>) -> Vec<Service> {
-    let depth = |service: &Service| service.key.matches('/').count();
+fn one_group(mut services: Vec<ServiceRecord>) -> Vec<ServiceRecord> {
+    let depth = |service: &ServiceRecord| service.key.matches('/').count();
     let min_depth = services.iter().map(depth).min();
     let top = services
         .iter()

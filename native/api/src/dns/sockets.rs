@@ -1,6 +1,6 @@
 //! The UDP and TCP sockets of `--dns`.
 
-use super::Source;
+use super::DnsSource;
 use super::reply::{Responder, Transport};
 use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use raftwerk_channels::error::NodeError;
@@ -98,13 +98,13 @@ impl Sockets {
     }
 
     /// Serves queries until the future is dropped.
-    pub(crate) async fn serve(self, source: Arc<impl Source>) {
+    pub(crate) async fn serve(self, source: Arc<impl DnsSource>) {
         info!("serving DNS on {} without authentication", self.address);
         let responder = Arc::new(Responder::new(source));
         tokio::join!(self.serve_udp(&responder), self.serve_tcp(&responder));
     }
 
-    async fn serve_udp(&self, responder: &Arc<Responder<impl Source>>) {
+    async fn serve_udp(&self, responder: &Arc<Responder<impl DnsSource>>) {
         let (mut tasks, mut buffer) = (JoinSet::new(), vec![0; RECEIVED_BYTES]);
         loop {
             let Ok(meta) = self.udp.receive(&mut buffer).await else {
@@ -126,7 +126,7 @@ impl Sockets {
         }
     }
 
-    async fn serve_tcp(&self, responder: &Arc<Responder<impl Source>>) {
+    async fn serve_tcp(&self, responder: &Arc<Responder<impl DnsSource>>) {
         let mut tasks = JoinSet::new();
         loop {
             if tasks.len() >= MAX_CONNECTIONS {
@@ -144,7 +144,7 @@ impl Sockets {
 
 async fn serve_connection(
     mut stream: TcpStream,
-    responder: Arc<Responder<impl Source>>,
+    responder: Arc<Responder<impl DnsSource>>,
 ) -> Option<()> {
     stream.set_nodelay(true).ok()?;
     for _ in 0..MAX_QUERIES_PER_CONNECTION {

@@ -1,22 +1,22 @@
 //! Connects the DNS server to the group `main`.
 
-use super::{NodeUrls, Sockets, Source, audit};
-use crate::group::{Group, Origin};
+use super::{DnsSource, NodeUrls, Sockets, audit};
+use crate::group::{GroupHandle, RequestContext};
 use raftwerk_kv::Store;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;
 
 /// Serves DNS if `--dns` is set. Never returns.
-pub(crate) async fn serve(main: &Arc<Group>, sockets: Option<Sockets>) {
+pub(crate) async fn serve(main: &Arc<GroupHandle>, sockets: Option<Sockets>) {
     match sockets {
         Some(sockets) => _ = tokio::join!(sockets.serve(Arc::clone(main)), audit::run(main)),
         None => std::future::pending().await,
     }
 }
 
-impl Source for Group {
+impl DnsSource for GroupHandle {
     async fn local_store(&self) -> Option<Store> {
-        self.node.takes_part(false).ok()?;
+        self.node.check_admitted(false).ok()?;
         self.store_now().await
     }
 
@@ -38,7 +38,11 @@ impl Source for Group {
 
     async fn seconds_left(&self, lease: i64) -> Option<u64> {
         self.leader.borrow().leader?;
-        let seconds = self.lease_time(Origin::NODE, lease).await.ok()?.seconds;
+        let seconds = self
+            .lease_time(RequestContext::NODE, lease)
+            .await
+            .ok()?
+            .seconds;
         Some(seconds.unwrap_or(0))
     }
 }

@@ -6,20 +6,20 @@ pub use admit::{admit, recognize};
 
 use super::proto::authpb::permission::Type;
 use super::proto::authpb::{self};
-use super::{Call, pb};
+use super::{EtcdCall, pb};
 use crate::login::hash_password;
 use crate::login::secrets::random_secret;
 use crate::service::ChangeAccess;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::access::{Caller, Change, Password, Permission};
 use raftwerk_node::settings::Settings;
-use raftwerk_wire::access::{AccessError, Right};
+use raftwerk_wire::access::{AccessError, PermissionType};
 use std::sync::Arc;
 
 /// Defines methods that make one change and return only a header.
 macro_rules! changes {
     ($($name:ident($request:tt: $from:ident) -> $to:ident = $change:expr;)*) => {$(
-        pub async fn $name(call: Call, $request: pb::$from) -> Result<pb::$to, Status> {
+        pub async fn $name(call: EtcdCall, $request: pb::$from) -> Result<pb::$to, Status> {
             let header = change(&call, $change).await?;
             Ok(pb::$to { header })
         }
@@ -43,13 +43,13 @@ changes! {
     add_role(request: AuthRoleAddRequest) -> AuthRoleAddResponse = Change::AddRole(request.name);
     delete_role(request: AuthRoleDeleteRequest) -> AuthRoleDeleteResponse = Change::DeleteRole(request.role);
     permit(request: AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse =
-        Change::Permit(request.name, permission(request.perm)?);
+        Change::GrantPermission(request.name, permission(request.perm)?);
     forbid(request: AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse =
-        Change::Forbid(request.role, request.key.into(), request.range_end.into());
+        Change::RevokePermission(request.role, request.key.into(), request.range_end.into());
 }
 
 pub async fn authenticate(
-    call: Call,
+    call: EtcdCall,
     request: pb::AuthenticateRequest,
 ) -> Result<pb::AuthenticateResponse, Status> {
     let (header, _) = current(&call).await?;
@@ -62,7 +62,7 @@ pub async fn authenticate(
 }
 
 pub async fn status(
-    call: Call,
+    call: EtcdCall,
     _: pb::AuthStatusRequest,
 ) -> Result<pb::AuthStatusResponse, Status> {
     let (header, settings) = current(&call).await?;
@@ -78,7 +78,7 @@ pub async fn status(
 
 /// Returns a user's roles. Requires root, unless the caller is that user.
 pub async fn user(
-    call: Call,
+    call: EtcdCall,
     request: pb::AuthUserGetRequest,
 ) -> Result<pb::AuthUserGetResponse, Status> {
     let (header, settings) = current(&call).await?;
@@ -92,7 +92,7 @@ pub async fn user(
 
 /// Returns a role's permissions. Requires root, unless the caller has that role.
 pub async fn role(
-    call: Call,
+    call: EtcdCall,
     request: pb::AuthRoleGetRequest,
 ) -> Result<pb::AuthRoleGetResponse, Status> {
     let (header, settings) = current(&call).await?;
@@ -108,12 +108,16 @@ pub async fn role(
         access.permissions(&call.caller)?.root()?;
     }
     let permissions = access.roles.get(role).ok_or(AccessError::NoSuchRole)?;
-    let perm = permissions.iter().cloned().map(message).collect();
+    let perm = permissions
+        .iter()
+        .cloned()
+        .map(permission_to_proto)
+        .collect();
     Ok(pb::AuthRoleGetResponse { header, perm })
 }
 
 pub async fn users(
-    call: Call,
+    call: EtcdCall,
     _: pb::AuthUserListRequest,
 ) -> Result<pb::AuthUserListResponse, Status> {
     let (header, settings) = current(&call).await?;
@@ -122,7 +126,7 @@ pub async fn users(
 }
 
 pub async fn roles(
-    call: Call,
+    call: EtcdCall,
     _: pb::AuthRoleListRequest,
 ) -> Result<pb::AuthRoleListResponse, Status> {
     let (header, settings) = current(&call).await?;
@@ -131,12 +135,12 @@ pub async fn roles(
 }
 
 /// A response header, and settings that include every change completed before this call.
-async fn current(call: &Call) -> Result<(Option<pb::ResponseHeader>, Arc<Settings>), Status> {
+async fn current(call: &EtcdCall) -> Result<(Option<pb::ResponseHeader>, Arc<Settings>), Status> {
     let revision = call.store(true).await?.revision();
     Ok((call.header(revision), call.group.node.settings()))
 }
 
-async fn change(call: &Call, change: Change) -> Result<Option<pb::ResponseHeader>, Status> {
+async fn change(call: &EtcdCall, change: Change) -> Result<Option<pb::ResponseHeader>, Status> {
     // This also waits for an election.
     let (header, _) = current(call).await?;
     call.submit(&ChangeAccess(change)).await??;
@@ -145,37 +149,39 @@ async fn change(call: &Call, change: Change) -> Result<Option<pb::ResponseHeader
 
 async fn hashed(password: String, bcrypt: &str) -> Result<Password, Status> {
     if password.is_empty() && !bcrypt.is_empty() {
-        return Err(Code::InvalidArgument.says("hashedPassword is not supported: send password"));
+        return Err(
+            Code::InvalidArgument.with_static("hashedPassword is not supported: send password")
+        );
     }
     Ok(hash_password(password).await?)
 }
 
 fn permission(message: Option<authpb::Permission>) -> Result<Permission, Status> {
-    const MISSING: Status = Code::InvalidArgument.says("etcdserver: permission not given");
+    const MISSING: Status = Code::InvalidArgument.with_static("etcdserver: permission not given");
     let message = message.ok_or(MISSING)?;
-    let right = right(message.perm_type).ok_or(MISSING)?;
+    let right = access_level(message.perm_type).ok_or(MISSING)?;
     // etcd 3.5 also rejects this: without a key, the interval would start before all keys.
     if message.key.is_empty() {
-        return Err(Code::InvalidArgument.says("etcdserver: invalid auth management"));
+        return Err(Code::InvalidArgument.with_static("etcdserver: invalid auth management"));
     }
     let key = message.key.into();
     let end = message.range_end.into();
     Ok(Permission { key, end, right })
 }
 
-pub fn right(kind: i32) -> Option<Right> {
+pub fn access_level(kind: i32) -> Option<PermissionType> {
     Some(match Type::try_from(kind).ok()? {
-        Type::Read => Right::Read,
-        Type::Write => Right::Write,
-        Type::Readwrite => Right::ReadWrite,
+        Type::Read => PermissionType::Read,
+        Type::Write => PermissionType::Write,
+        Type::Readwrite => PermissionType::ReadWrite,
     })
 }
 
-pub fn message(Permission { key, end, right }: Permission) -> authpb::Permission {
+pub fn permission_to_proto(Permission { key, end, right }: Permission) -> authpb::Permission {
     let kind = match right {
-        Right::Read => Type::Read,
-        Right::Write => Type::Write,
-        Right::ReadWrite => Type::Readwrite,
+        PermissionType::Read => Type::Read,
+        PermissionType::Write => Type::Write,
+        PermissionType::ReadWrite => Type::Readwrite,
     };
     authpb::Permission {
         perm_type: kind.into(),

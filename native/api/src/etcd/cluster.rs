@@ -3,7 +3,7 @@
 //! Every new member starts as a learner, so adding one never costs the quorum. A member added as a
 //! voter is listed as one, and is promoted once it is running (see `profile`).
 
-use super::{Call, pb};
+use super::{EtcdCall, pb};
 use crate::groups::Scope;
 use crate::ranges::check_removal;
 use crate::service::Internal;
@@ -17,8 +17,8 @@ use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberStatus};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 
-const NOT_FOUND: Status = NotFound.says("etcdserver: member not found");
-const URL_IN_USE: Status = FailedPrecondition.says("etcdserver: Peer URLs already exists");
+const NOT_FOUND: Status = NotFound.with_static("etcdserver: member not found");
+const URL_IN_USE: Status = FailedPrecondition.with_static("etcdserver: Peer URLs already exists");
 
 /// The number of IDs that one call tries for a new member.
 const MAX_ID_ATTEMPTS: usize = 8;
@@ -27,7 +27,7 @@ const MAX_ID_ATTEMPTS: usize = 8;
 const MAX_URLS: usize = 8;
 
 pub async fn list(
-    call: Call,
+    call: EtcdCall,
     request: pb::MemberListRequest,
 ) -> Result<pb::MemberListResponse, Status> {
     let members = members(&call, request.linearizable).await?;
@@ -38,13 +38,15 @@ pub async fn list(
 }
 
 pub async fn add(
-    call: Call,
+    call: EtcdCall,
     request: pb::MemberAddRequest,
 ) -> Result<pb::MemberAddResponse, Status> {
     let before = members(&call, true).await?;
     let peer_urls = unused_urls(&request.peer_ur_ls, &before, None)?;
     if request.is_learner && before.iter().any(|member| member.is_learner) {
-        return Err(FailedPrecondition.says("etcdserver: too many learner members in cluster"));
+        return Err(
+            FailedPrecondition.with_static("etcdserver: too many learner members in cluster")
+        );
     }
     let id = add_with_free_id(&call, &peer_urls[0]).await?;
     let record = |settings: &mut Settings| {
@@ -68,9 +70,9 @@ pub async fn add(
 }
 
 /// Concurrent calls may pick the same ID. Only one gets it, and the others try the next.
-async fn add_with_free_id(call: &Call, url: &str) -> Result<u64, Status> {
+async fn add_with_free_id(call: &EtcdCall, url: &str) -> Result<u64, Status> {
     let node = &call.group.node;
-    let used = node.peers.roster.used();
+    let used = node.peers.roster.used_ids();
     let free = (1..).filter(|id| !used.contains(*id) && node.url(*id).is_none());
     for id in free.take(MAX_ID_ATTEMPTS) {
         let url = url.to_string();
@@ -79,11 +81,11 @@ async fn add_with_free_id(call: &Call, url: &str) -> Result<u64, Status> {
             result => return result.map(|_| id).map_err(rejection),
         }
     }
-    Err(FailedPrecondition.says("etcdserver: member ID already exist"))
+    Err(FailedPrecondition.with_static("etcdserver: member ID already exist"))
 }
 
 pub async fn remove(
-    call: Call,
+    call: EtcdCall,
     request: pb::MemberRemoveRequest,
 ) -> Result<pb::MemberRemoveResponse, Status> {
     let id = find(&members(&call, true).await?, request.id)?.id;
@@ -102,7 +104,7 @@ pub async fn remove(
 
 /// Updates only the listed URLs. Peers learn a new address from the member itself when it restarts.
 pub async fn update(
-    call: Call,
+    call: EtcdCall,
     request: pb::MemberUpdateRequest,
 ) -> Result<pb::MemberUpdateResponse, Status> {
     let before = members(&call, true).await?;
@@ -112,7 +114,7 @@ pub async fn update(
         let member = settings
             .members
             .entry(id)
-            .or_insert_with(|| Member::plain(id));
+            .or_insert_with(|| Member::unnamed(id));
         member.peer_urls.clone_from(&peer_urls);
         Ok::<_, Status>(())
     };
@@ -125,11 +127,11 @@ pub async fn update(
 }
 
 pub async fn promote(
-    call: Call,
+    call: EtcdCall,
     request: pb::MemberPromoteRequest,
 ) -> Result<pb::MemberPromoteResponse, Status> {
     if !find(&members(&call, true).await?, request.id)?.is_learner {
-        return Err(FailedPrecondition.says("etcdserver: can only promote a learner member"));
+        return Err(FailedPrecondition.with_static("etcdserver: can only promote a learner member"));
     }
     let members = change(&call, MemberChange::Promote { id: request.id }).await?;
     Ok(pb::MemberPromoteResponse {
@@ -139,7 +141,7 @@ pub async fn promote(
 }
 
 /// The members known to this node. If `fresh`, includes every change completed before this call.
-async fn members(call: &Call, fresh: bool) -> Result<Vec<pb::Member>, Status> {
+async fn members(call: &EtcdCall, fresh: bool) -> Result<Vec<pb::Member>, Status> {
     if fresh {
         call.store(true).await?;
     }
@@ -149,14 +151,14 @@ async fn members(call: &Call, fresh: bool) -> Result<Vec<pb::Member>, Status> {
     ))
 }
 
-fn to_proto_members(call: &Call, members: Vec<MemberStatus>) -> Vec<pb::Member> {
+fn to_proto_members(call: &EtcdCall, members: Vec<MemberStatus>) -> Vec<pb::Member> {
     let settings = call.group.node.settings();
     let describe = |MemberStatus { id, kind, url, .. }| {
         let member = settings
             .members
             .get(&id)
             .cloned()
-            .unwrap_or_else(|| Member::plain(id));
+            .unwrap_or_else(|| Member::unnamed(id));
         // A node's port serves both peers and clients.
         let or_node_url = |urls: Vec<String>| {
             if urls.is_empty() && !url.is_empty() {
@@ -202,7 +204,7 @@ fn unused_urls(
     let urls = parsed
         .collect::<Option<Vec<_>>>()
         .filter(|urls| (1..=MAX_URLS).contains(&urls.len()))
-        .ok_or(InvalidArgument.says("etcdserver: given member URLs are invalid"))?;
+        .ok_or(InvalidArgument.with_static("etcdserver: given member URLs are invalid"))?;
     let others = members.iter().filter(|member| Some(member.id) != owner);
     if others
         .flat_map(|member| &member.peer_ur_ls)
@@ -214,12 +216,12 @@ fn unused_urls(
 }
 
 /// Applies a membership change, and returns the leader's new member list.
-async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
+async fn change(call: &EtcdCall, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
     let members = submit(call, change).await.map_err(rejection)?;
     Ok(to_proto_members(call, members))
 }
 
-async fn submit(call: &Call, change: MemberChange) -> Result<Vec<MemberStatus>, ApiError> {
+async fn submit(call: &EtcdCall, change: MemberChange) -> Result<Vec<MemberStatus>, ApiError> {
     let request = ChangeRequest {
         change,
         force: false,
@@ -236,12 +238,12 @@ fn rejection(error: ApiError) -> Status {
     match error.kind() {
         ErrorKind::UnknownMember => NOT_FOUND,
         ErrorKind::UrlInUse => URL_IN_USE,
-        ErrorKind::SilentMember | ErrorKind::NotCaughtUp => FailedPrecondition
-            .says("etcdserver: can only promote a learner member which is in sync with leader"),
-        ErrorKind::NotPossible | ErrorKind::Inapplicable => {
-            Unknown.says("etcdserver: re-configuration failed due to not enough started members")
-        }
-        ErrorKind::NoLivingMajority => Unavailable.says("etcdserver: unhealthy cluster"),
+        ErrorKind::SilentMember | ErrorKind::NotCaughtUp => FailedPrecondition.with_static(
+            "etcdserver: can only promote a learner member which is in sync with leader",
+        ),
+        ErrorKind::NotPossible | ErrorKind::Inapplicable => Unknown
+            .with_static("etcdserver: re-configuration failed due to not enough started members"),
+        ErrorKind::NoLivingMajority => Unavailable.with_static("etcdserver: unhealthy cluster"),
         _ => error.into(),
     }
 }

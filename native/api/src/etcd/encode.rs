@@ -3,12 +3,12 @@
 
 use super::pb::{self, response_op::Response};
 use super::proto::mvccpb;
-use crate::pieces::coalesce;
+use crate::chunks::coalesce;
 use crate::service::KEY_BYTES;
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
-use raftwerk_net::grpc::{Outgoing, Pieces, Status};
+use raftwerk_net::grpc::{Chunks, Outgoing, Status};
 use raftwerk_net::limits::BUDGET_SMALL;
 use std::iter::once;
 use std::mem::take;
@@ -32,7 +32,7 @@ impl<M: Message + 'static> Encode for M {
     }
 
     fn into_outgoing(self) -> Outgoing {
-        whole(&self).into()
+        encode_to_bytes(&self).into()
     }
 }
 
@@ -47,7 +47,7 @@ impl<M: Split> Encode for Shared<M> {
     fn into_outgoing(self) -> Outgoing {
         let length = self.0.encoded_len();
         if length > BUDGET_SMALL {
-            return Outgoing::in_pieces(length, coalesce(self.0.split()));
+            return Outgoing::from_chunks(length, coalesce(self.0.split()));
         }
         let mut bytes = Vec::with_capacity(length);
         self.0.encode_raw(&mut bytes);
@@ -61,10 +61,10 @@ pub trait Split: Message + 'static {
     fn keys(&self) -> usize;
 
     /// Encodes the message as a sequence of chunks.
-    fn split(self) -> Pieces;
+    fn split(self) -> Chunks;
 }
 
-pub fn whole(message: &impl Message) -> Bytes {
+pub fn encode_to_bytes(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
@@ -98,13 +98,13 @@ pub fn field<M: Split>(
 pub fn range_with(
     mut response: pb::RangeResponse,
     keys: impl Iterator<Item = mvccpb::KeyValue> + Send + 'static,
-) -> Pieces {
+) -> Chunks {
     let before = pb::RangeResponse {
         header: response.header.take(),
         ..Default::default()
     };
-    let all = once(whole(&before)).chain(field(2, keys));
-    Box::new(all.chain([whole(&response)]))
+    let all = once(encode_to_bytes(&before)).chain(field(2, keys));
+    Box::new(all.chain([encode_to_bytes(&response)]))
 }
 
 impl Split for pb::RangeResponse {
@@ -112,7 +112,7 @@ impl Split for pb::RangeResponse {
         self.kvs.len()
     }
 
-    fn split(mut self) -> Pieces {
+    fn split(mut self) -> Chunks {
         let keys = take(&mut self.kvs);
         range_with(self, keys.into_iter())
     }
@@ -123,14 +123,18 @@ impl Split for mvccpb::KeyValue {
         1
     }
 
-    fn split(mut self) -> Pieces {
+    fn split(mut self) -> Chunks {
         let value = take(&mut self.value);
         let head = (!value.is_empty()).then(|| Bytes::from(field_head(5, value.len(), 0)));
         let after = mvccpb::KeyValue {
             lease: take(&mut self.lease),
             ..Default::default()
         };
-        Box::new(once(whole(&self)).chain(head).chain([value, whole(&after)]))
+        Box::new(
+            once(encode_to_bytes(&self))
+                .chain(head)
+                .chain([value, encode_to_bytes(&after)]),
+        )
     }
 }
 
@@ -145,7 +149,7 @@ impl Split for pb::ResponseOp {
         }
     }
 
-    fn split(self) -> Pieces {
+    fn split(self) -> Chunks {
         match self.response {
             Some(Response::ResponseRange(range)) => Box::new(field(1, [range])),
             Some(Response::ResponsePut(put)) => Box::new(field(2, [put])),
@@ -164,9 +168,9 @@ macro_rules! split_last {
                 [$(self.$name.iter().map(Split::keys).sum::<usize>()),+].iter().sum()
             }
 
-            fn split(mut self) -> Pieces {
+            fn split(mut self) -> Chunks {
                 $(let $name = field($number, take(&mut self.$name));)+
-                Box::new(once(whole(&self))$(.chain($name))+)
+                Box::new(once(encode_to_bytes(&self))$(.chain($name))+)
             }
         }
     )*};
@@ -233,7 +237,7 @@ pub(super) mod tests {
     }
 
     fn encode_chunks(message: impl Split) -> Vec<Bytes> {
-        let expected = whole(&message);
+        let expected = encode_to_bytes(&message);
         let outgoing = Shared(message).into_outgoing();
         assert_eq!(outgoing.length(), expected.len());
         let chunks: Vec<Bytes> = outgoing.collect();

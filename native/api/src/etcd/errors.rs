@@ -13,9 +13,9 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::access::AccessError;
 
 pub const COMPACTED: Status =
-    OutOfRange.says("etcdserver: mvcc: required revision has been compacted");
-pub const NO_LEADER: Status = Unavailable.says("etcdserver: no leader");
-pub const WRONG_RESULT: Status = Internal.says(
+    OutOfRange.with_static("etcdserver: mvcc: required revision has been compacted");
+pub const NO_LEADER: Status = Unavailable.with_static("etcdserver: no leader");
+pub const UNEXPECTED_RESULT: Status = Internal.with_static(
     "internal error: the response does not match the \
                                                 request",
 );
@@ -23,7 +23,7 @@ pub const WRONG_RESULT: Status = Internal.says(
 /// A typed failure, for callers that act on the cause. A [`Status`] has only a code and a message.
 pub enum RequestError {
     /// The store rejected the command.
-    Refused(StoreError),
+    Rejected(StoreError),
     /// This node or the leader could not serve it.
     Node(ApiError),
     /// Any other failure.
@@ -51,7 +51,7 @@ impl From<Status> for RequestError {
 impl From<RequestError> for Status {
     fn from(error: RequestError) -> Status {
         match error {
-            RequestError::Refused(error) => rejected(error),
+            RequestError::Rejected(error) => rejected(error),
             RequestError::Node(error) => error.into(),
             RequestError::Other(status) => status,
         }
@@ -60,23 +60,23 @@ impl From<RequestError> for Status {
 
 impl From<TooExpensive> for Status {
     fn from(error: TooExpensive) -> Status {
-        ResourceExhausted.because(error.0)
+        ResourceExhausted.with_message(error.0)
     }
 }
 
 /// The status for a command that fails validation.
 pub fn invalid(error: CommandError) -> Status {
     match error {
-        CommandError::EmptyKey => InvalidArgument.says("etcdserver: key is not provided"),
-        CommandError::KeyTooLong { .. } => InvalidArgument.because(error),
+        CommandError::EmptyKey => InvalidArgument.with_static("etcdserver: key is not provided"),
+        CommandError::KeyTooLong { .. } => InvalidArgument.with_message(error),
         CommandError::ValueTooLong { .. } | CommandError::TransactionTooLong { .. } => TOO_LARGE,
         CommandError::TooManyOperations => {
-            InvalidArgument.says("etcdserver: too many operations in txn request")
+            InvalidArgument.with_static("etcdserver: too many operations in txn request")
         }
         CommandError::KeyChangedTwice => {
-            InvalidArgument.says("etcdserver: duplicate key given in txn request")
+            InvalidArgument.with_static("etcdserver: duplicate key given in txn request")
         }
-        CommandError::BadLeaseTime => OutOfRange.says("etcdserver: too large lease TTL"),
+        CommandError::BadLeaseTime => OutOfRange.with_static("etcdserver: too large lease TTL"),
     }
 }
 
@@ -85,18 +85,20 @@ pub fn rejected(error: StoreError) -> Status {
     match error {
         StoreError::Compacted { .. } => COMPACTED,
         StoreError::Future { .. } => {
-            OutOfRange.says("etcdserver: mvcc: required revision is a future revision")
+            OutOfRange.with_static("etcdserver: mvcc: required revision is a future revision")
         }
-        StoreError::NoSuchKey => InvalidArgument.says("etcdserver: key not found"),
-        StoreError::NoSuchLease => NotFound.says("etcdserver: requested lease not found"),
-        StoreError::LeaseExists => FailedPrecondition.says("etcdserver: lease already exists"),
+        StoreError::NoSuchKey => InvalidArgument.with_static("etcdserver: key not found"),
+        StoreError::NoSuchLease => NotFound.with_static("etcdserver: requested lease not found"),
+        StoreError::LeaseExists => {
+            FailedPrecondition.with_static("etcdserver: lease already exists")
+        }
         // etcd has no equivalent for these.
         StoreError::Importing
         | StoreError::NotEmpty
         | StoreError::NoSuchImport
         | StoreError::Sealed
         | StoreError::Moved
-        | StoreError::NoSuchHandOver
+        | StoreError::NoSuchMigration
         | StoreError::IncompleteImport => crate::txn::rejected(error).into(),
     }
 }

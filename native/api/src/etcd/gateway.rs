@@ -3,26 +3,26 @@
 
 mod duplex;
 mod json;
-mod socket;
+mod websocket;
 
-use super::Call;
+use super::EtcdCall;
 use super::methods::{self, METHODS};
+use crate::chunks::{self, coalesce};
 use crate::decoding;
 use crate::etcd::Etcd;
+use crate::event_cache::{CacheKey, EVENT_CACHE};
 use crate::limits::GATEWAY_BODY_BYTES;
-use crate::pieces::{self, coalesce};
-use crate::recent::{RECENT, Source};
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
-use json::Json;
+use json::JsonEncoder;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
 use raftwerk_net::background;
 use raftwerk_net::budget::{OUTBOUND, Reservation, delivery, share};
-use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
+use raftwerk_net::grpc::{CallHeaders, Code, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::http2::Duplex;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
@@ -55,7 +55,7 @@ const ENDED_BY_HANGUP: [&str; 6] = [
 /// The worst-case size of a JSON response relative to protobuf, reached with many short keys.
 const JSON_GROWTH: usize = 6;
 
-const CANCELED: Status = Code::Canceled.says("context canceled");
+const CANCELED: Status = Code::Canceled.with_static("context canceled");
 
 /// `POST /v3/...` and `/v3beta/...`.
 pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) -> Response<Body> {
@@ -71,13 +71,13 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     let remote = request.extensions().get::<Arc<raftwerk_net::tls::Remote>>();
     // Base64 makes values a third larger.
     let max_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.limits.value_bytes);
-    let call = Call {
+    let call = EtcdCall {
         is_json: true,
-        ..Call::new(etcd, head, remote.cloned())
+        ..EtcdCall::new(etcd, head, remote.cloned())
     };
     let call = call.at_port(remote.map_or(0, |remote| remote.port));
-    if let Some((response, upgrade)) = socket::accept(&mut request) {
-        let socket = socket::serve(call, method, upgrade, max_bytes);
+    if let Some((response, upgrade)) = websocket::accept(&mut request) {
+        let socket = websocket::serve(call, method, upgrade, max_bytes);
         tokio::spawn(background::serve(share::scope(socket)));
         return response;
     }
@@ -156,20 +156,20 @@ fn find(path: &str) -> Option<(&'static str, MethodDescriptor)> {
 }
 
 /// Builds the gRPC call metadata from HTTP headers.
-fn head(path: &'static str, headers: &HeaderMap) -> Head {
+fn head(path: &'static str, headers: &HeaderMap) -> CallHeaders {
     let get = |name| headers.get(name).map(|value| value.as_bytes());
     // This is the only WebSocket header that a browser can set.
     let websocket_token = || get("sec-websocket-protocol")?.strip_prefix(b"Bearer,");
     let token = get("authorization")
         .or_else(websocket_token)
         .unwrap_or_default();
-    Head {
+    CallHeaders {
         path: path.into(),
         range: Bytes::copy_from_slice(get(raftwerk_wire::ranges::HEADER_RANGE).unwrap_or_default()),
         deadline: get(deadline::HEADER).and_then(deadline::parse),
         token: Bytes::copy_from_slice(token.trim_ascii()),
         needs_leader: get("grpc-metadata-hasleader") == Some(b"true"),
-        ..Head::default()
+        ..CallHeaders::default()
     }
 }
 
@@ -191,8 +191,9 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
             let length = text.len();
             let first = move || Some((first_message(&mut text, input)?, text));
             match decoding::decode(length, first).await {
-                Ok(first) => first
-                    .map(|(message, rest)| (message.map_err(|error| code.because(error)), rest)),
+                Ok(first) => first.map(|(message, rest)| {
+                    (message.map_err(|error| code.with_message(error)), rest)
+                }),
                 Err(error) => Some((Err(error.into()), Bytes::new())),
             }
         }
@@ -260,7 +261,7 @@ fn drop_unknown_fields(json: &mut Value, message: &MessageDescriptor) {
 }
 
 /// Runs a call.
-fn responses(call: Call, requests: Messages, hangup: Option<Hangup>) -> Responses {
+fn responses(call: EtcdCall, requests: Messages, hangup: Option<Hangup>) -> Responses {
     let messages = stream::once(async move {
         // If the deadline passes first, the call runs without a permit and only reports the
         // timeout.
@@ -279,7 +280,7 @@ fn responses(call: Call, requests: Messages, hangup: Option<Hangup>) -> Response
 
 /// Runs a call that has one response.
 async fn respond(
-    call: Call,
+    call: EtcdCall,
     method: MethodDescriptor,
     requests: Messages,
     hangup: Option<Hangup>,
@@ -299,7 +300,10 @@ async fn respond(
         Body::from(text(message, &method))
     } else {
         let reservation = message.reservation.clone();
-        pieces::body(coalesce(Json::new(message, method.output())), reservation)
+        chunks::body(
+            coalesce(JsonEncoder::new(message, method.output())),
+            reservation,
+        )
     };
     (JSON_HEADERS, body).into_response()
 }
@@ -307,7 +311,7 @@ async fn respond(
 /// Runs a call, and yields each response as one complete line, because some clients parse each HTTP
 /// chunk separately. Each line comes with the HTTP status to use if it is the first.
 fn lines(
-    call: Call,
+    call: EtcdCall,
     method: MethodDescriptor,
     requests: Messages,
     hangup: Option<Hangup>,
@@ -340,16 +344,16 @@ async fn line(
     let reservation = OUTBOUND.wait_shared(counted, &message.reservation).await;
     if reservation.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
         let text = translate(message, method, reservation).await?;
-        return Ok(delivery::whole(text, is_write));
+        return Ok(delivery::track_buffered(text, is_write));
     }
     let (chunks, reservation): (Vec<Bytes>, _) = match reservation.is_counted() {
         true => background::run(move || (message.collect(), reservation)).await?,
         false => (message.collect(), reservation),
     };
-    let source = Source::Message(method.clone(), chunks.clone());
-    let message = Outgoing::in_pieces(length, Box::new(chunks.into_iter()));
-    let text = RECENT.text(source, translate(message, method, reservation));
-    Ok(delivery::whole(text.await?, is_write))
+    let source = CacheKey::Message(method.clone(), chunks.clone());
+    let message = Outgoing::from_chunks(length, Box::new(chunks.into_iter()));
+    let text = EVENT_CACHE.text(source, translate(message, method, reservation));
+    Ok(delivery::track_buffered(text.await?, is_write))
 }
 
 /// Converts a response to JSON, in the background if it is large.
@@ -364,7 +368,7 @@ async fn translate(
     let method = method.clone();
     let (text, reservation) =
         background::run(move || (text(message, &method).into_boxed_slice(), reservation)).await?;
-    Ok(reservation.hold(text))
+    Ok(reservation.attach_to(text))
 }
 
 /// The complete JSON text of a response.
@@ -375,13 +379,13 @@ fn text(message: Outgoing, method: &MethodDescriptor) -> Vec<u8> {
         ("", "")
     };
     let mut text = Vec::from(before);
-    Json::new(message, method.output()).for_each(|part| text.extend_from_slice(&part));
+    JsonEncoder::new(message, method.output()).for_each(|part| text.extend_from_slice(&part));
     text.extend_from_slice(after.as_bytes());
     text
 }
 
 /// Scripts for etcd 3.4 compare the whole text of an error, which has no `details` there.
-fn has_details(call: &Call) -> bool {
+fn has_details(call: &EtcdCall) -> bool {
     !call.etcd.version.starts_with("3.4.")
 }
 

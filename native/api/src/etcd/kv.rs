@@ -1,17 +1,20 @@
 //! etcd's `KV` service. `Range` is in `list`.
 
 use super::encode::Shared;
-use super::errors::{COMPACTED, RequestError, WRONG_RESULT, rejected};
+use super::errors::{COMPACTED, RequestError, UNEXPECTED_RESULT, rejected};
 use super::pb::{self, request_op::Request, response_op::Response};
-use super::{Call, lease, requests, responses};
+use super::{EtcdCall, lease, requests, responses};
 use crate::maintenance::steps_before;
-use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
+use raftwerk_kv::{Command, CommandResult, Operation, Put, StoreError, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
 use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 
-pub async fn put(call: Call, request: pb::PutRequest) -> Result<Shared<pb::PutResponse>, Status> {
+pub async fn put(
+    call: EtcdCall,
+    request: pb::PutRequest,
+) -> Result<Shared<pb::PutResponse>, Status> {
     let command = match requests::put(&request)? {
         // A plain put has a more compact log entry.
         Operation::Put(Put {
@@ -25,37 +28,40 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<Shared<pb::PutRe
     let written = call.write(command).await;
     // If both are missing, etcd reports the key in a transaction, but the lease here.
     if request.lease != 0
-        && matches!(written, Err(RequestError::Refused(StoreError::NoSuchKey)))
-        && lease::seconds(&call, request.lease).await?.is_none()
+        && matches!(written, Err(RequestError::Rejected(StoreError::NoSuchKey)))
+        && lease::remaining_ttl(&call, request.lease).await?.is_none()
     {
         return Err(rejected(StoreError::NoSuchLease));
     }
     let answer = written?;
     let (header, prev_kv) = match answer {
-        Answer::Put { revision, .. } => (call.header(revision), None),
+        CommandResult::Put { revision, .. } => (call.header(revision), None),
         answer => match single_response(&call, answer)? {
             (header, Response::ResponsePut(put)) => (header, put.prev_kv),
-            _ => return Err(WRONG_RESULT),
+            _ => return Err(UNEXPECTED_RESULT),
         },
     };
     Ok(Shared(pb::PutResponse { header, prev_kv }))
 }
 
 pub async fn delete(
-    call: Call,
+    call: EtcdCall,
     request: pb::DeleteRangeRequest,
 ) -> Result<Shared<pb::DeleteRangeResponse>, Status> {
     let command = single_operation(requests::delete(&request)?);
     let answer = call.write(command).await?;
     let response = background::run_if_large(move || single_response(&call, answer)).await?;
     let (header, Response::ResponseDeleteRange(deleted)) = response? else {
-        return Err(WRONG_RESULT);
+        return Err(UNEXPECTED_RESULT);
     };
     let response = pb::DeleteRangeResponse { header, ..deleted };
     Ok(Shared(response))
 }
 
-pub async fn txn(call: Call, request: pb::TxnRequest) -> Result<Shared<pb::TxnResponse>, Status> {
+pub async fn txn(
+    call: EtcdCall,
+    request: pb::TxnRequest,
+) -> Result<Shared<pb::TxnResponse>, Status> {
     let transaction = requests::transaction(&request)?;
     let operations = request.success.iter().chain(&request.failure);
     let may_be_stale = operations.map(|operation| {
@@ -69,7 +75,7 @@ pub async fn txn(call: Call, request: pb::TxnRequest) -> Result<Shared<pb::TxnRe
 }
 
 pub async fn compact(
-    call: Call,
+    call: EtcdCall,
     request: pb::CompactionRequest,
 ) -> Result<pb::CompactionResponse, Status> {
     let revision = request.revision.try_into().or(Err(COMPACTED))?;
@@ -78,19 +84,19 @@ pub async fn compact(
     for step in background::run(move || steps_before(&store, revision)).await? {
         match call.write(Command::Compact { revision: step }).await {
             // The leader or another client may have got there first.
-            Ok(_) | Err(RequestError::Refused(StoreError::Compacted { .. })) => {}
+            Ok(_) | Err(RequestError::Rejected(StoreError::Compacted { .. })) => {}
             Err(error) => return Err(error.into()),
         }
     }
     let current = match call.write(Command::Compact { revision }).await {
-        Ok(Answer::Compacted { revision: current }) => {
+        Ok(CommandResult::Compacted { revision: current }) => {
             // The compaction has succeeded, even if it cannot be recorded.
             let _ = record_compaction(&call, revision).await;
             current
         }
-        Ok(_) => return Err(WRONG_RESULT),
+        Ok(_) => return Err(UNEXPECTED_RESULT),
         // etcd rejects a repeated request, but a job must not fail because automatic compaction was faster.
-        Err(RequestError::Refused(StoreError::Compacted { .. })) => {
+        Err(RequestError::Rejected(StoreError::Compacted { .. })) => {
             if !record_compaction(&call, revision).await? {
                 return Err(COMPACTED);
             }
@@ -103,7 +109,7 @@ pub async fn compact(
 }
 
 /// Returns false if a client has already requested this compaction or a later one.
-async fn record_compaction(call: &Call, revision: u64) -> Result<bool, Status> {
+async fn record_compaction(call: &EtcdCall, revision: u64) -> Result<bool, Status> {
     let group = call.group.number();
     let record = |Settings {
                       compacted, ranges, ..
@@ -128,22 +134,22 @@ fn single_operation(operation: Operation) -> Command {
 
 /// Extracts the response from the result of a [`single_operation`].
 fn single_response(
-    call: &Call,
-    answer: Answer,
+    call: &EtcdCall,
+    answer: CommandResult,
 ) -> Result<(Option<pb::ResponseHeader>, Response), Status> {
     let mut txn = txn_response(call, answer)?;
     let response = txn.responses.pop().and_then(|op| op.response);
-    Ok((txn.header, response.ok_or(WRONG_RESULT)?))
+    Ok((txn.header, response.ok_or(UNEXPECTED_RESULT)?))
 }
 
-pub fn txn_response(call: &Call, answer: Answer) -> Result<pb::TxnResponse, Status> {
-    let Answer::Transaction {
+pub fn txn_response(call: &EtcdCall, answer: CommandResult) -> Result<pb::TxnResponse, Status> {
+    let CommandResult::Transaction {
         succeeded,
         revision,
         answers,
     } = answer
     else {
-        return Err(WRONG_RESULT);
+        return Err(UNEXPECTED_RESULT);
     };
     Ok(responses::transaction(
         call.header(revision),

@@ -1,14 +1,14 @@
 //! etcd's `Lease` service. Lease TTLs are tracked in `node/src/leases.rs`.
 
-use super::errors::{NO_LEADER, RequestError, WRONG_RESULT};
+use super::errors::{NO_LEADER, RequestError, UNEXPECTED_RESULT};
 use super::methods::Requests;
-use super::{Call, pb};
+use super::{EtcdCall, pb};
 use crate::etcd::errors::rejected;
 use crate::leases::random_id;
 use crate::service::{LeaseIds, LeaseKeys, Lookup, RenewLease, RevokeLease};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
-use raftwerk_kv::{Answer, Command, Store, StoreError};
+use raftwerk_kv::{Command, CommandResult, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
 
@@ -19,7 +19,7 @@ const MIN_TTL: i64 = 2;
 const MAX_CONCURRENT_RENEWALS: usize = 64;
 
 pub async fn grant(
-    call: Call,
+    call: EtcdCall,
     request: pb::LeaseGrantRequest,
 ) -> Result<pb::LeaseGrantResponse, Status> {
     let ttl = request.ttl.max(MIN_TTL);
@@ -32,8 +32,8 @@ pub async fn grant(
         },
         seconds: ttl.cast_unsigned(),
     };
-    let Answer::LeaseGranted { lease, revision } = call.write(command).await? else {
-        return Err(WRONG_RESULT);
+    let CommandResult::LeaseGranted { lease, revision } = call.write(command).await? else {
+        return Err(UNEXPECTED_RESULT);
     };
     Ok(pb::LeaseGrantResponse {
         header: call.header(revision),
@@ -44,7 +44,7 @@ pub async fn grant(
 }
 
 pub async fn revoke(
-    call: Call,
+    call: EtcdCall,
     request: pb::LeaseRevokeRequest,
 ) -> Result<pb::LeaseRevokeResponse, Status> {
     let revoked = call.submit(&RevokeLease(request.id)).await?;
@@ -55,7 +55,7 @@ pub async fn revoke(
 }
 
 pub fn keep_alive(
-    call: Call,
+    call: EtcdCall,
     requests: Requests<pb::LeaseKeepAliveRequest>,
 ) -> impl Stream<Item = Result<pb::LeaseKeepAliveResponse, Status>> {
     let renew = move |request| renew(call.clone(), request);
@@ -63,7 +63,7 @@ pub fn keep_alive(
 }
 
 async fn renew(
-    call: Call,
+    call: EtcdCall,
     request: Result<pb::LeaseKeepAliveRequest, Status>,
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
     let id = request?.id;
@@ -79,11 +79,11 @@ async fn renew(
 }
 
 pub async fn time_to_live(
-    call: Call,
+    call: EtcdCall,
     request: pb::LeaseTimeToLiveRequest,
 ) -> Result<pb::LeaseTimeToLiveResponse, Status> {
     let id = request.id;
-    let left = seconds(&call, id).await?;
+    let left = remaining_ttl(&call, id).await?;
     let store = match request.keys {
         true => call.submit(&LeaseKeys(id)).await?.0,
         false => call.store(true).await?,
@@ -116,7 +116,7 @@ async fn keys_of(store: Store, id: i64) -> Result<Vec<Bytes>, Status> {
 }
 
 pub async fn list(
-    call: Call,
+    call: EtcdCall,
     _: pb::LeaseLeasesRequest,
 ) -> Result<pb::LeaseLeasesResponse, Status> {
     let store = call.submit(&LeaseIds).await?;
@@ -129,7 +129,7 @@ pub async fn list(
 }
 
 /// The remaining TTL of a lease, if it exists.
-pub async fn seconds(call: &Call, id: i64) -> Result<Option<u64>, Status> {
+pub async fn remaining_ttl(call: &EtcdCall, id: i64) -> Result<Option<u64>, Status> {
     let found = call.submit(&Lookup::time_to_live(id)).await;
     Ok(found
         .map_err(|error| lease_error(call, error))?
@@ -138,7 +138,7 @@ pub async fn seconds(call: &Call, id: i64) -> Result<Option<u64>, Status> {
 }
 
 /// etcd reports a missing leader instead of a timeout for these requests.
-fn lease_error(call: &Call, error: RequestError) -> Status {
+fn lease_error(call: &EtcdCall, error: RequestError) -> Status {
     match error {
         RequestError::Node(err) if err.kind().status() >= 500 && !call.has_leader() => NO_LEADER,
         error => error.into(),

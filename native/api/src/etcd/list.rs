@@ -3,9 +3,9 @@
 
 use super::encode::{Encode, Shared, range_with};
 use super::errors::rejected;
-use super::{Call, pb, requests, responses};
+use super::{EtcdCall, pb, requests, responses};
+use crate::chunks::coalesce;
 use crate::limits::LIST_MAX;
-use crate::pieces::coalesce;
 use crate::service::{count_keys, read_keys};
 use prost::Message;
 use prost::encoding::message::encoded_len;
@@ -39,7 +39,7 @@ impl Encode for List {
     }
 }
 
-pub async fn range(call: Call, request: pb::RangeRequest) -> Result<List, Status> {
+pub async fn range(call: EtcdCall, request: pb::RangeRequest) -> Result<List, Status> {
     let range = requests::range(&request)?;
     let fresh = !request.serializable;
     if !matches!(range.keys, Keys::One(_)) {
@@ -52,7 +52,7 @@ pub async fn range(call: Call, request: pb::RangeRequest) -> Result<List, Status
     ))))
 }
 
-async fn scan(call: &Call, range: Range, fresh: bool) -> Result<List, Status> {
+async fn scan(call: &EtcdCall, range: Range, fresh: bool) -> Result<List, Status> {
     let store = call.scan(vec![range.keys.clone()], fresh).await?;
     let header = call.header(store.revision());
     if let Some(count) = count_if_paged(&store, &range) {
@@ -102,7 +102,7 @@ fn paged(store: Store, range: Range, header: Option<pb::ResponseHeader>, count: 
         keys.map(responses::key_value)
     };
     let length = keys().map(|key| encoded_len(2, &key)).sum::<usize>() + response.encoded_len();
-    Outgoing::in_pieces(length, coalesce(range_with(response, keys())))
+    Outgoing::from_chunks(length, coalesce(range_with(response, keys())))
 }
 
 fn keys(store: Store, mut range: Range) -> impl Iterator<Item = KeyValue> {

@@ -8,18 +8,18 @@ use super::proto::v3electionpb::{
     ProclaimResponse, ResignRequest, ResignResponse,
 };
 use super::proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
-use super::{Call, kv, pb, responses};
+use super::{EtcdCall, kv, pb, responses};
 use crate::service::WatchError;
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use raftwerk_kv::{Change, Command, KeyValue, Keys, Watch};
 use raftwerk_net::grpc::{Code, Status};
-use raftwerk_node::locks::{KeyUpdate, first_of};
-use raftwerk_wire::access::Right;
+use raftwerk_node::locks::{KeyUpdate, queue_head};
+use raftwerk_wire::access::PermissionType;
 
-const NO_KEY: Status = Code::Unknown.says("\"leader\" field must be provided");
+const NO_KEY: Status = Code::Unknown.with_static("\"leader\" field must be provided");
 
-pub async fn lock(call: Call, request: LockRequest) -> Result<LockResponse, Status> {
+pub async fn lock(call: EtcdCall, request: LockRequest) -> Result<LockResponse, Status> {
     let name = request.name;
     let lease = request.lease;
     let value = Bytes::new();
@@ -30,12 +30,12 @@ pub async fn lock(call: Call, request: LockRequest) -> Result<LockResponse, Stat
 }
 
 pub async fn unlock(
-    call: Call,
+    call: EtcdCall,
     UnlockRequest { key }: UnlockRequest,
 ) -> Result<UnlockResponse, Status> {
     let update = KeyUpdate::unlock(&key);
     let may_read = call.group.node.authorize(&call.caller, |permissions| {
-        permissions.keys(Right::Read, &update.range().keys)
+        permissions.keys(PermissionType::Read, &update.range().keys)
     });
     let header = if may_read.is_ok() {
         change(&call, update).await?.header
@@ -46,14 +46,20 @@ pub async fn unlock(
     Ok(UnlockResponse { header })
 }
 
-pub async fn campaign(call: Call, request: CampaignRequest) -> Result<CampaignResponse, Status> {
+pub async fn campaign(
+    call: EtcdCall,
+    request: CampaignRequest,
+) -> Result<CampaignResponse, Status> {
     let (revision, leader) = queue::acquire(&call, request).await?;
     let header = call.header(revision);
     let leader = Some(leader);
     Ok(CampaignResponse { header, leader })
 }
 
-pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimResponse, Status> {
+pub async fn proclaim(
+    call: EtcdCall,
+    request: ProclaimRequest,
+) -> Result<ProclaimResponse, Status> {
     let leader = request.leader.ok_or(NO_KEY)?;
     let update = KeyUpdate::proclaim(
         &leader.key,
@@ -63,34 +69,34 @@ pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimRe
     );
     let response = change(&call, update).await?;
     if !response.succeeded {
-        return Err(Code::Unknown.says("election: not leader"));
+        return Err(Code::Unknown.with_static("election: not leader"));
     }
     let header = response.header;
     Ok(ProclaimResponse { header })
 }
 
-pub async fn resign(call: Call, request: ResignRequest) -> Result<ResignResponse, Status> {
+pub async fn resign(call: EtcdCall, request: ResignRequest) -> Result<ResignResponse, Status> {
     let leader = request.leader.ok_or(NO_KEY)?;
     let update = KeyUpdate::resign(&leader.key, leader.rev.cast_unsigned());
     let header = change(&call, update).await?.header;
     Ok(ResignResponse { header })
 }
 
-pub async fn leader(call: Call, request: LeaderRequest) -> Result<LeaderResponse, Status> {
-    let (revision, mut found) = call.range(first_of(&request.name), true).await?;
+pub async fn leader(call: EtcdCall, request: LeaderRequest) -> Result<LeaderResponse, Status> {
+    let (revision, mut found) = call.range(queue_head(&request.name), true).await?;
     let leader = found
         .items
         .pop()
-        .ok_or(Code::Unknown.says("election: no leader"))?;
+        .ok_or(Code::Unknown.with_static("election: no leader"))?;
     Ok(leader_response(&call, revision, leader))
 }
 
 /// Streams each new leader, and each value that it proclaims.
 pub fn observe(
-    call: Call,
+    call: EtcdCall,
     request: LeaderRequest,
 ) -> impl Stream<Item = Result<LeaderResponse, Status>> {
-    let oldest = first_of(&request.name);
+    let oldest = queue_head(&request.name);
     stream::try_unfold(None, move |mut watched: Option<(Keys, u64)>| {
         let call = call.clone();
         let oldest = oldest.clone();
@@ -113,7 +119,7 @@ pub fn observe(
     })
 }
 
-fn leader_response(call: &Call, revision: u64, leader: KeyValue) -> LeaderResponse {
+fn leader_response(call: &EtcdCall, revision: u64, leader: KeyValue) -> LeaderResponse {
     LeaderResponse {
         header: call.header(revision),
         kv: Some(responses::key_value(leader)),
@@ -121,22 +127,22 @@ fn leader_response(call: &Call, revision: u64, leader: KeyValue) -> LeaderRespon
 }
 
 /// Retries an update until its write succeeds, or its key has been replaced by a later one.
-async fn change(call: &Call, mut update: KeyUpdate) -> Result<pb::TxnResponse, Status> {
+async fn change(call: &EtcdCall, mut update: KeyUpdate) -> Result<pb::TxnResponse, Status> {
     loop {
         let (_, found) = call.range(update.range(), true).await.map_err(unknown)?;
         let response = transact(call, update.command(found.items.first())).await?;
-        if response.succeeded || !update.is_same_turn() {
+        if response.succeeded || !update.is_same_acquisition() {
             return Ok(response);
         }
     }
 }
 
-async fn transact(call: &Call, command: Command) -> Result<pb::TxnResponse, Status> {
+async fn transact(call: &EtcdCall, command: Command) -> Result<pb::TxnResponse, Status> {
     kv::txn_response(call, call.write(command).await.map_err(unknown)?)
 }
 
 /// Waits for the first change after a revision. Returns `None` if that revision is compacted.
-async fn next_change(call: &Call, keys: Keys, after: u64) -> Result<Option<Change>, Status> {
+async fn next_change(call: &EtcdCall, keys: Keys, after: u64) -> Result<Option<Change>, Status> {
     let (_, Ok(mut subscription)) = call.watch(Watch::new(keys, after), false).await? else {
         return Ok(None);
     };

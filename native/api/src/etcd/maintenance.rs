@@ -3,11 +3,11 @@
 use super::errors::{COMPACTED, NO_LEADER, TIMED_OUT};
 use super::pb::alarm_request::AlarmAction;
 use super::pb::{self};
-use super::snapshot::{CHECKSUM, Snapshot};
-use super::{Call, responses};
+use super::snapshot::{CHECKSUM_BYTES, Snapshot};
+use super::{EtcdCall, responses};
 use crate::backup;
 use crate::etcd::errors::rejected;
-use crate::group::Fence;
+use crate::group::RangeCheck;
 use crate::groups::Scope;
 use crate::members::Transfer;
 use crate::ranges::Ranges;
@@ -24,7 +24,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// Hashing reads the whole store, so a node computes one hash at a time.
 static HASHING: Semaphore = Semaphore::const_new(1);
 
-pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusResponse, Status> {
+pub async fn status(call: EtcdCall, _: pb::StatusRequest) -> Result<pb::StatusResponse, Status> {
     let status = call.group.status().await?;
     let settings = call.group.node.settings();
     let no_leader = status
@@ -60,7 +60,7 @@ pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusRespon
         raft_term: status.term,
         raft_applied_index: status.applied,
         errors: no_leader.into_iter().chain(alarms).collect(),
-        is_learner: call.at_learner(),
+        is_learner: call.reports_as_learner(),
     })
 }
 
@@ -71,8 +71,8 @@ pub fn alarm_type(alarm: Alarm) -> pb::AlarmType {
     }
 }
 
-pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
-    let unknown = |error| InvalidArgument.because(error);
+pub async fn alarm(call: EtcdCall, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
+    let unknown = |error| InvalidArgument.with_message(error);
     let action = AlarmAction::try_from(request.action).map_err(unknown)?;
     let alarm_filter = match pb::AlarmType::try_from(request.alarm).map_err(unknown)? {
         pb::AlarmType::None => None,
@@ -111,14 +111,14 @@ pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmRes
 
 /// There is nothing to do: a compaction frees memory at once, and each snapshot is a new file.
 pub async fn defragment(
-    _: Call,
+    _: EtcdCall,
     _: pb::DefragmentRequest,
 ) -> Result<pb::DefragmentResponse, Status> {
     Ok(pb::DefragmentResponse::default())
 }
 
 /// A hash of the whole state, which is equal at nodes that have applied the same entries.
-pub async fn hash(call: Call, _: pb::HashRequest) -> Result<pb::HashResponse, Status> {
+pub async fn hash(call: EtcdCall, _: pb::HashRequest) -> Result<pb::HashResponse, Status> {
     let header = call.header(call.revision());
     let digest = hashing(&call, Store::state_digest).await?;
     Ok(pb::HashResponse {
@@ -128,7 +128,10 @@ pub async fn hash(call: Call, _: pb::HashRequest) -> Result<pb::HashResponse, St
 }
 
 /// Hashes the key history up to a revision, in the same way as etcd.
-pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Status> {
+pub async fn hash_kv(
+    call: EtcdCall,
+    request: pb::HashKvRequest,
+) -> Result<pb::HashKvResponse, Status> {
     hashing(&call.clone(), move |store| {
         let newest = store.revision();
         let unused = newest == 1 && !store.keeps_versions();
@@ -157,7 +160,7 @@ pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashK
 
 /// Runs a hash function on a copy of the store, in the background.
 async fn hashing<T: Send + 'static>(
-    call: &Call,
+    call: &EtcdCall,
     work: impl FnOnce(&Store) -> T + Send + 'static,
 ) -> Result<T, Status> {
     let permit = HASHING.acquire().await;
@@ -185,17 +188,18 @@ fn add_record(hash: u32, position: u64, change: Change) -> u32 {
 /// Streams a snapshot for etcd's tools and `raftwerk restore`. As in etcd, it needs no leader, and
 /// the last chunk is its SHA-256.
 pub fn snapshot(
-    call: Call,
+    call: EtcdCall,
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     let start = move |permit: SemaphorePermit<'static>| async move {
         let fence = if call.head.range.is_empty() {
-            Fence::Always
+            RangeCheck::Always
         } else {
-            Fence::None
+            RangeCheck::None
         };
         let copy = call.submit(&backup::Export { fence }).await?;
-        let snapshot = background::run(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
+        let snapshot =
+            background::run(move || Snapshot::from_backup(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
         let chunks = backup::stream(permit, move |writer| snapshot.write(writer)).boxed();
         Ok::<_, Status>(stream::try_unfold(
@@ -207,7 +211,7 @@ pub fn snapshot(
                 // The stream ends early if the client reads too slowly.
                 let Ok(blob) = chunks.next().await.ok_or(TIMED_OUT)?;
                 let left = left - blob.len() as u64;
-                let remaining_bytes = left.saturating_sub(CHECKSUM);
+                let remaining_bytes = left.saturating_sub(CHECKSUM_BYTES);
                 let response = pb::SnapshotResponse {
                     header: None,
                     remaining_bytes,
@@ -227,7 +231,7 @@ pub fn snapshot(
 }
 
 pub async fn move_leader(
-    call: Call,
+    call: EtcdCall,
     request: pb::MoveLeaderRequest,
 ) -> Result<pb::MoveLeaderResponse, Status> {
     let groups = &call.etcd.groups;
@@ -244,14 +248,14 @@ pub async fn move_leader(
     let status = call.group.status().await?;
     let target = request.target_id;
     if status.leader != Some(status.node) {
-        return Err(FailedPrecondition.says("etcdserver: not leader"));
+        return Err(FailedPrecondition.with_static("etcdserver: not leader"));
     }
     if !status
         .members
         .iter()
         .any(|member| member.id == target && member.kind == "voter")
     {
-        return Err(FailedPrecondition.says("etcdserver: bad leader transferee"));
+        return Err(FailedPrecondition.with_static("etcdserver: bad leader transferee"));
     }
     if target != status.node {
         groups.request(&Internal(Scope::ByKeys), &transfer).await?;

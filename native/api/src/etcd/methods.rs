@@ -4,9 +4,9 @@ use super::encode::{Encode, encode};
 use super::errors::{BUSY, NO_LEADER, STOPPED, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
-use super::{Call, auth, cluster, kv, lease, list, lock, maintenance, pb, range_stream, watch};
+use super::{EtcdCall, auth, cluster, kv, lease, list, lock, maintenance, pb, range_stream, watch};
 use crate::decoding;
-use crate::group::Group;
+use crate::group::GroupHandle;
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
@@ -26,7 +26,7 @@ pub struct Method {
     pub path: &'static str,
     /// The gateway path under `/v3/`, or empty if there is none.
     pub gateway: &'static str,
-    run: fn(Call, Messages) -> Responses,
+    run: fn(EtcdCall, Messages) -> Responses,
 }
 
 /// The decoded messages of a client's stream.
@@ -112,7 +112,7 @@ static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
 
 /// Records a call's metrics when dropped, because a cancelled call never runs to completion.
 struct RunningCall {
-    main: Arc<Group>,
+    main: Arc<GroupHandle>,
     path: &'static str,
     code: Option<Code>,
     /// Its start time, if the console charts its latency.
@@ -127,14 +127,14 @@ impl Drop for RunningCall {
         if let Some(started) = self.started {
             let failed = self.code.is_some_and(|code| FAILURES.contains(&code));
             let took = started.elapsed();
-            self.main.node.activity.served(took, failed);
+            self.main.node.activity.record_request(took, failed);
             calls.time(self.path, took);
         }
     }
 }
 
 /// Runs a call, and returns its response stream.
-pub fn run(call: Call, requests: Messages) -> Responses {
+pub fn run(call: EtcdCall, requests: Messages) -> Responses {
     let main = &call.etcd.groups.main;
     if !call.head.needs_leader || main.local().inbox.progress().has_seen_leader() {
         return dispatch(call, requests);
@@ -142,7 +142,7 @@ pub fn run(call: Call, requests: Messages) -> Responses {
     // etcd serves nothing before its first election, so clients treat "no leader" as final.
     let mut leaders = main.leader.clone();
     let delayed = async move {
-        let elected = raftwerk_channels::leadership::any(&mut leaders);
+        let elected = raftwerk_channels::leadership::wait_for_leader(&mut leaders);
         let _ = timeout(ETCD_LEADERLESS, elected).await;
         dispatch(call, requests)
     };
@@ -151,11 +151,11 @@ pub fn run(call: Call, requests: Messages) -> Responses {
 
 /// Finds the method, authenticates the caller, selects the range, and applies the deadline and
 /// metrics.
-fn dispatch(mut call: Call, requests: Messages) -> Responses {
+fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
     let reject = |status| stream::iter([Err(status)]).boxed();
     let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
         let path = call.head.path.escape_ascii();
-        return reject(Code::Unimplemented.because(format!("unknown method {path}")));
+        return reject(Code::Unimplemented.with_message(format!("unknown method {path}")));
     };
     let main = Arc::clone(&call.etcd.groups.main);
     let permit = CALLS.try_acquire();
@@ -167,11 +167,11 @@ fn dispatch(mut call: Call, requests: Messages) -> Responses {
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         reject(NO_LEADER)
-    } else if (call.group.node.local_settings.may_need_users() && !auth::recognize(&mut call))
+    } else if (call.group.node.local_settings.may_require_auth() && !auth::recognize(&mut call))
         || call.names_range()
     {
         let admitted = async move {
-            let has_users = call.group.node.local_settings.may_need_users();
+            let has_users = call.group.node.local_settings.may_require_auth();
             let call = if has_users && call.unconfirmed.is_none() {
                 auth::admit(call).await?
             } else {
@@ -210,7 +210,7 @@ fn dispatch(mut call: Call, requests: Messages) -> Responses {
 }
 
 /// Adapts a handler with one request and one prompt response.
-fn unary<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Responses
+fn unary<Q, R, F>(call: EtcdCall, requests: Messages, handler: fn(EtcdCall, Q) -> F) -> Responses
 where
     Q: Message + Default + 'static,
     R: Encode,
@@ -229,9 +229,9 @@ where
 
 /// Like [`unary`]. Only a transaction has lists, so only it can take long to decode.
 fn unary_txn<R, F>(
-    call: Call,
+    call: EtcdCall,
     requests: Messages,
-    handler: fn(Call, pb::TxnRequest) -> F,
+    handler: fn(EtcdCall, pb::TxnRequest) -> F,
 ) -> Responses
 where
     R: Encode,
@@ -251,7 +251,11 @@ where
 
 /// Adapts a handler whose single response may take arbitrarily long. The request's memory is
 /// released as soon as the handler drops it.
-fn long_unary<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Responses
+fn long_unary<Q, R, F>(
+    call: EtcdCall,
+    requests: Messages,
+    handler: fn(EtcdCall, Q) -> F,
+) -> Responses
 where
     Q: Message + Default + 'static,
     R: Encode,
@@ -266,7 +270,11 @@ where
 }
 
 /// Adapts a handler with one request and a stream of responses.
-fn server_streaming<Q, R, S>(call: Call, requests: Messages, handler: fn(Call, Q) -> S) -> Responses
+fn server_streaming<Q, R, S>(
+    call: EtcdCall,
+    requests: Messages,
+    handler: fn(EtcdCall, Q) -> S,
+) -> Responses
 where
     Q: Message + Default + 'static,
     R: Encode,
@@ -283,9 +291,9 @@ where
 
 /// Adapts a bidirectional streaming handler.
 fn bidi_streaming<Q, R, S>(
-    call: Call,
+    call: EtcdCall,
     requests: Messages,
-    handler: fn(Call, Requests<Q>) -> S,
+    handler: fn(EtcdCall, Requests<Q>) -> S,
 ) -> Responses
 where
     Q: Message + Default + 'static,
@@ -302,7 +310,7 @@ where
 }
 
 /// Ends a long-running call when its client should use another node.
-pub fn interruptible(call: Call, responses: Responses) -> Responses {
+pub fn interruptible(call: EtcdCall, responses: Responses) -> Responses {
     let end = async move {
         let closed = async {
             call.group.closed().await;
@@ -332,7 +340,7 @@ pub fn until(
 }
 
 /// Returns when this node has been without a leader for longer than an election takes.
-async fn leaderless(call: &Call) {
+async fn leaderless(call: &EtcdCall) {
     let mut leaders = call.required_group().leader.clone();
     while leaders
         .wait_for(|leadership| leadership.leader.is_none())
@@ -341,7 +349,7 @@ async fn leaderless(call: &Call) {
     {
         if timeout(
             ETCD_LEADERLESS,
-            raftwerk_channels::leadership::any(&mut leaders),
+            raftwerk_channels::leadership::wait_for_leader(&mut leaders),
         )
         .await
         .is_err()
@@ -352,11 +360,11 @@ async fn leaderless(call: &Call) {
 }
 
 async fn first_request(mut requests: Messages) -> Result<Bytes, Status> {
-    let missing = Code::Internal.says("the call has no request");
+    let missing = Code::Internal.with_static("the call has no request");
     requests.next().await.ok_or(missing)?
 }
 
-fn decode<Q: Message + Default>(call: &Call, request: Bytes) -> Result<Q, Status> {
+fn decode<Q: Message + Default>(call: &EtcdCall, request: Bytes) -> Result<Q, Status> {
     decode_within(call.etcd.limits.value_bytes, request)
 }
 
@@ -364,19 +372,19 @@ fn decode_within<Q: Message + Default>(max_bytes: usize, request: Bytes) -> Resu
     if request.len() > max_bytes {
         return Err(TOO_LARGE);
     }
-    Q::decode(request).map_err(|error| Code::InvalidArgument.because(error))
+    Q::decode(request).map_err(|error| Code::InvalidArgument.with_message(error))
 }
 
-async fn health(_: Call, request: HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
+async fn health(_: EtcdCall, request: HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
     if !request.service.is_empty() {
-        return Err(Code::NotFound.says("unknown service"));
+        return Err(Code::NotFound.with_static("unknown service"));
     }
     let status = ServingStatus::Serving.into();
     Ok(HealthCheckResponse { status })
 }
 
 fn watch_health(
-    call: Call,
+    call: EtcdCall,
     request: HealthCheckRequest,
 ) -> impl Stream<Item = Result<HealthCheckResponse, Status>> {
     let status = ServingStatus::ServiceUnknown.into();

@@ -2,10 +2,10 @@
 
 use super::maintenance::alarm_type;
 use crate::etcd::Etcd;
-use crate::group::Group;
+use crate::group::GroupHandle;
 use crate::health::hardware_problem;
 use crate::json;
-use crate::limits::READY;
+use crate::limits::READY_TIMEOUT;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
@@ -36,7 +36,7 @@ pub async fn health(State(etcd): State<Arc<Etcd>>, uri: Uri) -> Response<Body> {
 }
 
 /// The reason why the node is unhealthy, in etcd's wording.
-async fn unhealthy_reason(main: &Group, query: &str) -> Option<String> {
+async fn unhealthy_reason(main: &GroupHandle, query: &str) -> Option<String> {
     let has_parameter = |parameter: &str| query.split('&').any(|pair| pair == parameter);
     for &(_, alarm) in &main.node.settings().alarms {
         let name = alarm_type(alarm).as_str_name();
@@ -52,7 +52,7 @@ async fn unhealthy_reason(main: &Group, query: &str) -> Option<String> {
     if fresh && main.leader.borrow().leader.is_none() {
         return Some("RAFT NO LEADER".to_string());
     }
-    match timeout(READY, main.store(fresh)).await {
+    match timeout(READY_TIMEOUT, main.store(fresh)).await {
         Ok(Ok(_)) => None,
         _ => Some("RANGE ERROR:etcdserver: request timed out".to_string()),
     }

@@ -3,12 +3,12 @@
 //! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
 //! uses none of these flags writes nothing.
 
-use crate::group::{Group, Origin};
-use crate::members::ids::keep_used_ids;
+use crate::group::{GroupHandle, RequestContext};
+use crate::members::ids::sync_used_ids;
 use crate::members::{Reservations, make_change};
 use crate::{ApiOptions, NodeInfo};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::settings::{FollowUp, Member, Settings};
+use raftwerk_node::settings::{Member, MemberAction, Settings};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -27,7 +27,7 @@ impl Profile {
     pub fn new(options: &ApiOptions, info: &NodeInfo) -> Profile {
         let name = options.name.clone().filter(|name| !name.is_empty());
         Profile {
-            name: name.unwrap_or_else(|| Member::plain(info.id).name),
+            name: name.unwrap_or_else(|| Member::unnamed(info.id).name),
             client_urls: info.client_urls.clone(),
         }
     }
@@ -38,7 +38,7 @@ impl Profile {
 }
 
 /// Maintains the member list. Never returns. Failures are retried in the next round.
-pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
+pub(crate) async fn maintain_member_list(main: &GroupHandle, profile: &Profile) {
     let mut leaders = main.leader.clone();
     let mut logged = false;
     let mut reservations = Reservations::default();
@@ -50,7 +50,7 @@ pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
         }
         reservations.expire(main).await;
         if leader == Some(main.node.id) {
-            keep_used_ids(main).await;
+            sync_used_ids(main).await;
             let _ = follow_up(main).await;
         }
         if let Ok(Err(_ended)) = timeout(POLL_INTERVAL, leaders.changed()).await {
@@ -60,9 +60,9 @@ pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
 }
 
 /// Writes this node's profile to the settings if it differs. Returns whether the node has an entry.
-async fn publish(main: &Group, profile: &Profile) -> Result<bool, ApiError> {
+async fn publish(main: &GroupHandle, profile: &Profile) -> Result<bool, ApiError> {
     let settings = main.node.settings();
-    let default_entry = Member::plain(main.node.id);
+    let default_entry = Member::unnamed(main.node.id);
     let listed = settings
         .members
         .get(&main.node.id)
@@ -81,7 +81,7 @@ async fn publish(main: &Group, profile: &Profile) -> Result<bool, ApiError> {
 
 /// On the leader: drops the entries of removed members, and promotes those that were added as
 /// voters.
-async fn follow_up(main: &Group) -> Result<(), ApiError> {
+async fn follow_up(main: &GroupHandle) -> Result<(), ApiError> {
     // Read the settings first. A member is added before its entry, so a new entry never looks
     // stale.
     let listed = main.node.settings();
@@ -91,19 +91,19 @@ async fn follow_up(main: &Group) -> Result<(), ApiError> {
     let members = main.status().await?.members;
     for (&id, entry) in &listed.members {
         let member = members.iter().find(|member| member.id == id);
-        let Some(due) = entry.follow_up(member.map(|member| member.connected)) else {
+        let Some(due) = entry.pending_action(member.map(|member| member.connected)) else {
             continue;
         };
-        if due == FollowUp::Promote {
+        if due == MemberAction::Promote {
             let request = ChangeRequest {
                 change: MemberChange::Promote { id },
                 force: false,
             };
-            make_change(main, Origin::NODE, &request).await?;
+            make_change(main, RequestContext::NODE, &request).await?;
         }
         main.change_settings(|settings: &mut Settings| {
             match settings.members.get_mut(&id) {
-                Some(entry) if due == FollowUp::Promote => entry.promote = false,
+                Some(entry) if due == MemberAction::Promote => entry.promote = false,
                 _ => drop(settings.members.remove(&id)),
             }
             Ok::<_, ApiError>(())

@@ -3,15 +3,15 @@
 
 use super::errors::{TIMED_OUT, TOO_LARGE};
 use super::methods::{self, interruptible, until};
-use super::{Call, Etcd};
-use crate::login::Logins;
-use crate::service::{Client, Context, Operation};
+use super::{Etcd, EtcdCall};
+use crate::login::Authenticator;
+use crate::service::{Context, Operation, Requester};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
 use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::client::channel::{self, CallError};
-use raftwerk_net::grpc::{Head, Messages, Outgoing, Responses, Status, deadline};
+use raftwerk_net::grpc::{CallHeaders, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::ranges::HEADER_RANGE;
@@ -23,7 +23,7 @@ const WRITES: [&str; 3] = ["/Put", "/DeleteRange", "/Txn"];
 
 /// Opens a call at a replica.
 struct Connect<'a> {
-    call: &'a Call,
+    call: &'a EtcdCall,
     path: &'a str,
 }
 
@@ -40,7 +40,7 @@ impl Operation for Connect<'_> {
 
 /// Returns the replica's responses.
 pub(super) async fn forward(
-    call: Call,
+    call: EtcdCall,
     path: &str,
     requests: Messages,
 ) -> Result<Responses, Status> {
@@ -60,22 +60,22 @@ pub(super) async fn forward(
 pub(crate) fn call_as(
     etcd: Arc<Etcd>,
     caller: Caller,
-    head: Head,
+    head: CallHeaders,
     requests: Messages,
 ) -> Responses {
-    let call = Call {
+    let call = EtcdCall {
         caller,
-        ..Call::new(etcd, head, None)
+        ..EtcdCall::new(etcd, head, None)
     };
     methods::run(call, requests)
 }
 
-fn metadata(call: &Call, caller: &Caller) -> HeaderMap {
+fn metadata(call: &EtcdCall, caller: &Caller) -> HeaderMap {
     let head = &call.head;
     let value = |bytes: &[u8]| HeaderValue::from_bytes(bytes).ok();
     // A watch stream is admitted with an invalid token, which the replica has to report.
     let settings = call.group.node.settings();
-    let token = Logins::relay_token(&settings.access, caller, &call.credentials());
+    let token = Authenticator::relay_token(&settings.access, caller, &call.credentials());
     let token = token.ok().and_then(|token| value(token.as_bytes()));
     let timeout = head.deadline.map(deadline::header);
     [
@@ -123,7 +123,7 @@ fn receive(responses: channel::Responses, may_write: bool) -> Responses {
 
 fn status(error: CallError) -> Status {
     match error {
-        CallError::Refused(status) => status,
+        CallError::Status(status) => status,
         CallError::Unknown(_) => TIMED_OUT,
     }
 }

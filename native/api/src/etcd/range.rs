@@ -1,8 +1,8 @@
 //! Chooses the range that a call sees as its whole store: by path, else by header, else by listener.
 
 use super::errors::NO_LEADER;
-use super::{Call, proxy};
-use crate::group::{Fence, Group};
+use super::{EtcdCall, proxy};
+use crate::group::{GroupHandle, RangeCheck};
 use bytes::Bytes;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::{Messages, Responses, Status};
@@ -17,9 +17,9 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
     Some(rest.split_at(rest.find('/')?))
 }
 
-impl Call {
+impl EtcdCall {
     /// Sets the call's range from its path, or from the port on which it arrived.
-    pub(super) fn at_port(mut self, port: u16) -> Call {
+    pub(super) fn at_port(mut self, port: u16) -> EtcdCall {
         let path = self.head.path.clone();
         if let Some((name, rest)) = str::from_utf8(&path).ok().and_then(split) {
             self.head.range = path.slice_ref(name.as_bytes());
@@ -41,11 +41,11 @@ impl Call {
         !self.head.range.is_empty() && self.head.range != MAIN
     }
 
-    pub(super) fn fence(&self) -> Fence {
+    pub(super) fn fence(&self) -> RangeCheck {
         if self.head.range.is_empty() {
-            Fence::Always
+            RangeCheck::Always
         } else {
-            Fence::AfterMigration
+            RangeCheck::AfterMigration
         }
     }
 
@@ -62,7 +62,7 @@ impl Call {
     }
 
     /// The group that must have a leader if the client requires one.
-    pub(super) fn required_group(&self) -> &Group {
+    pub(super) fn required_group(&self) -> &GroupHandle {
         match self.may_use_lease_copy() {
             true => &self.etcd.groups.main,
             false => &self.group,
@@ -73,7 +73,7 @@ impl Call {
     pub(super) async fn in_range(
         mut self,
         path: &str,
-        run: fn(Call, Messages) -> Responses,
+        run: fn(EtcdCall, Messages) -> Responses,
         requests: Messages,
     ) -> Result<Responses, Status> {
         if self.names_range() && !CLUSTER_METHODS.iter().any(|part| path.contains(part)) {

@@ -6,7 +6,7 @@
 
 use super::encode::Shared;
 use super::errors::rejected;
-use super::{Call, pb, requests, responses};
+use super::{EtcdCall, pb, requests, responses};
 use crate::limits::{RANGE_STREAM_BYTES, RANGE_STREAM_KEYS};
 use crate::service::read_keys;
 use futures_util::{Stream, TryStreamExt, stream};
@@ -15,12 +15,12 @@ use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::grpc::{Code, Status};
 
 const SORTED: Status =
-    Code::Unimplemented.says("RangeStream returns keys only in ascending order; use Range");
+    Code::Unimplemented.with_static("RangeStream returns keys only in ascending order; use Range");
 
 type Response = Shared<pb::RangeStreamResponse>;
 
 pub fn range_stream(
-    call: Call,
+    call: EtcdCall,
     request: pb::RangeRequest,
 ) -> impl Stream<Item = Result<Response, Status>> {
     let responses = |reader| stream::try_unfold(Some(reader), next);
@@ -48,7 +48,7 @@ async fn next(reader: Option<Reader>) -> Result<Option<(Response, Option<Reader>
 }
 
 struct Reader {
-    call: Call,
+    call: EtcdCall,
     /// The store revision and the total key count when the call started.
     revision: u64,
     count: u64,
@@ -63,7 +63,7 @@ struct Reader {
 }
 
 impl Reader {
-    async fn open(call: Call, request: pb::RangeRequest) -> Result<Reader, Status> {
+    async fn open(call: EtcdCall, request: pb::RangeRequest) -> Result<Reader, Status> {
         let range = requests::range(&request)?;
         if range.order != Order::Key || range.descending {
             return Err(SORTED);

@@ -8,8 +8,8 @@ use raftwerk_kv::{Relation, StoreError, Target, Transaction};
 use raftwerk_net::grpc::{Code::InvalidArgument, Status};
 use std::ops::RangeInclusive;
 
-const BAD_SORT: Status = InvalidArgument.says("etcdserver: invalid sort option");
-const BAD_COMPARE: Status = InvalidArgument.says("unknown result or target in a comparison");
+const BAD_SORT: Status = InvalidArgument.with_static("etcdserver: invalid sort option");
+const BAD_COMPARE: Status = InvalidArgument.with_static("unknown result or target in a comparison");
 
 /// The keys that `key` and `range_end` name.
 pub fn keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
@@ -55,10 +55,10 @@ pub fn put(request: &pb::PutRequest) -> Result<Operation, Status> {
         return Err(super::errors::invalid(CommandError::EmptyKey));
     }
     if request.ignore_value && !request.value.is_empty() {
-        return Err(InvalidArgument.says("etcdserver: value is provided"));
+        return Err(InvalidArgument.with_static("etcdserver: value is provided"));
     }
     if request.ignore_lease && request.lease != 0 {
-        return Err(InvalidArgument.says("etcdserver: lease is provided"));
+        return Err(InvalidArgument.with_static("etcdserver: lease is provided"));
     }
     Ok(Operation::Put(Put {
         key: request.key[..].into(),

@@ -3,7 +3,7 @@
 use super::pb::{self, response_op::Response};
 use super::proto::mvccpb::{self, event::EventType};
 use bytes::Bytes;
-use raftwerk_kv::{Change, Event, KeyValue, OperationAnswer, RangeResult};
+use raftwerk_kv::{Change, Event, KeyValue, OperationResult, RangeResult};
 
 type Header = Option<pb::ResponseHeader>;
 
@@ -41,7 +41,7 @@ pub fn range(header: Header, found: RangeResult) -> pb::RangeResponse {
 pub fn transaction(
     header: Header,
     succeeded: bool,
-    answers: Vec<OperationAnswer>,
+    answers: Vec<OperationResult>,
 ) -> pb::TxnResponse {
     let responses = answers.into_iter().map(|answer| pb::ResponseOp {
         response: Some(operation(answer)),
@@ -53,7 +53,7 @@ pub fn transaction(
     }
 }
 
-fn operation(answer: OperationAnswer) -> Response {
+fn operation(answer: OperationResult) -> Response {
     let header = |revision: u64| {
         Some(pb::ResponseHeader {
             revision: revision.cast_signed(),
@@ -61,14 +61,14 @@ fn operation(answer: OperationAnswer) -> Response {
         })
     };
     match answer {
-        OperationAnswer::Range { revision, found } => {
+        OperationResult::Range { revision, found } => {
             Response::ResponseRange(range(header(revision), found))
         }
-        OperationAnswer::Put { revision, previous } => Response::ResponsePut(pb::PutResponse {
+        OperationResult::Put { revision, previous } => Response::ResponsePut(pb::PutResponse {
             header: header(revision),
             prev_kv: previous.map(key_value),
         }),
-        OperationAnswer::Deleted {
+        OperationResult::Deleted {
             revision,
             count,
             previous,
@@ -77,7 +77,7 @@ fn operation(answer: OperationAnswer) -> Response {
             deleted: count.cast_signed(),
             prev_kvs: previous.into_iter().map(key_value).collect(),
         }),
-        OperationAnswer::Transaction { succeeded, answers } => {
+        OperationResult::Transaction { succeeded, answers } => {
             Response::ResponseTxn(transaction(header(0), succeeded, answers))
         }
     }

@@ -31,7 +31,7 @@ const LEASES: &str = "lease";
 const AUTH: &str = "auth";
 const USERS: &str = "authUsers";
 const ROLES: &str = "authRoles";
-const OURS: &str = "raftwerk";
+const RAFTWERK_BUCKET: &str = "raftwerk";
 
 const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
 const AUTH_ENABLED: &[u8] = b"authEnabled";
@@ -41,7 +41,7 @@ const AUTH_REVISION: &[u8] = b"authRevision";
 const TOMBSTONE: u8 = b't';
 
 /// The length of the SHA-256 at the end.
-pub(super) const CHECKSUM: u64 = 32;
+pub(super) const CHECKSUM_BYTES: u64 = 32;
 
 /// etcd's `leasepb.Lease`.
 #[derive(Message)]

@@ -10,9 +10,9 @@ use super::pb::watch_create_request::FilterType;
 use super::pb::watch_request::RequestUnion;
 use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use super::proto::mvccpb;
-use super::{Call, requests, responses};
+use super::{EtcdCall, requests, responses};
 use crate::limits::ETCD_WATCH_PROGRESS;
-use crate::service::{Client, Subscription, WatchError};
+use crate::service::{Requester, Subscription, WatchError};
 use futures_util::future::{BoxFuture, Fuse, FusedFuture};
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
@@ -44,7 +44,7 @@ const CONFIRMED_BYTES: usize = 64 << 10;
 
 /// The watches of one stream.
 struct WatchStream {
-    call: Call,
+    call: EtcdCall,
     requests: Requests<WatchRequest>,
     /// Requests that were received, and run in order once `confirming` has completed.
     received: VecDeque<WatchRequest>,
@@ -83,7 +83,7 @@ struct OpenWatch {
 }
 
 pub fn watch(
-    call: Call,
+    call: EtcdCall,
     requests: Requests<WatchRequest>,
 ) -> impl Stream<Item = Result<Shared<WatchResponse>, Status>> {
     let group = Arc::clone(&call.group);
@@ -95,7 +95,7 @@ pub fn watch(
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let watches = Box::new(WatchStream {
-        settings: call.group.node.local_settings.changes(),
+        settings: call.group.node.local_settings.subscribe(),
         call,
         requests,
         received: VecDeque::new(),
@@ -456,7 +456,7 @@ impl WatchStream {
 
 /// Moves a watch past automatic compaction, which etcd's clients do not expect, if it has missed nothing.
 /// A compaction that a client requested cancels it, as in etcd.
-async fn resume(call: &Call, watch: Watch) -> Result<Option<Watch>, Status> {
+async fn resume(call: &EtcdCall, watch: Watch) -> Result<Option<Watch>, Status> {
     let store = call.store(false).await?;
     let settings = call.group.node.settings();
     if settings.compacted.get(&call.group.number()) > Some(&(watch.progress() + 1)) {

@@ -1,6 +1,6 @@
 //! Length-prefixed protobuf messages on a forwarding connection.
 
-use crate::limits::REQUEST;
+use crate::limits::REQUEST_TIMEOUT;
 use bytes::{Buf, BytesMut};
 use futures_util::stream::{Stream, unfold};
 use prost::Message;
@@ -22,7 +22,7 @@ pub fn messages<M: Message + Default>(
                     if length > limit {
                         return None;
                     }
-                    background::note(length);
+                    background::report_message_size(length);
                     if length <= rest.len() {
                         input.advance(4);
                         let message = M::decode(input.split_to(length).freeze()).ok()?;
@@ -45,7 +45,7 @@ pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1_024);
     for message in messages {
         let length = message.encoded_len();
-        background::note(length);
+        background::report_message_size(length);
         bytes.extend((length as u32).to_be_bytes());
         message
             .encode(&mut bytes)
@@ -57,5 +57,5 @@ pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
 /// Writes and flushes. Returns `None` if the connection is broken or the peer is not reading.
 pub async fn write(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Option<()> {
     let sent = async { writer.write_all(bytes).await.and(writer.flush().await) };
-    timeout(REQUEST, sent).await.ok()?.ok()
+    timeout(REQUEST_TIMEOUT, sent).await.ok()?.ok()
 }

@@ -1,17 +1,19 @@
 //! One outgoing forwarding connection. It reports each request as completed, not sent, or unknown.
 
-use super::{ForwardedRequest, Reply, STALE_SETTINGS, encode, messages, write};
-use crate::group::{Kind, stale_settings};
-use crate::limits::{CONNECT, FORWARD, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST};
+use super::{ForwardedRequest, ForwardedResponse, STALE_SETTINGS, encode, messages, write};
+use crate::group::{RequestKind, stale_settings};
+use crate::limits::{
+    CONNECT_TIMEOUT, FORWARD_TIMEOUT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST_TIMEOUT,
+};
 use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::call::{Envelope, ForwardResult, Lane};
-use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_net::listener::{FORWARDING_PATH, FORWARDING_PROTOCOL};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::forward::{Outcome, Pending};
+use raftwerk_node::forward::{AttemptOutcome, Pending};
 use raftwerk_node::node::AttemptId;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -31,13 +33,13 @@ const CANCEL_CHECK: Duration = Duration::from_millis(50);
 
 /// How long responses may still arrive after the last request. An idle connection closes after four times
 /// as long, before a firewall can forget it.
-const LINGER: Duration = REQUEST;
+const LINGER: Duration = REQUEST_TIMEOUT;
 
-pub(super) type Queued = (ForwardedRequest, Waiter);
+pub(super) type Queued = (ForwardedRequest, PendingForward);
 
 /// A request that has no result yet.
-pub(super) struct Waiter {
-    pub kind: Kind,
+pub(super) struct PendingForward {
+    pub kind: RequestKind,
     pub envelope: Weak<Envelope>,
     pub recipient: Recipient,
 }
@@ -48,20 +50,20 @@ pub(super) enum Recipient {
     Task(oneshot::Sender<ForwardResult>),
 }
 
-impl Waiter {
+impl PendingForward {
     pub fn not_sent(self, reason: &str) {
         let message = format!("cannot reach the leader ({reason}). Nothing was done; try again");
         self.fail(
-            Outcome::NotExecuted,
+            AttemptOutcome::NotExecuted,
             &ApiError::new(ErrorKind::NoLeader, message),
         );
     }
 
-    pub fn fail(self, outcome: Outcome, error: &ApiError) {
+    pub fn fail(self, outcome: AttemptOutcome, error: &ApiError) {
         self.finish(Err(Box::new((outcome, error.problem().clone()))));
     }
 
-    fn replied(self, reply: Reply) {
+    fn replied(self, reply: ForwardedResponse) {
         match reply
             .problem
             .as_deref()
@@ -69,15 +71,15 @@ impl Waiter {
         {
             None => self.finish(Ok(Box::new(reply))),
             Some(Ok(problem)) if problem.error_kind() == STALE_SETTINGS => {
-                self.fail(Outcome::Rejected, &stale_settings());
+                self.fail(AttemptOutcome::Rejected, &stale_settings());
             }
             Some(Ok(problem)) => self.finish(Err(Box::new((
-                Outcome::of_reported(problem.error_kind()),
+                AttemptOutcome::from_error_kind(problem.error_kind()),
                 problem,
             )))),
             Some(Err(_)) => {
                 let error = self.kind.unreadable();
-                self.fail(Outcome::Unknown, &error);
+                self.fail(AttemptOutcome::Unknown, &error);
             }
         }
     }
@@ -85,7 +87,7 @@ impl Waiter {
     fn finish(self, result: ForwardResult) {
         match self.recipient {
             Recipient::Node(inbox, attempt, peer) => {
-                inbox.urgent(Urgent::Forwarded(attempt, peer, result))
+                inbox.push_event(PriorityEvent::Forwarded(attempt, peer, result))
             }
             Recipient::Task(reply) => drop(reply.send(result)),
         }
@@ -109,8 +111,8 @@ pub(super) async fn run(
     mut queue: mpsc::UnboundedReceiver<Queued>,
 ) {
     let limits = Limits {
-        connect: CONNECT,
-        total: FORWARD,
+        connect: CONNECT_TIMEOUT,
+        total: FORWARD_TIMEOUT,
         ..Limits::default()
     };
     let reason = match url {
@@ -141,11 +143,11 @@ async fn exchange(
     linger: Duration,
 ) {
     let (reader, mut writer) = tokio::io::split(socket);
-    let waiters = Mutex::new(Pending::<Waiter>::default());
+    let waiters = Mutex::new(Pending::<PendingForward>::default());
     let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
     let mut batch = Vec::new();
     let mut throttled = None;
-    let is_needed = || waiters().callers().any(Waiter::keeps_connection);
+    let is_needed = || waiters().callers().any(PendingForward::keeps_connection);
     let send = async {
         loop {
             let received = timeout(4 * linger, queue.recv_many(&mut batch, FORWARDED_BATCH)).await;
@@ -164,7 +166,7 @@ async fn exchange(
                     return None;
                 }
                 Some(ForwardedRequest {
-                    id: waiters().sent(waiter),
+                    id: waiters().register(waiter),
                     ..request
                 })
             }));
@@ -177,19 +179,19 @@ async fn exchange(
         Some(())
     };
     let receive = async {
-        let mut replies = pin!(messages::<Reply>(reader, FORWARDED_REPLY_BYTES));
+        let mut replies = pin!(messages::<ForwardedResponse>(reader, FORWARDED_REPLY_BYTES));
         while let Some(reply) = replies.next().await {
             // The peer is closing, and guarantees that it has not executed the remaining requests.
             if reply.id == 0 {
                 return waiters()
-                    .ended()
+                    .drain()
                     .for_each(|waiter| waiter.not_sent("it is stopping"));
             }
-            throttled = waiters().replied(reply.id);
+            throttled = waiters().take(reply.id);
             if lane == Lane::LargeReads
                 && let Some(waiter) = &throttled
             {
-                let mut memory = pin!(OUTBOUND.wait(reply.answer.len()));
+                let mut memory = pin!(OUTBOUND.wait(reply.result.len()));
                 while !waiter.is_cancelled() && timeout(CANCEL_CHECK, &mut memory).await.is_err() {}
             }
             if let Some(waiter) = throttled.take() {
@@ -206,11 +208,11 @@ async fn exchange(
     for (_, waiter) in batch {
         waiter.not_sent(CLOSED);
     }
-    for waiter in waiters().ended().chain(throttled) {
+    for waiter in waiters().drain().chain(throttled) {
         let message =
             "the request was sent to the leader, but no response arrived (connection lost)";
         let error = waiter.kind.outcome_unknown(message);
-        waiter.fail(Outcome::Unknown, &error);
+        waiter.fail(AttemptOutcome::Unknown, &error);
     }
 }
 
@@ -224,8 +226,8 @@ mod tests {
         let (near, _far) = tokio::io::duplex(1_024);
         let (queue, mut queued) = mpsc::unbounded_channel();
         let envelope = Arc::<Envelope>::default();
-        let waiter = Waiter {
-            kind: Kind::Read,
+        let waiter = PendingForward {
+            kind: RequestKind::Read,
             envelope: Arc::downgrade(&envelope),
             recipient: Recipient::Task(oneshot::channel().0),
         };
@@ -239,8 +241,8 @@ mod tests {
     #[tokio::test]
     async fn outcome_is_unknown_unless_cancelled_or_peer_closes_cleanly() {
         for (ids, expected_outcome, expected_text) in [
-            (vec![2, 0], Outcome::NotExecuted, "Nothing was done"),
-            (vec![2], Outcome::Unknown, "the write may"),
+            (vec![2, 0], AttemptOutcome::NotExecuted, "Nothing was done"),
+            (vec![2], AttemptOutcome::Unknown, "the write may"),
         ] {
             let (near, mut far) = tokio::io::duplex(7);
             let (queue, mut queued) = mpsc::unbounded_channel();
@@ -252,8 +254,8 @@ mod tests {
             ]
             .map(|envelope| {
                 let (reply, result) = oneshot::channel();
-                let waiter = Waiter {
-                    kind: Kind::Write,
+                let waiter = PendingForward {
+                    kind: RequestKind::Write,
                     envelope,
                     recipient: Recipient::Task(reply),
                 };
@@ -268,15 +270,15 @@ mod tests {
                     .await,
                 2
             );
-            let replies = ids.iter().map(|&id| Reply {
+            let replies = ids.iter().map(|&id| ForwardedResponse {
                 id,
-                ..Reply::default()
+                ..ForwardedResponse::default()
             });
             write(&mut far, &encode(replies)).await.unwrap();
             drop(far);
             assert_eq!(
                 cancelled.await.unwrap().unwrap_err().0,
-                Outcome::NotExecuted
+                AttemptOutcome::NotExecuted
             );
             assert_eq!(second.await.unwrap().unwrap().id, 2);
             let (outcome, problem) = *first.await.unwrap().unwrap_err();

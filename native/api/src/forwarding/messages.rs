@@ -1,7 +1,7 @@
 //! The JSON heads of forwarded requests. The client's node parses the request and encodes the response,
 //! so these are the same for every client protocol.
 
-use crate::backup::pins::Step;
+use crate::backup::pins::BackupStep;
 use crate::browse::{Browse, Versions};
 use crate::comparison::DigestRequest;
 use bytes::Bytes;
@@ -15,12 +15,12 @@ use std::borrow::Cow;
 
 /// An operation, and what the other node needs in order to check it.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Head<O> {
+pub struct ForwardedHead<O> {
     /// The sender has identified it.
     pub caller: Caller,
     /// The sender's settings revision, if authentication is enabled there.
     pub settings: Option<u64>,
-    /// See [`Origin`](crate::group::Origin).
+    /// See [`RequestContext`](crate::group::RequestContext).
     pub names_range: bool,
     /// Nodes before 0.5.0 neither send nor enforce it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,7 +31,7 @@ pub struct Head<O> {
 /// What the receiver executes. The first three return an encoded store result, and the others return
 /// JSON.
 #[derive(Clone, Serialize, Deserialize)]
-pub enum Operation {
+pub enum ForwardedOperation {
     /// Proposes the payload. If `paged`, the response has at most one page of keys.
     Write {
         paged: bool,
@@ -56,7 +56,7 @@ pub enum Operation {
     Change(ChangeRequest),
     Transfer(Option<u64>),
     /// A step of the backup with this ID.
-    Backup(u64, Step),
+    Backup(u64, BackupStep),
     /// Finds the key in the middle of these, by size.
     Middle(raftwerk_kv::Keys),
     /// Measures these intervals and the whole store.
@@ -67,10 +67,10 @@ pub enum Operation {
     Digest(DigestRequest),
 }
 
-impl EncodeHead for Head<Operation> {
+impl EncodeHead for ForwardedHead<ForwardedOperation> {
     fn encode(&self, is_large: bool) -> Bytes {
         let mut head = Cow::Borrowed(self);
-        if is_large && let Operation::Range { large, .. } = &mut head.to_mut().operation {
+        if is_large && let ForwardedOperation::Range { large, .. } = &mut head.to_mut().operation {
             *large = true;
         }
         serde_json::to_vec(&*head)
@@ -79,10 +79,10 @@ impl EncodeHead for Head<Operation> {
     }
 }
 
-impl Operation {
+impl ForwardedOperation {
     /// The connection that carries it, unless its request is large.
     pub fn lane(&self) -> Lane {
-        use Operation::*;
+        use ForwardedOperation::*;
         match self {
             Write { paged: false }
             | Range { large: false, .. }
@@ -113,13 +113,16 @@ mod tests {
     #[test]
     fn large_responses_do_not_share_the_connection_of_renewals() {
         for large in [false, true] {
-            let read = Operation::Range {
+            let read = ForwardedOperation::Range {
                 path: None,
                 range: Range::of(raftwerk_kv::Keys::all()),
                 large,
             };
-            for operation in [read, Operation::Write { paged: large }] {
-                assert_eq!(operation.lane() != Operation::KeepAlive(7).lane(), large);
+            for operation in [read, ForwardedOperation::Write { paged: large }] {
+                assert_eq!(
+                    operation.lane() != ForwardedOperation::KeepAlive(7).lane(),
+                    large
+                );
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Checks the writes of every API by the rules of [`raftwerk_node::alarms`].
 
-use super::Group;
+use super::GroupHandle;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::alarms::{self, Refusal, Space};
+use raftwerk_node::alarms::{self, SpaceStatus, WriteRejection};
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::problem::ErrorKind;
 
@@ -13,7 +13,7 @@ const FULL: &str = "the store has reached --quota-bytes, or a node is near its m
 const CORRUPT: &str = "the CORRUPT alarm is active. Nothing was done. Replace any node with \
                        corrupt data, then run `raftwerk alarm disarm CORRUPT`";
 
-impl Group {
+impl GroupHandle {
     /// Checks an encoded request, and raises the alarm if it would exceed the quota.
     ///
     /// # Errors
@@ -25,14 +25,14 @@ impl Group {
                 .map_or(0, |replica| replica.inbox.progress().bytes())
         };
         let exceeds = |quota| used() + request.len() as u64 > quota;
-        let space = Space {
+        let space = SpaceStatus {
             is_above_quota: self.node.quota_bytes.is_some_and(exceeds),
             is_memory_full: self.node.is_memory_full(),
         };
         let must_raise = match alarms::check(&self.node.settings(), space, request) {
             Ok(()) => return Ok(()),
-            Err(Refusal::Corrupt) => return Err(ApiError::new(ErrorKind::Corrupt, CORRUPT)),
-            Err(Refusal::NoSpace { must_raise }) => must_raise,
+            Err(WriteRejection::Corrupt) => return Err(ApiError::new(ErrorKind::Corrupt, CORRUPT)),
+            Err(WriteRejection::NoSpace { must_raise }) => must_raise,
         };
         if must_raise {
             // If this fails, the next write tries again. Boxed to keep the future of a write small.

@@ -1,32 +1,32 @@
 //! Hands a request to the node, which routes, forwards and retries it. This is the only way into a
 //! replica, for requests from clients and from peers alike.
 
-use super::{Group, Kind, Origin, Served, error};
-use crate::forwarding::{ForwardedRequest, Head, Operation};
+use super::{GroupHandle, RequestContext, RequestKind, Served, rejection_error};
+use crate::forwarding::{ForwardedHead, ForwardedOperation, ForwardedRequest};
 use raftwerk_channels::call::{Completion, Envelope, Submission};
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::{ReadPath, Refusal, Span};
 use raftwerk_net::budget::Reservation;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::forward::{Effect, End, Executor};
-use raftwerk_node::node::{Call, Failure, OwnReplica};
-use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, Request, Subject};
+use raftwerk_node::forward::{Effect, Executor, RequestError};
+use raftwerk_node::node::{AttemptError, Call, LocalReplicaPolicy};
+use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, ReadSubject, Request};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use tokio::time::timeout;
 
-impl Group {
+impl GroupHandle {
     /// The node's routing and retry policy for a request.
-    pub(super) fn prepare(&self, origin: Origin, request: Request) -> Call {
+    pub(super) fn prepare(&self, origin: RequestContext, request: Request) -> Call {
         let mut call = Call::new(self.number(), request, origin.retry_window);
         call.policy.executor = match call.policy.executor {
-            Executor::Here if self.has_store() => Executor::Here,
-            _ if origin.forwarded => Executor::LeaderHere,
-            Executor::Here => Executor::Any,
+            Executor::Local if self.has_store() => Executor::Local,
+            _ if origin.forwarded => Executor::LocalLeader,
+            Executor::Local => Executor::Any,
             leader => leader,
         };
         if let Request::Write(_) = call.request {
-            call.settings = origin.unconfirmed;
+            call.settings = origin.unconfirmed_settings;
             call.is_throttled = true;
             call.is_anonymous = origin.caller.is_anonymous();
             if origin.has_session {
@@ -41,7 +41,7 @@ impl Group {
                 ..
             }
             | Request::Read {
-                subject: Subject::Renewal(_),
+                subject: ReadSubject::Renewal(_),
                 ..
             } = call.request
         {
@@ -50,7 +50,9 @@ impl Group {
         call.replica = self
             .replica
             .as_ref()
-            .map_or(OwnReplica::None, |replica| OwnReplica::Only(replica.id));
+            .map_or(LocalReplicaPolicy::None, |replica| {
+                LocalReplicaPolicy::Only(replica.id)
+            });
         call.queue_for = Span(origin.queue_timeout().as_micros() as u64);
         call
     }
@@ -59,13 +61,13 @@ impl Group {
     // Not an `async fn`, whose future would keep a copy of each argument.
     pub(super) fn call(
         &self,
-        origin: Origin,
+        origin: RequestContext,
         call: Call,
-        query: Query,
+        query: ReadQuery,
         envelope: Option<Envelope>,
         memory: Reservation,
     ) -> impl Future<Output = Result<Completion, ApiError>> + use<'_> {
-        let kind = Kind::of(&call.request);
+        let kind = RequestKind::of(&call.request);
         let envelope = envelope.map(Arc::new);
         let forwarded = origin.forwarded;
         let queue_timeout = origin.queue_timeout();
@@ -77,16 +79,16 @@ impl Group {
         async move {
             // The node has only a weak reference, so dropping this future stops any forwarding.
             let _envelope = envelope;
-            let inbox = &self.node.machine.inbox;
-            self.node.takes_part(forwarded)?;
+            let inbox = &self.node.handle.inbox;
+            self.node.check_admitted(forwarded)?;
             if let Some(waiting) = inbox.try_request(submission) {
                 let queued =
                     Box::pin(timeout(queue_timeout, inbox.request_when_ready(*waiting))).await;
                 queued
-                    .map_err(|_| error(Refusal::Overloaded))?
+                    .map_err(|_| rejection_error(Refusal::Overloaded))?
                     .map_err(|_| ApiError::stopping())?;
             }
-            let stopped = |_| Err(End::Failed(Box::new(Failure::Stopped(true))));
+            let stopped = |_| Err(RequestError::Failed(Box::new(AttemptError::Stopped(true))));
             result.await.unwrap_or_else(stopped).map_err(|end| {
                 let error = self.explain(kind, end);
                 // Only the client's node adds advice, so that it appears once.
@@ -100,17 +102,17 @@ impl Group {
     }
 
     /// The wire form of an operation that the receiver authorizes.
-    pub fn envelope(&self, origin: Origin, operation: Operation) -> Envelope {
+    pub fn envelope(&self, origin: RequestContext, operation: ForwardedOperation) -> Envelope {
         let lane = operation.lane();
         let settings = &self.node.local_settings;
-        let current = settings.may_need_users().then(|| settings.get());
+        let current = settings.may_require_auth().then(|| settings.get());
         let refreshed = current
             .as_ref()
             .map(|settings| settings.access.refreshed(origin.caller));
-        let head = Head {
+        let head = ForwardedHead {
             caller: refreshed.unwrap_or_else(|| origin.caller.clone()),
             settings: current.map(|settings| settings.revision),
-            names_range: origin.names_range,
+            names_range: origin.has_explicit_range,
             ticket: origin.ticket.cloned(),
             operation,
         };
@@ -119,7 +121,7 @@ impl Group {
             is_large: false.into(),
             head: Some(Box::new(head)),
             message: ForwardedRequest {
-                settings: origin.unconfirmed,
+                settings: origin.unconfirmed_settings,
                 ..ForwardedRequest::default()
             },
         }
@@ -128,35 +130,37 @@ impl Group {
     /// Changes the membership or transfers leadership. The leader builds the response with `describe`.
     pub async fn administer<T: DeserializeOwned>(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         request: AdminRequest,
-        operation: &Operation,
-        describe: impl FnOnce(&Group, AdminEnd) -> Result<T, ApiError>,
+        operation: &ForwardedOperation,
+        describe: impl FnOnce(&GroupHandle, AdminResult) -> Result<T, ApiError>,
     ) -> Result<Served<T>, ApiError> {
         let mut call = self.prepare(origin, Request::Admin(request));
-        call.force = matches!(operation, Operation::Change(change) if change.force);
+        call.force = matches!(operation, ForwardedOperation::Change(change) if change.force);
         let envelope = Some(self.envelope(origin, operation.clone()));
         match self
             .call(
                 origin,
                 call,
-                Query::Barrier,
+                ReadQuery::Barrier,
                 envelope,
                 Reservation::default(),
             )
             .await?
         {
-            Completion::Admin(AdminOutcome::Ended(end)) => Ok(Served {
+            Completion::Admin(AdminOutcome::Completed(end)) => Ok(Served {
                 node: self.node.id,
                 term: end.term,
                 revision: 0,
                 age_ms: None,
                 result: describe(self, end)?,
             }),
-            Completion::Admin(AdminOutcome::Impossible(objection)) => {
-                Err(crate::members::objection(objection))
+            Completion::Admin(AdminOutcome::Invalid(objection)) => {
+                Err(crate::members::rejection_error(objection))
             }
-            Completion::Forwarded(node, reply) => Served::from_json(Kind::Change, node, &reply),
+            Completion::Forwarded(node, reply) => {
+                Served::from_json(RequestKind::Change, node, &reply)
+            }
             _ => unreachable!("a reply matches its request"),
         }
     }

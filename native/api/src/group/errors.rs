@@ -1,40 +1,40 @@
 //! Converts call failures to API errors.
 
-use super::Group;
+use super::GroupHandle;
 use crate::groups::old_map;
 use raftwerk_core::{BadMembers, Refusal};
 use raftwerk_kv::StoreError;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::forward::End;
-use raftwerk_node::node::Failure;
+use raftwerk_node::forward::RequestError;
+use raftwerk_node::node::AttemptError;
 use raftwerk_node::{AdminOutcome, ReadError, Reply, Request, WriteOutcome};
 use raftwerk_wire::problem::ErrorKind;
 
 /// The kind of a request, which determines what an unknown outcome means for the client.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum RequestKind {
     Write,
     /// A membership change or a leadership transfer.
     Change,
     Read,
 }
 
-impl Kind {
-    pub fn of(request: &Request) -> Kind {
+impl RequestKind {
+    pub fn of(request: &Request) -> RequestKind {
         match request {
-            Request::Write(_) => Kind::Write,
-            Request::Admin(_) => Kind::Change,
-            Request::Read { .. } => Kind::Read,
-            Request::Guarded(_, request) => Kind::of(request),
+            Request::Write(_) => RequestKind::Write,
+            Request::Admin(_) => RequestKind::Change,
+            Request::Read { .. } => RequestKind::Read,
+            Request::Guarded(_, request) => RequestKind::of(request),
         }
     }
 
     /// The error for a request that may have been executed.
     pub fn outcome_unknown(self, message: &str) -> ApiError {
         match self {
-            Kind::Write => ApiError::outcome_unknown(message),
-            Kind::Change => ApiError::change_unknown(message),
-            Kind::Read => ApiError::read_timeout(),
+            RequestKind::Write => ApiError::outcome_unknown(message),
+            RequestKind::Change => ApiError::change_unknown(message),
+            RequestKind::Read => ApiError::read_timeout(),
         }
     }
 
@@ -43,13 +43,13 @@ impl Kind {
     }
 }
 
-impl Group {
+impl GroupHandle {
     /// The error for a failed call.
-    pub fn explain(&self, kind: Kind, end: End<Box<Failure>>) -> ApiError {
+    pub fn explain(&self, kind: RequestKind, end: RequestError<Box<AttemptError>>) -> ApiError {
         let error = match end {
-            End::Failed(failure) => self.error_of(kind, *failure),
-            End::NoLeader => ApiError::no_leader(),
-            End::NotLeader(leader) => {
+            RequestError::Failed(failure) => self.error_of(kind, *failure),
+            RequestError::NoLeader => ApiError::no_leader(),
+            RequestError::NotLeader(leader) => {
                 ApiError::not_leader().leader(leader.and_then(|id| self.node.url(id)))
             }
         };
@@ -59,30 +59,36 @@ impl Group {
         error
     }
 
-    fn error_of(&self, kind: Kind, failure: Failure) -> ApiError {
+    fn error_of(&self, kind: RequestKind, failure: AttemptError) -> ApiError {
         match failure {
-            Failure::Replied(Reply::Write(outcome)) => self.write_error(outcome),
-            Failure::Replied(Reply::Read(Err(err))) => read_error(err),
-            Failure::Replied(Reply::Admin(AdminOutcome::Refused(err))) => error(err),
-            Failure::Replied(_) => unreachable!("the node treats other replies as successes"),
-            Failure::Reported(problem) => ApiError::from_problem(problem),
-            Failure::TimedOut if kind == Kind::Change => {
+            AttemptError::Replied(Reply::Write(outcome)) => self.write_error(outcome),
+            AttemptError::Replied(Reply::Read(Err(err))) => read_error(err),
+            AttemptError::Replied(Reply::Admin(AdminOutcome::Rejected(err))) => {
+                rejection_error(err)
+            }
+            AttemptError::Replied(_) => unreachable!("the node treats other replies as successes"),
+            AttemptError::Reported(problem) => ApiError::from_problem(problem),
+            AttemptError::TimedOut if kind == RequestKind::Change => {
                 kind.outcome_unknown("the change timed out")
             }
-            Failure::TimedOut => kind.outcome_unknown("the write was not committed in time"),
-            Failure::Silent => kind.outcome_unknown("the leader did not respond in time"),
-            Failure::Replaced => kind.outcome_unknown("a newer leader was elected meanwhile"),
-            Failure::Stopped(true) if kind != Kind::Read => {
+            AttemptError::TimedOut => kind.outcome_unknown("the write was not committed in time"),
+            AttemptError::ForwardTimedOut => {
+                kind.outcome_unknown("the leader did not respond in time")
+            }
+            AttemptError::LeaderDeposed => {
+                kind.outcome_unknown("a newer leader was elected meanwhile")
+            }
+            AttemptError::Stopped(true) if kind != RequestKind::Read => {
                 kind.outcome_unknown("this node stopped")
             }
-            Failure::Stopped(_) => ApiError::stopping(),
-            Failure::Retired => old_map(),
-            Failure::Outside => self
+            AttemptError::Stopped(_) => ApiError::stopping(),
+            AttemptError::Retired => old_map(),
+            AttemptError::NotAdmitted => self
                 .node
-                .takes_part(false)
+                .check_admitted(false)
                 .err()
                 .unwrap_or_else(ApiError::no_leader),
-            Failure::StaleSettings => stale_settings(),
+            AttemptError::StaleSettings => stale_settings(),
         }
     }
 
@@ -91,10 +97,10 @@ impl Group {
             // An applied write counts as a failure only if a restore is in progress.
             WriteOutcome::Applied(_) if self.was_recovered() => self.awaiting_keys(),
             WriteOutcome::Applied(_) => crate::txn::rejected(StoreError::Importing),
-            WriteOutcome::Refused(reason) => error(reason),
+            WriteOutcome::Rejected(reason) => rejection_error(reason),
             // Retrying would resend the same corrupt bytes, so the client has to send the write
             // again.
-            WriteOutcome::Damaged => ApiError::new(
+            WriteOutcome::Corrupt => ApiError::new(
                 ErrorKind::Damaged,
                 "the write was corrupted in this node's memory. Nothing was done; try again",
             ),
@@ -107,7 +113,7 @@ impl Group {
                 ),
             ),
             WriteOutcome::TooOld(member) => too_old(member),
-            WriteOutcome::OldMap => old_map(),
+            WriteOutcome::StaleMap => old_map(),
             WriteOutcome::Unauthorized => stale_settings(),
             WriteOutcome::Lost => ApiError::new(
                 ErrorKind::Lost,
@@ -142,19 +148,19 @@ pub fn stale_settings() -> ApiError {
 fn read_error(err: ReadError) -> ApiError {
     match err {
         // The request itself is valid, so use an error after which the client tries another node.
-        ReadError::Refused(Refusal::UnknownMember) => {
+        ReadError::Rejected(Refusal::UnknownMember) => {
             let message = "this node is not a member: it was removed, or has not finished joining. \
                        Try another node";
             ApiError::new(ErrorKind::Removed, message)
         }
-        ReadError::Refused(err) => error(err),
+        ReadError::Rejected(err) => rejection_error(err),
         ReadError::Starting => ApiError::starting(),
         ReadError::Unauthorized => stale_settings(),
     }
 }
 
 /// The API error for a rejection by the core.
-pub fn error(refusal: Refusal) -> ApiError {
+pub fn rejection_error(refusal: Refusal) -> ApiError {
     match refusal {
         Refusal::NotLeader { .. } => ApiError::no_leader(),
         Refusal::Overloaded => ApiError::new(

@@ -1,8 +1,8 @@
 //! Carries out the rules of `raftwerk_node::access` that keep outdated state from authorizing a request.
 
-use super::settings::before_write;
-use super::{Group, Origin, stale_settings};
-use crate::limits::REQUEST;
+use super::settings::pre_write_error;
+use super::{GroupHandle, RequestContext, stale_settings};
+use crate::limits::REQUEST_TIMEOUT;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Request, Store};
 use raftwerk_net::problem::ApiError;
@@ -19,10 +19,10 @@ use tokio::time::{Instant, sleep, timeout};
 /// The pause while a guarded request waits for an entry ahead of it to be applied.
 const GUARD_RETRY: Duration = Duration::from_millis(10);
 
-impl Group {
+impl GroupHandle {
     /// Whether a caller's permissions can change.
     pub fn is_checked(&self, caller: &Caller) -> bool {
-        self.node.local_settings.may_need_users() && *caller != Caller::Supervisor
+        self.node.local_settings.may_require_auth() && *caller != Caller::Supervisor
     }
 
     fn settings_read(
@@ -43,7 +43,7 @@ impl Group {
     pub async fn confirm_anonymous(&self, caller: &Caller) -> Result<(), ApiError> {
         let known = self.node.local_settings.known();
         if known.must_confirm_change(caller, self.number()) {
-            Box::pin(self.main().sync_settings(Origin::NODE)).await?;
+            Box::pin(self.main().sync_settings(RequestContext::NODE)).await?;
             self.node.authorize(caller, |_| Ok(()))?;
         }
         Ok(())
@@ -53,8 +53,11 @@ impl Group {
     ///
     /// Until a node knows that, it serves ranges without consulting `main`. So the notice precedes every
     /// client's write, and no replica gets a protected value without it.
-    pub async fn announce_authentication(&self, origin: Origin<'_>) -> Result<(), ApiError> {
-        let may_be_enabled = self.node.local_settings.may_need_users();
+    pub async fn announce_authentication(
+        &self,
+        origin: RequestContext<'_>,
+    ) -> Result<(), ApiError> {
+        let may_be_enabled = self.node.local_settings.may_require_auth();
         let Some(range) = self.range.as_ref().filter(|_| may_be_enabled) else {
             return Ok(());
         };
@@ -66,10 +69,10 @@ impl Group {
         let Some(notice) = settings.authentication_notice() else {
             return Ok(());
         };
-        let origin = Origin {
+        let origin = RequestContext {
             deadline: origin.deadline,
             retry_window: origin.retry_window,
-            ..Origin::NODE
+            ..RequestContext::NODE
         };
         let entry = Request::from(notice).encode().into();
         let written = Box::pin(self.write_despite_alarms(origin, entry)).await;
@@ -82,7 +85,7 @@ impl Group {
         Ok(())
     }
 
-    /// The settings before a read, if [`Group::confirm_read`] may need them.
+    /// The settings before a read, if [`GroupHandle::confirm_read`] may need them.
     pub(super) fn settings_before_read(&self) -> Option<Arc<Settings>> {
         self.range.as_ref().map(|_| self.node.settings())
     }
@@ -93,7 +96,7 @@ impl Group {
     /// The read then has to be repeated if those permissions have changed.
     pub(super) async fn confirm_read(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         path: Option<ReadPath>,
         server: u64,
         before: Option<Arc<Settings>>,
@@ -130,16 +133,16 @@ impl Group {
             let _turn = range.confirming.lock().await;
             if !is_confirmed() {
                 let newest = revision.max(self.local().inbox.progress().revision());
-                range.main.read_settings(Origin::NODE, path).await?;
+                range.main.read_settings(RequestContext::NODE, path).await?;
                 range.confirmed_revision.store(newest, Relaxed);
             }
             Ok(())
         };
-        let confirmed = Box::pin(timeout(REQUEST, confirm)).await;
+        let confirmed = Box::pin(timeout(REQUEST_TIMEOUT, confirm)).await;
         confirmed.unwrap_or_else(|_| Err(ApiError::no_leader()))
     }
 
-    pub(super) fn lease_guard(&self, origin: Origin) -> LeaseGuard {
+    pub(super) fn lease_guard(&self, origin: RequestContext) -> LeaseGuard {
         LeaseGuard {
             caller: origin.caller.clone(),
             leases: origin.leases.to_vec(),
@@ -148,12 +151,12 @@ impl Group {
         }
     }
 
-    /// Repeats a request with [`Origin::leases`] until its guard holds or the caller is denied.
+    /// Repeats a request with [`RequestContext::leases`] until its guard holds or the caller is denied.
     ///
     /// The leader rejects a request whenever the guard may fail, so only a linearizable read proves a denial.
     pub(super) async fn guarded<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         attempt: impl Fn() -> F,
     ) -> Result<T, ApiError> {
         // Without a replica, the request is always forwarded.
@@ -166,13 +169,13 @@ impl Group {
         if leader.is_some_and(is_old) && !self.node.is_root(origin.caller) {
             self.check_leases(origin).await?;
         }
-        let deadline = Instant::now() + REQUEST;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             match attempt().await {
                 // An unconfirmed caller has to be authenticated again first.
                 Err(error)
-                    if error.kind() == ErrorKind::StaleSettings && origin.unconfirmed.is_none() => {
-                }
+                    if error.kind() == ErrorKind::StaleSettings
+                        && origin.unconfirmed_settings.is_none() => {}
                 result => return result,
             }
             let store = self.check_leases(origin).await?;
@@ -190,9 +193,9 @@ impl Group {
         }
     }
 
-    async fn check_leases(&self, origin: Origin<'_>) -> Result<Store, ApiError> {
+    async fn check_leases(&self, origin: RequestContext<'_>) -> Result<Store, ApiError> {
         let copy = self.copy(origin, Some(ReadPath::Follower)).await;
-        let store = copy.map_err(before_write)?.result;
+        let store = copy.map_err(pre_write_error)?.result;
         let guard = self.lease_guard(origin);
         guard.check(&guard.settings, &store)?;
         Ok(store)

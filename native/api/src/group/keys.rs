@@ -1,7 +1,7 @@
 //! Checks that a request's keys still belong to its group, since the range map may change after
 //! routing.
 
-use super::{Group, Origin};
+use super::{GroupHandle, RequestContext};
 use crate::HttpResult;
 use crate::groups::{old_map, wrong_range};
 use axum::body::Body;
@@ -12,8 +12,8 @@ use raftwerk_wire::ranges::HEADER_RANGE;
 
 /// How `main` treats a read or watch of keys that belong to a range.
 #[derive(Clone, Copy)]
-pub enum Fence {
-    /// No check beyond [`Group::check_map`].
+pub enum RangeCheck {
+    /// No check beyond [`GroupHandle::check_map`].
     None,
     /// It fails with `old_map`, and is rerouted.
     Reroute,
@@ -23,11 +23,11 @@ pub enum Fence {
     AfterMigration,
 }
 
-impl Origin<'_> {
+impl RequestContext<'_> {
     /// The error for keys that are migrating or have migrated.
-    pub(super) fn lacks_keys(self, error: StoreError) -> ApiError {
+    pub(super) fn missing_keys_error(self, error: StoreError) -> ApiError {
         match error {
-            StoreError::Moved if !self.names_range => old_map(),
+            StoreError::Moved if !self.has_explicit_range => old_map(),
             _ => crate::txn::rejected(error),
         }
     }
@@ -40,22 +40,26 @@ impl Origin<'_> {
         keys: &Keys,
     ) -> Result<(), ApiError> {
         match missing {
-            Some(StoreError::Moved) if self.names_range && !matches!(keys, Keys::One(_)) => Ok(()),
-            Some(error) => Err(self.lacks_keys(error)),
+            Some(StoreError::Moved) if self.has_explicit_range && !matches!(keys, Keys::One(_)) => {
+                Ok(())
+            }
+            Some(error) => Err(self.missing_keys_error(error)),
             None => Ok(()),
         }
     }
 }
 
-impl Group {
+impl GroupHandle {
     /// Applies `fence` to a read or watch of `keys`.
-    pub fn check_fence(&self, fence: Fence, keys: &Keys) -> Result<(), ApiError> {
+    pub fn check_range(&self, fence: RangeCheck, keys: &Keys) -> Result<(), ApiError> {
         let check = || self.check_claims(|| vec![keys.clone()]);
         match fence {
-            Fence::None => Ok(()),
-            Fence::Reroute => check().map_err(|_| old_map()),
-            Fence::AfterMigration if self.node.settings().ranges.hand_overs == 0 => Ok(()),
-            Fence::Always | Fence::AfterMigration => check(),
+            RangeCheck::None => Ok(()),
+            RangeCheck::Reroute => check().map_err(|_| old_map()),
+            RangeCheck::AfterMigration if self.node.settings().ranges.migration_count == 0 => {
+                Ok(())
+            }
+            RangeCheck::Always | RangeCheck::AfterMigration => check(),
         }
     }
 
@@ -67,7 +71,7 @@ impl Group {
         }
         settings
             .ranges
-            .claims(&keys())
+            .claiming_range(&keys())
             .map_or(Ok(()), |range| Err(wrong_range(range)))
     }
 
@@ -75,14 +79,14 @@ impl Group {
     /// mistake a migrated key for a missing one.
     pub fn check_map<K: IntoIterator<Item = Keys>>(
         &self,
-        origin: Origin,
+        origin: RequestContext,
         keys: impl FnOnce() -> K,
     ) -> Result<(), ApiError> {
-        if !origin.names_range {
+        if !origin.has_explicit_range {
             let routed = || keys().into_iter().collect();
             return self.check_claims(routed).map_err(|_| old_map());
         }
-        if self.node.settings().ranges.hand_overs == 0 {
+        if self.node.settings().ranges.migration_count == 0 {
             return Ok(());
         }
         let is_single = |keys: &Keys| matches!(keys, Keys::One(_));
@@ -90,15 +94,20 @@ impl Group {
     }
 
     /// Checks that keys still belong to the store that was read. The map has to be at least as new.
-    pub fn check_store(&self, origin: Origin, store: &Store, keys: &Keys) -> Result<(), ApiError> {
+    pub fn check_store(
+        &self,
+        origin: RequestContext,
+        store: &Store,
+        keys: &Keys,
+    ) -> Result<(), ApiError> {
         self.check_map(origin, || Some(keys.clone()))?;
         origin.check_read(store.check_keys(keys).err(), keys)
     }
 
     /// The part of these keys that a request may see here.
-    pub fn visible(&self, origin: Origin, keys: Keys) -> Keys {
+    pub fn visible(&self, origin: RequestContext, keys: Keys) -> Keys {
         match &self.range {
-            Some(range) if !origin.names_range => {
+            Some(range) if !origin.has_explicit_range => {
                 let nothing = || Keys::Between(Default::default(), Default::default());
                 keys.overlap(&range.keys).unwrap_or_else(nothing)
             }

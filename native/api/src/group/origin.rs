@@ -1,13 +1,13 @@
 //! The protocol-independent context of a request, and of its result.
 
-use super::Kind;
-use crate::ApiCall;
+use super::RequestKind;
+use crate::HttpCall;
 use crate::checks;
-use crate::forwarding::Reply;
+use crate::forwarding::ForwardedResponse;
 use crate::groups::Scope;
 use crate::limits::FORWARDED_QUEUE_WAIT;
 use crate::login::Credentials;
-use crate::service::Client;
+use crate::service::Requester;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Caller, LeaseTicket};
@@ -20,16 +20,16 @@ use tokio::time::Instant;
 
 /// The caller, deadline and routing context of a request.
 #[derive(Clone, Copy)]
-pub struct Origin<'a> {
+pub struct RequestContext<'a> {
     pub caller: &'a Caller,
     /// Another node has forwarded the request, so this one must not.
     pub forwarded: bool,
     /// The client selected the group. Otherwise it was routed by key, with a map that may be outdated.
-    pub names_range: bool,
+    pub has_explicit_range: bool,
     /// A write has a session and a sequence number.
     pub has_session: bool,
     /// The settings revision that authenticated the caller, unless it is confirmed to be current.
-    pub unconfirmed: Option<u64>,
+    pub unconfirmed_settings: Option<u64>,
     /// Another step of the request confirms the settings, so a read of a range does not.
     pub skips_confirmation: bool,
     /// The leases that the request changes. The leader checks that the caller may write their keys.
@@ -41,14 +41,14 @@ pub struct Origin<'a> {
     pub retry_window: RetryWindow,
 }
 
-impl Origin<'static> {
+impl RequestContext<'static> {
     /// This node itself, which has all permissions.
-    pub const NODE: Origin<'static> = Origin {
+    pub const NODE: RequestContext<'static> = RequestContext {
         caller: &Caller::Supervisor,
         forwarded: false,
-        names_range: true,
+        has_explicit_range: true,
         has_session: false,
-        unconfirmed: None,
+        unconfirmed_settings: None,
         skips_confirmation: false,
         leases: &[],
         ticket: None,
@@ -57,7 +57,7 @@ impl Origin<'static> {
     };
 }
 
-impl Origin<'_> {
+impl RequestContext<'_> {
     /// How long the request may wait in a queue. If it has a deadline, the deadline ends it first.
     pub(super) fn queue_timeout(self) -> Duration {
         match self.deadline {
@@ -68,7 +68,7 @@ impl Origin<'_> {
     }
 }
 
-impl Client for ApiCall {
+impl Requester for HttpCall {
     fn scope(&self) -> Scope<'_> {
         self.headers
             .get(HEADER_RANGE)
@@ -79,16 +79,16 @@ impl Client for ApiCall {
         checks::credentials(self.path(), &self.headers, self.remote.as_deref())
     }
 
-    fn origin(&self) -> Origin<'_> {
-        Origin {
+    fn origin(&self) -> RequestContext<'_> {
+        RequestContext {
             caller: &self.caller,
             forwarded: self.forwarded(),
-            names_range: self.names_range() && !self.is_routed_to_range(),
+            has_explicit_range: self.names_range() && !self.is_routed_to_range(),
             // Routes without sessions reject the header, and the others also require the sequence
             // number.
             has_session: self.headers.contains_key(HEADER_SESSION),
-            unconfirmed: self.unconfirmed,
-            ..Origin::NODE
+            unconfirmed_settings: self.unconfirmed,
+            ..RequestContext::NODE
         }
     }
 }
@@ -105,7 +105,7 @@ pub struct Served<T> {
 
 impl<T> Served<T> {
     /// A result from another node's response.
-    pub fn remote(node: u64, reply: &Reply, result: T) -> Served<T> {
+    pub fn remote(node: u64, reply: &ForwardedResponse, result: T) -> Served<T> {
         Served {
             result,
             node,
@@ -115,22 +115,26 @@ impl<T> Served<T> {
         }
     }
 
-    pub fn from_json(kind: Kind, node: u64, reply: &Reply) -> Result<Served<T>, ApiError>
+    pub fn from_json(
+        kind: RequestKind,
+        node: u64,
+        reply: &ForwardedResponse,
+    ) -> Result<Served<T>, ApiError>
     where
         T: DeserializeOwned,
     {
-        let result = serde_json::from_slice(&reply.answer).map_err(|_| kind.unreadable())?;
+        let result = serde_json::from_slice(&reply.result).map_err(|_| kind.unreadable())?;
         Ok(Served::remote(node, reply, result))
     }
 
     /// The response that carries this encoded result to another node.
-    pub fn reply(&self, answer: Vec<u8>) -> Reply {
-        Reply {
-            answer: answer.into(),
+    pub fn reply(&self, answer: Vec<u8>) -> ForwardedResponse {
+        ForwardedResponse {
+            result: answer.into(),
             term: self.term,
             revision: self.revision,
             age_ms: self.age_ms,
-            ..Reply::default()
+            ..ForwardedResponse::default()
         }
     }
 

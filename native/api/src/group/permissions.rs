@@ -1,21 +1,21 @@
 //! The permission checks for reads and writes, shared by both APIs and by forwarded requests.
 
-use super::{Group, Origin, Served, stale_settings};
-use raftwerk_channels::inbox::Query;
+use super::{GroupHandle, RequestContext, Served, stale_settings};
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, LeaseStep, Store};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Caller, Permissions, leases_of};
-use raftwerk_wire::access::{AccessError, Right};
+use raftwerk_wire::access::{AccessError, PermissionType};
 use std::sync::LazyLock;
 
 /// Stands in for the store when a check involves no lease.
 static NO_LEASES: LazyLock<Store> = LazyLock::new(Store::new);
 
-impl Group {
-    /// Checks the keys that a write names. [`Group::write_command`] checks those of its leases.
+impl GroupHandle {
+    /// Checks the keys that a write names. [`GroupHandle::write_command`] checks those of its leases.
     pub fn check_command(&self, caller: &Caller, command: &Command) -> Result<(), ApiError> {
         Ok(self.node.authorize(caller, |permissions| match command {
             // Like a revocation, it names no keys.
@@ -30,28 +30,28 @@ impl Group {
     /// Runs a query and then checks it, when permissions and range map are at least as new as the result.
     pub async fn read_checked(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         path: Option<ReadPath>,
-        query: Query,
+        query: ReadQuery,
     ) -> Result<Served<QueryResult>, ApiError> {
         // A denied list should cost the event loop nothing.
-        if let Query::Range(range) = &query
+        if let ReadQuery::Range(range) = &query
             && !matches!(range.keys, Keys::One(_))
         {
             self.node.authorize(origin.caller, |permissions| {
-                permissions.keys(Right::Read, &range.keys)
+                permissions.keys(PermissionType::Read, &range.keys)
             })?;
         }
-        if let Query::KeepAlive(_) = query {
+        if let ReadQuery::KeepAlive(_) = query {
             self.confirm_anonymous(origin.caller).await?;
         }
         let found = match query {
-            Query::KeepAlive(id) if self.is_checked(origin.caller) => {
+            ReadQuery::KeepAlive(id) if self.is_checked(origin.caller) => {
                 Box::pin(self.renew_checked(origin, path, id)).await?
             }
-            Query::LeaseToChange(id) if origin.ticket.is_some() => {
+            ReadQuery::LeaseToChange(id) if origin.ticket.is_some() => {
                 let leases = &[id];
-                let origin = Origin { leases, ..origin };
+                let origin = RequestContext { leases, ..origin };
                 Box::pin(self.guarded(origin, || self.read(origin, path, &query))).await?
             }
             _ => self.read(origin, path, &query).await?,
@@ -64,7 +64,7 @@ impl Group {
             self.check_map(origin, || query.keys())?;
         }
         match (query, found.split()) {
-            (Query::Range(range), (QueryResult::All(store), served)) => {
+            (ReadQuery::Range(range), (QueryResult::All(store), served)) => {
                 let found = background::run(move || store.read(&range)).await;
                 Ok(served.with(QueryResult::Range(found.map_err(|_| ApiError::stopping())?)))
             }
@@ -75,7 +75,7 @@ impl Group {
     /// A renewal takes effect as it is read, so it is checked beforehand, like a write.
     async fn renew_checked(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         path: Option<ReadPath>,
         lease: i64,
     ) -> Result<Served<QueryResult>, ApiError> {
@@ -83,19 +83,19 @@ impl Group {
         if self.range.is_some() && !origin.skips_confirmation {
             self.main().sync_settings(origin).await?;
         }
-        let origin = Origin {
+        let origin = RequestContext {
             skips_confirmation: true,
             leases: &[lease],
             ..origin
         };
-        let query = Query::KeepAlive(lease);
+        let query = ReadQuery::KeepAlive(lease);
         self.guarded(origin, || self.read(origin, path, &query))
             .await
     }
 
     /// After a linearizable read of `main`: checks that the caller was identified by current settings.
-    pub fn check_settings(&self, origin: Origin) -> Result<(), ApiError> {
-        match origin.unconfirmed {
+    pub fn check_settings(&self, origin: RequestContext) -> Result<(), ApiError> {
+        match origin.unconfirmed_settings {
             Some(revision) if revision != self.node.local_settings.revision() => {
                 Err(stale_settings())
             }
@@ -107,10 +107,10 @@ impl Group {
     async fn check_result(
         &self,
         caller: &Caller,
-        query: &Query,
+        query: &ReadQuery,
         result: &QueryResult,
     ) -> Result<(), ApiError> {
-        let has_lease = matches!(query, Query::Lease(_) | Query::LeaseToChange(_));
+        let has_lease = matches!(query, ReadQuery::Lease(_) | ReadQuery::LeaseToChange(_));
         let mut store = None;
         if has_lease && !self.node.is_root(caller) {
             store = Some(Box::pin(self.store(false)).await?);
@@ -121,7 +121,7 @@ impl Group {
             // A key may have left the lease since it was read.
             match result {
                 QueryResult::Lease(Some(lease)) => {
-                    permissions.lease_items(Right::Read, &lease.items)
+                    permissions.lease_items(PermissionType::Read, &lease.items)
                 }
                 _ => Ok(()),
             }
@@ -137,13 +137,13 @@ pub(super) fn guarded_leases(command: &Command) -> Vec<i64> {
     }
 }
 
-fn allows(permissions: &Permissions, query: &Query, store: &Store) -> Result<(), AccessError> {
+fn allows(permissions: &Permissions, query: &ReadQuery, store: &Store) -> Result<(), AccessError> {
     match query {
-        Query::Range(range) => permissions.keys(Right::Read, &range.keys),
-        Query::Watch { watch, .. } => permissions.keys(Right::Read, &watch.keys),
-        Query::LeaseToChange(id) => permissions.change_lease(*id, store),
-        Query::Lease(id) => permissions.lease(Right::Read, *id, store),
-        Query::Barrier | Query::KeepAlive(_) | Query::LeaseTime(_) => Ok(()),
-        Query::LeasesAfter(_) | Query::All | Query::AllWithLog => permissions.root(),
+        ReadQuery::Range(range) => permissions.keys(PermissionType::Read, &range.keys),
+        ReadQuery::Watch { watch, .. } => permissions.keys(PermissionType::Read, &watch.keys),
+        ReadQuery::LeaseToChange(id) => permissions.change_lease(*id, store),
+        ReadQuery::Lease(id) => permissions.lease(PermissionType::Read, *id, store),
+        ReadQuery::Barrier | ReadQuery::KeepAlive(_) | ReadQuery::LeaseTime(_) => Ok(()),
+        ReadQuery::LeasesAfter(_) | ReadQuery::All | ReadQuery::AllWithLog => permissions.root(),
     }
 }

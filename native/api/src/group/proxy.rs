@@ -1,11 +1,11 @@
 //! Proxies watches, backups and etcd calls to a node that hosts a replica. They share one HTTP/2
 //! connection per node, whose flow control keeps a slow client from delaying the others.
 
-use super::Group;
-use crate::groups::{HEADER_ROUTED, address};
-use crate::limits::{CONNECT, FORWARD};
-use crate::login::Logins;
-use crate::{ApiCall, HttpResult};
+use super::GroupHandle;
+use crate::groups::{HEADER_ROUTED, set_routed_range};
+use crate::limits::{CONNECT_TIMEOUT, FORWARD_TIMEOUT};
+use crate::login::Authenticator;
+use crate::{HttpCall, HttpResult};
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_net::client::channel::{Requests, Responses};
 use raftwerk_net::limits::REQUEST_HEAD_BYTES;
@@ -21,14 +21,15 @@ use tokio::time::timeout;
 /// Largest error response that is read from a replica.
 const PROBLEM_BYTES: usize = 256 << 10;
 
-impl Group {
+impl GroupHandle {
     /// The best node for a request that any replica can serve. A request is never forwarded twice.
-    pub fn holder(&self, forwarded: bool) -> Result<u64, ApiError> {
+    pub fn replica_host(&self, forwarded: bool) -> Result<u64, ApiError> {
         let settings = self.node.settings();
         let leader = self.leader.borrow().leader;
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
         let is_reachable = |node| node == self.node.id || self.node.peers.state(node).0;
-        let best = range.and_then(|range| raftwerk_node::node::holder(range, leader, is_reachable));
+        let best = range
+            .and_then(|range| raftwerk_node::node::best_replica_node(range, leader, is_reachable));
         best.ok_or_else(|| match settings.ranges.is_retired(self.number()) {
             true => crate::old_map(),
             false => self.with_advice(ApiError::no_leader()),
@@ -36,11 +37,11 @@ impl Group {
     }
 
     /// Proxies a `GET` with a streaming response.
-    pub async fn proxy_get(&self, call: &ApiCall) -> HttpResult {
-        let node = self.holder(call.forwarded())?;
+    pub async fn proxy_get(&self, call: &HttpCall) -> HttpResult {
+        let node = self.replica_host(call.forwarded())?;
         check_size(&call.target, &self.proxy_headers(call))?;
-        self.node.takes_part(false)?;
-        let opened = timeout(FORWARD, self.get_at(node, call)).await;
+        self.node.check_admitted(false)?;
+        let opened = timeout(FORWARD_TIMEOUT, self.get_at(node, call)).await;
         opened
             .map_err(|_| self.with_advice(ApiError::no_leader()))?
             .ok_or_else(|| self.unreachable())?
@@ -53,9 +54,9 @@ impl Group {
         path: &str,
         headers: &HeaderMap,
     ) -> Result<(Requests, Responses), ApiError> {
-        let node = self.holder(forwarded)?;
+        let node = self.replica_host(forwarded)?;
         check_size(path, headers)?;
-        self.node.takes_part(false)?;
+        self.node.check_admitted(false)?;
         self.call_at(node, path, headers)
             .await
             .ok_or_else(|| self.unreachable())
@@ -63,7 +64,7 @@ impl Group {
 
     /// A fresh token for `caller`. The request's own token may have expired when a watch reconnects.
     pub fn proxy_token(&self, caller: &Caller) -> Option<HeaderValue> {
-        let token = Logins::proxy_token(&self.node.settings().access, caller);
+        let token = Authenticator::proxy_token(&self.node.settings().access, caller);
         token.ok()?.try_into().ok()
     }
 
@@ -83,12 +84,12 @@ impl Group {
     ) -> Option<(Requests, Responses)> {
         let (url, request) = self.proxy_request(node, path, headers.clone())?;
         let channel = self.node.channel_to(node);
-        let opened = timeout(CONNECT, channel.call(&url, request)).await;
+        let opened = timeout(CONNECT_TIMEOUT, channel.call(&url, request)).await;
         opened.ok()?.ok()
     }
 
     /// Returns `None` if the node is unreachable or stopping.
-    async fn get_at(&self, node: u64, call: &ApiCall) -> Option<HttpResult> {
+    async fn get_at(&self, node: u64, call: &HttpCall) -> Option<HttpResult> {
         let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
         let channel = self.node.channel_to(node);
         let response = channel.get(&url, request).await.ok()?;
@@ -114,7 +115,7 @@ impl Group {
         Some((url, request))
     }
 
-    fn proxy_headers(&self, call: &ApiCall) -> HeaderMap {
+    fn proxy_headers(&self, call: &HttpCall) -> HeaderMap {
         let token = self.proxy_token(&call.caller);
         let mut headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
         for name in [HEADER_LAST_EVENT, HEADER_RANGE, HEADER_ROUTED, "accept"] {
@@ -125,7 +126,7 @@ impl Group {
         if let Some(range) = &self.range
             && !call.names_range()
         {
-            address(&mut headers, &range.name);
+            set_routed_range(&mut headers, &range.name);
         }
         if let Some(routed) = headers.get_mut(HEADER_ROUTED) {
             *routed = self.node.settings().ranges.generation.into();

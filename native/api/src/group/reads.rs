@@ -3,12 +3,12 @@
 //! The leader serves `read=leader` and `read=lease`. All other reads use the local replica, and are
 //! forwarded only if there is none.
 
-use super::{Group, Kind, Origin, Served, results};
-use crate::forwarding::Operation;
+use super::{GroupHandle, RequestContext, RequestKind, Served, results};
+use crate::forwarding::ForwardedOperation;
 use crate::groups::old_map;
-use crate::limits::{HEALTH, LEADERLESS};
+use crate::limits::{HEALTH_TIMEOUT, LEADERLESS_TIMEOUT};
 use raftwerk_channels::call::Completion;
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{QueryResult, ReadResult, TimeToLive};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Store, StoreError};
@@ -16,7 +16,7 @@ use raftwerk_net::background;
 use raftwerk_net::budget::Reservation;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Executor;
-use raftwerk_node::{Request, Subject};
+use raftwerk_node::{ReadSubject, Request};
 use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
 use std::sync::atomic::Ordering::Relaxed;
@@ -30,13 +30,13 @@ pub enum Located<T> {
     Remote(Served<T>),
 }
 
-impl Group {
+impl GroupHandle {
     /// Runs a query. Without a `path`, the result may be stale. Another node returns at most a page of keys.
     pub async fn read(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         path: Option<ReadPath>,
-        query: &Query,
+        query: &ReadQuery,
     ) -> Result<Served<QueryResult>, ApiError> {
         let settings_before = self.settings_before_read();
         let found = self.read_unconfirmed(origin, path, query).await?;
@@ -45,12 +45,12 @@ impl Group {
         Ok(found)
     }
 
-    /// [`Group::read`] without the read of `main` that confirms the settings.
+    /// [`GroupHandle::read`] without the read of `main` that confirms the settings.
     pub(super) async fn read_unconfirmed(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         path: Option<ReadPath>,
-        query: &Query,
+        query: &ReadQuery,
     ) -> Result<Served<QueryResult>, ApiError> {
         let result = {
             let subject = query.subject();
@@ -58,7 +58,7 @@ impl Group {
             // Splits and moves start replicas on running nodes, which clients should not notice.
             call.falls_back = path.is_none() && self.range.is_some();
             let envelope = match call.policy.executor {
-                Executor::Here | Executor::LeaderHere | Executor::Direct => None,
+                Executor::Local | Executor::LocalLeader | Executor::Direct => None,
                 Executor::Leader | Executor::Any => Some(self.query_envelope(origin, path, query)?),
             };
             self.call(
@@ -85,10 +85,10 @@ impl Group {
         fresh.then_some(ReadPath::Follower)
     }
 
-    /// A copy of the local store. See [`Group::local_path`] for `fresh`.
+    /// A copy of the local store. See [`GroupHandle::local_path`] for `fresh`.
     pub async fn store(&self, fresh: bool) -> Result<Store, ApiError> {
         Ok(self
-            .copy(Origin::NODE, self.local_path(fresh).await)
+            .copy(RequestContext::NODE, self.local_path(fresh).await)
             .await?
             .result)
     }
@@ -96,17 +96,17 @@ impl Group {
     /// A copy of the local store. It shares the store's data, so it is cheap.
     pub async fn copy(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         path: Option<ReadPath>,
     ) -> Result<Served<Store>, ApiError> {
-        let found = Box::pin(self.read(origin, path, &Query::All)).await?;
+        let found = Box::pin(self.read(origin, path, &ReadQuery::All)).await?;
         Ok(found.typed::<Box<Store>>().map(|store| *store))
     }
 
     /// A possibly stale copy of the local store, which needs no leader.
     pub async fn store_now(&self) -> Option<Store> {
         Some(
-            timeout(HEALTH, self.copy(Origin::NODE, None))
+            timeout(HEALTH_TIMEOUT, self.copy(RequestContext::NODE, None))
                 .await
                 .ok()?
                 .ok()?
@@ -115,8 +115,8 @@ impl Group {
     }
 
     /// Waits until the local replica has applied every write that completed before this call.
-    pub async fn barrier(&self, origin: Origin<'_>) -> Result<(), ApiError> {
-        Box::pin(self.read(origin, Some(ReadPath::Follower), &Query::Barrier))
+    pub async fn barrier(&self, origin: RequestContext<'_>) -> Result<(), ApiError> {
+        Box::pin(self.read(origin, Some(ReadPath::Follower), &ReadQuery::Barrier))
             .await
             .map(drop)
     }
@@ -128,14 +128,22 @@ impl Group {
             .as_ref()
             .map(|replica| replica.inbox.progress().applied());
         if applied.is_some_and(|applied| applied < self.acknowledged.load(Relaxed)) {
-            let _ = Box::pin(timeout(LEADERLESS, self.barrier(Origin::NODE))).await;
+            let _ = Box::pin(timeout(
+                LEADERLESS_TIMEOUT,
+                self.barrier(RequestContext::NODE),
+            ))
+            .await;
         }
     }
 
     /// Asks the leader for the remaining TTL of a lease.
-    pub async fn lease_time(&self, origin: Origin<'_>, lease: i64) -> Result<TimeToLive, ApiError> {
+    pub async fn lease_time(
+        &self,
+        origin: RequestContext<'_>,
+        lease: i64,
+    ) -> Result<TimeToLive, ApiError> {
         Ok(
-            Box::pin(self.read(origin, Some(ReadPath::Leader), &Query::LeaseTime(lease)))
+            Box::pin(self.read(origin, Some(ReadPath::Leader), &ReadQuery::LeaseTime(lease)))
                 .await?
                 .typed()
                 .result,
@@ -145,27 +153,33 @@ impl Group {
     /// Returns the store if this node serves the read. Otherwise the node that does runs `operation`.
     pub async fn locate<T: DeserializeOwned>(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         path: Option<ReadPath>,
-        operation: &Operation,
+        operation: &ForwardedOperation,
     ) -> Result<Located<T>, ApiError> {
         let call = self.prepare(
             origin,
             Request::Read {
                 path,
-                subject: Subject::Store,
+                subject: ReadSubject::Store,
             },
         );
         let before = self.settings_before_read();
         let envelope = Some(self.envelope(origin, operation.clone()));
-        let result = self.call(origin, call, Query::All, envelope, Reservation::default());
+        let result = self.call(
+            origin,
+            call,
+            ReadQuery::All,
+            envelope,
+            Reservation::default(),
+        );
         let (server, found) = match result.await? {
             Completion::Read(found) => {
                 let found = self.served(origin, None, found)?.typed();
                 (self.node.id, Located::Local(found))
             }
             Completion::Forwarded(node, reply) => {
-                let found = Served::from_json(Kind::Read, node, &reply)?;
+                let found = Served::from_json(RequestKind::Read, node, &reply)?;
                 (node, Located::Remote(found))
             }
             _ => unreachable!("a reply matches its request"),
@@ -176,11 +190,11 @@ impl Group {
 
     /// Runs an operation on another node, for a group without a local replica. That node reads by
     /// `path`.
-    pub async fn ask_elsewhere<T: DeserializeOwned>(
+    pub async fn run_remotely<T: DeserializeOwned>(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         path: Option<ReadPath>,
-        operation: &Operation,
+        operation: &ForwardedOperation,
     ) -> Result<Served<T>, ApiError> {
         match self.locate(origin, path, operation).await? {
             Located::Remote(found) => Ok(found),
@@ -192,8 +206,8 @@ impl Group {
     /// forwards `operation`, which must compute the same result.
     pub async fn compute<T: DeserializeOwned + Send + 'static>(
         &self,
-        origin: Origin<'_>,
-        operation: &Operation,
+        origin: RequestContext<'_>,
+        operation: &ForwardedOperation,
         function: impl FnOnce(&Store) -> T + Send + 'static,
     ) -> Result<Served<T>, ApiError> {
         match self
@@ -210,7 +224,7 @@ impl Group {
     /// Rejects a local result that a migration, restore or snapshot makes unreliable.
     fn served(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         keys: Option<&Keys>,
         found: ReadResult,
     ) -> Result<Served<QueryResult>, ApiError> {

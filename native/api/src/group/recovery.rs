@@ -1,12 +1,12 @@
 //! Errors for a range that has lost its quorum, or is being recovered.
 
-use super::Group;
+use super::GroupHandle;
 use raftwerk_channels::clock;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyRange, MAIN};
 
-impl Group {
+impl GroupHandle {
     /// Whether this group replaces a lost one. If so, a store at revision 1 is still waiting for
     /// its keys, and a client must not conclude that they do not exist.
     pub(super) fn was_recovered(&self) -> bool {
@@ -31,7 +31,7 @@ impl Group {
 
     /// Adds advice to a request that timed out on a migration, if one of its groups is unavailable.
     pub fn with_migration_advice(&self, error: ApiError) -> ApiError {
-        let advice = self.node.machine.view().obstacle_to_hand_over();
+        let advice = self.node.handle.view().migration_blocker();
         append_advice(error, advice)
     }
 
@@ -44,7 +44,7 @@ impl Group {
                 self.node.id
             ));
         }
-        let view = self.node.machine.view();
+        let view = self.node.handle.view();
         let range = view.map.group(self.number())?;
         view.has_lost_majority(range).then(|| view.advice(range))?
     }

@@ -1,18 +1,18 @@
 //! Typed read results, and the wire form of queries and their results.
 
-use super::{Group, Kind, Origin, Served};
-use crate::forwarding::{Operation, Reply};
+use super::{GroupHandle, RequestContext, RequestKind, Served};
+use crate::forwarding::{ForwardedOperation, ForwardedResponse};
 use raftwerk_channels::call::Envelope;
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{LeaseState, QueryResult, TimeToLive};
 use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Lease, OperationAnswer, RangeResult, Store, StoreError};
+use raftwerk_kv::{CommandResult, Lease, OperationResult, RangeResult, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::watches::OpenWatchError;
 use raftwerk_wire::lease::LeaseList;
 
-/// The result type of some [`Query`].
+/// The result type of some [`ReadQuery`].
 pub trait FromResult: Send + Sized + 'static {
     fn from_result(result: QueryResult) -> Self;
 
@@ -41,7 +41,7 @@ macro_rules! from_result {
 
 from_result! {
     Range(Result<RangeResult, StoreError>),
-    Kept(Option<Lease>),
+    LeaseGrant(Option<Lease>),
     Lease(Option<LeaseState>) sized by lease_bytes,
     LeaseTime(TimeToLive),
     Leases(LeaseList),
@@ -61,31 +61,34 @@ impl Served<QueryResult> {
     }
 }
 
-impl Group {
+impl GroupHandle {
     /// The wire form of a query.
     pub(super) fn query_envelope(
         &self,
-        origin: Origin,
+        origin: RequestContext,
         path: Option<ReadPath>,
-        query: &Query,
+        query: &ReadQuery,
     ) -> Result<Envelope, ApiError> {
         let operation = match *query {
-            Query::Range(ref range) => Operation::Range {
+            ReadQuery::Range(ref range) => ForwardedOperation::Range {
                 path,
                 range: range.clone(),
                 large: false,
             },
-            Query::KeepAlive(id) => Operation::KeepAlive(id),
-            Query::LeaseToChange(id) => Operation::LeaseToChange(id),
-            Query::Lease(id) => Operation::Lease(id),
-            Query::LeasesAfter(after) => Operation::LeasesAfter(after),
-            Query::LeaseTime(id) => {
+            ReadQuery::KeepAlive(id) => ForwardedOperation::KeepAlive(id),
+            ReadQuery::LeaseToChange(id) => ForwardedOperation::LeaseToChange(id),
+            ReadQuery::Lease(id) => ForwardedOperation::Lease(id),
+            ReadQuery::LeasesAfter(after) => ForwardedOperation::LeasesAfter(after),
+            ReadQuery::LeaseTime(id) => {
                 let mut envelope = Envelope::default();
                 envelope.message.lease = id;
                 return Ok(envelope);
             }
             // These need a local replica, and it has left this node.
-            Query::Barrier | Query::Watch { .. } | Query::All | Query::AllWithLog => {
+            ReadQuery::Barrier
+            | ReadQuery::Watch { .. }
+            | ReadQuery::All
+            | ReadQuery::AllWithLog => {
                 return Err(ApiError::stopping());
             }
         };
@@ -95,20 +98,20 @@ impl Group {
 
 /// Decodes another node's response to a query.
 pub(super) fn decode(
-    query: &Query,
+    query: &ReadQuery,
     node: u64,
-    reply: &Reply,
+    reply: &ForwardedResponse,
 ) -> Result<Served<QueryResult>, ApiError> {
     let served = |result| Served::remote(node, reply, result);
     Ok(match query {
-        Query::KeepAlive(_) | Query::LeaseToChange(_) => {
-            Served::from_json(Kind::Read, node, reply)?.map(QueryResult::Kept)
+        ReadQuery::KeepAlive(_) | ReadQuery::LeaseToChange(_) => {
+            Served::from_json(RequestKind::Read, node, reply)?.map(QueryResult::LeaseGrant)
         }
-        Query::LeasesAfter(_) => {
-            Served::from_json(Kind::Read, node, reply)?.map(QueryResult::Leases)
+        ReadQuery::LeasesAfter(_) => {
+            Served::from_json(RequestKind::Read, node, reply)?.map(QueryResult::Leases)
         }
-        Query::Lease(id) => served(QueryResult::Lease(lease_in(reply, *id)?)),
-        Query::LeaseTime(_) => served(QueryResult::LeaseTime(TimeToLive {
+        ReadQuery::Lease(id) => served(QueryResult::Lease(lease_in(reply, *id)?)),
+        ReadQuery::LeaseTime(_) => served(QueryResult::LeaseTime(TimeToLive {
             seconds: reply.seconds,
             has_copies: reply.has_copies,
         })),
@@ -116,8 +119,8 @@ pub(super) fn decode(
     })
 }
 
-/// The lease in the reply to [`Operation::Lease`], if it exists.
-fn lease_in(reply: &Reply, id: i64) -> Result<Option<LeaseState>, ApiError> {
+/// The lease in the reply to [`ForwardedOperation::Lease`], if it exists.
+fn lease_in(reply: &ForwardedResponse, id: i64) -> Result<Option<LeaseState>, ApiError> {
     let Some(seconds_left) = reply.seconds else {
         return Ok(None);
     };
@@ -125,18 +128,20 @@ fn lease_in(reply: &Reply, id: i64) -> Result<Option<LeaseState>, ApiError> {
     Ok(Some(LeaseState {
         lease: Lease::new(id, seconds),
         seconds_left,
-        items: keys_in(reply)?.map_err(|_| Kind::Read.unreadable())?.items,
+        items: keys_in(reply)?
+            .map_err(|_| RequestKind::Read.unreadable())?
+            .items,
     }))
 }
 
 /// The keys that another node has read.
-fn keys_in(reply: &Reply) -> Result<Result<RangeResult, StoreError>, ApiError> {
-    match Answer::decode(&reply.answer).map_err(|_| Kind::Read.unreadable())? {
-        Answer::Refused(error) => Ok(Err(error)),
-        Answer::Transaction { mut answers, .. } => match answers.pop() {
-            Some(OperationAnswer::Range { found, .. }) => Ok(Ok(found)),
-            _ => Err(Kind::Read.unreadable()),
+fn keys_in(reply: &ForwardedResponse) -> Result<Result<RangeResult, StoreError>, ApiError> {
+    match CommandResult::decode(&reply.result).map_err(|_| RequestKind::Read.unreadable())? {
+        CommandResult::Rejected(error) => Ok(Err(error)),
+        CommandResult::Transaction { mut answers, .. } => match answers.pop() {
+            Some(OperationResult::Range { found, .. }) => Ok(Ok(found)),
+            _ => Err(RequestKind::Read.unreadable()),
         },
-        _ => Err(Kind::Read.unreadable()),
+        _ => Err(RequestKind::Read.unreadable()),
     }
 }

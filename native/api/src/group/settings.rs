@@ -1,35 +1,39 @@
 //! Reads and updates the cluster settings, which `main` stores.
 
-use super::{Group, Origin};
-use crate::limits::REQUEST;
-use raftwerk_channels::inbox::Query;
+use super::{GroupHandle, RequestContext};
+use crate::limits::REQUEST_TIMEOUT;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::Answer;
+use raftwerk_kv::CommandResult;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::problem::ErrorKind;
 use tokio::time::Instant;
 
-impl Group {
+impl GroupHandle {
     /// Refreshes the local settings if they are known to be stale, or if `always` is set.
     pub async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
         if always || self.node.local_settings.is_behind() {
-            self.sync_settings(Origin::NODE).await?;
+            self.sync_settings(RequestContext::NODE).await?;
         }
         Ok(())
     }
 
-    pub async fn sync_settings(&self, origin: Origin<'_>) -> Result<(), ApiError> {
+    pub async fn sync_settings(&self, origin: RequestContext<'_>) -> Result<(), ApiError> {
         self.read_settings(origin, ReadPath::Follower).await
     }
 
     /// Waits until the local settings include every change that ended before this call.
-    pub async fn read_settings(&self, origin: Origin<'_>, path: ReadPath) -> Result<(), ApiError> {
-        let read = self.read_unconfirmed(origin, Some(path), &Query::Barrier);
-        Box::pin(read).await.map(drop).map_err(before_write)
+    pub async fn read_settings(
+        &self,
+        origin: RequestContext<'_>,
+        path: ReadPath,
+    ) -> Result<(), ApiError> {
+        let read = self.read_unconfirmed(origin, Some(path), &ReadQuery::Barrier);
+        Box::pin(read).await.map(drop).map_err(pre_write_error)
     }
 
-    /// [`Group::update_settings`] for the node's own tasks. Returns the result of `change`.
+    /// [`GroupHandle::update_settings`] for the node's own tasks. Returns the result of `change`.
     pub async fn change_settings<T: Send>(
         &self,
         change: impl Fn(&mut Settings) -> Result<T, ApiError> + Sync,
@@ -45,9 +49,9 @@ impl Group {
         &self,
         change: &mut (dyn FnMut(&mut Settings) -> bool + Send),
     ) -> Result<(), ApiError> {
-        let deadline = Instant::now() + REQUEST;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
-            self.barrier(Origin::NODE).await?;
+            self.barrier(RequestContext::NODE).await?;
             let before = self.node.settings();
             let mut after = Settings::clone(&before);
             if !change(&mut after) || after == *before {
@@ -57,7 +61,7 @@ impl Group {
             if command.validate().is_err() {
                 return Err(settings_too_large());
             }
-            if let Answer::Compared {
+            if let CommandResult::Compared {
                 succeeded: true, ..
             } = self.execute(command).await?
             {
@@ -72,7 +76,7 @@ impl Group {
 
 /// Converts the error of a read that may precede a write. A timeout (504) would wrongly suggest that
 /// the write may have been executed.
-pub fn before_write(error: ApiError) -> ApiError {
+pub fn pre_write_error(error: ApiError) -> ApiError {
     match error.kind() {
         ErrorKind::Timeout => ApiError::no_leader(),
         _ => error,

@@ -2,14 +2,14 @@
 //!
 //! Earlier releases accepted such keys. Those that exist can still be read and deleted.
 
-use super::{Group, Origin};
+use super::{GroupHandle, RequestContext};
 use crate::groups::wrong_range;
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, Operation, Range, RangeResult, StoreError, Transaction, keys_of};
 use raftwerk_net::problem::ApiError;
 
-impl Group {
+impl GroupHandle {
     /// Checks every key that a write reads or changes.
     pub async fn check_sibling_write(&self, command: &Command) -> Result<(), ApiError> {
         if self.range.is_none() {
@@ -55,12 +55,12 @@ impl Group {
 
     /// Counts keys with a linearizable read.
     pub async fn count_keys(&self, keys: Keys) -> Result<u64, ApiError> {
-        let count = Query::Range(Range {
+        let count = ReadQuery::Range(Range {
             count_only: true,
             ..Range::of(keys)
         });
         let found = self
-            .read(Origin::NODE, Some(ReadPath::Leader), &count)
+            .read(RequestContext::NODE, Some(ReadPath::Leader), &count)
             .await?;
         let found: Result<RangeResult, StoreError> = found.typed().result;
         Ok(found.map_err(crate::txn::rejected)?.count)

@@ -1,12 +1,12 @@
 //! Proposes encoded entries to a group. The service has already checked the keys that they name.
 
 use super::permissions::guarded_leases;
-use super::{Group, Origin, error};
-use crate::forwarding::{Operation, applied_write};
+use super::{GroupHandle, RequestContext, rejection_error};
+use crate::forwarding::{ForwardedOperation, applied_write};
 use raftwerk_channels::call::{Completion, Envelope, Lane};
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::{Payload, Refusal};
-use raftwerk_kv::{Answer, Command, Request, StoreError};
+use raftwerk_kv::{Command, CommandResult, Request, StoreError};
 use raftwerk_net::budget::Reservation;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
@@ -14,12 +14,12 @@ use raftwerk_node::AppliedWrite;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::timeout;
 
-impl Group {
+impl GroupHandle {
     /// Writes an entry unless an alarm forbids it. On [`Lane::PagedWrites`], a remote leader returns only
     /// the first page of the keys that it reads.
     pub async fn write(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         entry: Payload,
         lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
@@ -30,7 +30,7 @@ impl Group {
     /// Writes the entry of a client's command, if the caller may write the keys of its leases.
     pub async fn write_command(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         command: &Command,
         entry: Payload,
         lane: Lane,
@@ -39,14 +39,14 @@ impl Group {
         if leases.is_empty() || (origin.ticket.is_none() && self.node.is_root(origin.caller)) {
             return self.write(origin, entry, lane).await;
         }
-        let origin = Origin { leases, ..origin };
+        let origin = RequestContext { leases, ..origin };
         Box::pin(self.guarded(origin, || self.write(origin, entry.clone(), lane))).await
     }
 
     /// Writes an entry regardless of alarms.
     pub async fn write_despite_alarms(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         entry: Payload,
     ) -> Result<AppliedWrite, ApiError> {
         unless_moved(origin, self.propose(origin, entry, Lane::Small).await?)
@@ -56,17 +56,19 @@ impl Group {
     ///
     /// # Errors
     /// The write failed. The error says whether it may still commit.
-    pub async fn execute(&self, command: Command) -> Result<Answer, ApiError> {
+    pub async fn execute(&self, command: Command) -> Result<CommandResult, ApiError> {
         let request = Request::from(command).encode().into();
-        let applied = self.write_despite_alarms(Origin::NODE, request).await?;
+        let applied = self
+            .write_despite_alarms(RequestContext::NODE, request)
+            .await?;
         self.catch_up().await;
-        Ok(applied.answer)
+        Ok(applied.result)
     }
 
     /// Appends an entry to the log, and returns the store's response even if the keys have migrated.
     pub async fn propose(
         &self,
-        origin: Origin<'_>,
+        origin: RequestContext<'_>,
         entry: Payload,
         lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
@@ -77,16 +79,19 @@ impl Group {
                 origin.queue_timeout(),
                 self.large_writes.wait(entry.len()),
             ));
-            memory = admitted.await.map_err(|_| error(Refusal::Overloaded))?;
+            memory = admitted
+                .await
+                .map_err(|_| rejection_error(Refusal::Overloaded))?;
         }
         let result = {
             let call = self.prepare(origin, raftwerk_node::Request::Write(entry));
             let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, lane));
-            self.call(origin, call, Query::Barrier, envelope, memory)
+            self.call(origin, call, ReadQuery::Barrier, envelope, memory)
         };
         match result.await? {
-            Completion::Written(applied) => match applied.answer {
-                Answer::Deleted { revision: 1, .. } | Answer::LeasesRevoked { revision: 1, .. }
+            Completion::Written(applied) => match applied.result {
+                CommandResult::Deleted { revision: 1, .. }
+                | CommandResult::LeasesRevoked { revision: 1, .. }
                     if self.was_recovered() =>
                 {
                     Err(self.awaiting_keys())
@@ -101,12 +106,12 @@ impl Group {
         }
     }
 
-    fn write_envelope(&self, origin: Origin, lane: Lane) -> Envelope {
+    fn write_envelope(&self, origin: RequestContext, lane: Lane) -> Envelope {
         let paged = lane == Lane::PagedWrites;
         if paged || !self.has_checked(origin) {
             return Envelope {
                 lane,
-                ..self.envelope(origin, Operation::Write { paged })
+                ..self.envelope(origin, ForwardedOperation::Write { paged })
             };
         }
         let mut envelope = Envelope {
@@ -114,24 +119,24 @@ impl Group {
             ..Envelope::default()
         };
         envelope.message.anonymous = origin.caller.is_anonymous();
-        envelope.message.settings = origin.unconfirmed;
+        envelope.message.settings = origin.unconfirmed_settings;
         envelope
     }
 
     /// Only the leader can check the keys of a lease, and only a node with the store can check the quota.
-    fn has_checked(&self, origin: Origin) -> bool {
+    fn has_checked(&self, origin: RequestContext) -> bool {
         let needs_no_store = || self.node.quota_bytes.is_none() && self.node.is_root(origin.caller);
         origin.leases.is_empty() && (self.has_store() || needs_no_store())
     }
 }
 
-fn unless_moved(origin: Origin, applied: AppliedWrite) -> Result<AppliedWrite, ApiError> {
-    match applied.answer {
-        Answer::Refused(err @ (StoreError::Sealed | StoreError::Moved)) => {
-            Err(origin.lacks_keys(err))
+fn unless_moved(origin: RequestContext, applied: AppliedWrite) -> Result<AppliedWrite, ApiError> {
+    match applied.result {
+        CommandResult::Rejected(err @ (StoreError::Sealed | StoreError::Moved)) => {
+            Err(origin.missing_keys_error(err))
         }
         // The session remembers that this write was rejected (`Command::void`).
-        Answer::Refused(StoreError::NoSuchHandOver) if origin.has_session => {
+        CommandResult::Rejected(StoreError::NoSuchMigration) if origin.has_session => {
             Err(crate::txn::rejected(StoreError::Moved))
         }
         _ => Ok(applied),

@@ -6,9 +6,9 @@
 
 use super::disk_probe::DiskProbe;
 use super::{DISK_STALLED, NOT_READY, local_groups, name_of};
-use crate::group::Group;
-use crate::groups::Groups;
-use raftwerk_channels::inbox::Urgent;
+use crate::group::GroupHandle;
+use crate::groups::GroupRouter;
+use raftwerk_channels::inbox::PriorityEvent;
 use raftwerk_core::NodeId;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::Degraded;
@@ -51,7 +51,7 @@ struct Overdue {
 }
 
 /// Samples all local replicas once per second, and publishes the problems. Never returns.
-pub async fn run(groups: &Groups, data: &Path) {
+pub async fn run(groups: &GroupRouter, data: &Path) {
     let mut replicas = BTreeMap::<(u32, u64), ReplicaGoals>::new();
     let mut probe = DiskProbe::default();
     loop {
@@ -73,7 +73,7 @@ pub async fn run(groups: &Groups, data: &Path) {
 }
 
 impl ReplicaGoals {
-    async fn sample(&mut self, group: &Group, overdue: &mut Overdue) {
+    async fn sample(&mut self, group: &GroupHandle, overdue: &mut Overdue) {
         let peers = &group.node.peers;
         let progress = group.local().inbox.progress();
         overdue.fsync |= self.writes.sample(progress.written()) > progress.synced();
@@ -81,12 +81,16 @@ impl ReplicaGoals {
         if progress.applied() < due {
             overdue.stores.push(name_of(group).to_string());
         }
-        let led_term = progress.leads().then(|| progress.term());
+        let led_term = progress.is_leader().then(|| progress.term());
         // A new leader does not know its followers' progress yet.
         if std::mem::replace(&mut self.led_term, led_term) != led_term || led_term.is_none() {
             return;
         }
-        for member in group.ask(Urgent::Members).await.unwrap_or_default() {
+        for member in group
+            .query_event_loop(PriorityEvent::Members)
+            .await
+            .unwrap_or_default()
+        {
             let host = peers.groups.node_of(group.number(), NodeId(member.id));
             // A broken link is already a problem of its own.
             if member.is_voter && member.match_index < due && peers.state(host).0 {

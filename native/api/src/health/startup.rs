@@ -34,7 +34,7 @@ impl Replicas {
     fn on(node: u64, map: &RangeMap, reports: &[LeaderReport]) -> Replicas {
         let replicated = map.groups().filter(|range| range.replicas.len() > 1);
         let states = replicated.filter_map(|range| {
-            let replica = range.on(node)?;
+            let replica = range.replica_on(node)?;
             let report = reports.iter().find(|report| report.group == range.group);
             Some(match report {
                 None => Replicas::Unreported,

@@ -6,7 +6,7 @@
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 use axum::response::IntoResponse;
-use raftwerk_net::etag::names_tag;
+use raftwerk_net::etag::matches_tag;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_REVISION;
 use raftwerk_wire::problem::ErrorKind;
@@ -51,7 +51,7 @@ pub fn revision(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {
 }
 
 /// Adds the ETag to a read's response, and applies `If-Match` and `If-None-Match`.
-pub fn tagged(request_headers: &HeaderMap, mut response: Response<Body>) -> Response<Body> {
+pub fn with_etag(request_headers: &HeaderMap, mut response: Response<Body>) -> Response<Body> {
     let revision = response.headers().get(HEADER_REVISION);
     let revision = revision.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let (true, Some(revision)) = (response.status().is_success(), revision) else {
@@ -63,7 +63,7 @@ pub fn tagged(request_headers: &HeaderMap, mut response: Response<Body>) -> Resp
         lists.peek()?;
         Some(lists.any(|list| {
             let list = list.to_str().unwrap_or("");
-            names_tag(list, &tag) && !(strong && list.contains("W/"))
+            matches_tag(list, &tag) && !(strong && list.contains("W/"))
         }))
     };
     if matches_etag(header::IF_MATCH, true) == Some(false) {

@@ -6,8 +6,8 @@
 use super::list::without_items;
 use super::{fits, item, json_length};
 use crate::HttpResult;
+use crate::chunks::{self, coalesce};
 use crate::limits::LIST_BYTES;
-use crate::pieces::{self, coalesce};
 use axum::http::{HeaderValue, header};
 use axum::response::IntoResponse;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use raftwerk_kv::{KeyValue, Page, Payload};
 use raftwerk_net::background;
 use raftwerk_net::budget::Reservation;
-use raftwerk_net::grpc::Pieces;
+use raftwerk_net::grpc::Chunks;
 use raftwerk_net::problem::ApiError;
 use serde::Serialize;
 use std::iter::{from_fn, once};
@@ -36,7 +36,7 @@ pub async fn respond(page: Page) -> HttpResult {
     ];
     Ok((
         headers,
-        pieces::body(coalesce(parts), Reservation::default()),
+        chunks::body(coalesce(parts), Reservation::default()),
     )
         .into_response())
 }
@@ -61,7 +61,7 @@ fn encode(mut page: Page) -> (usize, impl Iterator<Item = Bytes>) {
 }
 
 /// Encodes one item in chunks: serde's output for an empty value, with the real value spliced in.
-fn item_parts(mut kv: KeyValue) -> Pieces {
+fn item_parts(mut kv: KeyValue) -> Chunks {
     if kv.value.len() <= STEP {
         return Box::new(once(json(&item(&kv))));
     }
@@ -113,7 +113,7 @@ fn cut_after(text: &mut Bytes, field: &str) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::list::shown;
+    use crate::kv::list::to_json_page;
 
     #[test]
     fn chunks_match_serde_output() {
@@ -137,7 +137,7 @@ mod tests {
             more: false,
             revision: 9,
         };
-        let expected = shown(&page);
+        let expected = to_json_page(&page);
         assert!(expected.more && expected.items.len() == 4);
         let (length, parts) = encode(page);
         let parts: Vec<Bytes> = parts.collect();

@@ -3,8 +3,8 @@
 
 use crate::leases;
 use raftwerk_kv::{
-    Answer, Command, Compare, Expect, Keys, Operation, OperationAnswer, Put, Range, Relation,
-    Target, Transaction,
+    Command, CommandResult, Compare, Expect, Keys, Operation, OperationResult, Put, Range,
+    Relation, Target, Transaction,
 };
 use raftwerk_net::problem::ApiError;
 
@@ -38,16 +38,16 @@ pub fn command(put: Put, expect: Option<Expect>) -> Command {
 }
 
 /// Converts such a transaction's result to a plain put result. Other results are unchanged.
-pub fn plain(answer: Answer) -> Answer {
-    let Answer::Transaction { answers, .. } = &answer else {
+pub fn to_put_result(answer: CommandResult) -> CommandResult {
+    let CommandResult::Transaction { answers, .. } = &answer else {
         return answer;
     };
     match &answers[..] {
-        [OperationAnswer::Put { revision, previous }] => Answer::Put {
+        [OperationResult::Put { revision, previous }] => CommandResult::Put {
             revision: *revision,
             previous: previous.clone(),
         },
-        [OperationAnswer::Range { revision, found }] => Answer::Compared {
+        [OperationResult::Range { revision, found }] => CommandResult::Compared {
             succeeded: false,
             revision: *revision,
             current: found.items.first().cloned(),

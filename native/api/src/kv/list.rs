@@ -1,13 +1,13 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
-use super::{fitting, json_bound, large_page, limit_of, merged, path_of};
-use crate::group::{Group, Origin, Served};
-use crate::groups::{Groups, across};
+use super::{json_bound, large_page, limit_of, merged, read_path, take_fitting};
+use crate::group::{GroupHandle, RequestContext, Served};
+use crate::groups::{GroupRouter, across_ranges};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
-use crate::query::{Query, bytes};
+use crate::query::{QueryParams, bytes};
 use crate::service::{Context, Lookup, Operation};
 use crate::txn::rejected;
-use crate::{ApiCall, HttpResult, json};
+use crate::{HttpCall, HttpResult, json};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -36,10 +36,10 @@ impl Listing {
 }
 
 /// `GET /v1/kv?prefix=&limit=&next=&revision=`.
-pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
-    let path = path_of(&query)?;
+    let path = read_path(&query)?;
     let limit = limit_of(&query)?;
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let after = after(&query)?;
@@ -59,7 +59,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
         Listed::Single(group, found) => {
             let (page, served) = found.split();
             let response = match json_bound(&page.items) {
-                ..=BUDGET_MEDIUM => json(StatusCode::OK, &shown(&page)),
+                ..=BUDGET_MEDIUM => json(StatusCode::OK, &to_json_page(&page)),
                 _ => large_page::respond(page).await?,
             };
             group.with_range(Ok(served.stamp(response, path)))
@@ -69,7 +69,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 
 /// A page from one group, or from several.
 pub enum Listed {
-    Single(Arc<Group>, Served<Page>),
+    Single(Arc<GroupHandle>, Served<Page>),
     Merged(merged::Merged),
 }
 
@@ -79,7 +79,7 @@ impl Operation for Listing {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let keys = Keys::prefix(&self.prefix);
         match &cx.parts(&keys, false).await?[..] {
-            [first, second, ..] if self.at_revision.is_some() => Err(across(first, second)),
+            [first, second, ..] if self.at_revision.is_some() => Err(across_ranges(first, second)),
             parts @ [_, _, ..] => {
                 let page = merged::page(cx, self, parts).await;
                 cx.check_parts(&keys, self.path.is_some(), parts).await?;
@@ -113,8 +113,8 @@ impl Operation for Listing {
 
 /// The page of one group.
 pub async fn read(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     listing: &Listing,
 ) -> Result<Served<Page>, ApiError> {
     let range = Range {
@@ -123,7 +123,7 @@ pub async fn read(
         ..Range::of(group.visible(origin, listing.remaining()))
     };
     let (found, mut served) = Lookup::page(listing.path, range)
-        .at(group, origin)
+        .run_in(group, origin)
         .await?
         .split();
     let found = found.map_err(rejected)?;
@@ -137,8 +137,8 @@ pub async fn read(
 }
 
 /// As much of a page as fits in a response.
-pub fn shown(page: &Page) -> ListPage {
-    let items = fitting(&page.items, &mut { LIST_BYTES });
+pub fn to_json_page(page: &Page) -> ListPage {
+    let items = take_fitting(&page.items, &mut { LIST_BYTES });
     let rest = without_items(page, items.len());
     ListPage { items, ..rest }
 }
@@ -157,7 +157,7 @@ pub fn without_items(page: &Page, count: usize) -> ListPage {
 }
 
 /// The key after which the page starts. If both `after` and `next` are given, the later key wins.
-fn after(query: &Query) -> Result<Option<Payload>, ApiError> {
+fn after(query: &QueryParams) -> Result<Option<Payload>, ApiError> {
     let named = query
         .bytes("after")
         .map(|text| bytes::key_of(text).into_owned());

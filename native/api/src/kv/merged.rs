@@ -36,8 +36,9 @@ struct Merger {
 
 impl Merger {
     fn add(&mut self, page: ListPage, limit: usize) {
-        let key =
-            |item: &Item| bytes::exact(&item.key, item.key_base64.as_deref()).unwrap_or_default();
+        let key = |item: &Item| {
+            bytes::decode_field(&item.key, item.key_base64.as_deref()).unwrap_or_default()
+        };
         let last = page.items.last().filter(|_| page.more).map(key);
         self.end = self.end.take().into_iter().chain(last).min();
         for item in page.items {
@@ -87,7 +88,7 @@ pub async fn page(
         if merger.bytes + bytes > SMALL_MERGE_BYTES && permit.is_none() {
             permit = LARGE_MERGES.acquire().await.ok();
         }
-        let page = list::shown(&found);
+        let page = list::to_json_page(&found);
         revisions.push(RangeRevision {
             range: name.clone(),
             revision: page.revision,

@@ -135,13 +135,13 @@ pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, 
 /// The store's session IDs are guessable, and an ID is enough to replay a session's last response or
 /// close it. So IDs are encrypted with a per-user key.
 #[must_use]
-pub fn hide_session(access: &Access, caller: &Caller, id: u64) -> u64 {
+pub fn encrypt_session_id(access: &Access, caller: &Caller, id: u64) -> u64 {
     feistel(access, caller, id, 0..8)
 }
 
-/// The inverse of [`hide_session`]. Another user's ID decrypts to a session that does not exist.
+/// The inverse of [`encrypt_session_id`]. Another user's ID decrypts to a session that does not exist.
 #[must_use]
-pub fn find_session(access: &Access, caller: &Caller, number: u64) -> u64 {
+pub fn decrypt_session_id(access: &Access, caller: &Caller, number: u64) -> u64 {
     feistel(access, caller, number, (0..8).rev())
 }
 

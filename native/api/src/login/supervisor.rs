@@ -16,7 +16,7 @@ pub const HEADER: &str = "raftwerk-supervisor";
 static PROCESS_SECRET: LazyLock<Secret> = LazyLock::new(random_secret);
 
 /// Passes the key to a node that the supervisor is about to start.
-pub fn introduce(node: &mut Command) {
+pub fn pass_key(node: &mut Command) {
     node.env(VARIABLE, secrets::sign(&PROCESS_SECRET, HEADER));
 }
 

@@ -19,7 +19,7 @@ fn enabled() -> Access {
 #[tokio::test]
 async fn token_is_invalidated_by_expiry_password_or_secret() {
     let mut access = enabled();
-    let logins = Logins::new(None);
+    let logins = Authenticator::new(None);
     let identify = async |access: &Access, token: &str| {
         logins
             .identify(access, Credentials::Token(token.into()))
@@ -48,11 +48,11 @@ async fn token_is_invalidated_by_expiry_password_or_secret() {
 #[test]
 fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
     let mut access = enabled();
-    let logins = Logins::new(None);
+    let logins = Authenticator::new(None);
     access.change(Change::AddUser("ada".into(), None)).unwrap();
     let ada = Caller::User("ada".into(), access.revision);
-    let proxy = Logins::proxy_token(&access, &ada).unwrap();
-    let relayed = |credentials| Logins::relay_token(&access, &ada, &credentials).unwrap();
+    let proxy = Authenticator::proxy_token(&access, &ada).unwrap();
+    let relayed = |credentials| Authenticator::relay_token(&access, &ada, &credentials).unwrap();
     let lease = logins.lease_token(&access, &ada, LeaseToken::Holder(7), 5);
     let tokens = [
         proxy,
@@ -81,7 +81,7 @@ fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
 #[tokio::test]
 async fn rejected_password_works_once_it_is_set() {
     let mut access = enabled();
-    let logins = Logins::new(None);
+    let logins = Authenticator::new(None);
     let log_in = async |access: &Access| {
         let credentials = Credentials::Password(ROOT.into(), "new".into(), None);
         logins.identify(access, credentials).await
@@ -101,10 +101,10 @@ proptest! {
     fn session_id_decrypts_only_for_its_user(id in 1..1u64 << 52) {
         let access = enabled();
         let [ada, bob] = ["ada", "bob"].map(|name| Caller::User(name.into(), 1));
-        let number = secrets::hide_session(&access, &ada, id);
+        let number = secrets::encrypt_session_id(&access, &ada, id);
         prop_assert!(number < 1 << 52);
-        prop_assert_eq!(secrets::find_session(&access, &ada, number), id);
-        prop_assert_ne!(secrets::find_session(&access, &bob, number), id);
+        prop_assert_eq!(secrets::decrypt_session_id(&access, &ada, number), id);
+        prop_assert_ne!(secrets::decrypt_session_id(&access, &bob, number), id);
     }
 }
 

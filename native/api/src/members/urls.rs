@@ -10,14 +10,14 @@
 //! | is a member | the URL with which it was added |
 //! | was removed | obsolete |
 
-use super::{objection, submit};
-use crate::group::{Group, Origin, Served};
-use crate::limits::REQUEST;
+use super::{rejection_error, submit};
+use crate::group::{GroupHandle, RequestContext, Served};
+use crate::limits::REQUEST_TIMEOUT;
 use crate::local_node::LocalNode;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::admission::UsedIds;
 use raftwerk_node::admission::joining::check_url;
-use raftwerk_node::members::Objection;
+use raftwerk_node::members::MembershipError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::{ChangeRequest, MemberList, MemberStatus};
 use raftwerk_wire::peer_url::PeerUrl;
@@ -34,10 +34,10 @@ const CONFLICT_CHECK: Duration = Duration::from_millis(50);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// No request lasts this long, so an older reservation is abandoned.
-const RESERVATION_TTL: Duration = REQUEST.saturating_mul(2);
+const RESERVATION_TTL: Duration = REQUEST_TIMEOUT.saturating_mul(2);
 
 /// The URL of a new member. With TLS it is `https://`, however it was written.
-pub fn parse(main: &Group, text: &str) -> Result<PeerUrl, ApiError> {
+pub fn parse(main: &GroupHandle, text: &str) -> Result<PeerUrl, ApiError> {
     let mut url =
         PeerUrl::parse(text).map_err(|err| ApiError::new(ErrorKind::BadUrl, err.to_string()))?;
     url.tls |= main.node.own_url.tls;
@@ -46,8 +46,8 @@ pub fn parse(main: &Group, text: &str) -> Result<PeerUrl, ApiError> {
 
 /// Executes `request`, which adds node `id` at `url`.
 pub async fn add(
-    main: &Group,
-    origin: Origin<'_>,
+    main: &GroupHandle,
+    origin: RequestContext<'_>,
     request: &ChangeRequest,
     id: u64,
     url: &PeerUrl,
@@ -56,7 +56,7 @@ pub async fn add(
     if let Some(known) = node.address(id).filter(|known| known != url) {
         return Err(id_in_use(id, &known.to_string()));
     }
-    let capacity = node.peers.links.has_room_for(id);
+    let capacity = node.peers.links.check_capacity_for(id);
     capacity.map_err(|err| ApiError::new(ErrorKind::Overloaded, err.to_string()))?;
     reserve(main, id, url).await?;
     let text = url.to_string();
@@ -64,7 +64,7 @@ pub async fn add(
         Ok(added) => added,
         Err(err) => {
             // The next leader may be executing a retry of this request.
-            if !err.kind().may_have_executed() && !err.kind().is_for_next_leader() {
+            if !err.kind().may_have_executed() && !err.kind().is_retryable_at_next_leader() {
                 let _ = timeout(RELEASE_TIMEOUT, Box::pin(release(main, id, &text))).await;
             }
             return Err(err);
@@ -81,15 +81,15 @@ pub async fn add(
         )));
     }
     // The new node also announces its address, so a full address table does not fail the addition.
-    let _ = node.peers.learn(id, url);
+    let _ = node.peers.add_peer(id, url);
     if let Some(member) = added
         .result
         .members
         .iter_mut()
         .find(|member| member.url.is_empty() && member.id == id)
     {
-        member.trouble = None;
-        node.fill_in(std::slice::from_mut(member));
+        member.last_error = None;
+        node.add_peer_status(std::slice::from_mut(member));
     }
     Ok(added)
 }
@@ -103,12 +103,12 @@ fn id_in_use(id: u64, url: &str) -> ApiError {
 }
 
 /// Reserves `id` and `url`, waiting briefly for a conflicting addition to succeed or fail.
-async fn reserve(main: &Group, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
+async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
     let deadline = Instant::now() + CONFLICT_WAIT;
     let mut is_first_attempt = true;
     loop {
         // Read before the barrier, so each of these IDs is then known to be a member or removed.
-        let used = main.node.peers.roster.used();
+        let used = main.node.peers.roster.used_ids();
         let mut decision = Err(ApiError::no_leader());
         let mut update = |settings: &mut Settings| {
             decision = claim(&main.node, &used, settings, id, url);
@@ -147,14 +147,14 @@ fn claim(
         .ok_or_else(ApiError::no_leader)?;
     let is_removed = |id: u64| used.contains(id) && !members.contains(&id);
     if is_removed(id) {
-        return Err(objection(Objection::UsedId(id)));
+        return Err(rejection_error(MembershipError::UsedId(id)));
     }
     let urls = &mut settings.member_urls;
     let text = url.to_string();
     urls.retain(|id, _| !is_removed(*id));
     let pending = |id: u64, url: &str| {
         let change = format!("node {id} is being added at {url}");
-        objection(Objection::Pending(change))
+        rejection_error(MembershipError::Pending(change))
     };
     // A member that has restarted at another address is known by that one.
     let has_moved_here = members.contains(&id) && node.address(id).as_ref() == Some(url);
@@ -168,7 +168,7 @@ fn claim(
         });
     }
     // With --expect, new nodes reuse the addresses of dead ones, which the leader then removes.
-    if !node.scales {
+    if !node.autoscales {
         let entry = |id: u64, url: String| MemberStatus {
             id,
             url,
@@ -189,7 +189,7 @@ fn claim(
 }
 
 /// Deletes an entry, unless its ID has become a member.
-async fn release(main: &Group, id: u64, url: &str) -> Result<(), ApiError> {
+async fn release(main: &GroupHandle, id: u64, url: &str) -> Result<(), ApiError> {
     let release = |settings: &mut Settings| {
         let members = main.node.peers.roster.members();
         if members.is_some_and(|members| !members.contains(&id)) {
@@ -207,7 +207,7 @@ pub struct Reservations(BTreeMap<(u64, String), Instant>);
 
 impl Reservations {
     /// Called periodically. The leader deletes the abandoned and obsolete entries.
-    pub async fn expire(&mut self, main: &Group) {
+    pub async fn expire(&mut self, main: &GroupHandle) {
         let members = main.node.peers.roster.members().unwrap_or_default();
         let mut entries = main.node.settings().member_urls.clone();
         entries.retain(|id, _| !members.contains(id));
@@ -218,7 +218,7 @@ impl Reservations {
                 .entry((id, url.clone()))
                 .or_insert_with(Instant::now)
                 .elapsed();
-            if main.leads() && age > RESERVATION_TTL {
+            if main.is_leader() && age > RESERVATION_TTL {
                 let _ = release(main, id, &url).await;
             }
         }
@@ -227,7 +227,7 @@ impl Reservations {
 
 /// Whether the cluster cannot change its settings at all. It must still be able to add a member, whose URL
 /// is then checked but not reserved.
-fn rejects_settings(main: &Group, err: &ApiError) -> bool {
+fn rejects_settings(main: &GroupHandle, err: &ApiError) -> bool {
     matches!(
         err.kind(),
         ErrorKind::TooOld | ErrorKind::TooLarge | ErrorKind::NoSpace

@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::forwarding::{ForwardedRequest, Reply, StreamStep};
+use crate::forwarding::{ForwardedRequest, ForwardedResponse, StreamStep};
 use crate::limits::ETCD_CALLS;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::stream::{self, BoxStream};
@@ -27,7 +27,7 @@ use tokio::time::{Instant, timeout};
 /// The maximum number of concurrent streams per peer.
 const FORWARDED_STREAMS: usize = ETCD_CALLS + raftwerk_net::limits::WATCHES;
 /// Uncharged bytes that a stream may buffer for its client.
-const STREAM_PIECE_BYTES: usize = 64 << 10;
+const STREAM_CHUNK_BYTES: usize = 64 << 10;
 /// The chunk size for large responses.
 const STREAM_LARGE_CHUNK_BYTES: usize = 1 << 20;
 /// A peer's streams are closed if it sends nothing, not even a ping, for this long.
@@ -42,16 +42,16 @@ pub enum StreamError {
 }
 
 impl StreamError {
-    fn into_reply(self) -> Reply {
+    fn into_reply(self) -> ForwardedResponse {
         let (problem, grpc_code) = match self {
             StreamError::Problem(error) => (error.json(), None),
             StreamError::Status(status) => (status.message.into(), Some(status.code as u32)),
             StreamError::Broken => (String::new(), None),
         };
-        Reply {
+        ForwardedResponse {
             problem: Some(problem),
             grpc_code,
-            ..Reply::default()
+            ..ForwardedResponse::default()
         }
     }
 }
@@ -76,7 +76,7 @@ pub trait Handlers {
 }
 
 /// A step's payload, and the channel for its reply.
-type Step<T> = (T, oneshot::Sender<Reply>);
+type Step<T> = (T, oneshot::Sender<ForwardedResponse>);
 
 /// The streams of one connection. They end with it.
 #[derive(Default)]
@@ -100,7 +100,7 @@ struct OpenStream {
 pub fn replies(
     handlers: &impl Handlers,
     requests: impl Stream<Item = ForwardedRequest> + Unpin,
-) -> impl Stream<Item = Reply> {
+) -> impl Stream<Item = ForwardedResponse> {
     let steps = stream::unfold(
         (Streams::default(), requests),
         move |(mut streams, mut requests)| async move {
@@ -114,7 +114,7 @@ pub fn replies(
                             return None;
                         }
                         streams.is_stopping = true;
-                        let notice = Reply { id: Reply::STOPPING, ..Reply::default() };
+                        let notice = ForwardedResponse { id: ForwardedResponse::STOPPING, ..ForwardedResponse::default() };
                         return Some((ready(notice).left_future(), (streams, requests)));
                     }
                     request = timeout(IDLE_TIMEOUT, requests.next()) => break request.ok()??,
@@ -123,7 +123,7 @@ pub fn replies(
             let id = request.id;
             let (waiter, reply) = oneshot::channel();
             streams.take(handlers, request, waiter);
-            let reply = reply.map(move |reply| Reply {
+            let reply = reply.map(move |reply| ForwardedResponse {
                 id,
                 ..reply.unwrap_or_else(|_| StreamError::Broken.into_reply())
             });
@@ -141,11 +141,11 @@ impl Streams {
         &mut self,
         handlers: &impl Handlers,
         request: ForwardedRequest,
-        waiter: oneshot::Sender<Reply>,
+        waiter: oneshot::Sender<ForwardedResponse>,
     ) {
         let number = request.stream;
         let step = request.step();
-        let max_bytes = request.most_bytes as usize;
+        let max_bytes = request.max_bytes as usize;
         let payload = request.payload.clone();
         if !request.head.is_empty()
             && let Err(err) = self.begin(handlers, request)
@@ -205,10 +205,10 @@ impl Streams {
 fn counted(sent: mpsc::Receiver<Step<Bytes>>) -> Messages {
     let next = |mut sent: mpsc::Receiver<Step<Bytes>>| async move {
         let (message, waiter) = sent.recv().await?;
-        let reservation = INBOUND.take(message.len()).await.ok_or(BUSY);
-        let _ = waiter.send(Reply::default());
+        let reservation = INBOUND.wait_with_timeout(message.len()).await.ok_or(BUSY);
+        let _ = waiter.send(ForwardedResponse::default());
         Some((
-            reservation.map(|reservation| reservation.hold(message)),
+            reservation.map(|reservation| reservation.attach_to(message)),
             sent,
         ))
     };
@@ -236,15 +236,15 @@ async fn respond(opened: Opened, mut pulls: mpsc::Receiver<Step<usize>>) -> Opti
             response = source.next(), if has_capacity => match response {
                 Some(Ok(response)) => unsent.add(response),
                 Some(Err(err)) => last = Some(err.into_reply()),
-                None => last = Some(Reply::default()),
+                None => last = Some(ForwardedResponse::default()),
             },
             Some((max_bytes, waiter)) = async { pull.take() }, if has_output => {
-                let answer = unsent.next_chunk(max_bytes)?;
+                let result = unsent.next_chunk(max_bytes)?;
                 if let Some(last) = last.take_if(|_| unsent.small.is_empty()) {
-                    return waiter.send(Reply { answer, ..last }).ok();
+                    return waiter.send(ForwardedResponse { result, ..last }).ok();
                 }
                 let more = true;
-                waiter.send(Reply { answer, more, ..Reply::default() }).ok()?;
+                waiter.send(ForwardedResponse { result, more, ..ForwardedResponse::default() }).ok()?;
             }
             () = stalled(delivery, has_events) => return None,
         }
@@ -273,7 +273,7 @@ impl Unsent {
     /// pending.
     fn has_room(&self, is_requested: bool) -> bool {
         let max_bytes = if is_requested {
-            STREAM_PIECE_BYTES
+            STREAM_CHUNK_BYTES
         } else {
             BUDGET_SMALL
         };
@@ -303,7 +303,7 @@ impl Unsent {
             if large.delivery.is_overdue() {
                 return None;
             }
-            background::note(large.response.length());
+            background::report_message_size(large.response.length());
             if large.chunk.is_empty() {
                 large.chunk = large.response.next()?;
             }

@@ -1,7 +1,7 @@
 //! Long-form Markdown descriptions for the OpenAPI document.
 
 /// Details about a route, if its summary and parameters are not enough.
-pub fn of(method: &str, path: &str) -> Option<&'static str> {
+pub fn for_route(method: &str, path: &str) -> Option<&'static str> {
     Some(match (method, path) {
         ("get", "/v1/kv") => LIST,
         ("get", "/v1/kv/{key}") => GET,

@@ -8,7 +8,7 @@ use raftwerk_node::Retention;
 
 /// Resource limit flags. `None` selects the default.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct BoundOptions {
+pub struct LimitOptions {
     /// Storage quota per Raft group, including history. New data is rejected above it
     /// [default: 0, no limit].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
@@ -28,15 +28,15 @@ pub struct BoundOptions {
     #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
     pub history_bytes: Option<u64>,
     /// Maximum etcd API request size, up to 10MiB [default: 1.5MiB].
-    #[arg(long, value_name = "BYTES", value_parser = within::<usize>(units::bytes, 1..=Limits::HIGHEST.value_bytes as u64))]
+    #[arg(long, value_name = "BYTES", value_parser = within::<usize>(units::bytes, 1..=Limits::MAX.value_bytes as u64))]
     pub max_request_bytes: Option<usize>,
     /// Maximum number of comparisons, and of operations per branch, in an etcd API transaction, up
     /// to 16384 [default: 128].
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=Limits::HIGHEST.operations as i64))]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=Limits::MAX.operations as i64))]
     pub max_txn_ops: Option<u16>,
 }
 
-impl BoundOptions {
+impl LimitOptions {
     /// The storage quota in bytes, if there is one.
     #[must_use]
     pub fn quota(&self) -> Option<u64> {
@@ -66,10 +66,12 @@ impl BoundOptions {
     #[must_use]
     pub fn request_limits(&self) -> Limits {
         Limits {
-            value_bytes: self.max_request_bytes.unwrap_or(Limits::USUAL.value_bytes),
+            value_bytes: self
+                .max_request_bytes
+                .unwrap_or(Limits::DEFAULT.value_bytes),
             operations: self
                 .max_txn_ops
-                .map_or(Limits::USUAL.operations, usize::from),
+                .map_or(Limits::DEFAULT.operations, usize::from),
         }
     }
 }
@@ -80,7 +82,7 @@ mod tests {
 
     #[test]
     fn history_ceiling_is_min_of_quota_and_snapshot_limit() {
-        let mut options = BoundOptions::default();
+        let mut options = LimitOptions::default();
         let quotas = [None, Some(0), Some(9 << 30), Some(2 << 30)];
         let ceilings = quotas.map(|quota| {
             options.quota_bytes = quota;

@@ -7,7 +7,7 @@
 //! keys must have distinct texts. A byte that is not valid UTF-8 is written as U+FFFD and two hex
 //! digits, which [`key_of`] reverses.
 
-use super::Query;
+use super::QueryParams;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use raftwerk_net::problem::ApiError;
@@ -36,13 +36,13 @@ pub fn key_of(text: &[u8]) -> Cow<'_, [u8]> {
 
 /// The bytes in base64, unless `text` already represents them exactly.
 #[must_use]
-pub fn unless_text(bytes: &[u8], text: &str) -> Option<String> {
+pub fn base64_if_lossy(bytes: &[u8], text: &str) -> Option<String> {
     (text.as_bytes() != bytes).then(|| STANDARD.encode(bytes))
 }
 
 /// The bytes of a key or value, from its base64 field if present. Returns `None` for invalid base64.
 #[must_use]
-pub fn exact(text: &str, base64: Option<&str>) -> Option<Vec<u8>> {
+pub fn decode_field(text: &str, base64: Option<&str>) -> Option<Vec<u8>> {
     match base64 {
         Some(base64) => STANDARD.decode(base64).ok(),
         None => Some(text.as_bytes().to_vec()),
@@ -76,7 +76,7 @@ pub(crate) fn last_key(cursor: &[u8]) -> Option<Vec<u8>> {
 ///
 /// # Errors
 /// It is not a cursor.
-pub fn next(query: &Query) -> Result<Option<Vec<u8>>, ApiError> {
+pub fn next(query: &QueryParams) -> Result<Option<Vec<u8>>, ApiError> {
     let message = "next must be the value of \"next\" in the previous page";
     let key =
         |cursor| last_key(cursor).ok_or_else(|| ApiError::new(ErrorKind::BadParameter, message));
@@ -133,8 +133,8 @@ mod tests {
         ] {
             assert_eq!(key_text(key), text);
             assert_eq!(*key_of(text.as_bytes()), *key);
-            let base64 = unless_text(key, text);
-            assert_eq!(exact(text, base64.as_deref()).as_deref(), Some(key));
+            let base64 = base64_if_lossy(key, text);
+            assert_eq!(decode_field(text, base64.as_deref()).as_deref(), Some(key));
         }
         assert_eq!(*key_of(b"k\x80"), *b"k\x80", "bytes are taken as they are");
     }

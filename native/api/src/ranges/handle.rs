@@ -1,10 +1,10 @@
 //! The handle through which routes reach range placement.
 
-use crate::group::{Group, Kind, silent};
-use crate::groups::{Groups, old_map};
-use crate::limits::{HEALTH, REQUEST};
+use crate::group::{GroupHandle, RequestKind, unresponsive};
+use crate::groups::{GroupRouter, old_map};
+use crate::limits::{HEALTH_TIMEOUT, REQUEST_TIMEOUT};
 use crate::local_node::LocalNode;
-use raftwerk_channels::node::{Caller, NodeInput};
+use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::node::ChangeError;
 use raftwerk_wire::problem::ErrorKind;
@@ -20,12 +20,12 @@ const STOPPED: &str = "outcome unknown: this node stopped, so the change may or 
 /// A handle for range placement.
 pub struct Ranges {
     pub(super) node: Arc<LocalNode>,
-    main: Arc<Group>,
-    pub(super) groups: Arc<Groups>,
+    main: Arc<GroupHandle>,
+    pub(super) groups: Arc<GroupRouter>,
 }
 
 impl Ranges {
-    pub(crate) fn new(groups: &Arc<Groups>) -> Ranges {
+    pub(crate) fn new(groups: &Arc<GroupRouter>) -> Ranges {
         Ranges {
             node: Arc::clone(&groups.node),
             main: Arc::clone(&groups.main),
@@ -38,14 +38,14 @@ impl Ranges {
         self.main.status_with_members().await?;
         let refresh = self
             .node
-            .machine
-            .ask(|reply| NodeInput::RefreshView(Caller::Done(reply)));
-        timeout(HEALTH, refresh)
+            .handle
+            .request(|reply| NodeInput::RefreshView(ReplyChannel::Done(reply)));
+        timeout(HEALTH_TIMEOUT, refresh)
             .await
             .ok()
             .flatten()
-            .ok_or_else(silent)?;
-        Ok(RangesView::clone(&self.node.machine.view()))
+            .ok_or_else(unresponsive)?;
+        Ok(RangesView::clone(&self.node.handle.view()))
     }
 
     /// Applies an operator's range change.
@@ -62,16 +62,16 @@ impl Ranges {
 
     /// Waits briefly for a small migration to finish.
     pub(crate) async fn await_migration(&self) {
-        let mut changes = self.node.local_settings.changes();
-        let ended = changes.wait_for(|settings| settings.ranges.hand_over.is_none());
-        let _ = timeout(REQUEST / 2, ended).await;
+        let mut changes = self.node.local_settings.subscribe();
+        let ended = changes.wait_for(|settings| settings.ranges.migration.is_none());
+        let _ = timeout(REQUEST_TIMEOUT / 2, ended).await;
     }
 
-    async fn ask(&self, input: impl FnOnce(Caller) -> NodeInput) -> Result<(), ApiError> {
+    async fn ask(&self, input: impl FnOnce(ReplyChannel) -> NodeInput) -> Result<(), ApiError> {
         let outcome = self
             .node
-            .machine
-            .ask(|reply| input(Caller::Ranges(reply)))
+            .handle
+            .request(|reply| input(ReplyChannel::Ranges(reply)))
             .await;
         let stopped = || ApiError::new(ErrorKind::OutcomeUnknown, STOPPED);
         outcome
@@ -85,15 +85,15 @@ impl Ranges {
                 ErrorKind::NotPossible,
                 format!("{reason}. Nothing was changed"),
             ),
-            ChangeError::OldMap => old_map(),
+            ChangeError::StaleMap => old_map(),
             ChangeError::Overloaded => ApiError::new(ErrorKind::Overloaded, BUSY),
             ChangeError::TooLarge => crate::group::settings_too_large(),
-            ChangeError::NotRead(end) => match self.main.explain(Kind::Read, end) {
+            ChangeError::ReadFailed(end) => match self.main.explain(RequestKind::Read, end) {
                 // A 504 would suggest an unknown outcome, but the change never started.
                 error if error.kind() == ErrorKind::Timeout => ApiError::no_leader(),
                 error => error,
             },
-            ChangeError::NotWritten(end) => self.main.explain(Kind::Write, end),
+            ChangeError::WriteFailed(end) => self.main.explain(RequestKind::Write, end),
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Validates a range change against the data that it would move.
 
 use super::Ranges;
-use crate::forwarding::Operation;
-use crate::group::{Group, Origin, Served};
+use crate::forwarding::ForwardedOperation;
+use crate::group::{GroupHandle, RequestContext, Served};
 use raftwerk_kv::{Keys, Range, Store};
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::figures::{counted, size};
+use raftwerk_wire::metrics::{format_size, pluralize};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{Migration, MigrationSize, RangeChange, range_keys, without};
+use raftwerk_wire::ranges::{Migration, MigrationSize, RangeChange, range_keys, subtract};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -50,14 +50,14 @@ impl Amount {
 
 /// Measures a group on one of its replicas.
 pub async fn usage(
-    group: &Group,
-    origin: Origin<'_>,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
     parts: Vec<Keys>,
 ) -> Result<Served<Usage>, ApiError> {
-    let operation = Operation::Usage(parts.clone());
+    let operation = ForwardedOperation::Usage(parts.clone());
     let quota = group.node.quota_bytes;
     let measure = move |store: &Store| Usage {
-        outside: Amount::of(store, without(&[Keys::all()], &parts)),
+        outside: Amount::of(store, subtract(&[Keys::all()], &parts)),
         inside: Amount::of(store, parts),
         quota,
     };
@@ -99,7 +99,7 @@ async fn checked_size(ranges: &Ranges, migration: &Migration) -> Result<Migratio
 async fn usage_of(ranges: &Ranges, name: &str, migration: &Migration) -> Result<Usage, ApiError> {
     let group = ranges.groups.named(name.as_bytes(), false).await?;
     let parts = range_keys(&migration.from, &migration.to);
-    Ok(usage(&group, Origin::NODE, parts).await?.result)
+    Ok(usage(&group, RequestContext::NODE, parts).await?.result)
 }
 
 /// Why the stored data prevents a merge.
@@ -128,7 +128,7 @@ impl fmt::Display for MergeError {
                 f,
                 "{range} has keys outside its bounds, such as {example:?}, and the merge would \
                  lose {}; review them with `raftwerk list --range {range}`",
-                counted(*count, "key")
+                pluralize(*count, "key")
             ),
             MergeError::OverQuota {
                 range,
@@ -138,8 +138,8 @@ impl fmt::Display for MergeError {
                 f,
                 "{range} would hold {} with a quota of {}, so the whole cluster would reject new \
                  data; delete keys or raise --quota-bytes first",
-                size(*bytes),
-                size(*quota)
+                format_size(*bytes),
+                format_size(*quota)
             ),
         }
     }

@@ -2,7 +2,7 @@
 //! undo it.
 
 use super::Ranges;
-use crate::group::{Group, Origin, Served};
+use crate::group::{GroupHandle, RequestContext, Served};
 use crate::members::transfer_leadership;
 use raftwerk_net::problem::ApiError;
 
@@ -16,8 +16,8 @@ impl Ranges {
     /// Makes the node `to` the leader of a range, or any other node if none is named.
     pub(crate) async fn transfer(
         &self,
-        group: &Group,
-        origin: Origin<'_>,
+        group: &GroupHandle,
+        origin: RequestContext<'_>,
         to: Option<u64>,
     ) -> Result<Served<Transferred>, ApiError> {
         let done = transfer_leadership(group, origin, to).await?;
@@ -25,7 +25,8 @@ impl Ranges {
         for _ in 0..ATTEMPTS {
             let mut map = self.node.settings().ranges.clone();
             let range = map.group(group.number());
-            let Some(decision) = range.and_then(|range| range.keep_lead_on(leader, to.is_some()))
+            let Some(decision) =
+                range.and_then(|range| range.prefer_leader_on(leader, to.is_some()))
             else {
                 return Ok(done);
             };
@@ -45,7 +46,7 @@ impl Ranges {
 }
 
 /// The ID of the range's replica on `node`, the target of a leadership transfer.
-pub fn successor(group: &Group, node: u64) -> Result<u64, ApiError> {
+pub fn successor(group: &GroupHandle, node: u64) -> Result<u64, ApiError> {
     let settings = group.node.settings();
     let range = settings.ranges.group(group.number());
     let replica = range.and_then(|range| range.serving_on(node));

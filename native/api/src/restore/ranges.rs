@@ -5,8 +5,8 @@
 //! visible before the users are active, and `main` keeps importing while any work remains.
 
 use super::{entry, propose};
-use crate::group::{Group, Origin};
-use crate::groups::{Groups, Scope, old_map};
+use crate::group::{GroupHandle, RequestContext};
+use crate::groups::{GroupRouter, Scope, old_map};
 use crate::ranges::Ranges;
 use crate::service::{Context, Internal, Operation};
 use futures_util::future::try_join_all;
@@ -22,14 +22,18 @@ use raftwerk_wire::ranges::RangeChange;
 ///
 /// The stores also check for keys, but their log entries would raise the feature level needlessly.
 /// Failing here lets the client write the keys individually, even while an older member is present.
-pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Result<(), ApiError> {
+pub async fn prepare(
+    groups: &GroupRouter,
+    map: &Ranges,
+    saved: &[SavedRange],
+) -> Result<(), ApiError> {
     let main = groups.main.store(true).await?;
     let present = groups.node.settings().ranges.ranges.clone();
     let mut is_empty = main.keys() == 0;
     for range in &present {
         is_empty = is_empty
-            && saved.iter().any(|saved_range| saved_range.is(range))
-            && count_keys(&groups.of_range(range, false)).await? <= Some(0);
+            && saved.iter().any(|saved_range| saved_range.matches(range))
+            && count_keys(&groups.for_range(range, false)).await? <= Some(0);
     }
     if !is_empty && main.is_importing() {
         let message = "an interrupted restore left keys or other ranges behind. Nothing was done. \
@@ -72,7 +76,7 @@ impl Operation for AddRange<'_> {
             map.await_migration().await;
         }
         let view = map.view().await?;
-        if view.map.hand_over.is_some() {
+        if view.map.migration.is_some() {
             return Err(old_map());
         }
         let impossible = |err| {
@@ -85,7 +89,7 @@ impl Operation for AddRange<'_> {
         if let Some(decision) = view.request(&change).map_err(impossible)? {
             next.apply(&decision);
         }
-        for range in next.ranges.iter_mut().filter(|range| saved.is(range)) {
+        for range in next.ranges.iter_mut().filter(|range| saved.matches(range)) {
             range.span = saved.span.clone().or(range.span.take());
         }
         if next == view.map {
@@ -100,15 +104,15 @@ impl Operation for AddRange<'_> {
 ///
 /// After that, the source of an incoming migration drops its sealed keys. So the restore must
 /// confirm that it includes them, by naming the migration in `included_migration`.
-pub async fn prepare_one(
-    groups: &Groups,
-    group: &Group,
+pub async fn prepare_range(
+    groups: &GroupRouter,
+    group: &GroupHandle,
     included_migration: Option<u64>,
 ) -> Result<(), ApiError> {
     groups.main.refresh_settings(true).await?;
     let map = &groups.node.settings().ranges;
     let range = map.group(group.number()).ok_or_else(old_map)?;
-    if let Some(state) = map.arriving_at(range.group)
+    if let Some(state) = map.incoming_migration(range.group)
         && included_migration != Some(state.id)
     {
         let name = &range.name;
@@ -127,22 +131,24 @@ pub async fn prepare_one(
 }
 
 /// Finishes the imports of these ranges, each with its key count and revision.
-pub async fn finish(groups: &Groups, id: u64, ranges: &[SavedRange]) -> Result<(), ApiError> {
+pub async fn finish(groups: &GroupRouter, id: u64, ranges: &[SavedRange]) -> Result<(), ApiError> {
     let finished = ranges.iter().map(|range| async move {
         let group = groups.named(range.name.as_bytes(), false).await?;
         let keys = range.keys;
         let revision = range.revision;
         let entry = entry(id, ImportStep::Finish { keys, revision })?;
-        propose(&group, Origin::NODE, &entry).await.map(drop)
+        propose(&group, RequestContext::NODE, &entry)
+            .await
+            .map(drop)
     });
     try_join_all(Vec::from_iter(finished)).await.map(drop)
 }
 
 /// Aborts the imports of all ranges, except where that would make a recovered range appear empty.
-pub async fn abort(groups: &Groups) -> Result<(), ApiError> {
+pub async fn abort(groups: &GroupRouter) -> Result<(), ApiError> {
     groups.main.refresh_settings(true).await?;
     for range in &groups.node.settings().ranges.ranges {
-        let group = groups.of_range(range, false);
+        let group = groups.for_range(range, false);
         if count_keys(&group).await? == Some(0) {
             abort_in(&group).await?;
         }
@@ -150,13 +156,13 @@ pub async fn abort(groups: &Groups) -> Result<(), ApiError> {
     Ok(())
 }
 
-async fn abort_in(group: &Group) -> Result<(), ApiError> {
+async fn abort_in(group: &GroupHandle) -> Result<(), ApiError> {
     let entry = entry(0, ImportStep::Abort)?;
-    propose(group, Origin::NODE, &entry).await.map(drop)
+    propose(group, RequestContext::NODE, &entry).await.map(drop)
 }
 
 /// A range's key count, or `None` if it was recovered and is still waiting for its keys.
-pub async fn count_keys(group: &Group) -> Result<Option<u64>, ApiError> {
+pub async fn count_keys(group: &GroupHandle) -> Result<Option<u64>, ApiError> {
     match group.count_keys(Keys::all()).await {
         Ok(count) => Ok(Some(count)),
         Err(error) if error.kind() == ErrorKind::Restoring => Ok(None),

@@ -25,7 +25,7 @@ const TRANSACTION_KEYS: usize = 1 << 20;
 const NUMBERS_BYTES: usize = 64;
 
 /// An upper bound on the size of one key and value in a response.
-const MAX_ITEM_BYTES: usize = Limits::HIGHEST.value_bytes + (64 << 10);
+const MAX_ITEM_BYTES: usize = Limits::MAX.value_bytes + (64 << 10);
 
 /// Rejects a transaction that visits too many keys. Deletions are exempt, because they cannot be
 /// repeated.
@@ -118,7 +118,11 @@ pub fn reads(transaction: &Transaction) -> Vec<Range> {
 }
 
 /// The memory that the results of these reads need.
-pub fn bytes_of(reads: &[Range], store: &Store, is_copy: bool) -> Result<usize, TooExpensive> {
+pub fn response_memory(
+    reads: &[Range],
+    store: &Store,
+    is_copy: bool,
+) -> Result<usize, TooExpensive> {
     let keys: usize = reads.iter().map(|range| store.keys_read(range)).sum();
     let everything = Range {
         revision: 1,
@@ -297,11 +301,11 @@ mod tests {
             ..page.clone()
         };
         for (read, keys) in [(&all, 1_000), (&page, 10), (&sorted, 1_000)] {
-            let bytes = |is_copy| bytes_of(std::slice::from_ref(read), &store, is_copy);
+            let bytes = |is_copy| response_memory(std::slice::from_ref(read), &store, is_copy);
             assert_eq!(bytes(false), Ok(keys * KEY_BYTES));
             assert_eq!(bytes(true), Ok(keys * (KEY_BYTES + 100)));
         }
-        assert!(bytes_of(&vec![all.clone(); 1_000], &store, true).is_ok());
-        assert!(bytes_of(&vec![all; 1_100], &store, false).is_err());
+        assert!(response_memory(&vec![all.clone(); 1_000], &store, true).is_ok());
+        assert!(response_memory(&vec![all; 1_100], &store, false).is_err());
     }
 }

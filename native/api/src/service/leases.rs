@@ -3,12 +3,12 @@
 use super::{Context, KEY_BYTES, Operation};
 use crate::group::Served;
 use crate::lease_copies::Revoked;
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Lease, Store};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 
 /// Restarts the TTL of a lease. The reply has the lease, unless it has expired, was revoked or has lost a copy.
 pub struct RenewLease(pub i64);
@@ -25,8 +25,8 @@ impl Operation for RenewLease {
         };
         // A rejected renewal must not restart the TTL, or retries would keep the keys forever.
         let query = match is_alive {
-            Some(false) => Query::LeaseToChange(self.0),
-            _ => Query::KeepAlive(self.0),
+            Some(false) => ReadQuery::LeaseToChange(self.0),
+            _ => ReadQuery::KeepAlive(self.0),
         };
         let renewal = group.read_checked(cx.origin, Some(ReadPath::Leader), query);
         let mut renewed: Self::Reply = renewal.await?.typed();
@@ -76,7 +76,7 @@ impl Operation for LeaseKeys {
             .await?
             .result;
         cx.group.node.authorize(cx.origin.caller, |permissions| {
-            permissions.lease(Right::Read, id, &store)
+            permissions.lease(PermissionType::Read, id, &store)
         })?;
         let measured = background::run(move || {
             let bytes = store

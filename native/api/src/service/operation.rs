@@ -1,7 +1,7 @@
-//! The arguments of [`Groups::submit`]: a client and an operation.
+//! The arguments of [`GroupRouter::submit`]: a client and an operation.
 
-use crate::group::{Group, Origin};
-use crate::groups::{Groups, Scope};
+use crate::group::{GroupHandle, RequestContext};
+use crate::groups::{GroupRouter, Scope};
 use crate::login::Credentials;
 use futures_util::future::BoxFuture;
 use raftwerk_kv::Keys;
@@ -9,9 +9,9 @@ use raftwerk_net::problem::ApiError;
 use std::sync::Arc;
 
 /// The sender of a request, in any protocol.
-pub(crate) trait Client: Sync {
+pub(crate) trait Requester: Sync {
     /// The caller's identity and deadline.
-    fn origin(&self) -> Origin<'_>;
+    fn origin(&self) -> RequestContext<'_>;
 
     /// How the request selects its group.
     fn scope(&self) -> Scope<'_>;
@@ -23,9 +23,9 @@ pub(crate) trait Client: Sync {
 /// This node itself, which has all permissions.
 pub(crate) struct Internal<'a>(pub Scope<'a>);
 
-impl Client for Internal<'_> {
-    fn origin(&self) -> Origin<'_> {
-        Origin::NODE
+impl Requester for Internal<'_> {
+    fn origin(&self) -> RequestContext<'_> {
+        RequestContext::NODE
     }
 
     fn scope(&self) -> Scope<'_> {
@@ -52,9 +52,9 @@ pub(crate) enum Confirmation {
 
 /// Where and for whom an operation runs.
 pub(crate) struct Context<'a> {
-    pub groups: &'a Groups,
-    pub group: &'a Arc<Group>,
-    pub origin: Origin<'a>,
+    pub groups: &'a GroupRouter,
+    pub group: &'a Arc<GroupHandle>,
+    pub origin: RequestContext<'a>,
 }
 
 /// A parsed request.
@@ -121,13 +121,13 @@ impl<O: Operation> AnyOperation for WithReply<'_, O, O::Reply> {
     }
 }
 
-impl Groups {
-    /// Calls [`Groups::submit`] with a typed slot for the reply.
+impl GroupRouter {
+    /// Calls [`GroupRouter::submit`] with a typed slot for the reply.
     pub async fn request<O: Operation>(
         &self,
-        client: &dyn Client,
+        client: &dyn Requester,
         operation: &O,
-    ) -> Result<(Arc<Group>, O::Reply), ApiError> {
+    ) -> Result<(Arc<GroupHandle>, O::Reply), ApiError> {
         let mut slot = WithReply(operation, None::<O::Reply>);
         let group = self.submit(client, &mut slot).await?;
         Ok((group, slot.1.expect("a successful operation has a reply")))

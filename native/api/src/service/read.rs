@@ -1,16 +1,16 @@
 //! Point reads are served in the event loop, and scans get a copy of the store.
 
 use super::{Confirmation, Context, KEY_BYTES, Operation};
-use crate::group::{Fence, FromResult, Group, Origin, Served};
+use crate::group::{FromResult, GroupHandle, RangeCheck, RequestContext, Served};
 use crate::limits::LIST_MAX;
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{LeaseState, TimeToLive};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Range, RangeResult, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 use raftwerk_wire::lease::LeaseList;
 use std::marker::PhantomData;
 
@@ -18,7 +18,7 @@ use std::marker::PhantomData;
 pub struct Get {
     pub path: Option<ReadPath>,
     pub range: Range,
-    pub fence: Fence,
+    pub fence: RangeCheck,
 }
 
 impl Operation for Get {
@@ -35,7 +35,7 @@ impl Operation for Get {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.group;
-        let query = Query::Range(self.range.clone());
+        let query = ReadQuery::Range(self.range.clone());
         let found: Self::Reply = group
             .read_checked(cx.origin, self.path, query)
             .await?
@@ -43,7 +43,7 @@ impl Operation for Get {
         if found.result.as_ref().is_ok_and(|found| found.count == 0) {
             group.check_sibling_read(&self.range.keys).await?;
         }
-        group.check_fence(self.fence, &self.range.keys)?;
+        group.check_range(self.fence, &self.range.keys)?;
         Ok(found)
     }
 }
@@ -52,7 +52,7 @@ impl Operation for Get {
 pub struct Scan {
     pub path: Option<ReadPath>,
     pub keys: Vec<Keys>,
-    pub fence: Fence,
+    pub fence: RangeCheck,
     /// A health probe may read a key of a sibling range.
     pub is_probe: bool,
 }
@@ -76,13 +76,13 @@ impl Operation for Scan {
         group.node.authorize(cx.origin.caller, |permissions| {
             self.keys
                 .iter()
-                .try_for_each(|keys| permissions.keys(Right::Read, keys))
+                .try_for_each(|keys| permissions.keys(PermissionType::Read, keys))
         })?;
         for keys in &self.keys {
             store.check_keys(keys).map_err(crate::txn::rejected)?;
         }
         for keys in &self.keys {
-            group.check_fence(self.fence, keys)?;
+            group.check_range(self.fence, keys)?;
             if !self.is_probe {
                 group.check_sibling_read(keys).await?;
             }
@@ -147,36 +147,44 @@ impl Operation for CopyStore {
 }
 
 /// A query whose result is a `T`.
-pub struct Lookup<T>(Option<ReadPath>, Query, PhantomData<fn() -> T>);
+pub struct Lookup<T>(Option<ReadPath>, ReadQuery, PhantomData<fn() -> T>);
 
 impl Lookup<()> {
     /// A lease with its keys.
     pub fn lease(id: i64) -> Lookup<Option<LeaseState>> {
-        Lookup(Some(ReadPath::Leader), Query::Lease(id), PhantomData)
+        Lookup(Some(ReadPath::Leader), ReadQuery::Lease(id), PhantomData)
     }
 
     pub fn time_to_live(id: i64) -> Lookup<TimeToLive> {
-        Lookup(Some(ReadPath::Leader), Query::LeaseTime(id), PhantomData)
+        Lookup(
+            Some(ReadPath::Leader),
+            ReadQuery::LeaseTime(id),
+            PhantomData,
+        )
     }
 
     /// A page of leases.
     pub fn leases(after: Option<i64>) -> Lookup<LeaseList> {
         Lookup(
             Some(ReadPath::Leader),
-            Query::LeasesAfter(after),
+            ReadQuery::LeasesAfter(after),
             PhantomData,
         )
     }
 
     /// A page of keys.
     pub fn page(path: Option<ReadPath>, range: Range) -> Lookup<Result<RangeResult, StoreError>> {
-        Lookup(path, Query::Range(range), PhantomData)
+        Lookup(path, ReadQuery::Range(range), PhantomData)
     }
 }
 
 impl<T: FromResult> Lookup<T> {
     /// Runs it once, as one part of a request that spans groups.
-    pub async fn at(&self, group: &Group, origin: Origin<'_>) -> Result<Served<T>, ApiError> {
+    pub async fn run_in(
+        &self,
+        group: &GroupHandle,
+        origin: RequestContext<'_>,
+    ) -> Result<Served<T>, ApiError> {
         Ok(group
             .read_checked(origin, self.0, self.1.clone())
             .await?
@@ -188,7 +196,7 @@ impl<T: FromResult> Operation for Lookup<T> {
     type Reply = Served<T>;
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        self.at(cx.group, cx.origin).await
+        self.run_in(cx.group, cx.origin).await
     }
 
     fn response_bytes(reply: &Self::Reply) -> usize {

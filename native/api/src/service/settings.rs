@@ -1,8 +1,8 @@
 //! Reads and changes the cluster settings, which `main` holds.
 
 use super::{Context, Operation};
-use crate::group::Origin;
-use crate::groups::Groups;
+use crate::group::RequestContext;
+use crate::groups::GroupRouter;
 use crate::limits::LIST_BYTES;
 use futures_util::future::join_all;
 use raftwerk_channels::clock;
@@ -58,7 +58,7 @@ impl Operation for ChangeAccess {
     }
 }
 
-impl Groups {
+impl GroupRouter {
     /// Waits until no node serves a range without knowing that authentication has been enabled.
     ///
     /// Each range gets a notice in its log. If one stays unavailable, this waits until every confirmation of
@@ -68,7 +68,7 @@ impl Groups {
         let lifetime = self.node.confirmed_for.0 + self.node.confirmed_for.0 / 10;
         // This node may not have applied the change yet. If it cannot, the whole lifetime passes here.
         let sync = async {
-            while self.main.sync_settings(Origin::NODE).await.is_err() {
+            while self.main.sync_settings(RequestContext::NODE).await.is_err() {
                 sleep(NOTICE_RETRY).await;
             }
         };
@@ -96,8 +96,12 @@ impl Groups {
             let Some(range) = settings.ranges.group(number) else {
                 return;
             };
-            let group = self.of_range(range, false);
-            if group.announce_authentication(Origin::NODE).await.is_ok() {
+            let group = self.for_range(range, false);
+            if group
+                .announce_authentication(RequestContext::NODE)
+                .await
+                .is_ok()
+            {
                 return;
             }
             sleep(NOTICE_RETRY).await;

@@ -2,8 +2,8 @@
 
 use super::cost::{self, TooExpensive};
 use super::{Confirmation, Context, Operation, Scan, Write};
-use crate::group::Group;
-use raftwerk_kv::{Answer, Command, Keys, MAX_OPERATIONS, Range, Transaction};
+use crate::group::GroupHandle;
+use raftwerk_kv::{Command, CommandResult, Keys, MAX_OPERATIONS, Range, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
@@ -17,7 +17,7 @@ pub struct ReadTransaction {
 }
 
 impl Operation for ReadTransaction {
-    type Reply = Result<Answer, TooExpensive>;
+    type Reply = Result<CommandResult, TooExpensive>;
 
     fn keys(&self) -> Vec<Keys> {
         self.scan.keys()
@@ -31,12 +31,16 @@ impl Operation for ReadTransaction {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let store = self.scan.execute(cx).await?;
-        match cost::bytes_of(&cost::reads(&self.transaction), &store, false) {
+        match cost::response_memory(&cost::reads(&self.transaction), &store, false) {
             Ok(bytes) => response::reserve(bytes).await?,
             Err(err) => return Ok(Err(err)),
         }
         let transaction = self.transaction.clone();
-        let read = move || Ok(store.look(transaction).unwrap_or_else(Answer::Refused));
+        let read = move || {
+            Ok(store
+                .execute_read_only(transaction)
+                .unwrap_or_else(CommandResult::Rejected))
+        };
         background::run(read)
             .await
             .map_err(|_| ApiError::stopping())
@@ -54,12 +58,12 @@ pub struct LargeWrite<'a> {
 
 impl<'a> LargeWrite<'a> {
     /// Returns `None` if the write is cheap for any data.
-    pub fn of(write: &'a Write, group: &Group) -> Option<LargeWrite<'a>> {
+    pub fn of(write: &'a Write, group: &GroupHandle) -> Option<LargeWrite<'a>> {
         let Command::Transaction(transaction) = &write.request.command else {
             return None;
         };
         let reads = cost::reads(transaction);
-        let is_copy = !group.leads();
+        let is_copy = !group.is_leader();
         let may_be_large = reads.len() > MAX_OPERATIONS
             || reads
                 .iter()
@@ -77,7 +81,7 @@ impl<'a> LargeWrite<'a> {
     async fn measure(&self, cx: &Context<'_>) -> Result<Result<usize, TooExpensive>, ApiError> {
         let store = cx.group.copy(cx.origin, None).await?.result;
         let estimate = cost::check_work(self.transaction, &store)
-            .and_then(|()| cost::bytes_of(&self.reads, &store, self.is_copy));
+            .and_then(|()| cost::response_memory(&self.reads, &store, self.is_copy));
         let limit = cost::max_response_bytes(self.is_copy);
         match estimate {
             Ok(bytes) if cost::may_exceed(self.transaction, &store, limit) => {

@@ -2,9 +2,9 @@
 //! permissions, by settings that are at least as new as the events, and that its group still owns the keys.
 
 use super::{Context, KEY_BYTES, Operation, Scan};
-use crate::group::{Fence, Group, Served};
+use crate::group::{GroupHandle, RangeCheck, Served};
 use crate::limits::{WATCH_BATCH_BYTES, WATCH_BATCH_EVENTS};
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Update, Watch};
@@ -12,7 +12,7 @@ use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_node::watches::OpenWatchError;
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::task::coop::consume_budget;
@@ -25,7 +25,7 @@ pub struct Subscribe {
     pub checks: Option<ReadPath>,
     /// Skip all events up to the current revision.
     pub from_now: bool,
-    pub fence: Fence,
+    pub fence: RangeCheck,
 }
 
 impl Operation for Subscribe {
@@ -37,8 +37,8 @@ impl Operation for Subscribe {
         let keys = &self.watch.keys;
         check(group, cx.origin.caller, fence, keys)?;
         // These clients treat one group as the whole store, so it must hold every watched key.
-        if matches!(fence, Fence::Always | Fence::AfterMigration)
-            && (group.range.is_some() || group.node.settings().ranges.hand_overs > 0)
+        if matches!(fence, RangeCheck::Always | RangeCheck::AfterMigration)
+            && (group.range.is_some() || group.node.settings().ranges.migration_count > 0)
         {
             let scan = Scan {
                 path: self.path,
@@ -48,7 +48,7 @@ impl Operation for Subscribe {
             };
             scan.execute(cx).await?;
         }
-        let query = Query::Watch {
+        let query = ReadQuery::Watch {
             watch: self.watch.clone(),
             from_now: self.from_now,
         };
@@ -75,11 +75,16 @@ impl Operation for Subscribe {
     }
 }
 
-fn check(group: &Group, caller: &Caller, fence: Fence, keys: &Keys) -> Result<(), ApiError> {
-    group
-        .node
-        .authorize(caller, |permissions| permissions.keys(Right::Read, keys))?;
-    group.check_fence(fence, keys)
+fn check(
+    group: &GroupHandle,
+    caller: &Caller,
+    fence: RangeCheck,
+    keys: &Keys,
+) -> Result<(), ApiError> {
+    group.node.authorize(caller, |permissions| {
+        permissions.keys(PermissionType::Read, keys)
+    })?;
+    group.check_range(fence, keys)
 }
 
 /// Why a watch has ended.
@@ -91,10 +96,10 @@ pub enum WatchError {
 
 /// An open watch. Dropping it cancels the watch.
 pub struct Subscription {
-    group: Arc<Group>,
+    group: Arc<GroupHandle>,
     caller: Caller,
     watcher: Watcher,
-    fence: Fence,
+    fence: RangeCheck,
     checks: Option<ReadPath>,
     /// An update that was read, and waits for its permission check.
     unchecked: Option<Update>,
@@ -205,7 +210,7 @@ impl Subscription {
     /// Whether a range has taken some of its keys, which produces no event.
     pub fn has_lost_keys(&self) -> bool {
         self.group
-            .check_fence(self.fence, self.watcher.keys())
+            .check_range(self.fence, self.watcher.keys())
             .is_err()
     }
 

@@ -1,18 +1,19 @@
 //! Writes: the checks for range, permissions and leases, and the reservation for the response.
 
 use super::{Confirmation, Context, Operation};
-use crate::group::{Group, Origin};
+use crate::group::{GroupHandle, RequestContext};
 use crate::groups::wrong_range;
 use raftwerk_channels::call::Lane;
 use raftwerk_kv::{
-    Answer, Command, Detail, IMPORT_VERSION, Keys, Request, SessionTag, Store, StoreError, keys_of,
+    Command, CommandResult, Detail, IMPORT_VERSION, Keys, Request, SessionTag, Store, StoreError,
+    keys_of,
 };
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::leases_of;
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 use raftwerk_wire::problem::ErrorKind;
 
 /// Executes a valid command.
@@ -65,7 +66,7 @@ impl Write {
         group.announce_authentication(cx.origin).await?;
         let ticket = cx.groups.check_copies(group, cx.origin.caller, command);
         let ticket = ticket.await?;
-        let origin = Origin {
+        let origin = RequestContext {
             ticket: ticket.as_deref(),
             ..cx.origin
         };
@@ -86,26 +87,26 @@ impl Write {
             && self.detail != Detail::Revisions
         {
             group.node.authorize(origin.caller, |permissions| {
-                permissions.key(Right::Read, key)
+                permissions.key(PermissionType::Read, key)
             })?;
         }
         Ok(())
     }
 
     /// Each group numbers its own sessions and leases, so a client that uses one must select the range.
-    fn check_scope(&self, group: &Group, origin: Origin) -> Result<(), ApiError> {
+    fn check_scope(&self, group: &GroupHandle, origin: RequestContext) -> Result<(), ApiError> {
         let Request { session, command } = &self.request;
         let has_ids = || session.is_some() || !leases_of(command).is_empty();
         match &group.range {
-            None if origin.names_range => group.check_claims(|| keys_of(command)),
-            Some(range) if !origin.names_range && has_ids() => Err(wrong_range(&range.name)),
+            None if origin.has_explicit_range => group.check_claims(|| keys_of(command)),
+            Some(range) if !origin.has_explicit_range && has_ids() => Err(wrong_range(&range.name)),
             _ => Ok(()),
         }
     }
 
     /// After `wrong_range`, a client repeats its write in another group. This ensures that no other attempt
     /// was executed in the session's `group`, or will be if the keys move there later.
-    async fn void_sequence(&self, group: &Group) -> Result<(), ApiError> {
+    async fn void_sequence(&self, group: &GroupHandle) -> Result<(), ApiError> {
         let Some(tag) = self.request.session else {
             return Ok(());
         };
@@ -114,14 +115,15 @@ impl Write {
         }
         let entry = Request::tagged(tag.session, tag.sequence, Command::void()).encode();
         match group
-            .write_despite_alarms(Origin::NODE, entry.into())
+            .write_despite_alarms(RequestContext::NODE, entry.into())
             .await?
-            .answer
+            .result
         {
-            Answer::Refused(StoreError::NoSuchHandOver) | Answer::UnknownSession => Ok(()),
+            CommandResult::Rejected(StoreError::NoSuchMigration)
+            | CommandResult::UnknownSession => Ok(()),
             // No key has ever moved, so the cached result belongs to another write.
-            _ if group.node.settings().ranges.hand_overs == 0 => Ok(()),
-            Answer::StaleSequence { last } if last != tag.sequence => Ok(()),
+            _ if group.node.settings().ranges.migration_count == 0 => Ok(()),
+            CommandResult::StaleSequence { last } if last != tag.sequence => Ok(()),
             _ => {
                 let message = "this write was already processed before its keys migrated. Nothing was \
                            done by this retry; read the keys to determine the outcome";

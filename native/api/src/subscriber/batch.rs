@@ -7,13 +7,14 @@
 //! reads late.
 
 use crate::limits::{
-    OBSERVE_BATCH_BYTES, OBSERVE_BATCH_PAUSE, OBSERVE_DETAILS, OBSERVE_PULSE, OBSERVE_WAITING,
+    OBSERVE_BATCH_BYTES, OBSERVE_BATCH_INTERVAL, OBSERVE_DETAILS, OBSERVE_QUEUED_ITEMS,
+    OBSERVE_SAMPLE_WINDOW,
 };
 use axum::extract::ws::Utf8Bytes;
-use raftwerk_channels::limits::PAST_TIME;
+use raftwerk_channels::limits::HISTORY_WINDOW;
 use raftwerk_core::trace::Kind;
 use raftwerk_wire::observe::{Report, ReportKind};
-use raftwerk_wire::past::{Worth, worth};
+use raftwerk_wire::recording::{EventPriority, priority};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -23,7 +24,7 @@ use std::mem::discriminant;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
     /// Always included: elections, membership changes and faults.
-    Landmark,
+    Essential,
     /// Replaces any pending item of the same kind.
     Newest(u64),
     /// Only the first of its kind in each sampling window is included.
@@ -43,7 +44,7 @@ impl Class {
         let incarnation = (report.node, report.boot);
         match &report.kind {
             ReportKind::Hello { .. } | ReportKind::Cuts { .. } | ReportKind::Gap { .. } => {
-                Class::Landmark
+                Class::Essential
             }
             ReportKind::View(_) => Class::Newest(hash_of(incarnation)),
             // Messages arrive in order, so the latest arrival implies the earlier ones.
@@ -64,10 +65,10 @@ impl Class {
                 // write.
                 let writes = matches!(kind, Kind::AcceptedAppend { new: 1.., .. });
                 let kind_key = hash_of((incarnation, view.event.term, discriminant(kind), writes));
-                match worth(kind) {
-                    Worth::Turn => Class::Landmark,
-                    Worth::Detail => Class::Detail(kind_key),
-                    Worth::Routine => Class::Routine(kind_key),
+                match priority(kind) {
+                    EventPriority::Milestone => Class::Essential,
+                    EventPriority::Detail => Class::Detail(kind_key),
+                    EventPriority::Routine => Class::Routine(kind_key),
                 }
             }
         }
@@ -99,7 +100,7 @@ pub struct Batch {
 
 impl Batch {
     /// Records that the subscriber has requested the next batch.
-    pub fn ask(&mut self, now: u64) {
+    pub fn request(&mut self, now: u64) {
         self.requested_at = now;
         self.is_sent = false;
     }
@@ -111,8 +112,8 @@ impl Batch {
         (class, created_at): (Class, u64),
         text: impl FnOnce() -> Utf8Bytes,
     ) {
-        if self.window != now / OBSERVE_PULSE {
-            self.window = now / OBSERVE_PULSE;
+        if self.window != now / OBSERVE_SAMPLE_WINDOW {
+            self.window = now / OBSERVE_SAMPLE_WINDOW;
             self.taken.clear();
         }
         if self.admits(class) {
@@ -125,17 +126,19 @@ impl Batch {
 
     fn admits(&mut self, class: Class) -> bool {
         match class {
-            Class::Landmark => true,
+            Class::Essential => true,
             Class::Newest(_) => {
                 if let Some(index) = self.items.iter().rposition(|item| item.1 == class) {
                     self.bytes -= self.items.remove(index).2.len();
                 }
                 true
             }
-            Class::Routine(kind_key) => self.sample(kind_key, 1, OBSERVE_WAITING),
-            Class::Detail(kind_key) => self.sample(kind_key, OBSERVE_DETAILS, 4 * OBSERVE_WAITING),
+            Class::Routine(kind_key) => self.sample(kind_key, 1, OBSERVE_QUEUED_ITEMS),
+            Class::Detail(kind_key) => {
+                self.sample(kind_key, OBSERVE_DETAILS, 4 * OBSERVE_QUEUED_ITEMS)
+            }
             Class::Sent(kind_key, message) => {
-                let is_taken = self.sample(kind_key, 1, OBSERVE_WAITING);
+                let is_taken = self.sample(kind_key, 1, OBSERVE_QUEUED_ITEMS);
                 self.taken.extend(is_taken.then_some((message, 1)));
                 is_taken
             }
@@ -162,7 +165,7 @@ impl Batch {
             .waiting
             .filter(|_| !self.is_sent)?
             .max(self.requested_at);
-        Some((since + 1).next_multiple_of(OBSERVE_BATCH_PAUSE))
+        Some((since + 1).next_multiple_of(OBSERVE_BATCH_INTERVAL))
     }
 
     /// The text of the batch, if it is due.
@@ -193,7 +196,7 @@ impl Batch {
     /// written to it meanwhile, so a dead connection would otherwise go unnoticed.
     #[must_use]
     pub(crate) fn is_abandoned(&self, now: u64) -> bool {
-        self.is_sent && now.saturating_sub(self.requested_at) > PAST_TIME
+        self.is_sent && now.saturating_sub(self.requested_at) > HISTORY_WINDOW
     }
 }
 
@@ -216,7 +219,7 @@ mod tests {
         }
         batch.add(
             begin + SECOND - 1,
-            (Class::Landmark, begin + SECOND - 1),
+            (Class::Essential, begin + SECOND - 1),
             || "leads".into(),
         );
     }
@@ -225,7 +228,7 @@ mod tests {
     fn batch_size_is_independent_of_load() {
         for rounds in [10, 10_000] {
             let mut batch = Batch::default();
-            batch.ask(SECOND + 7);
+            batch.request(SECOND + 7);
             busy_second(&mut batch, SECOND, rounds);
             let last = 2 * SECOND - SECOND / rounds;
             let since = last - SECOND - 7;
@@ -238,29 +241,29 @@ mod tests {
     #[test]
     fn newer_state_does_not_delay_the_batch() {
         let mut batch = Batch::default();
-        for now in [1, OBSERVE_BATCH_PAUSE] {
+        for now in [1, OBSERVE_BATCH_INTERVAL] {
             batch.add(now, (Class::Newest(1), now), || "state".into());
         }
-        assert!(batch.take(OBSERVE_BATCH_PAUSE).is_some());
+        assert!(batch.take(OBSERVE_BATCH_INTERVAL).is_some());
     }
 
     #[test]
     fn idle_subscriber_gets_all_essential_events_and_latest_state() {
         let mut batch = Batch::default();
-        batch.add(0, (Class::Landmark, 0), || "hello".into());
-        assert_eq!(batch.take(OBSERVE_BATCH_PAUSE - 1), None, "not due yet");
-        assert!(batch.take(OBSERVE_BATCH_PAUSE).is_some());
+        batch.add(0, (Class::Essential, 0), || "hello".into());
+        assert_eq!(batch.take(OBSERVE_BATCH_INTERVAL - 1), None, "not due yet");
+        assert!(batch.take(OBSERVE_BATCH_INTERVAL).is_some());
         for second in 1..600 {
             busy_second(&mut batch, second * SECOND, 10);
             assert_eq!(batch.take((second + 1) * SECOND), None, "not asked for");
         }
         assert!(!batch.is_overfull() && !batch.is_abandoned(600 * SECOND));
         assert!(batch.is_abandoned(601 * SECOND));
-        batch.ask(600 * SECOND);
+        batch.request(600 * SECOND);
         let text = batch.take(601 * SECOND).unwrap();
         assert_eq!(text.matches("leads").count(), 599);
         assert_eq!(text.matches("state").count(), 1);
         assert!(text.contains("-100000 state599900000"));
-        assert!(text.lines().count() <= 600 + OBSERVE_WAITING);
+        assert!(text.lines().count() <= 600 + OBSERVE_QUEUED_ITEMS);
     }
 }

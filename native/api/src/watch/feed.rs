@@ -1,8 +1,8 @@
 //! Adds progress events to a subscription, and ends it at a revision or when the node is cut off.
 
 use super::compacted;
-use crate::group::Group;
-use crate::limits::{LEADERLESS, WATCH_PROGRESS};
+use crate::group::GroupHandle;
+use crate::limits::{LEADERLESS_TIMEOUT, WATCH_PROGRESS};
 use crate::service::{Subscription, WatchError};
 use raftwerk_channels::leadership;
 use raftwerk_kv::Update;
@@ -32,7 +32,7 @@ pub enum Item {
 
 /// An open watch.
 pub struct Feed {
-    group: Arc<Group>,
+    group: Arc<GroupHandle>,
     subscription: Subscription,
     until: Until,
     started: bool,
@@ -40,7 +40,7 @@ pub struct Feed {
 }
 
 impl Feed {
-    pub fn new(group: Arc<Group>, subscription: Subscription, until: Until) -> Feed {
+    pub fn new(group: Arc<GroupHandle>, subscription: Subscription, until: Until) -> Feed {
         Feed {
             ended: matches!(until, Until::Revision(last) if subscription.progress() >= last),
             started: false,
@@ -90,12 +90,16 @@ impl Feed {
 
     /// Checks that this node is still receiving changes.
     async fn check_node(&self) -> Result<(), ApiError> {
-        if let Some(reason) = self.group.node.peers.disks.outside() {
-            return Err(crate::local_node::outside_error(&reason));
+        if let Some(reason) = self.group.node.peers.records.not_admitted() {
+            return Err(crate::local_node::not_admitted_error(&reason));
         }
         if self.until == Until::LeaderIsLost {
             let mut leaders = self.group.leader.clone();
-            let known = timeout(LEADERLESS, leadership::any(&mut leaders)).await;
+            let known = timeout(
+                LEADERLESS_TIMEOUT,
+                leadership::wait_for_leader(&mut leaders),
+            )
+            .await;
             known.map_err(|_| ApiError::no_leader())?;
         }
         Ok(())

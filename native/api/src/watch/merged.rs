@@ -8,9 +8,9 @@
 use super::source::{Source, Start};
 use super::stream::end;
 use super::{follows, range_is_gone};
-use crate::groups::{Groups, across, old_map};
-use crate::limits::{REQUEST, RETRY_DELAY};
-use crate::{ApiCall, HttpResult};
+use crate::groups::{GroupRouter, across_ranges, old_map};
+use crate::limits::{REQUEST_TIMEOUT, RETRY_DELAY};
+use crate::{HttpCall, HttpResult};
 use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::IntoResponse;
@@ -32,8 +32,8 @@ type Covered = BTreeMap<String, u64>;
 
 /// The watch of one group.
 struct GroupWatch {
-    groups: Arc<Groups>,
-    call: ApiCall,
+    groups: Arc<GroupRouter>,
+    call: HttpCall,
     name: String,
     follows: bool,
     source: Option<Source>,
@@ -43,7 +43,7 @@ struct GroupWatch {
 type Started = Result<Option<(Start, GroupWatch)>, ApiError>;
 
 struct Merged {
-    groups: Arc<Groups>,
+    groups: Arc<GroupRouter>,
     keys: Keys,
     parts: FuturesUnordered<BoxFuture<'static, Started>>,
     /// The group whose event is being sent. The others wait until it is complete.
@@ -54,8 +54,8 @@ struct Merged {
 
 /// Opens the watches of these groups.
 pub async fn open(
-    groups: Arc<Groups>,
-    call: ApiCall,
+    groups: Arc<GroupRouter>,
+    call: HttpCall,
     keys: Keys,
     mut names: Vec<String>,
 ) -> HttpResult {
@@ -71,7 +71,7 @@ pub async fn open(
     let follows = follows(&query)?;
     for name in resumed.iter().flat_map(Covered::keys) {
         let found = groups.named(name.as_bytes(), false).await;
-        let may_be_gone = groups.node.settings().ranges.hand_overs > 0;
+        let may_be_gone = groups.node.settings().ranges.migration_count > 0;
         found.map_err(|reason| match reason.kind() {
             ErrorKind::NoSuchRange if may_be_gone => range_is_gone(),
             _ => reason,
@@ -80,7 +80,7 @@ pub async fn open(
     match (&resumed, &names[..]) {
         // Every group starts at revision 1, but later revisions are not comparable across groups.
         (None, [first_name, second_name, ..]) if query.number("from")? > Some(1) => {
-            return Err(across(first_name, second_name));
+            return Err(across_ranges(first_name, second_name));
         }
         // The keys used to be in `main`, which may still have undelivered changes for them.
         (Some(covered), [first, ..]) if covered.contains_key(MAIN) && first != MAIN => {
@@ -146,7 +146,7 @@ impl Merged {
     /// The next chunk of the response. An error in the middle of an event breaks the stream.
     async fn next(&mut self) -> io::Result<Option<Bytes>> {
         if let Some(source) = self.sending.as_mut().and_then(|part| part.source.as_mut())
-            && let Some(chunk) = source.piece().await?
+            && let Some(chunk) = source.next_chunk().await?
         {
             return Ok(Some(chunk));
         }
@@ -220,7 +220,8 @@ impl GroupWatch {
                 Err(err)
                     if (err.kind().status() < 503 && err.kind() != ErrorKind::NotLeader)
                         || err.kind() == ErrorKind::OldMap
-                        || failing_since.get_or_insert_with(Instant::now).elapsed() > REQUEST =>
+                        || failing_since.get_or_insert_with(Instant::now).elapsed()
+                            > REQUEST_TIMEOUT =>
                 {
                     return Err(match err.kind() {
                         ErrorKind::NotLeader => ApiError::no_leader(),

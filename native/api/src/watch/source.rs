@@ -56,7 +56,7 @@ impl Source {
     }
 
     /// The next chunk of the event after its [`head`]. Returns `None` when the event is complete.
-    pub async fn piece(&mut self) -> io::Result<Option<Bytes>> {
+    pub async fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
         match self {
             Source::Local(stream, first) => match first.take() {
                 Some(update) => {

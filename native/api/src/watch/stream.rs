@@ -4,9 +4,9 @@
 //! discard an incomplete event, so they see all of a revision or none of it.
 
 use super::feed::{Feed, Item};
+use crate::event_cache::{self, CacheKey, EVENT_CACHE};
 use crate::kv::item;
 use crate::query::bytes;
-use crate::recent::{self, RECENT, Source};
 use axum::body::{Body, Bytes};
 use futures_util::stream::try_unfold;
 use raftwerk_kv::{Change, Event, Update};
@@ -57,13 +57,13 @@ impl Stream {
     pub async fn text(&mut self, update: Update) -> io::Result<Bytes> {
         let continues = std::mem::replace(&mut self.inside_event, update.fragment);
         let encode = async { io::Result::Ok(encode(&update, continues).await) };
-        let text = if recent::bytes(&update) < MIN_CACHED_BYTES {
+        let text = if event_cache::bytes(&update) < MIN_CACHED_BYTES {
             encode.await?
         } else {
-            let source = Source::Update(update.clone(), continues);
-            RECENT.text(source, encode).await?
+            let source = CacheKey::Update(update.clone(), continues);
+            EVENT_CACHE.text(source, encode).await?
         };
-        Ok(delivery::whole(text, false))
+        Ok(delivery::track_buffered(text, false))
     }
 }
 
@@ -72,7 +72,7 @@ async fn encode(update: &Update, mut continues: bool) -> Bytes {
     // Escaping expands a byte to at most six, and base64 adds two. The wait ends, because clients
     // that hold memory without reading are disconnected.
     let reservation = OUTBOUND
-        .wait_shared(8 * recent::bytes(update), &Reservation::default())
+        .wait_shared(8 * event_cache::bytes(update), &Reservation::default())
         .await;
     let mut text = Vec::new();
     for event in &update.events {
@@ -87,7 +87,7 @@ async fn encode(update: &Update, mut continues: bool) -> Bytes {
     if !update.fragment {
         text.extend(TAIL.bytes());
     }
-    reservation.hold(text.into_boxed_slice())
+    reservation.attach_to(text.into_boxed_slice())
 }
 
 /// The text of an event up to its first change.
@@ -118,7 +118,7 @@ fn change(event: &Event) -> WatchChange {
         Change::Deleted { key, .. } => {
             let text = bytes::key_text(key);
             WatchChange::Delete {
-                key_base64: bytes::unless_text(key, &text),
+                key_base64: bytes::base64_if_lossy(key, &text),
                 key: text.into_owned(),
                 previous,
             }

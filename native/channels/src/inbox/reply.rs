@@ -51,7 +51,7 @@ pub enum QueryResult {
     /// Keys at a revision, or why it cannot be read.
     Range(Result<RangeResult, StoreError>),
     /// The lease to renew or change. `None` if it has expired or was revoked.
-    Kept(Option<Lease>),
+    LeaseGrant(Option<Lease>),
     /// A restore or migration in progress may still bring the lease.
     Undecided(StoreError),
     /// A lease with its TTL and keys. `None` if it has expired or was revoked.

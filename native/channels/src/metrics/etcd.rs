@@ -3,12 +3,12 @@
 
 use super::Metrics;
 use super::durations::{Durations, Histogram};
-use super::tally::Tally;
-use super::text::{Counts, Labels, SYNCS, Scrape, gauge};
+use super::labeled::Labeled;
+use super::text::{Counts, Labels, SYNC_HELP, Scrape, gauge};
 use crate::memory::resident_memory;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::registry::Registry;
-use raftwerk_kv::{Answer, OperationAnswer};
+use raftwerk_kv::{CommandResult, OperationResult};
 use raftwerk_net::grpc::Code;
 use std::borrow::Cow;
 use std::time::Duration;
@@ -17,11 +17,11 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub struct CallCounts {
     /// By path.
-    started: Tally<&'static str>,
+    started: Labeled<&'static str>,
     /// By code and path; no code means success.
-    ended: Tally<(Option<Code>, &'static str)>,
+    ended: Labeled<(Option<Code>, &'static str)>,
     /// By path.
-    durations: Tally<&'static str, Durations>,
+    durations: Labeled<&'static str, Durations>,
 }
 
 impl CallCounts {
@@ -37,7 +37,7 @@ impl CallCounts {
 
     /// Records a call's latency.
     pub fn time(&self, path: &'static str, took: Duration) {
-        self.durations.of(path).add(took);
+        self.durations.get_or_create(path).add(took);
     }
 
     fn register(&self, registry: &mut Registry) {
@@ -82,26 +82,26 @@ fn labels(path: &str) -> Labels {
 
 impl Metrics {
     /// Counts the puts and deletes of an entry that created a revision.
-    pub fn count_changes(&self, answer: &Answer) {
+    pub fn count_changes(&self, answer: &CommandResult) {
         let counter = match answer {
-            Answer::Put { .. }
-            | Answer::Compared {
+            CommandResult::Put { .. }
+            | CommandResult::Compared {
                 current: Some(_), ..
             } => &self.puts,
-            Answer::Deleted { .. } | Answer::Compared { .. } => &self.deletes,
-            Answer::Transaction { answers, .. } => return self.count_operations(answers),
+            CommandResult::Deleted { .. } | CommandResult::Compared { .. } => &self.deletes,
+            CommandResult::Transaction { answers, .. } => return self.count_operations(answers),
             _ => return,
         };
         counter.inc();
     }
 
-    fn count_operations(&self, answers: &[OperationAnswer]) {
+    fn count_operations(&self, answers: &[OperationResult]) {
         for answer in answers {
             match answer {
-                OperationAnswer::Put { .. } => _ = self.puts.inc(),
-                OperationAnswer::Deleted { count: 1.., .. } => _ = self.deletes.inc(),
-                OperationAnswer::Transaction { answers, .. } => self.count_operations(answers),
-                OperationAnswer::Deleted { .. } | OperationAnswer::Range { .. } => {}
+                OperationResult::Put { .. } => _ = self.puts.inc(),
+                OperationResult::Deleted { count: 1.., .. } => _ = self.deletes.inc(),
+                OperationResult::Transaction { answers, .. } => self.count_operations(answers),
+                OperationResult::Deleted { .. } | OperationResult::Range { .. } => {}
             }
         }
     }
@@ -147,7 +147,7 @@ impl Metrics {
             (
                 "server_leader_changes_seen",
                 "Leader changes observed",
-                &self.leaders,
+                &self.leader_changes,
             ),
             (
                 "server_proposals_failed",
@@ -185,6 +185,6 @@ impl Metrics {
         let name = "disk_wal_fsync_duration_seconds";
         let syncs = &self.sync_seconds;
         etcd.sub_registry_with_label(node)
-            .register(name, SYNCS, syncs.metric());
+            .register(name, SYNC_HELP, syncs.metric());
     }
 }

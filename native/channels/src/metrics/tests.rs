@@ -1,7 +1,7 @@
 //! Tests the metrics output, and the alerts and dashboard that use it.
 
 use super::*;
-use raftwerk_kv::{Answer, OperationAnswer};
+use raftwerk_kv::{CommandResult, OperationResult};
 
 fn render(metrics: &Metrics) -> String {
     let range = |name: &str, replica| RangeScrape {
@@ -39,10 +39,10 @@ fn render(metrics: &Metrics) -> String {
 #[test]
 fn renders_prometheus_text_format() {
     let metrics = Metrics::default();
-    metrics.synced(Duration::from_micros(300), 4);
-    metrics.synced(Duration::from_secs(9), 1);
+    metrics.record_sync(Duration::from_micros(300), 4);
+    metrics.record_sync(Duration::from_secs(9), 1);
     for status in [503, 200, 200] {
-        metrics.answered(status);
+        metrics.record_response(status);
     }
     metrics.calls.count("/etcdserverpb.KV/Put", None);
     metrics.sent.count(&Body::ReadIndex { request: 1 });
@@ -81,24 +81,24 @@ fn renders_prometheus_text_format() {
 #[test]
 fn etcd_metrics_have_no_node_label() {
     let metrics = Metrics::default();
-    metrics.leaders.inc_by(2);
+    metrics.leader_changes.inc_by(2);
     metrics.leader.set(u64::MAX);
     let revision = 2;
     let succeeded = true;
-    let put = OperationAnswer::Put {
+    let put = OperationResult::Put {
         revision,
         previous: None,
     };
     let answers = vec![
         put.clone(),
-        OperationAnswer::Deleted {
+        OperationResult::Deleted {
             revision,
             count: 5,
             previous: Vec::new(),
         },
     ];
-    let answers = vec![put, OperationAnswer::Transaction { succeeded, answers }];
-    metrics.count_changes(&Answer::Transaction {
+    let answers = vec![put, OperationResult::Transaction { succeeded, answers }];
+    metrics.count_changes(&CommandResult::Transaction {
         succeeded,
         revision,
         answers,
@@ -123,7 +123,7 @@ fn etcd_metrics_have_no_node_label() {
 fn exports_series_used_by_etcd_alerts() {
     let metrics = Metrics::default();
     let took = Duration::from_millis(200);
-    metrics.synced(Duration::from_secs(2), 1);
+    metrics.record_sync(Duration::from_secs(2), 1);
     metrics.round_trips.add(took);
     metrics.calls.time("/etcdserverpb.KV/Put", took);
     metrics.dropped.count(&Body::ReadIndex { request: 1 });
@@ -147,7 +147,7 @@ fn exports_series_used_by_etcd_alerts() {
 #[test]
 fn alerts_and_dashboard_use_existing_metrics() {
     let metrics = Metrics::default();
-    metrics.answered(200);
+    metrics.record_response(200);
     let text = render(&metrics);
     let known: Vec<&str> = text
         .lines()

@@ -9,7 +9,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
 
-pub(super) const SYNCS: &str = "Latency of writing and fsyncing one WAL batch";
+pub(super) const SYNC_HELP: &str = "Latency of writing and fsyncing one WAL batch";
 
 /// Values that the server supplies for each scrape.
 pub struct Scrape<'a> {
@@ -60,16 +60,16 @@ const REPLICA_GAUGES: [ReplicaMetric<Gauge>; 15] = [
 /// The library appends `_total` to each name.
 #[rustfmt::skip]
 const REPLICA_COUNTERS: [ReplicaMetric<Counter>; 12] = [
-    ("leader_changes", "Leader changes observed", |metrics| &metrics.leaders),
+    ("leader_changes", "Leader changes observed", |metrics| &metrics.leader_changes),
     ("proposals", "Proposals accepted into the log", |metrics| &metrics.proposals),
-    ("refused", "Proposals and reads rejected", |metrics| &metrics.refused),
-    ("damaged", "AppendEntries and writes rejected for a checksum mismatch", |metrics| &metrics.damaged),
+    ("refused", "Proposals and reads rejected", |metrics| &metrics.rejected),
+    ("damaged", "AppendEntries and writes rejected for a checksum mismatch", |metrics| &metrics.corrupt),
     ("reads", "Reads served", |metrics| &metrics.reads),
     ("elections", "Elections and PreVote rounds started", |metrics| &metrics.elections),
     ("forwarded", "Requests forwarded to the leader", |metrics| &metrics.forwarded),
-    ("snapshots_taken", "Snapshots written", |metrics| &metrics.taken),
-    ("snapshots_failed", "Snapshots that could not be written", |metrics| &metrics.not_taken),
-    ("snapshots_installed", "Snapshots installed from a leader", |metrics| &metrics.installed),
+    ("snapshots_taken", "Snapshots written", |metrics| &metrics.snapshots_taken),
+    ("snapshots_failed", "Snapshots that could not be written", |metrics| &metrics.snapshots_failed),
+    ("snapshots_installed", "Snapshots installed from a leader", |metrics| &metrics.snapshots_installed),
     ("compactions_forced", "Early compactions due to memory pressure", |metrics| &metrics.forced_compactions),
     ("comparisons", "Replica comparisons completed as the leader", |metrics| &metrics.comparisons),
 ];
@@ -87,7 +87,7 @@ impl Metrics {
             gauge(ours, name, help, *value as u64);
         }
         self.register_counters(ours);
-        ours.register("log_sync_seconds", SYNCS, self.sync_seconds.metric());
+        ours.register("log_sync_seconds", SYNC_HELP, self.sync_seconds.metric());
         register_ranges(ours.sub_registry_with_prefix("range"), &scrape.ranges);
         self.register_etcd(&mut registry, scrape, node);
         let mut text = String::new();
@@ -104,7 +104,7 @@ impl Metrics {
             ("leader", "Node ID of the known leader, or 0", &self.leader),
             ("learner", "1 while the node is a learner", &self.learner),
             ("fenced", "1 if the node has stopped after a fatal error", &self.fenced),
-            ("disk_low", "1 while the disk is full and the reserve is in use", &self.low),
+            ("disk_low", "1 while the disk is full and the reserve is in use", &self.disk_low),
             ("peers_connected", "Peers with an open connection", &self.connected),
             ("members", "Number of voters and learners", &self.members),
             ("observers", "Number of /v1/observe subscribers", &self.observers),

@@ -43,7 +43,7 @@ const FREE_LIST: u16 = 0x10;
 
 /// Whether these first bytes of a file have bbolt's magic number.
 #[must_use]
-pub fn is_start(start: &[u8]) -> bool {
+pub fn has_magic(start: &[u8]) -> bool {
     start.get(HEADER..HEADER + 4) == Some(&MAGIC.to_le_bytes())
 }
 

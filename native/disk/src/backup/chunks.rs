@@ -17,7 +17,7 @@ pub fn import_chunks<E>(
         let chunk = std::iter::from_fn(|| {
             items.next_if(|item| {
                 let is_first = bytes == 0;
-                bytes += item.as_ref().map_or(0, super::bytes);
+                bytes += item.as_ref().map_or(0, super::record_size);
                 is_first || bytes <= max_bytes
             })
         });

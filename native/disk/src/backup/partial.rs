@@ -8,8 +8,8 @@ use std::io::{BufReader, Seek};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// A backup file that is being written. It is deleted if dropped before [`Partial::finish`].
-pub struct Partial {
+/// A backup file that is being written. It is deleted if dropped before [`PartialBackup::finish`].
+pub struct PartialBackup {
     /// The temporary file, to which the caller writes the backup.
     pub file: File,
     path: PathBuf,
@@ -28,12 +28,12 @@ pub enum SaveError {
     NotSynced(String),
 }
 
-impl Partial {
+impl PartialBackup {
     /// Creates the temporary file.
     ///
     /// # Errors
     /// It cannot be created, or another process is writing it.
-    pub fn begin(target: &Path) -> Result<Partial, SaveError> {
+    pub fn create(target: &Path) -> Result<PartialBackup, SaveError> {
         let mut name = target.as_os_str().to_owned();
         name.push(".partial");
         let path = PathBuf::from(name);
@@ -52,7 +52,7 @@ impl Partial {
         file.set_len(0).map_err(|err| {
             SaveError::Failed(format!("cannot write to {}: {err}", path.display()))
         })?;
-        Ok(Partial {
+        Ok(PartialBackup {
             file,
             path,
             target: target.to_path_buf(),
@@ -98,7 +98,7 @@ impl Partial {
     }
 }
 
-impl Drop for Partial {
+impl Drop for PartialBackup {
     fn drop(&mut self) {
         if !self.is_finished {
             let _ = std::fs::remove_file(&self.path);

@@ -4,7 +4,7 @@
 //! fixed increment cannot ensure that, so it comes from a clock that runs faster than a store's revision.
 //! A cluster that is restored ahead of that clock records its *lead*, and passes it on to all its backups.
 
-use super::Head;
+use super::BackupHeader;
 use std::time::{Duration, SystemTime};
 
 /// Lua formats numbers with 14 digits, so its etcd clients round revisions of this size.
@@ -26,9 +26,9 @@ pub const LOST_REVISIONS: u64 = 1_000_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RevisionClock {
     /// 100,000 per second since 2025, which stays below 10^14 until 2056.
-    Short,
+    LuaSafe,
     /// Microseconds since 1970, as version 0.1 used.
-    Long,
+    UnixMicros,
 }
 
 impl RevisionClock {
@@ -37,16 +37,16 @@ impl RevisionClock {
     #[must_use]
     pub fn covering(revision: u64) -> RevisionClock {
         match revision {
-            ..ROUNDED_BY_LUA => RevisionClock::Short,
-            _ => RevisionClock::Long,
+            ..ROUNDED_BY_LUA => RevisionClock::LuaSafe,
+            _ => RevisionClock::UnixMicros,
         }
     }
 
     /// The clock for restoring a backup. Version 0.1 may have restored its own backups before.
     #[must_use]
-    pub fn of(backup: &Head) -> RevisionClock {
+    pub fn for_backup(backup: &BackupHeader) -> RevisionClock {
         match backup.version.starts_with("0.1.") {
-            true => RevisionClock::Long,
+            true => RevisionClock::UnixMicros,
             false => RevisionClock::covering(backup.highest_revision()),
         }
     }
@@ -66,7 +66,7 @@ impl RevisionClock {
     /// The next revision of a store that is restored at Unix time `now`. `highest` is the highest
     /// known revision.
     #[must_use]
-    pub fn after_restore(self, backup: &Head, highest: u64, now: Duration) -> u64 {
+    pub fn after_restore(self, backup: &BackupHeader, highest: u64, now: Duration) -> u64 {
         above(
             highest,
             self.reading(now).saturating_add(self.lead_of(backup)),
@@ -75,7 +75,7 @@ impl RevisionClock {
 
     /// The lead that a backup records, or an estimate if its revision shows that the lead was larger.
     #[must_use]
-    pub fn lead_of(self, backup: &Head) -> u64 {
+    pub fn lead_of(self, backup: &BackupHeader) -> u64 {
         let lead_at = |time| {
             backup
                 .highest_revision()
@@ -95,8 +95,8 @@ impl RevisionClock {
 
     fn reading(self, time: Duration) -> u64 {
         let reading = match self {
-            RevisionClock::Short => time.saturating_sub(EPOCH).as_micros() / 10,
-            RevisionClock::Long => time.as_micros(),
+            RevisionClock::LuaSafe => time.saturating_sub(EPOCH).as_micros() / 10,
+            RevisionClock::UnixMicros => time.as_micros(),
         };
         u64::try_from(reading).unwrap_or(u64::MAX)
     }
@@ -111,7 +111,7 @@ fn above(revision: u64, reading: u64) -> u64 {
     }
 }
 
-impl Head {
+impl BackupHeader {
     /// The highest revision in the backup, including its ranges.
     #[must_use]
     pub fn highest_revision(&self) -> u64 {
@@ -128,7 +128,7 @@ mod tests {
     const NOW: Duration = Duration::from_secs(1_800_000_000);
 
     fn revision_after_loss_at(revision: u64, now: Duration) -> u64 {
-        RevisionClock::covering(revision).after_restore(&Head::default(), revision, now)
+        RevisionClock::covering(revision).after_restore(&BackupHeader::default(), revision, now)
     }
 
     #[test]
@@ -146,13 +146,13 @@ mod tests {
         let just_ahead = revision_after_loss_at(7, NOW) + 1_000_000;
         for created in [0, NOW.as_secs() - 1] {
             for revision in [7, just_ahead, ROUNDED_BY_LUA / 2, 1 << 60] {
-                let head = Head {
+                let head = BackupHeader {
                     revision,
                     created,
-                    ..Head::default()
+                    ..BackupHeader::default()
                 };
                 let after = |seconds| {
-                    RevisionClock::of(&head).after_restore(
+                    RevisionClock::for_backup(&head).after_restore(
                         &head,
                         revision,
                         NOW + Duration::from_secs(seconds),
@@ -168,13 +168,13 @@ mod tests {
     #[test]
     fn backups_ahead_of_clock_restore_in_any_order() {
         const DAY: u64 = 86_400;
-        let clock = RevisionClock::Short;
+        let clock = RevisionClock::LuaSafe;
         let lead = 100_000 * 3 * DAY;
-        let etcd = |day| Head {
+        let etcd = |day| BackupHeader {
             revision: clock.reading(NOW) + lead + day * 1_000_000,
-            ..Head::default()
+            ..BackupHeader::default()
         };
-        let native = |day| Head {
+        let native = |day| BackupHeader {
             created: NOW.as_secs() + day * DAY,
             lead,
             ..etcd(day)
@@ -198,15 +198,18 @@ mod tests {
             ("0.4.0", 7, false),
             ("", 7, false),
         ] {
-            let head = Head {
+            let head = BackupHeader {
                 version: version.into(),
                 ranges: vec![SavedRange {
                     revision,
                     ..SavedRange::default()
                 }],
-                ..Head::default()
+                ..BackupHeader::default()
             };
-            assert_eq!(RevisionClock::of(&head).reading(NOW) > earlier, is_long);
+            assert_eq!(
+                RevisionClock::for_backup(&head).reading(NOW) > earlier,
+                is_long
+            );
         }
     }
 }

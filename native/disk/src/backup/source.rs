@@ -1,6 +1,6 @@
 //! Turns a replica's state into the store and header of a backup. The server and the simulator share it.
 
-use super::Head;
+use super::BackupHeader;
 use raftwerk_kv::Store;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_wire::ranges::RangeMap;
@@ -11,7 +11,7 @@ use raftwerk_wire::ranges::RangeMap;
 pub struct ApplyLogError(String);
 
 /// A copy of a replica's store, and the log entries that it has not applied.
-pub struct Source {
+pub struct BackupSource {
     /// The store.
     pub store: Store,
     /// Empty after a linearizable read.
@@ -20,11 +20,11 @@ pub struct Source {
     is_sealed: Option<bool>,
 }
 
-impl Source {
+impl BackupSource {
     /// A replica that is saved with the keys that its group owns.
     #[must_use]
-    pub fn new(store: Store, unapplied: Unapplied) -> Source {
-        Source {
+    pub fn new(store: Store, unapplied: Unapplied) -> BackupSource {
+        BackupSource {
             store,
             unapplied,
             is_sealed: None,
@@ -34,7 +34,11 @@ impl Source {
     /// Also saves the keys that the migration with this ID is moving out of the group.
     pub fn include_migration(&mut self, id: u64) {
         // Only an applied seal counts: one in the log may never have been committed.
-        self.is_sealed = Some(self.store.piece(id, Default::default(), 0).is_some());
+        self.is_sealed = Some(
+            self.store
+                .migration_chunk(id, Default::default(), 0)
+                .is_some(),
+        );
     }
 
     /// Applies the unapplied log entries. They are skipped once a migration has sealed its keys,
@@ -54,19 +58,26 @@ impl Source {
 
     /// Returns the store to save, and `head` with the fields that a recovery needs.
     #[must_use]
-    pub fn finish(mut self, map: &RangeMap, group: u32, head: Head) -> (Head, Store) {
+    pub fn finish(
+        mut self,
+        map: &RangeMap,
+        group: u32,
+        head: BackupHeader,
+    ) -> (BackupHeader, Store) {
         let holds = match (self.is_sealed, map.group(group)) {
             (Some(is_sealed), _) => {
-                let migration = map.hand_over.as_ref().filter(|_| is_sealed);
+                let migration = map.migration.as_ref().filter(|_| is_sealed);
                 migration.map(|migration| (migration.from.clone(), migration.to.clone()))
             }
-            (None, Some(range)) => map.complete_in(range, self.store.ended_hand_over()),
+            (None, Some(range)) => {
+                map.complete_bounds(range, self.store.last_finished_migration_id())
+            }
             (None, None) => None,
         };
         let owns = |key: &[u8]| self.is_sealed.is_some() || map.group_of(key) == group;
-        keep_owned_keys(&mut self.store, owns, least_revision(map, group));
+        keep_owned_keys(&mut self.store, owns, min_revision(map, group));
         let last = self.unapplied.last();
-        let head = Head {
+        let head = BackupHeader {
             holds: map.groups().next().map(|_| Vec::from_iter(holds)),
             omitted_entries: self.unapplied.count(),
             last_term: last.map(|last| last.term.0),
@@ -79,7 +90,7 @@ impl Source {
 
 /// Keeps migrating keys only if the group `owns` them, and raises the revision to at least `least_revision`.
 pub fn keep_owned_keys(store: &mut Store, owns: impl FnOnce(&[u8]) -> bool, least_revision: u64) {
-    store.forget_hand_overs(owns);
+    store.clear_migrations(owns);
     if store.revision() < least_revision {
         store.skip_to(least_revision);
     }
@@ -88,12 +99,12 @@ pub fn keep_owned_keys(store: &mut Store, owns: impl FnOnce(&[u8]) -> bool, leas
 /// The lowest revision at which a group may be saved. Clients have seen the keys that are migrating
 /// into it at the source group's revisions, which may be far higher than its own.
 #[must_use]
-pub fn least_revision(map: &RangeMap, group: u32) -> u64 {
-    map.arriving_at(group)
+pub fn min_revision(map: &RangeMap, group: u32) -> u64 {
+    map.incoming_migration(group)
         .map_or(0, |migration| migration.revision)
 }
 
-impl Head {
+impl BackupHeader {
     /// Whether the saved source of a migration had sealed its keys.
     #[must_use]
     pub fn is_sealed(&self) -> bool {

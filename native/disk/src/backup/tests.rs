@@ -13,20 +13,20 @@ fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
     store
 }
 
-fn copy(store: &Store, prefix: &[u8]) -> Copy {
-    let head = Head {
+fn copy(store: &Store, prefix: &[u8]) -> StoreBackup {
+    let head = BackupHeader {
         cluster: "feed".to_string(),
         node: 3,
-        ..Head::default()
+        ..BackupHeader::default()
     };
-    Copy::new(store.clone(), prefix.into(), head, b"{}".to_vec())
+    StoreBackup::new(store.clone(), prefix.into(), head, b"{}".to_vec())
 }
 
 fn backup(store: &Store, prefix: &[u8]) -> Vec<u8> {
     bytes_of(&copy(store, prefix))
 }
 
-fn bytes_of(copy: &Copy) -> Vec<u8> {
+fn bytes_of(copy: &StoreBackup) -> Vec<u8> {
     let length = copy.length();
     let mut all = Vec::new();
     copy.write(&mut all).unwrap();
@@ -34,7 +34,7 @@ fn bytes_of(copy: &Copy) -> Vec<u8> {
     all
 }
 
-fn read(bytes: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
+fn read(bytes: &[u8]) -> Result<(Preamble, Vec<KeyValue>), BackupError> {
     let mut reader = Reader::open(bytes)?;
     let mut found = Vec::new();
     while let Some(item) = reader.next_key()? {
@@ -71,7 +71,7 @@ fn backup_holds_keys_revisions_leases_and_users() {
     let store = sample();
     let (
         Preamble {
-            head,
+            header: head,
             users,
             leases,
         },
@@ -80,10 +80,17 @@ fn backup_holds_keys_revisions_leases_and_users() {
     assert_eq!((head.revision, head.keys, head.node), (6, 4, 3));
     assert_eq!(found, store.range(b"", None, 10).items);
     assert_eq!((users, leases), (b"{}".to_vec(), store.leases().collect()));
-    let (Preamble { head, leases, .. }, found) = read(&backup(&store, b"a/")).unwrap();
+    let (
+        Preamble {
+            header: head,
+            leases,
+            ..
+        },
+        found,
+    ) = read(&backup(&store, b"a/")).unwrap();
     assert_eq!((head.keys, found.len(), &*head.prefix), (3, 3, "a/"));
     assert_eq!(leases, [Lease::new(-3, 9)]);
-    let (Preamble { head, .. }, found) = read(&backup(&Store::new(), b"")).unwrap();
+    let (Preamble { header: head, .. }, found) = read(&backup(&Store::new(), b"")).unwrap();
     assert_eq!((head.revision, found.len()), (1, 0));
 }
 
@@ -127,7 +134,7 @@ fn formats_are_stable() {
     let (_, found) = read(&format_1).unwrap();
     assert_eq!(found, store.range(b"", None, 9).items);
     let newer = read(&written(3, b"", b""));
-    assert!(matches!(newer, Err(Bad::Newer { format: 3 })));
+    assert!(matches!(newer, Err(BackupError::Newer { format: 3 })));
 }
 
 proptest! {
@@ -143,12 +150,12 @@ proptest! {
 fn missing_or_mismatched_range_is_detected() {
     let range = |revision| {
         let mut range = Preamble::default();
-        range.head.range = "users".to_string();
-        range.head.revision = revision;
+        range.header.range = "users".to_string();
+        range.header.revision = revision;
         range.with_keys(&[])
     };
     let mut main = Preamble::default();
-    main.head.ranges.push(SavedRange {
+    main.header.ranges.push(SavedRange {
         name: "users".to_string(),
         revision: 7,
         ..SavedRange::default()
@@ -162,24 +169,27 @@ fn missing_or_mismatched_range_is_detected() {
             next = reader.next_store()?;
             count += 1;
         }
-        Ok::<_, Bad>(count)
+        Ok::<_, BackupError>(count)
     };
     let complete = [main.clone(), range(7)].concat();
     assert_eq!(stores(&complete).unwrap(), 2);
     assert!((0..complete.len()).all(|length| stores(&complete[..length]).is_err()));
     for invalid in [[main, range(8)], [complete, range(7)]] {
-        assert!(matches!(stores(&invalid.concat()), Err(Bad::Damaged(_))));
+        assert!(matches!(
+            stores(&invalid.concat()),
+            Err(BackupError::Corrupt(_))
+        ));
     }
 }
 
 #[test]
 fn survivors_rank_by_last_term_then_index() {
-    let head = |term, index, keys| Head {
+    let head = |term, index, keys| BackupHeader {
         last_term: Some(term),
         last_index: Some(index),
         revision: keys,
         keys,
-        ..Head::default()
+        ..BackupHeader::default()
     };
     let saved = [
         (head(1, 20, 18), "deposed leader"),

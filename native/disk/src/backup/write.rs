@@ -1,7 +1,7 @@
 //! Writes backups, either key by key or from a clone of a live store. Cloning is cheap, because a
 //! clone shares its contents with the original.
 
-use super::{FORMAT, HAS_COPIES, Head, MAGIC, Preamble, TRAILER_BYTES, bytes};
+use super::{BackupHeader, FORMAT, HAS_COPIES, MAGIC, Preamble, TRAILER_BYTES, record_size};
 use raftwerk_kv::{KeyValue, Lease, Payload, Store};
 use sha2::{Digest, Sha256};
 use std::io::{self, Write};
@@ -18,7 +18,7 @@ pub struct Writer<W> {
 
 impl<W: Write> Writer<W> {
     /// Writes the preamble. Its header must already contain the key count.
-    pub fn begin(output: W, preamble: &Preamble) -> io::Result<Writer<W>> {
+    pub fn new(output: W, preamble: &Preamble) -> io::Result<Writer<W>> {
         Writer::with_format(FORMAT, output, preamble)
     }
 
@@ -66,8 +66,8 @@ impl Preamble {
     /// Encodes a complete backup with these keys in memory.
     #[must_use]
     pub fn with_keys(mut self, items: &[KeyValue]) -> Vec<u8> {
-        self.head.keys = items.len() as u64;
-        let written = Writer::begin(Vec::new(), &self).and_then(|mut writer| {
+        self.header.keys = items.len() as u64;
+        let written = Writer::new(Vec::new(), &self).and_then(|mut writer| {
             items.iter().try_for_each(|item| writer.push(item))?;
             writer.finish()
         });
@@ -75,7 +75,7 @@ impl Preamble {
     }
 
     fn encode(&self, format: u16) -> Vec<u8> {
-        let json = serde_json::to_vec(&self.head).expect("the header is serializable");
+        let json = serde_json::to_vec(&self.header).expect("the header is serializable");
         let mut bytes = MAGIC.to_vec();
         bytes.extend(format.to_le_bytes());
         bytes.extend(length(&json));
@@ -110,7 +110,7 @@ fn length<T>(part: &[T]) -> [u8; 4] {
 }
 
 /// A point-in-time copy of a store, ready to be written as a backup.
-pub struct Copy {
+pub struct StoreBackup {
     store: Store,
     prefix: Payload,
     preamble: Preamble,
@@ -119,17 +119,22 @@ pub struct Copy {
     record_bytes: u64,
 }
 
-impl Copy {
+impl StoreBackup {
     /// Scans the store to compute the key count and size, which is slow with millions of keys. With
     /// a non-empty prefix, only the leases of matching keys are included.
     #[must_use]
-    pub fn new(store: Store, prefix: Payload, mut head: Head, users: Vec<u8>) -> Copy {
+    pub fn new(
+        store: Store,
+        prefix: Payload,
+        mut head: BackupHeader,
+        users: Vec<u8>,
+    ) -> StoreBackup {
         head.revision = store.revision();
         head.prefix = String::from_utf8_lossy(&prefix).into_owned();
         let mut record_bytes = 0;
         for item in items(&store, &prefix) {
             head.keys += 1;
-            record_bytes += bytes(&item);
+            record_bytes += record_size(&item);
         }
         let is_needed = |lease: &Lease| {
             let mut keys = store.keys_of_lease(lease.id);
@@ -137,11 +142,11 @@ impl Copy {
         };
         let leases = store.leases().filter(is_needed).collect();
         let preamble = Preamble {
-            head,
+            header: head,
             users,
             leases,
         };
-        Copy {
+        StoreBackup {
             store,
             prefix,
             preamble,
@@ -152,15 +157,15 @@ impl Copy {
 
     /// Switches to format 1, which omits leases and users.
     #[must_use]
-    pub fn in_format_1(self) -> Copy {
-        Copy { format: 1, ..self }
+    pub fn in_format_1(self) -> StoreBackup {
+        StoreBackup { format: 1, ..self }
     }
 
     /// The size of the encoded backup in bytes.
     #[must_use]
     pub fn length(&self) -> u64 {
         let lease_ids = match self.format {
-            1 => self.preamble.head.keys * size_of::<i64>() as u64,
+            1 => self.preamble.header.keys * size_of::<i64>() as u64,
             _ => 0,
         };
         (self.preamble.encode(self.format).len() + TRAILER_BYTES) as u64 + self.record_bytes

@@ -9,16 +9,16 @@ use raftwerk_core::{Entry, EntryBody, Index, Members, Membership, NodeId, Snapsh
 
 /// What is known about the other nodes before the log is read.
 #[derive(Clone, Debug)]
-pub struct Others {
+pub struct OtherNodes {
     /// This node.
     pub me: NodeId,
     /// The newest committed membership in `members.json`.
-    pub noted: Option<Membership>,
+    pub recorded_membership: Option<Membership>,
     /// Whether the address of any other node is known.
-    pub addresses: bool,
+    pub has_peer_addresses: bool,
 }
 
-impl Others {
+impl OtherNodes {
     /// Whether no other node could restore the entries from index `cut` on. Call this before
     /// truncating.
     ///
@@ -40,12 +40,12 @@ impl Others {
         let from_log = entries.iter().rev().find_map(membership_in);
         let from_snapshot =
             snapshot.map(|meta| (meta.membership.index(), &meta.membership.members));
-        let noted = self.noted.as_ref();
+        let noted = self.recorded_membership.as_ref();
         let noted = noted.map(|noted| (noted.index(), &noted.members));
         let known = [from_snapshot, from_log, noted].into_iter().flatten();
         match known.max_by_key(|(index, _)| *index) {
             Some((_, members)) => is_only_voter(self.me, members),
-            None => !self.addresses,
+            None => !self.has_peer_addresses,
         }
     }
 }
@@ -98,12 +98,12 @@ mod tests {
         }
     }
 
-    fn others(noted: Option<Membership>, addresses: bool) -> Others {
+    fn others(noted: Option<Membership>, addresses: bool) -> OtherNodes {
         let me = NodeId(1);
-        Others {
+        OtherNodes {
             me,
-            noted,
-            addresses,
+            recorded_membership: noted,
+            has_peer_addresses: addresses,
         }
     }
 

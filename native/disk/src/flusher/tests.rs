@@ -4,7 +4,7 @@ use super::*;
 use crate::wal::faulty::MemFiles;
 use crate::wal::{MAIN, Sizes};
 use raftwerk_core::{ClusterId, Entries, HardState, NodeId, Term};
-use raftwerk_wire::record::{FORMAT, Opening, Replica};
+use raftwerk_wire::record::{FORMAT, FileIdentity, Replica};
 use std::sync::Mutex;
 
 const RANGE: u32 = 7;
@@ -17,7 +17,7 @@ const SIZES: Sizes = Sizes {
 
 /// Opens a WAL with `main` and one range.
 fn open(files: &MemFiles) -> Wal<MemFiles> {
-    let opening = Opening {
+    let opening = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(1),
         node: NodeId(1),
@@ -114,14 +114,14 @@ fn d7_every_group_is_told_about_disk_space() {
     files.set_space(Some(files.used()));
     main.write(write(2));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(2))));
-    assert!(matches!(next(&reports), DiskReport::Low(true)));
+    assert!(matches!(next(&reports), DiskReport::LowSpace(true)));
     let (_range, range_reports) = queue(&flusher, RANGE);
-    assert!(matches!(next(&range_reports), DiskReport::Low(true)));
+    assert!(matches!(next(&range_reports), DiskReport::LowSpace(true)));
     main.write(write(3));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(3))));
     files.set_space(None);
-    assert!(matches!(next(&reports), DiskReport::Low(false)));
-    assert!(matches!(next(&range_reports), DiskReport::Low(false)));
+    assert!(matches!(next(&reports), DiskReport::LowSpace(false)));
+    assert!(matches!(next(&range_reports), DiskReport::LowSpace(false)));
     main.write(write(4));
     assert!(matches!(next(&reports), DiskReport::Synced(WriteSeq(4))));
 }
@@ -137,13 +137,13 @@ fn failure_is_reported_to_every_group_and_not_retried() {
     main.write(write(1));
     let failed = next(&main_reports);
     assert!(
-        matches!(&failed, DiskReport::Failed { seq: WriteSeq(1), why } if why.contains("sync"))
+        matches!(&failed, DiskReport::Failed { seq: WriteSeq(1), error } if error.contains("sync"))
     );
     assert!(matches!(next(&range_reports), DiskReport::Failed { .. }));
     let calls = files.calls();
     main.write(write(2));
     assert!(main_reports.recv().is_err(), "the thread has ended");
-    assert!(matches!(flusher.call(|_| Ok(())), Err(WalError::Ended)));
+    assert!(matches!(flusher.call(|_| Ok(())), Err(WalError::Closed)));
     assert_eq!(
         files.calls(),
         calls,

@@ -78,15 +78,15 @@ pub(crate) fn add<F: Files>(data: &F, additional: &Applied) -> io::Result<()> {
 
 /// The encoded records of all groups, which are always written together.
 #[derive(Debug)]
-pub struct Records {
+pub struct AppliedRecords {
     lines: BTreeMap<u32, String>,
 }
 
-impl Records {
+impl AppliedRecords {
     /// Starts with the records that were read from the file.
     #[must_use]
-    pub fn new(found: &Applied) -> Records {
-        let mut records = Records {
+    pub fn new(found: &Applied) -> AppliedRecords {
+        let mut records = AppliedRecords {
             lines: BTreeMap::new(),
         };
         records.update(found);
@@ -155,20 +155,20 @@ impl Mailbox {
 }
 
 /// Owns the writer thread. Dropping it writes the latest records.
-pub struct Recorder {
+pub struct AppliedRecorder {
     mailbox: Arc<Mailbox>,
     /// The file's content at startup.
     found: Applied,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Recorder {
+impl AppliedRecorder {
     /// Reads the file, and starts the thread.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
     #[must_use]
-    pub fn start(path: &Path) -> Arc<Recorder> {
+    pub fn start(path: &Path) -> Arc<AppliedRecorder> {
         let mailbox = Arc::new(Mailbox::default());
         let found = read(path);
         let path = path.to_path_buf();
@@ -177,7 +177,7 @@ impl Recorder {
         let thread = std::thread::Builder::new()
             .name("applied index".to_string())
             .spawn(move || run_writer(&path, &thread_mailbox, &initial));
-        Arc::new(Recorder {
+        Arc::new(AppliedRecorder {
             mailbox,
             found,
             thread: Some(thread.expect("cannot start the applied index thread")),
@@ -186,9 +186,13 @@ impl Recorder {
 
     /// Creates a group's tracker. `recall` receives the entry that the group had applied in its
     /// previous run, and returns whether it can reach that entry again without a leader.
-    pub fn keeper(self: &Arc<Self>, group: u32, recall: impl FnOnce(LogId) -> bool) -> Keeper {
-        Keeper {
-            complete: self.found.get(&group).copied().is_some_and(recall),
+    pub fn tracker(
+        self: &Arc<Self>,
+        group: u32,
+        recall: impl FnOnce(LogId) -> bool,
+    ) -> AppliedTracker {
+        AppliedTracker {
+            can_catch_up: self.found.get(&group).copied().is_some_and(recall),
             group,
             recorder: Arc::clone(self),
             replay: None,
@@ -196,7 +200,7 @@ impl Recorder {
     }
 }
 
-impl Drop for Recorder {
+impl Drop for AppliedRecorder {
     fn drop(&mut self) {
         self.mailbox.close();
         if let Some(thread) = self.thread.take() {
@@ -206,37 +210,37 @@ impl Drop for Recorder {
 }
 
 /// Tracks one group's applied index.
-pub struct Keeper {
+pub struct AppliedTracker {
     /// Whether the state machine can catch up to its state before the restart.
-    pub complete: bool,
+    pub can_catch_up: bool,
     group: u32,
-    recorder: Arc<Recorder>,
+    recorder: Arc<AppliedRecorder>,
     /// During log replay: the index at which replay ends, and the progress callback.
     replay: Option<(u64, Progress)>,
 }
 
-impl Keeper {
+impl AppliedTracker {
     /// Reports the applied index until it is back where it was before the restart.
     #[must_use]
-    pub fn with_progress(self, progress: Progress) -> Keeper {
+    pub fn with_progress(self, progress: Progress) -> AppliedTracker {
         let before = self
             .recorder
             .found
             .get(&self.group)
-            .filter(|_| self.complete);
+            .filter(|_| self.can_catch_up);
         let replay = before.map(|before| (before.index.0, progress));
-        Keeper { replay, ..self }
+        AppliedTracker { replay, ..self }
     }
 
     /// Whether the data directory was deleted or renamed while in use. Only `main` reports this, on
     /// behalf of the whole node.
     #[must_use]
-    pub fn is_gone(&self) -> bool {
+    pub fn is_data_dir_missing(&self) -> bool {
         self.group == MAIN && self.recorder.mailbox.is_missing.load(Relaxed)
     }
 
     /// Records that the state machine has applied all entries up to this one.
-    pub fn reached(&mut self, applied: LogId) {
+    pub fn set_applied(&mut self, applied: LogId) {
         if let Some((end, progress)) = &self.replay {
             progress.report(applied.index.0, *end);
             self.replay.take_if(|(end, _)| applied.index.0 >= *end);
@@ -269,7 +273,7 @@ fn write(file: &mut Option<File>, path: &Path, text: &str) -> io::Result<()> {
 /// The writer thread. A failed write is not retried, because the next one replaces it and the WAL
 /// detects a failing disk.
 fn run_writer(path: &Path, mailbox: &Mailbox, initial: &Applied) {
-    let mut records = Records::new(initial);
+    let mut records = AppliedRecords::new(initial);
     let mut file = None;
     let mut last_sync = Instant::now();
     loop {
@@ -301,9 +305,10 @@ mod tests {
         let mut expected = Applied::new();
         for (group, last_index) in [(7, 5), (MAIN, 9), (MAIN, 123_456)] {
             let before = expected.insert(group, LogId::new(3, last_index));
-            let mut tracker = Recorder::start(&path).keeper(group, |found| Some(found) == before);
-            assert_eq!(tracker.complete, before.is_some());
-            (1..=last_index).for_each(|index| tracker.reached(LogId::new(3, index)));
+            let mut tracker =
+                AppliedRecorder::start(&path).tracker(group, |found| Some(found) == before);
+            assert_eq!(tracker.can_catch_up, before.is_some());
+            (1..=last_index).for_each(|index| tracker.set_applied(LogId::new(3, index)));
             drop(tracker);
             assert_eq!(read(&path), expected);
         }

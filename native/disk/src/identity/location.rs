@@ -5,7 +5,7 @@
 //! add before the first start. A directory with an identity is always accepted, wherever an older
 //! version created it.
 
-use super::{DATA_LOSS_FILE, Identity, JOINING_FILE, RANGES, read_small};
+use super::{DATA_LOSS_FILE, Identity, JOINING_FILE, RANGES, read_json};
 use crate::older_versions;
 use crate::recover::switch;
 use std::fs::{self, DirEntry};
@@ -78,7 +78,7 @@ const MAX_DEPTH: u8 = 4;
 /// are files that flags refer to, which are allowed in it.
 pub fn check(path: &Path, owner: Owner, flag_files: &[&PathBuf]) -> Result<(), LocationError> {
     let is_used = match owner {
-        Owner::Node => path.join("identity.json").exists() || switch::is_due(path),
+        Owner::Node => path.join("identity.json").exists() || switch::is_pending(path),
         Owner::Play => path.join("cluster.json").exists(),
     };
     if is_used {
@@ -135,7 +135,7 @@ pub fn check_expanded(path: &Path) -> Result<(), LocationError> {
 /// Describes this directory if it holds the data of a node, `raftwerk play` or etcd.
 fn describe_data_dir(path: &Path) -> Option<String> {
     let is_etcd = |member: &Path| member.join("snap/db").exists();
-    if let Ok(Some(identity)) = read_small::<Identity>(&path.join("identity.json")) {
+    if let Ok(Some(identity)) = read_json::<Identity>(&path.join("identity.json")) {
         Some(format!("the data directory of node {}", identity.node))
     } else if path.join("cluster.json").exists() && path.join("lock").exists() {
         Some("a `raftwerk play` directory, with one subdirectory per node".to_string())

@@ -20,13 +20,13 @@ const SHARED: u32 = 0o1002;
 const KNOWN_SUBDIRS: [&str; 5] = ["log", "ranges", "snapshots", "tls", "lost+found"];
 
 /// Sets the umask so that only this user can access the files that the process creates.
-pub fn files() {
+pub fn restrict_umask() {
     umask(Mode::RWXG | Mode::RWXO);
 }
 
 /// Creates the directory if necessary, and restricts it to this user. Returns a message for the
 /// operator if an existing directory was accessible to others.
-pub fn directory(path: &Path) -> io::Result<Option<String>> {
+pub fn ensure_private_dir(path: &Path) -> io::Result<Option<String>> {
     if !path.exists() {
         let missing: Vec<&Path> = path
             .ancestors()
@@ -87,7 +87,7 @@ mod tests {
     fn directory_is_restricted_unless_shared() {
         let temp = tempfile::tempdir().unwrap();
         let new = temp.path().join("a/b");
-        assert_eq!(directory(&new).unwrap(), None);
+        assert_eq!(ensure_private_dir(&new).unwrap(), None);
         assert_eq!(mode(&new), 0o700);
 
         let chmod = |path: &Path, mode| {
@@ -95,7 +95,7 @@ mod tests {
         };
         std::fs::create_dir(new.join("log")).unwrap();
         chmod(&new, 0o755);
-        let message = directory(&new).unwrap().unwrap();
+        let message = ensure_private_dir(&new).unwrap().unwrap();
         assert!(message.contains("755") && mode(&new) == 0o700, "{message}");
 
         // A home directory, or /tmp, given by mistake.
@@ -103,7 +103,7 @@ mod tests {
             let shared = temp.path().join(name);
             std::fs::create_dir_all(shared.join("photos")).unwrap();
             chmod(&shared, original_mode);
-            let message = directory(&shared).unwrap().unwrap();
+            let message = ensure_private_dir(&shared).unwrap().unwrap();
             assert!(
                 message.contains("chmod 700") && mode(&shared) == original_mode,
                 "{message}"

@@ -13,7 +13,7 @@ pub const MAX_FILE_BYTES: u64 = 64 << 10;
 ///
 /// # Errors
 /// The file cannot be written, or would be too long to be read again.
-pub fn replace<T: Serialize>(dir: &Path, name: &str, value: &T) -> io::Result<()> {
+pub fn write_json<T: Serialize>(dir: &Path, name: &str, value: &T) -> io::Result<()> {
     let mut text = serde_json::to_vec_pretty(value)?;
     text.push(b'\n');
     if text.len() as u64 > MAX_FILE_BYTES {
@@ -31,7 +31,7 @@ pub fn replace<T: Serialize>(dir: &Path, name: &str, value: &T) -> io::Result<()
 ///
 /// # Errors
 /// It exists but cannot be read or parsed.
-pub fn read_small<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
+pub fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     let file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened?,

@@ -1,7 +1,7 @@
 //! Inspects the replicas of ranges in a log, and their snapshots.
 
-use super::{InspectError, Inspected, LOST_SNAPSHOT_OUTCOME, Snapshot};
-use crate::identity::{cluster_of, snapshots_folder};
+use super::{InspectError, Inspection, LOST_SNAPSHOT_OUTCOME, Snapshot};
+use crate::identity::{group_cluster_id, snapshot_dir_name};
 use crate::wal::inspect::LogContent;
 use crate::wal::{MAIN, State};
 use raftwerk_core::{ClusterId, EntryBody};
@@ -16,7 +16,7 @@ use std::path::Path;
 
 /// A summary of the WAL that holds the replicas of ranges.
 #[derive(Clone, Debug, Serialize)]
-pub struct Shared {
+pub struct SharedWal {
     /// Whether `main` shares this WAL. False only in an older version's unconverted directory.
     pub holds_main: bool,
     /// Segment names and lengths, oldest first.
@@ -53,7 +53,7 @@ pub struct Replica {
     pub entries: Vec<EntryView>,
 }
 
-impl Inspected {
+impl Inspection {
     /// Fills in range names from the newest settings in the log of `main`.
     pub(super) fn name_ranges_from(&mut self, main: &State) {
         if self.shared.is_none() {
@@ -108,7 +108,7 @@ impl Inspected {
         let groups = log.groups.iter();
         let live = groups.filter(|(group, state)| **group != MAIN && !state.replica.destroyed);
         let replicas = live.map(|(group, state)| self.replica(path, cluster, *group, state));
-        self.shared = Some(Shared {
+        self.shared = Some(SharedWal {
             holds_main,
             files: log.files.clone(),
             replicas: replicas.collect::<Result<_, _>>()?,
@@ -123,8 +123,8 @@ impl Inspected {
         group: u32,
         state: &State,
     ) -> Result<Replica, InspectError> {
-        let dir = snapshots_folder(group);
-        let (snapshots, _) = self.verify(path, &dir, cluster_of(cluster, group), state)?;
+        let dir = snapshot_dir_name(group);
+        let (snapshots, _) = self.verify(path, &dir, group_cluster_id(cluster, group), state)?;
         if snapshots
             .iter()
             .map(|snapshot| snapshot.last)
@@ -144,7 +144,7 @@ impl Inspected {
             term: state.hard_state.term.0,
             vote: state.hard_state.vote.map(|replica| replica.0),
             first: state.base.0 + 1,
-            last: state.end().0,
+            last: state.last_index().0,
             suspect: state.suspicion.map(suspicion),
             snapshots,
             nodes: BTreeMap::new(),

@@ -18,7 +18,7 @@ use crate::wal::{
     segment_name, segment_number, sync_dir,
 };
 use raftwerk_core::{EntryBody, HardState, Index, LogId};
-use raftwerk_wire::record::{self, Change, Opening, Replica};
+use raftwerk_wire::record::{self, Change, FileIdentity, Replica};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
@@ -75,7 +75,7 @@ pub struct Nested {
 
 /// Whether a data directory has a nested log, or should have one.
 #[must_use]
-pub fn is_due(data: &Path) -> bool {
+pub fn needs_conversion(data: &Path) -> bool {
     let mark = Path::new("log").join(segment_name(MARKER));
     [Path::new(NESTED), Path::new(NESTED_LOG_FLAG), &mark]
         .iter()
@@ -95,11 +95,11 @@ pub fn inspect(data: &Path) -> Result<Nested, WalError> {
 ///
 /// # Errors
 /// The nested log is corrupt, or the disk failed. No data is lost in either case.
-pub fn convert(data: &Path, opening: Opening) -> Result<bool, WalError> {
+pub fn convert(data: &Path, opening: FileIdentity) -> Result<bool, WalError> {
     let nested = data.join(NESTED);
     let converted = data.join(RANGES).join("log.converted");
     let failed = || io_error("converting the range log");
-    let due = is_due(data);
+    let due = needs_conversion(data);
     if due {
         let root = DirFiles::new(data).map_err(failed())?;
         let log = DirFiles::new(&data.join("log")).map_err(failed())?;
@@ -117,10 +117,15 @@ pub fn convert(data: &Path, opening: Opening) -> Result<bool, WalError> {
 }
 
 /// Writes all groups from the nested log in `old` to `log`. `root` is the data directory.
-fn merge<F: Files + Clone>(root: &F, log: &F, old: &F, opening: Opening) -> Result<(), WalError> {
+fn merge<F: Files + Clone>(
+    root: &F,
+    log: &F,
+    old: &F,
+    opening: FileIdentity,
+) -> Result<(), WalError> {
     let nested = read(root, log, old)?;
     let Nested { log: found, .. } = &nested;
-    let owner = |candidate: &Opening| (candidate.cluster, candidate.node);
+    let owner = |candidate: &FileIdentity| (candidate.cluster, candidate.node);
     if let Some(found) = found
         .opening
         .filter(|candidate| owner(candidate) != owner(&opening))
@@ -224,7 +229,7 @@ fn replay(outer: &State) -> Option<(Groups, BTreeMap<u32, LogId>)> {
         let item = record::read_body::<Item>(bytes).filter(|item| item.format == 1)?;
         match item.body {
             // A crash interrupted this copy, so it and its parts are ignored.
-            Body::Copy { parts, .. } if parts > outer.end().0 - entry.id.index.0 => break,
+            Body::Copy { parts, .. } if parts > outer.last_index().0 - entry.id.index.0 => break,
             Body::Copy {
                 replica,
                 hard_state,

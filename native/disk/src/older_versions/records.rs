@@ -6,26 +6,26 @@
 
 use crate::wal::{MAIN, end_after};
 use raftwerk_core::{HardState, Index};
-use raftwerk_wire::record::{self, Change, Head, Opening, Start};
+use raftwerk_wire::record::{self, Change, FileIdentity, FileStart, GroupState};
 
 /// The format that version 0.1.0 writes.
 pub const FORMAT: u16 = 2;
 
 /// The body of a format 2 segment header: the owner, the term and vote, and the last log index.
-type StartBody = (Opening, HardState, Index);
+type StartBody = (FileIdentity, HardState, Index);
 
 /// Decodes a segment's header record, which has this record number. Format 1 yields no heads.
 #[must_use]
-pub fn read_start(number: u64, body: &[u8]) -> Option<Start> {
+pub fn read_start(number: u64, body: &[u8]) -> Option<FileStart> {
     let opening = record::read_opening(body)?;
     let heads = if opening.format == FORMAT {
         let (_, hard_state, end): StartBody = record::read_body(body)?;
         vec![main_head(number, hard_state, end)]
     } else {
-        record::read_body::<Opening>(body)?;
+        record::read_body::<FileIdentity>(body)?;
         Vec::new()
     };
-    Some(Start {
+    Some(FileStart {
         opening,
         replaces: false,
         heads,
@@ -48,28 +48,28 @@ pub fn read_change(format: u16, body: &[u8]) -> Option<Change> {
 }
 
 /// The term, vote and last index of `main` after this record, if the record alone determines them.
-pub(crate) fn head_after(number: u64, change: &Change) -> Option<Head> {
+pub(crate) fn head_after(number: u64, change: &Change) -> Option<GroupState> {
     Some(main_head(number, change.hard_state?, end_after(change)?))
 }
 
-fn main_head(record: u64, hard_state: HardState, end: Index) -> Head {
-    Head {
+fn main_head(record: u64, hard_state: HardState, end: Index) -> GroupState {
+    GroupState {
         group: MAIN,
         hard_state,
         end,
         record,
-        ..Head::default()
+        ..GroupState::default()
     }
 }
 
 /// Builds a format 2 WAL from these writes as version 0.1.0 would, with five writes per segment.
 #[cfg(test)]
 pub(crate) fn fixture(
-    owner: Opening,
+    owner: FileIdentity,
     writes: &[raftwerk_core::Write],
 ) -> crate::wal::faulty::MemFiles {
     use crate::wal::{Files, Sizes, Wal, faulty::MemFiles, segment_name};
-    let opening = Opening {
+    let opening = FileIdentity {
         format: FORMAT,
         ..owner
     };
@@ -81,7 +81,13 @@ pub(crate) fn fixture(
         let name = segment_name(number);
         let mut bytes = Vec::new();
         let start: StartBody = (opening, hard_state, end);
-        record::push(&mut bytes, record::Kind::Open, number, number - 1, &start);
+        record::push(
+            &mut bytes,
+            record::RecordKind::Open,
+            number,
+            number - 1,
+            &start,
+        );
         number += 1;
         for write in segment {
             hard_state = write.hard_state.unwrap_or(hard_state);
@@ -97,7 +103,7 @@ pub(crate) fn fixture(
             end = end_after(&change).unwrap();
             record::push(
                 &mut bytes,
-                record::Kind::Change,
+                record::RecordKind::Change,
                 number,
                 number - 1,
                 &change,

@@ -7,7 +7,7 @@
 use super::leases::LeaseCopies;
 use super::plan::{Planner, Role, complete_keys};
 use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
-use raftwerk_wire::ranges::{Phase, Progress, RangeMap};
+use raftwerk_wire::ranges::{MigrationEvent, MigrationPhase, RangeMap};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The surviving stores, by group ID.
@@ -24,24 +24,24 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
     // Once the map has switched, the source's keys belong to the target. If the source has not
     // dropped them yet, it is the donor.
     let migration = map
-        .hand_over
+        .migration
         .clone()
-        .filter(|migration| migration.phase == Phase::Switched);
+        .filter(|migration| migration.phase == MigrationPhase::Switched);
     let mut donor = None;
     let mut stays_sealed = None;
     if let Some(migration) = &migration
         && let Some(source) = stores.get_mut(&migration.source)
-        && source.ended_hand_over() < migration.id
+        && source.last_finished_migration_id() < migration.id
     {
         let mut role = Role::Sealed;
-        if source.last_hand_over() < migration.id {
+        if source.last_migration_id() < migration.id {
             // The source never sealed the keys, so it may have missed the latest writes.
-            source.forget_hand_overs(|key| {
+            source.clear_migrations(|key| {
                 [migration.source, migration.target].contains(&map.group_of(key))
             });
             let is_whole_range = migration.is_spare(migration.source);
             let home = map.key_of(migration.source);
-            source.seal_late(migration.id, migration.parts(), is_whole_range, &home);
+            source.seal_late(migration.id, migration.intervals(), is_whole_range, &home);
             role = Role::Partial;
         }
         donor = Some((role, with_staged_keys(source)));
@@ -62,7 +62,7 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
         }));
     }
     if stays_sealed.is_none() {
-        record(map, Progress::End);
+        record(map, MigrationEvent::End);
     }
     lost
 }
@@ -78,16 +78,16 @@ fn rebuild(
 ) -> Vec<Keys> {
     let mut own_store = store.as_deref().cloned().unwrap_or_default();
     let mut planner = Planner::new(map, group);
-    let mut ended = own_store.ended_hand_over();
+    let mut ended = own_store.last_finished_migration_id();
     let arriving = map
-        .arriving_at(group)
+        .incoming_migration(group)
         .filter(|migration| migration.id > ended);
     // Whether the store has staged every key of the incoming migration.
     let mut is_copied = false;
     if let Some(migration) = arriving {
         is_copied = staged_key_count(&own_store, migration.id).unwrap_or(0) >= migration.keys;
         if let Some((role, source)) = donor {
-            planner.add(*role, migration.parts(), source);
+            planner.add(*role, migration.intervals(), source);
         }
     }
     if store.is_none() {
@@ -99,10 +99,10 @@ fn rebuild(
         arriving
             .iter()
             .filter(|_| is_copied)
-            .flat_map(|migration| migration.parts()),
+            .flat_map(|migration| migration.intervals()),
     );
     if !stays_sealed {
-        own_store.forget_hand_overs(|key| map.group_of(key) == group);
+        own_store.clear_migrations(|key| map.group_of(key) == group);
     }
     planner.add(Role::Own, complete, &own_store);
     let plan = planner.plan();
@@ -112,7 +112,7 @@ fn rebuild(
     store.clone_from(&own_store);
     if let Some(migration) = arriving {
         // Replace the migrating intervals with the keys that the plan selects.
-        let parts = migration.parts();
+        let parts = migration.intervals();
         let mut items = Vec::<KeyValue>::new();
         let scanned = plan.scan(&mut |item| {
             items.extend(
@@ -140,7 +140,7 @@ fn rebuild(
         store.adopt(leases.expect("the stores are in memory"), items);
     }
     if let Some(range) = map.group(group) {
-        store.recover_hand_overs(map.hand_overs, range.fence());
+        store.recover_migrations(map.migration_count, range.fenced_keys());
     }
     plan.missing
 }
@@ -149,19 +149,19 @@ fn rebuild(
 /// each store that is ahead of the map.
 fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
     let copying = map
-        .hand_over
+        .migration
         .as_ref()
-        .filter(|migration| migration.phase == Phase::Copying);
+        .filter(|migration| migration.phase == MigrationPhase::Copying);
     let mut lost = Vec::new();
     let mut has_switched = false;
     for (group, store) in stores {
-        let ended = copying.filter(|migration| migration.id == store.ended_hand_over());
+        let ended = copying.filter(|migration| migration.id == store.last_finished_migration_id());
         if let Some(migration) = ended {
             let is_gone = |keys: &Keys| store.check_keys(keys) == Err(StoreError::Moved);
             has_switched |= store.has_received(migration.id)
-                || (*group == migration.source && migration.parts().iter().any(is_gone));
+                || (*group == migration.source && migration.intervals().iter().any(is_gone));
         }
-        if ended.is_some() || store.last_hand_over() > map.hand_overs {
+        if ended.is_some() || store.last_migration_id() > map.migration_count {
             lost.push(format!(
                 "{} is further along in a key migration than this directory's range map, so \
                  migrated keys may be missing",
@@ -172,7 +172,7 @@ fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
     if has_switched {
         let keys = 0;
         let revision = 0;
-        record(map, Progress::Switch { keys, revision });
+        record(map, MigrationEvent::Switch { keys, revision });
     }
     lost
 }
@@ -182,10 +182,10 @@ fn relink(map: &RangeMap, stores: &mut Stores) {
     let all = Vec::from_iter(
         stores
             .values()
-            .map(|store| (store.last_hand_over(), with_staged_keys(store))),
+            .map(|store| (store.last_migration_id(), with_staged_keys(store))),
     );
     for (group, store) in stores.iter_mut().filter(|(_, store)| !store.is_importing()) {
-        let later = all.iter().filter(|(id, _)| *id > store.last_hand_over());
+        let later = all.iter().filter(|(id, _)| *id > store.last_migration_id());
         let copies = LeaseCopies {
             leases: later.flat_map(|(_, other)| other.leases()).collect(),
             unavailable: Vec::new(),
@@ -200,12 +200,12 @@ fn relink(map: &RangeMap, stores: &mut Stores) {
 /// A copy of the store that includes the keys of an unfinished migration.
 fn with_staged_keys(store: &Store) -> Store {
     let mut store = store.clone();
-    store.forget_hand_overs(|_| true);
+    store.clear_migrations(|_| true);
     store
 }
 
-fn record(map: &mut RangeMap, progress: Progress) {
-    if let Some(decision) = map.record(progress) {
+fn record(map: &mut RangeMap, progress: MigrationEvent) {
+    if let Some(decision) = map.migration_decision(progress) {
         map.apply(&decision);
     }
 }
@@ -214,6 +214,6 @@ fn record(map: &mut RangeMap, progress: Progress) {
 /// migration.
 fn staged_key_count(store: &Store, id: u64) -> Option<u64> {
     store
-        .piece(id, Default::default(), 0)
+        .migration_chunk(id, Default::default(), 0)
         .map(|chunk| chunk.keys)
 }

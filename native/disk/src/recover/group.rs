@@ -1,20 +1,20 @@
 //! Reads one group from a surviving directory, and writes the first snapshot of its replacement.
 
 use super::RecoverError;
-use crate::identity::{cluster_of, snapshots_folder};
+use crate::identity::{group_cluster_id, snapshot_dir_name};
 use crate::snapshots::boot;
-use crate::snapshots::folder::Folder;
+use crate::snapshots::directory::SnapshotDir;
 use crate::wal::inspect::ReadOnly;
 use crate::wal::{DirFiles, MAIN, State};
 use raftwerk_core::{
     ClusterId, Entry, EntryBody, HardState, Index, LogId, Members, Membership, NodeId,
     SnapshotMeta, Term, Write, WriteSeq,
 };
-use raftwerk_kv::{Answer, Command, Request, Store};
+use raftwerk_kv::{Command, CommandResult, Request, Store};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
-use raftwerk_wire::snapshot::sign;
+use raftwerk_wire::snapshot::set_length_and_hash;
 use std::io;
 use std::path::Path;
 
@@ -44,8 +44,8 @@ impl GroupState {
         log: &State,
     ) -> Result<GroupState, RecoverError> {
         let mut lost = Vec::from_iter(log.suspicion.map(suspicion));
-        let files = ReadOnly(path.join(snapshots_folder(group)));
-        let dir = Folder::new(files, cluster_of(cluster, group));
+        let files = ReadOnly(path.join(snapshot_dir_name(group)));
+        let dir = SnapshotDir::new(files, group_cluster_id(cluster, group));
         let (meta, mut store) = load_newest_snapshot(&dir, log, &mut lost)?;
         let covered = meta.as_ref().map_or(LogId::ORIGIN, |meta| meta.last);
         let mut membership = meta.map(|meta| meta.membership).unwrap_or_default();
@@ -100,7 +100,7 @@ impl GroupState {
         let entry = Request::from(Command::SetSettings { expect, value }).encode();
         self.last.index = self.last.index.next();
         match self.store.apply(self.last.index.0, 0, &entry) {
-            Answer::Compared {
+            CommandResult::Compared {
                 succeeded: true, ..
             } => Ok(()),
             _ => Err(RecoverError::SettingsTooLarge),
@@ -128,9 +128,9 @@ impl GroupState {
             bytes: 0,
             hash: 0,
         };
-        sign(&mut meta, &state);
-        let files = DirFiles::new(&path.join(snapshots_folder(group)))?;
-        Folder::new(files, cluster_of(cluster, group)).write(&meta, &state)?;
+        set_length_and_hash(&mut meta, &state);
+        let files = DirFiles::new(&path.join(snapshot_dir_name(group)))?;
+        SnapshotDir::new(files, group_cluster_id(cluster, group)).write(&meta, &state)?;
         Ok(Write {
             seq: WriteSeq(0),
             install: Some(meta.into()),
@@ -148,7 +148,7 @@ impl GroupState {
 
 /// Loads the newest readable snapshot, and adds a message to `lost` for each unreadable one.
 fn load_newest_snapshot(
-    dir: &Folder<ReadOnly>,
+    dir: &SnapshotDir<ReadOnly>,
     log: &State,
     lost: &mut Vec<String>,
 ) -> Result<(Option<SnapshotMeta>, Store), RecoverError> {
@@ -177,7 +177,7 @@ fn entries_after<'a>(log: &'a State, covered: LogId, lost: &mut Vec<String>) -> 
         .iter()
         .position(|entry| entry.id.index > covered.index);
     let rest = &entries[from.unwrap_or(entries.len())..];
-    match entries::damaged(rest) {
+    match entries::first_corrupt(rest) {
         None => rest,
         Some(id) => {
             lost.push(format!("entry {id} is damaged: the state ends before it"));

@@ -6,7 +6,7 @@
 //! so its holder learns of the loss at the next renewal.
 
 use super::plan::SavedStore;
-use crate::backup::{Bad, Digest, Sha256};
+use crate::backup::{BackupError, Digest, Sha256};
 use raftwerk_kv::{Copies, Keys, Lease, Payload};
 use raftwerk_wire::ranges::{RangeMap, RangesView};
 use std::collections::{BTreeMap, BTreeSet};
@@ -106,7 +106,7 @@ impl<'a> NewLeases<'a> {
         owned: &[Keys],
         home: Option<Payload>,
         taken: &[Keys],
-    ) -> Result<(), Bad> {
+    ) -> Result<(), BackupError> {
         let map = self.map;
         let leases = store.leases();
         if leases.is_empty() {

@@ -4,9 +4,9 @@
 //! out. Keys that have since migrated in come from the store that held them, a *donor*.
 
 use super::leases::{LeaseCopies, NewLeases};
-use crate::backup::{Bad, Head};
+use crate::backup::{BackupError, BackupHeader};
 use raftwerk_kv::{KeyValue, Keys, Lease, Payload, Store};
-use raftwerk_wire::ranges::{DNS_PREFIX, HandOver, KeyRange, RangeMap, range_keys, without};
+use raftwerk_wire::ranges::{DNS_PREFIX, KeyMigration, KeyRange, RangeMap, range_keys, subtract};
 use std::io;
 
 /// Receives keys in ascending order.
@@ -24,7 +24,7 @@ pub trait SavedStore {
     ///
     /// # Errors
     /// Reading or the visitor fails.
-    fn scan(&self, visit: Visitor) -> Result<(), Bad>;
+    fn scan(&self, visit: Visitor) -> Result<(), BackupError>;
 }
 
 impl SavedStore for Store {
@@ -36,7 +36,7 @@ impl SavedStore for Store {
         Store::leases(self).collect()
     }
 
-    fn scan(&self, visit: Visitor) -> Result<(), Bad> {
+    fn scan(&self, visit: Visitor) -> Result<(), BackupError> {
         Ok(self
             .range(b"", None, usize::MAX)
             .items
@@ -96,8 +96,11 @@ impl<'a, S: SavedStore> Planner<'a, S> {
 
     /// Abandons the group's own keys, so that only those of an incoming migration are recovered.
     pub fn discard_own(&mut self) {
-        let arriving = self.map.arriving_at(self.group).map(HandOver::parts);
-        self.complete = without(
+        let arriving = self
+            .map
+            .incoming_migration(self.group)
+            .map(KeyMigration::intervals);
+        self.complete = subtract(
             &owned_keys(self.map, self.group),
             &arriving.unwrap_or_default(),
         );
@@ -114,7 +117,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
     }
 
     /// Adds a backup of one group or of a cluster. `ranges` are the stores that its header lists.
-    pub fn add_backup(&mut self, head: &Head, store: &'a S, ranges: &'a [S]) {
+    pub fn add_backup(&mut self, head: &BackupHeader, store: &'a S, ranges: &'a [S]) {
         let own_name = self.map.name_of(self.group);
         let role_of = |name: &str| {
             if name == own_name {
@@ -132,7 +135,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             Some(bounds) => {
                 Vec::from_iter(bounds.iter().flat_map(|(from, to)| range_keys(from, to)))
             }
-            None => without(&[Keys::all()], &listed.concat()),
+            None => subtract(&[Keys::all()], &listed.concat()),
         };
         self.add(role_of(&head.range), keys, store);
         for ((range, keys), store) in head.ranges.iter().zip(listed).zip(ranges) {
@@ -142,24 +145,30 @@ impl<'a, S: SavedStore> Planner<'a, S> {
 
     /// Adds a saved replica of the source group of the
     /// [`pending_migration`](Self::pending_migration).
-    pub fn add_migration_source(&mut self, migration: &HandOver, head: &Head, store: &'a S) {
+    pub fn add_migration_source(
+        &mut self,
+        migration: &KeyMigration,
+        head: &BackupHeader,
+        store: &'a S,
+    ) {
         let role = if head.is_sealed() {
             Role::Sealed
         } else {
             Role::Partial
         };
-        self.add(role, migration.parts(), store);
+        self.add(role, migration.intervals(), store);
     }
 
     /// Returns the incoming migration, if the group's own store lacks its keys or has older
     /// versions of them.
     #[must_use]
-    pub fn pending_migration(&self) -> Option<&'a HandOver> {
+    pub fn pending_migration(&self) -> Option<&'a KeyMigration> {
         let revision = self
             .own_source()
             .map_or(0, |source| source.store.revision());
-        self.map.arriving_at(self.group).filter(|migration| {
-            revision < migration.revision || !without(&migration.parts(), &self.complete).is_empty()
+        self.map.incoming_migration(self.group).filter(|migration| {
+            revision < migration.revision
+                || !subtract(&migration.intervals(), &self.complete).is_empty()
         })
     }
 
@@ -176,13 +185,13 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             .sources
             .iter()
             .find(|source| source.role == Role::Sealed);
-        let complete = without(&self.complete, sealed.map_or(&[], |source| &source.keys));
-        let mut uncovered = without(&bounds, &complete);
+        let complete = subtract(&self.complete, sealed.map_or(&[], |source| &source.keys));
+        let mut uncovered = subtract(&bounds, &complete);
         // Keep keys that were never within the range's bounds: a client wrote them by selecting the
         // range explicitly.
-        let fence = self.map.group(self.group).map(KeyRange::fence);
-        let given_away = [fence.unwrap_or_default(), without(&complete, &bounds)].concat();
-        let mut from_own_store = without(&[Keys::all()], &given_away);
+        let fence = self.map.group(self.group).map(KeyRange::fenced_keys);
+        let given_away = [fence.unwrap_or_default(), subtract(&complete, &bounds)].concat();
+        let mut from_own_store = subtract(&[Keys::all()], &given_away);
         let mut parts = Vec::new();
         let mut missing = Vec::new();
         for donor in self
@@ -190,10 +199,10 @@ impl<'a, S: SavedStore> Planner<'a, S> {
             .iter()
             .filter(|source| source.role != Role::Own)
         {
-            let still_uncovered = without(&uncovered, &donor.keys);
-            let from_donor = without(&uncovered, &still_uncovered);
+            let still_uncovered = subtract(&uncovered, &donor.keys);
+            let from_donor = subtract(&uncovered, &still_uncovered);
             uncovered = still_uncovered;
-            from_own_store = without(&from_own_store, &from_donor);
+            from_own_store = subtract(&from_own_store, &from_donor);
             for part in from_donor {
                 // A migration copies keys in ascending order, so the own store may have the first ones.
                 if donor.role == Role::Partial {
@@ -234,7 +243,7 @@ impl<S: SavedStore> Plan<'_, S> {
     ///
     /// # Errors
     /// Reading or the visitor fails.
-    pub fn scan(&self, visit: Visitor) -> Result<(), Bad> {
+    pub fn scan(&self, visit: Visitor) -> Result<(), BackupError> {
         let mut last = Payload::default();
         for (keys, source) in &self.parts {
             source.store.scan(&mut |item| {
@@ -252,7 +261,7 @@ impl<S: SavedStore> Plan<'_, S> {
     ///
     /// # Errors
     /// Reading fails.
-    pub fn leases(&self, copies: &LeaseCopies) -> Result<Vec<Lease>, Bad> {
+    pub fn leases(&self, copies: &LeaseCopies) -> Result<Vec<Lease>, BackupError> {
         let mut leases = NewLeases::new(self.planner.map, self.planner.group, copies);
         for source in &self.planner.sources {
             let taken = self
@@ -293,7 +302,7 @@ pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
     let keys = |range: &KeyRange| range_keys(&range.from, &range.to);
     match map.group(group) {
         Some(range) => keys(range),
-        None => without(
+        None => subtract(
             &[Keys::all()],
             &Vec::from_iter(map.ranges.iter().flat_map(keys)),
         ),
@@ -311,10 +320,10 @@ pub fn complete_keys(map: &RangeMap, group: u32, last_finished: u64) -> Vec<Keys
         return Vec::new();
     }
     let arriving = map
-        .arriving_at(group)
+        .incoming_migration(group)
         .filter(|migration| migration.id > last_finished);
-    without(
+    subtract(
         &owned_keys(map, group),
-        &arriving.map(HandOver::parts).unwrap_or_default(),
+        &arriving.map(KeyMigration::intervals).unwrap_or_default(),
     )
 }

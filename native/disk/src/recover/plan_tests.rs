@@ -3,13 +3,15 @@
 use super::plan::{Planner, Role};
 use super::{LeaseCopies, Stores, reconcile};
 use raftwerk_kv::{
-    Command, Copies, HandOverStep, Keys, Lease, Operation, Put, Request, Store, StoreError,
+    Command, Copies, Keys, Lease, MigrationStep, Operation, Put, Request, Store, StoreError,
     Transaction,
 };
-use raftwerk_wire::ranges::{HandOver, KeyRange, Phase, Progress, RangeMap, range_keys};
+use raftwerk_wire::ranges::{
+    KeyMigration, KeyRange, MigrationEvent, MigrationPhase, RangeMap, range_keys,
+};
 
-fn record(map: &mut RangeMap, progress: Progress) {
-    map.apply(&map.record(progress).unwrap());
+fn record(map: &mut RangeMap, progress: MigrationEvent) {
+    map.apply(&map.migration_decision(progress).unwrap());
 }
 
 /// Runs [`reconcile`] on these stores in place, and returns its loss messages.
@@ -39,7 +41,7 @@ fn store_after(commands: &[Command]) -> Store {
 
 /// A map in which range 1 migrates the keys from `m` on to the new range 2. `None` means that the
 /// migration has finished.
-fn map(phase: Option<Phase>) -> RangeMap {
+fn map(phase: Option<MigrationPhase>) -> RangeMap {
     let range = |group, from: &str| KeyRange {
         group,
         from: from.into(),
@@ -49,31 +51,31 @@ fn map(phase: Option<Phase>) -> RangeMap {
         ranges: vec![range(1, "a")],
         ..RangeMap::default()
     };
-    let migration = HandOver {
+    let migration = KeyMigration {
         id: 1,
         source: 1,
         target: 2,
         from: "m".into(),
         spare: Some(range(2, "m")),
-        ..HandOver::default()
+        ..KeyMigration::default()
     };
-    record(&mut map, Progress::Begin(migration.into()));
-    if phase != Some(Phase::Copying) {
+    record(&mut map, MigrationEvent::Begin(migration.into()));
+    if phase != Some(MigrationPhase::Copying) {
         let keys = 1;
         let revision = 9;
-        record(&mut map, Progress::Switch { keys, revision });
+        record(&mut map, MigrationEvent::Switch { keys, revision });
     }
     if phase.is_none() {
-        record(&mut map, Progress::End);
+        record(&mut map, MigrationEvent::End);
     }
     map
 }
 
 #[test]
 fn unrelated_keys_in_target_do_not_imply_switch() {
-    let step = HandOverStep::Drop { fence: false };
-    let mut target = store_after(&[Command::put("o", "own"), Command::HandOver { id: 1, step }]);
-    let mut map = map(Some(Phase::Copying));
+    let step = MigrationStep::Drop { fence: false };
+    let mut target = store_after(&[Command::put("o", "own"), Command::Migration { id: 1, step }]);
+    let mut map = map(Some(MigrationPhase::Copying));
     let mut source = store_after(&[Command::put("n", "v")]);
     reconcile_stores(&mut map, [(1, &mut source), (2, &mut target)]);
     assert_eq!((map.group_of(b"n"), source.keys()), (1, 1));
@@ -81,7 +83,7 @@ fn unrelated_keys_in_target_do_not_imply_switch() {
 
 #[test]
 fn target_continues_above_revision_of_lost_source() {
-    let mut map = map(Some(Phase::Switched));
+    let mut map = map(Some(MigrationPhase::Switched));
     let mut target = Store::new();
     reconcile_stores(&mut map, [(2, &mut target)]);
     assert!(target.revision() >= 9);
@@ -90,30 +92,30 @@ fn target_continues_above_revision_of_lost_source() {
 /// Combines the source, the target and the map at different steps of a migration of the key `n`.
 #[test]
 fn migrated_keys_are_kept_or_reported_missing() {
-    let step = |step| Command::HandOver { id: 1, step };
+    let step = |step| Command::Migration { id: 1, step };
     let parts = range_keys("m", "");
     let whole = false;
     let steps = [
         Command::put("n", "v"),
-        step(HandOverStep::Seal {
+        step(MigrationStep::Seal {
             parts,
             whole,
             home: b"a"[..].into(),
         }),
-        step(HandOverStep::Drop { fence: true }),
+        step(MigrationStep::Drop { fence: true }),
     ];
     let [unsealed, sealed, dropped] = [1, 2, 3].map(|count| store_after(&steps[..count]));
     let parts = range_keys("m", "");
     let items = unsealed.range(b"", None, 1).items;
     let leases = Vec::new();
     let steps = [
-        step(HandOverStep::Receive { parts }),
-        step(HandOverStep::Add { leases, items }),
-        step(HandOverStep::Keep { revision: 9 }),
+        step(MigrationStep::Receive { parts }),
+        step(MigrationStep::Add { leases, items }),
+        step(MigrationStep::Keep { revision: 9 }),
     ];
     let [new, receiving, copied, kept] = [0, 1, 2, 3].map(|count| store_after(&steps[..count]));
-    let copying = Some(Phase::Copying);
-    let switched = Some(Phase::Switched);
+    let copying = Some(MigrationPhase::Copying);
+    let switched = Some(MigrationPhase::Switched);
     // Each case has the map's phase, both stores, the expected warning, and the group that ends up
     // with the key.
     for (phase, source, target, loss, owner) in [
@@ -136,7 +138,7 @@ fn migrated_keys_are_kept_or_reported_missing() {
         let lost = reconcile_stores(&mut map, [(1, &mut source), (2, &mut target)]);
         assert_eq!(lost.len(), usize::from(loss.is_some()), "{lost:?}");
         assert!(loss.is_none_or(|loss| lost[0].contains(loss)), "{lost:?}");
-        assert_eq!(map.hand_over, None);
+        assert_eq!(map.migration, None);
         assert_eq!(map.group_of(b"n"), owner.unwrap_or(2));
         let is_fenced = source.check_keys(&Keys::prefix(b"n")) == Err(StoreError::Moved);
         assert_eq!(is_fenced, owner != Some(1));
@@ -152,8 +154,12 @@ fn migrated_keys_are_kept_or_reported_missing() {
         let mut map = map(switched);
         reconcile_stores(&mut map, [(1, &mut source)]);
         assert!(
-            map.arriving_at(2).is_some()
-                && source.piece(1, Default::default(), 0).unwrap().keys == 1
+            map.incoming_migration(2).is_some()
+                && source
+                    .migration_chunk(1, Default::default(), 0)
+                    .unwrap()
+                    .keys
+                    == 1
         );
     }
 }
@@ -277,24 +283,27 @@ fn both_halves_of_split_share_restored_lease() {
 
 #[test]
 fn survivor_links_leases_only_for_missed_migrations() {
-    let step = |step| Command::HandOver { id: 1, step };
+    let step = |step| Command::Migration { id: 1, step };
     let target = store_after(&[
-        step(HandOverStep::Receive {
+        step(MigrationStep::Receive {
             parts: range_keys("m", ""),
         }),
-        step(HandOverStep::Add {
+        step(MigrationStep::Add {
             leases: vec![shared_lease(5, "a m")],
             items: Vec::new(),
         }),
-        step(HandOverStep::Keep { revision: 9 }),
+        step(MigrationStep::Keep { revision: 9 }),
     ]);
-    let regranted = vec![step(HandOverStep::Drop { fence: true }), leased().remove(0)];
+    let regranted = vec![
+        step(MigrationStep::Drop { fence: true }),
+        leased().remove(0),
+    ];
     for (commands, mark) in [
         (vec![], None),
         (leased(), Some(Some(5))),
         (regranted, Some(None)),
     ] {
-        let mut map = map(Some(Phase::Switched));
+        let mut map = map(Some(MigrationPhase::Switched));
         let mut source = store_after(&commands);
         reconcile_stores(&mut map, [(1, &mut source), (2, &mut target.clone())]);
         assert_eq!(source.lease(7).map(|lease| lease.mark()), mark);
@@ -306,7 +315,7 @@ fn old_key_in_target_does_not_hide_unsealed_keys() {
     let mut source = store_after(&leased());
     let mut target = store_after(&[Command::put("z", "old")]);
     reconcile_stores(
-        &mut map(Some(Phase::Switched)),
+        &mut map(Some(MigrationPhase::Switched)),
         [(1, &mut source), (2, &mut target)],
     );
     assert_eq!((target.keys(), target.keys_of_lease(7).count()), (2, 1));

@@ -6,12 +6,12 @@
 
 use super::LeaseCopies;
 use super::plan::{Plan, Planner, SavedStore};
-use crate::backup::{Head, best_survivor};
+use crate::backup::{BackupHeader, best_survivor};
 use raftwerk_kv::{Keys, Lease};
-use raftwerk_wire::ranges::{HandOver, KeyRange, RangeMap, RangesView};
+use raftwerk_wire::ranges::{KeyMigration, KeyRange, RangeMap, RangesView};
 
 /// The data that the operator has chosen to restore.
-pub enum Data<B> {
+pub enum RecoverySource<B> {
     /// The most up-to-date surviving replica.
     Survivors,
     /// A backup of the range or the cluster.
@@ -25,13 +25,13 @@ pub enum Loss<'a> {
     /// The replica on this node cannot be saved, for this reason.
     Unsaved(u64, &'a str),
     /// The log on this node has lost entries, as described.
-    Damaged(u64, &'a str),
+    Corrupt(u64, &'a str),
     /// Keys in these intervals may be missing.
     Missing(&'a [Keys]),
 }
 
 /// Why a recovery stopped.
-pub enum Error<E> {
+pub enum RangeRecoveryError<E> {
     /// It is unnecessary or impossible. Nothing was changed.
     Rejected(String),
     /// The group was replaced, but the keys were chosen for other bounds. Run the recovery again.
@@ -40,9 +40,9 @@ pub enum Error<E> {
     Driver(E),
 }
 
-impl<E> From<E> for Error<E> {
+impl<E> From<E> for RangeRecoveryError<E> {
     fn from(error: E) -> Self {
-        Error::Driver(error)
+        RangeRecoveryError::Driver(error)
     }
 }
 
@@ -52,7 +52,7 @@ impl<E> From<E> for Error<E> {
 pub struct ReplicaUnavailable(pub String);
 
 /// A saved replica, or why it could not be saved.
-pub type Saved<F> = Result<(Head, F), ReplicaUnavailable>;
+pub type Saved<F> = Result<(BackupHeader, F), ReplicaUnavailable>;
 
 /// The requests, files and prompts of one recovery. An error ends the recovery.
 #[expect(async_fn_in_trait, reason = "no driver needs `Send` futures")]
@@ -96,7 +96,7 @@ pub trait Driver {
     async fn save(
         &mut self,
         node: u64,
-        source_of: Option<&HandOver>,
+        source_of: Option<&KeyMigration>,
     ) -> Result<Saved<Self::File>, Self::Error>;
 
     /// Opens a saved replica.
@@ -133,16 +133,16 @@ pub async fn recover<D: Driver>(
     driver: &mut D,
     view: &RangesView,
     range: &KeyRange,
-    data: &Data<D::Backup>,
-) -> Result<D::Output, Error<D::Error>> {
+    data: &RecoverySource<D::Backup>,
+) -> Result<D::Output, RangeRecoveryError<D::Error>> {
     let survivors = survivors(driver, view, range).await?;
     let (survivor, donor);
     let mut planner = Planner::<D::Backup>::new(&view.map, range.group);
     match data {
-        Data::Backup(backup) => driver.add_stores(&mut planner, backup)?,
-        Data::Empty => planner.discard_own(),
-        Data::Survivors if survivors.is_empty() => return Err(no_survivor(range)),
-        Data::Survivors => {}
+        RecoverySource::Backup(backup) => driver.add_stores(&mut planner, backup)?,
+        RecoverySource::Empty => planner.discard_own(),
+        RecoverySource::Survivors if survivors.is_empty() => return Err(no_survivor(range)),
+        RecoverySource::Survivors => {}
     }
     driver.announce(&planner, !survivors.is_empty()).await?;
     let leases_of = async |group: u32| driver.shared_leases(group).await;
@@ -157,7 +157,7 @@ pub async fn recover<D: Driver>(
             Err(ReplicaUnavailable(reason)) => driver.accept(Loss::Unsaved(node, &reason))?,
         }
     }
-    if let Data::Survivors = data {
+    if let RecoverySource::Survivors = data {
         let Some((_, best)) = open_best(driver, &saved)? else {
             return Err(no_survivor(range));
         };
@@ -179,11 +179,11 @@ pub async fn recover<D: Driver>(
     // Until the group is replaced, a migration can change the bounds for which the keys were chosen.
     let map = driver.replace_group().await?;
     if map.named(&range.name).map(KeyRange::keys) != Some(range.keys()) {
-        return Err(Error::BoundsChanged);
+        return Err(RangeRecoveryError::BoundsChanged);
     }
     let migration = view
         .map
-        .arriving_at(range.group)
+        .incoming_migration(range.group)
         .map(|migration| migration.id);
     Ok(driver.import(store, migration).await?)
 }
@@ -193,29 +193,29 @@ async fn survivors<D: Driver>(
     driver: &mut D,
     view: &RangesView,
     range: &KeyRange,
-) -> Result<Vec<u64>, Error<D::Error>> {
+) -> Result<Vec<u64>, RangeRecoveryError<D::Error>> {
     if view.awaits_keys(range) {
         return Ok(Vec::new());
     }
     if !view.has_lost_majority(range) {
         let reason = format!("range {} has a majority", range.name);
-        return Err(Error::Rejected(reason));
+        return Err(RangeRecoveryError::Rejected(reason));
     }
     if view.leader.is_none() {
         let reason =
             "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
-        return Err(Error::Rejected(reason.to_string()));
+        return Err(RangeRecoveryError::Rejected(reason.to_string()));
     }
     view.recover(range)
-        .map_err(|err| Error::<D::Error>::Rejected(err.to_string()))?;
+        .map_err(|err| RangeRecoveryError::<D::Error>::Rejected(err.to_string()))?;
     let members = driver.members().await?.into_iter();
     let (alive, down): (Vec<u64>, Vec<u64>) = members
-        .filter(|node| range.on(*node).is_some())
+        .filter(|node| range.replica_on(*node).is_some())
         .partition(|node| view.health(*node).is_alive());
     for node in down {
         // The view may come from a node that is itself partitioned.
         if driver.is_running(node).await {
-            return Err(Error::Rejected(format!(
+            return Err(RangeRecoveryError::Rejected(format!(
                 "node {node} is running, but some nodes cannot reach it; repair the network or \
                  stop the node"
             )));
@@ -229,13 +229,13 @@ async fn survivors<D: Driver>(
 async fn save_source<D: Driver>(
     driver: &mut D,
     view: &RangesView,
-    migration: &HandOver,
-) -> Result<Option<(Head, D::Backup)>, D::Error> {
+    migration: &KeyMigration,
+) -> Result<Option<(BackupHeader, D::Backup)>, D::Error> {
     let source = view.map.group(migration.source);
     let mut saved = Vec::new();
     for node in driver.members().await? {
         if view.health(node).is_alive()
-            && source.is_none_or(|range| range.on(node).is_some())
+            && source.is_none_or(|range| range.replica_on(node).is_some())
             && let Ok((head, file)) = driver.save(node, Some(migration)).await?
         {
             if head.is_sealed() {
@@ -250,12 +250,12 @@ async fn save_source<D: Driver>(
 /// Opens the most up-to-date saved replica.
 fn open_best<D: Driver>(
     driver: &mut D,
-    saved: &[(Head, D::File)],
-) -> Result<Option<(Head, D::Backup)>, D::Error> {
+    saved: &[(BackupHeader, D::File)],
+) -> Result<Option<(BackupHeader, D::Backup)>, D::Error> {
     // A corrupt log may have been the most up to date, so the operator must accept each one.
     for (head, _) in saved {
         if let Some(lost) = &head.suspect {
-            driver.accept(Loss::Damaged(head.node, lost))?;
+            driver.accept(Loss::Corrupt(head.node, lost))?;
         }
     }
     best_survivor(saved)
@@ -263,8 +263,8 @@ fn open_best<D: Driver>(
         .transpose()
 }
 
-fn no_survivor<E>(range: &KeyRange) -> Error<E> {
-    Error::Rejected(format!(
+fn no_survivor<E>(range: &KeyRange) -> RangeRecoveryError<E> {
+    RangeRecoveryError::Rejected(format!(
         "no replica of range {} has survived; specify a backup with --from FILE, or discard its \
          keys with --empty",
         range.name

@@ -9,7 +9,7 @@
 //! The commit is a single rename of the first to the second. After that, the directory's content
 //! determines the next step, so [`finish`] can resume after a crash. Nodes call it at startup.
 
-use crate::identity::{Identity, replace};
+use crate::identity::{Identity, write_json};
 use std::fs::{File, create_dir_all, remove_dir, remove_dir_all, rename};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ pub fn begin(path: &Path) -> io::Result<PathBuf> {
 
 /// Writes the identity that belongs to the new files.
 pub fn write_identity(new: &Path, identity: &Identity) -> io::Result<()> {
-    replace(new, IDENTITY, identity)
+    write_json(new, IDENTITY, identity)
 }
 
 /// Commits the new files, which must be complete and durable.
@@ -47,14 +47,14 @@ pub fn commit(path: &Path) -> io::Result<()> {
 
 /// Whether committed files still have to be moved into place.
 #[must_use]
-pub fn is_due(path: &Path) -> bool {
+pub fn is_pending(path: &Path) -> bool {
     path.join(READY).is_dir()
 }
 
 /// Moves committed files into place. Returns whether there were any. It is safe to call again after
 /// an error.
 pub fn finish(path: &Path) -> io::Result<bool> {
-    if !is_due(path) {
+    if !is_pending(path) {
         return Ok(false);
     }
     while let Some((from, to)) = next(path)? {

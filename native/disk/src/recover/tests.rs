@@ -23,7 +23,7 @@ fn survivor(path: &Path, keys: u64) {
     };
     let entries = std::iter::once(membership).chain((2..2 + keys).map(command));
     let files = DirFiles::new(&path.join("log")).unwrap();
-    let opening = Opening {
+    let opening = FileIdentity {
         format: record::FORMAT,
         cluster: OLD,
         node: NodeId(2),
@@ -48,7 +48,7 @@ fn survivor(path: &Path, keys: u64) {
         cluster: format!("{:032x}", OLD.0),
         node: 2,
         disk: format!("{:016x}", 5),
-        founders: vec![1, 2, 3],
+        initial_members: vec![1, 2, 3],
     })
     .unwrap();
 }
@@ -85,7 +85,11 @@ fn survivor_becomes_single_node_cluster_with_all_data() {
         "reading must not change the directory"
     );
     assert_eq!(
-        (found.main.store.keys(), found.main.last, found.lost().len()),
+        (
+            found.main.store.keys(),
+            found.main.last,
+            found.losses().len()
+        ),
         (9, LogId::new(3, 10), 0)
     );
     assert_eq!(found.members.all(), [1, 2, 3].map(NodeId));
@@ -103,7 +107,7 @@ fn survivor_becomes_single_node_cluster_with_all_data() {
     assert_eq!(
         (
             &*recovered.identity.cluster,
-            &recovered.identity.founders[..]
+            &recovered.identity.initial_members[..]
         ),
         (&*format!("{:032x}", 7), &[2][..])
     );

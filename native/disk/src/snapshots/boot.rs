@@ -5,7 +5,7 @@
 //! startup, and nothing is changed. A staged snapshot is used only if the WAL records its
 //! installation, and is deleted otherwise.
 
-use super::folder::{Folder, Unusable, snap, staged};
+use super::directory::{SnapshotDir, SnapshotError, active_name, staged_name};
 use crate::wal::{Files, State};
 use raftwerk_core::{LogId, SnapshotMeta};
 use raftwerk_kv::Store;
@@ -16,36 +16,43 @@ use std::io;
 #[derive(Debug)]
 pub enum Lookup {
     /// There is none, and none is needed: the log contains everything.
-    Nothing,
+    NotNeeded,
     /// The snapshot to start from.
     Snapshot(Box<SnapshotMeta>, Box<Store>),
     /// The log was compacted, and no readable snapshot reaches its start.
     Lost,
     /// The newest snapshot is from another cluster or a newer version. Holds the error message.
-    Foreign(String),
+    Incompatible(String),
 }
 
 /// A corrupt snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Damaged {
+pub struct CorruptSnapshot {
     /// The file name.
     pub name: String,
     /// What is wrong with it.
-    pub why: String,
+    pub reason: String,
 }
 
-impl fmt::Display for Damaged {
+impl fmt::Display for CorruptSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the snapshot {} cannot be used: {}", self.name, self.why)
+        write!(
+            f,
+            "the snapshot {} cannot be used: {}",
+            self.name, self.reason
+        )
     }
 }
 
 /// Finds the snapshot to start from, and lists corrupt ones without moving them. Obsolete files are
 /// deleted only after every examined snapshot is known to belong to this node.
-pub fn find<F: Files>(dir: &Folder<F>, log: &State) -> io::Result<(Lookup, Vec<Damaged>)> {
+pub fn find<F: Files>(
+    dir: &SnapshotDir<F>,
+    log: &State,
+) -> io::Result<(Lookup, Vec<CorruptSnapshot>)> {
     // A crash can occur after the WAL records an installation, but before the file is renamed.
     let pending_install = match log.installed {
-        Some(last) if dir.has(&staged(last))? => Some(last),
+        Some(last) if dir.has(&staged_name(last))? => Some(last),
         _ => None,
     };
     let mut found = None;
@@ -55,9 +62,9 @@ pub fn find<F: Files>(dir: &Folder<F>, log: &State) -> io::Result<(Lookup, Vec<D
         if last.index < log.base {
             break;
         }
-        let name = snap(last);
+        let name = active_name(last);
         let file_name = if pending_install == Some(last) {
-            staged(last)
+            staged_name(last)
         } else {
             name.clone()
         };
@@ -66,16 +73,16 @@ pub fn find<F: Files>(dir: &Folder<F>, log: &State) -> io::Result<(Lookup, Vec<D
                 found = Some((meta, store));
                 break;
             }
-            Err(Unusable::Damaged(why)) => corrupt.push(Damaged { name, why }),
-            Err(Unusable::Foreign(reason)) => {
+            Err(SnapshotError::Corrupt(why)) => corrupt.push(CorruptSnapshot { name, reason: why }),
+            Err(SnapshotError::Foreign(reason)) => {
                 let reason = format!(
                     "the snapshot {file_name} does not belong to this node: {reason}. The node refuses to \
                      start. Its snapshots and its log were not changed"
                 );
-                return Ok((Lookup::Foreign(reason), Vec::new()));
+                return Ok((Lookup::Incompatible(reason), Vec::new()));
             }
-            Err(Unusable::Newer(newer)) => {
-                return Ok((Lookup::Foreign(newer.to_string()), Vec::new()));
+            Err(SnapshotError::Newer(newer)) => {
+                return Ok((Lookup::Incompatible(newer.to_string()), Vec::new()));
             }
         }
     }
@@ -88,15 +95,18 @@ pub fn find<F: Files>(dir: &Folder<F>, log: &State) -> io::Result<(Lookup, Vec<D
             dir.remove_older(meta.last)?;
             Lookup::Snapshot(Box::new(meta), Box::new(store))
         }
-        None if log.base.0 == 0 => Lookup::Nothing,
+        None if log.base.0 == 0 => Lookup::NotNeeded,
         None => Lookup::Lost,
     };
     Ok((found, corrupt))
 }
 
 /// The active snapshots and the installed but still staged one, newest first.
-fn candidates<F: Files>(dir: &Folder<F>, pending_install: Option<LogId>) -> io::Result<Vec<LogId>> {
-    let mut all = dir.in_force()?;
+fn candidates<F: Files>(
+    dir: &SnapshotDir<F>,
+    pending_install: Option<LogId>,
+) -> io::Result<Vec<LogId>> {
+    let mut all = dir.active()?;
     all.extend(pending_install);
     all.sort_by_key(|last| std::cmp::Reverse((last.index, last.term)));
     all.dedup();
@@ -106,14 +116,14 @@ fn candidates<F: Files>(dir: &Folder<F>, pending_install: Option<LogId>) -> io::
 /// Loads a snapshot and checks that it ends with the entry `last`. The outer error is an I/O
 /// failure.
 pub fn load<F: Files>(
-    dir: &Folder<F>,
+    dir: &SnapshotDir<F>,
     name: &str,
     last: LogId,
-) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
+) -> io::Result<Result<(SnapshotMeta, Store), SnapshotError>> {
     Ok(dir.load(name, &Store::new())?.and_then(|(meta, store)| {
         if meta.last != last {
             let reason = "its last entry does not match its file name".to_string();
-            return Err(Unusable::Damaged(reason));
+            return Err(SnapshotError::Corrupt(reason));
         }
         Ok((meta, store))
     }))

@@ -4,7 +4,7 @@
 //! stopped, even from another sender. Chunks from an older term or at the wrong offset are ignored.
 //! A snapshot that does not match its metadata is discarded entirely.
 
-use super::folder::{Folder, SYNC_BYTES, Unusable, staged, temp_name};
+use super::directory::{SYNC_BYTES, SnapshotDir, SnapshotError, staged_name, temp_name};
 use crate::limits::SNAPSHOT_BYTES;
 use crate::wal::{Files, LogFile};
 use raftwerk_core::{Lane, SnapshotMeta};
@@ -39,7 +39,7 @@ impl<F: Files> Incoming<F> {
     /// last chunk, `older` supplies the current store, with which the new one shares memory.
     pub fn receive(
         slot: &mut Option<Incoming<F>>,
-        dir: &Folder<F>,
+        dir: &SnapshotDir<F>,
         chunk: Chunk,
         older: impl FnOnce() -> Store,
     ) -> ChunkOutcome {
@@ -62,7 +62,7 @@ impl<F: Files> Incoming<F> {
             other => {
                 if let Some(other) = other {
                     // If this fails, the next start removes the file.
-                    let _ = dir.remove(&temp_name(&staged(other.meta.last)));
+                    let _ = dir.remove(&temp_name(&staged_name(other.meta.last)));
                 }
                 Incoming::begin(dir, &chunk)
             }
@@ -75,7 +75,7 @@ impl<F: Files> Incoming<F> {
         let mut incoming = match appended {
             Ok(incoming) => incoming,
             Err(error) => {
-                let _ = dir.remove(&temp_name(&staged(chunk.meta.last)));
+                let _ = dir.remove(&temp_name(&staged_name(chunk.meta.last)));
                 return discarded("cannot be received", &error);
             }
         };
@@ -91,8 +91,8 @@ impl<F: Files> Incoming<F> {
         }
     }
 
-    fn begin(dir: &Folder<F>, chunk: &Chunk) -> std::io::Result<Incoming<F>> {
-        let (file, start) = dir.begin(&chunk.meta)?;
+    fn begin(dir: &SnapshotDir<F>, chunk: &Chunk) -> std::io::Result<Incoming<F>> {
+        let (file, start) = dir.create_incoming(&chunk.meta)?;
         Ok(Incoming {
             lane: chunk.lane,
             meta: chunk.meta.clone(),
@@ -120,14 +120,14 @@ impl<F: Files> Incoming<F> {
     /// Verifies the snapshot and stages it; removes it if it is invalid.
     fn finish(
         &mut self,
-        dir: &Folder<F>,
+        dir: &SnapshotDir<F>,
         older: &Store,
-    ) -> std::io::Result<Result<Box<Store>, Unusable>> {
+    ) -> std::io::Result<Result<Box<Store>, SnapshotError>> {
         self.file.sync()?;
-        let name = temp_name(&staged(self.meta.last));
+        let name = temp_name(&staged_name(self.meta.last));
         let read = dir.load(&name, older)?.and_then(|(meta, store)| {
             if meta != self.meta {
-                return Err(Unusable::Damaged(
+                return Err(SnapshotError::Corrupt(
                     "its file describes another snapshot".to_string(),
                 ));
             }

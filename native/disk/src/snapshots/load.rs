@@ -1,13 +1,15 @@
 //! Verifies and decodes a snapshot file block by block, so that only the store itself is held in
 //! memory.
 
-use super::folder::Unusable;
+use super::directory::SnapshotError;
 use crate::Progress;
 use crate::wal::LogFile;
 use raftwerk_core::{ClusterId, SnapshotMeta};
 use raftwerk_kv::{DecodeError, Store};
-use raftwerk_wire::newer::Newer;
-use raftwerk_wire::snapshot::{Bad, Hash, Head, MAX_HEAD_BYTES};
+use raftwerk_wire::newer::NewerVersionError;
+use raftwerk_wire::snapshot::{
+    MAX_HEADER_BYTES, SnapshotFileError, SnapshotHasher, SnapshotHeader,
+};
 use std::io;
 
 /// Loads the snapshot file called `name`, which must belong to `cluster`. The outer error is an I/O
@@ -18,26 +20,28 @@ pub(super) fn load(
     cluster: ClusterId,
     older: &Store,
     progress: &Progress,
-) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
-    let unusable = |err: Bad| match err {
-        Bad::Version { .. } | Bad::Unknown => {
-            Unusable::Newer(Newer::new(format!("the snapshot {name}"), err))
+) -> io::Result<Result<(SnapshotMeta, Store), SnapshotError>> {
+    let unusable = |err: SnapshotFileError| match err {
+        SnapshotFileError::Version { .. } | SnapshotFileError::UnknownHeader => {
+            SnapshotError::Newer(NewerVersionError::new(format!("the snapshot {name}"), err))
         }
-        Bad::Head | Bad::Length | Bad::Hash => Unusable::Damaged(err.to_string()),
+        SnapshotFileError::BadHeader
+        | SnapshotFileError::BadLength
+        | SnapshotFileError::BadHash => SnapshotError::Corrupt(err.to_string()),
     };
     let length = file.length()?;
-    let mut prefix = vec![0; length.min(2 * MAX_HEAD_BYTES as u64) as usize];
+    let mut prefix = vec![0; length.min(2 * MAX_HEADER_BYTES as u64) as usize];
     file.read_at(0, &mut prefix)?;
-    let (head, start) = match Head::read(&prefix) {
+    let (head, start) = match SnapshotHeader::read(&prefix) {
         Ok((head, start)) if length - start as u64 == head.meta.bytes => (head, start as u64),
-        Ok(_) => return Ok(Err(unusable(Bad::Length))),
+        Ok(_) => return Ok(Err(unusable(SnapshotFileError::BadLength))),
         Err(err) => return Ok(Err(unusable(err))),
     };
     let mut blocks = Blocks {
         file,
         offset: start,
         end: length,
-        hash: Hash::default(),
+        hash: SnapshotHasher::default(),
         outcome: Ok(()),
     };
     let mut next = |buffer: &mut Vec<u8>| {
@@ -46,22 +50,22 @@ pub(super) fn load(
             progress.report(blocks.offset, length);
         }
     };
-    let store = Store::decode_in_pieces(&mut next, older);
+    let store = Store::decode_chunked(&mut next, older);
     // Check the hash first, so that corruption is not mistaken for a newer version's format.
     if blocks.finish()? != head.meta.hash {
-        return Ok(Err(unusable(Bad::Hash)));
+        return Ok(Err(unusable(SnapshotFileError::BadHash)));
     }
     Ok(check(head, cluster, store))
 }
 
 /// Validates a snapshot whose hash is correct. A decoding error then means a newer format.
 fn check(
-    head: Head,
+    head: SnapshotHeader,
     cluster: ClusterId,
     store: Result<Store, DecodeError>,
-) -> Result<(SnapshotMeta, Store), Unusable> {
+) -> Result<(SnapshotMeta, Store), SnapshotError> {
     if head.cluster != cluster {
-        return Err(Unusable::Foreign(format!(
+        return Err(SnapshotError::Foreign(format!(
             "it belongs to cluster {}. Either the data directory belongs to another cluster, or \
              the file was put there by mistake",
             head.cluster
@@ -73,11 +77,11 @@ fn check(
             other => format!("in its store: {other}"),
         };
         let what = format!("the snapshot up to {}", head.meta.last);
-        Unusable::Newer(Newer::new(what, unknown))
+        SnapshotError::Newer(NewerVersionError::new(what, unknown))
     })?;
     if store.applied() > head.meta.last.index.0 {
         let reason = "its state is newer than its last entry".to_string();
-        return Err(Unusable::Damaged(reason));
+        return Err(SnapshotError::Corrupt(reason));
     }
     Ok((head.meta, store))
 }
@@ -87,21 +91,21 @@ struct Blocks<F> {
     file: F,
     offset: u64,
     end: u64,
-    hash: Hash,
+    hash: SnapshotHasher,
     outcome: io::Result<()>,
 }
 
 impl<F: LogFile> Blocks<F> {
     /// Appends the next block to `buffer`. Does nothing at the end of the file or after an error.
     fn append_next(&mut self, buffer: &mut Vec<u8>) {
-        let length = (self.end - self.offset).min(Hash::BLOCK as u64);
+        let length = (self.end - self.offset).min(SnapshotHasher::BLOCK as u64);
         if length == 0 || self.outcome.is_err() {
             return;
         }
         let before = buffer.len();
         buffer.resize(before + length as usize, 0);
         self.outcome = self.file.read_at(self.offset, &mut buffer[before..]);
-        self.hash.block(&buffer[before..]);
+        self.hash.update(&buffer[before..]);
         self.offset += length;
     }
 

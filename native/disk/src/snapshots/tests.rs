@@ -1,21 +1,21 @@
 //! Snapshots under disk faults, and with lost, duplicated or corrupt chunks.
 
 use super::boot::{Lookup, find};
-use super::folder::{snap, staged};
+use super::directory::{active_name, staged_name};
 use super::*;
 use crate::limits::RESERVE_BYTES;
 use crate::wal::State;
 use crate::wal::faulty::{Crash, MemFiles};
 use raftwerk_core::{ClusterId, Index, Members, Membership, NodeId, Term};
 use raftwerk_kv::{Command, Request};
-use raftwerk_wire::snapshot::sign;
+use raftwerk_wire::snapshot::set_length_and_hash;
 use std::sync::mpsc::Receiver as Reports;
 use std::time::Duration;
 
 const CLUSTER: ClusterId = ClusterId(5);
 
-fn folder(files: &MemFiles) -> Folder<MemFiles> {
-    Folder::new(files.clone(), CLUSTER)
+fn folder(files: &MemFiles) -> SnapshotDir<MemFiles> {
+    SnapshotDir::new(files.clone(), CLUSTER)
 }
 
 fn store(upto: u64) -> Store {
@@ -38,7 +38,7 @@ fn snapshot(term: u64, index: u64) -> (SnapshotMeta, Vec<u8>) {
         ..SnapshotMeta::default()
     };
     let state = store(index).encode();
-    sign(&mut meta, &state);
+    set_length_and_hash(&mut meta, &state);
     (meta, state)
 }
 
@@ -61,7 +61,7 @@ fn log(base: u64, installed: Option<LogId>) -> State {
 fn startup_snapshot(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
     let (found, corrupt_files) = find(&folder(files), log).unwrap();
     let found = match found {
-        Lookup::Nothing => Some(0),
+        Lookup::NotNeeded => Some(0),
         Lookup::Snapshot(meta, found) => {
             assert_eq!(
                 *found,
@@ -131,7 +131,7 @@ fn any_bit_flip_or_truncation_is_detected() {
     let is_corrupt = |bytes: Vec<u8>| {
         files.set_bytes(name, bytes);
         let loaded = folder(&files).load(name, &Store::new()).unwrap();
-        matches!(loaded, Err(folder::Unusable::Damaged(_)))
+        matches!(loaded, Err(directory::SnapshotError::Corrupt(_)))
     };
     for offset in 0..original.len() {
         let mut corrupt = original.clone();
@@ -148,7 +148,7 @@ fn any_bit_flip_or_truncation_is_detected() {
 fn multi_block_snapshot_loads() {
     let files = MemFiles::default();
     write(&files, 1, 5_000).unwrap();
-    assert!(files.bytes("5000-1.snap").len() > 3 * Hash::BLOCK);
+    assert!(files.bytes("5000-1.snap").len() > 3 * SnapshotHasher::BLOCK);
     assert_eq!(startup_snapshot(&files, &log(0, None)), (Some(5_000), 0));
 }
 
@@ -158,11 +158,11 @@ fn multi_block_snapshot_loads() {
 fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
     let (meta, state) = snapshot(1, 100);
     let other_files = MemFiles::default();
-    let other = Folder::new(other_files.clone(), ClusterId(6));
+    let other = SnapshotDir::new(other_files.clone(), ClusterId(6));
     other.write(&meta, &state).unwrap();
-    let other_cluster = other_files.bytes(&snap(meta.last));
+    let other_cluster = other_files.bytes(&active_name(meta.last));
     write(&other_files, 1, 100).unwrap();
-    let mut newer_format = other_files.bytes(&snap(meta.last));
+    let mut newer_format = other_files.bytes(&active_name(meta.last));
     // Increment the header's format version, and recompute its checksum.
     let length = u32::from_le_bytes([
         newer_format[8],
@@ -177,15 +177,15 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
     let mut newer = meta.clone();
     let mut state = state;
     state[0] = 9;
-    sign(&mut newer, &state);
+    set_length_and_hash(&mut newer, &state);
     folder(&other_files).write(&newer, &state).unwrap();
-    let newer_store = other_files.bytes(&snap(meta.last));
+    let newer_store = other_files.bytes(&active_name(meta.last));
     // A store of a known version with unknown trailing data.
     let mut unknown = snapshot(1, 100).1;
     unknown.push(0);
-    sign(&mut newer, &unknown);
+    set_length_and_hash(&mut newer, &unknown);
     folder(&other_files).write(&newer, &unknown).unwrap();
-    let unknown_content = other_files.bytes(&snap(meta.last));
+    let unknown_content = other_files.bytes(&active_name(meta.last));
 
     for (bytes, expected) in [
         (other_cluster, "another cluster"),
@@ -197,8 +197,8 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
         (unknown_content, "newer version of raftwerk (in its store"),
     ] {
         for (name, installed) in [
-            (snap(meta.last), None),
-            (staged(meta.last), Some(meta.last)),
+            (active_name(meta.last), None),
+            (staged_name(meta.last), Some(meta.last)),
         ] {
             let files = MemFiles::default();
             write(&files, 1, 20).unwrap();
@@ -210,7 +210,7 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
             let before = files.names().unwrap();
             for base in [0, 25, 90] {
                 let found = find(&folder(&files), &log(base, installed)).unwrap();
-                let (Lookup::Foreign(message), []) = (&found.0, &found.1[..]) else {
+                let (Lookup::Incompatible(message), []) = (&found.0, &found.1[..]) else {
                     panic!("{found:?}");
                 };
                 assert!(message.contains(expected), "{message}");
@@ -227,7 +227,7 @@ fn s3_staged_snapshot_is_used_only_if_installed() {
     let files = MemFiles::default();
     write(&files, 1, 9).unwrap();
     let (meta, state) = snapshot(2, 50);
-    let (mut file, start) = folder(&files).begin(&meta).unwrap();
+    let (mut file, start) = folder(&files).create_incoming(&meta).unwrap();
     crate::wal::LogFile::write_at(&mut file, start, &state).unwrap();
     crate::wal::LogFile::sync(&mut file).unwrap();
     folder(&files).stage(meta.last).unwrap();
@@ -239,7 +239,7 @@ fn s3_staged_snapshot_is_used_only_if_installed() {
         for mode in [Crash::Process, Crash::Lose] {
             let copy = files.crash(mode);
             assert_eq!(startup_snapshot(&copy, &log).0, expected, "{log:?}");
-            assert!(!copy.names().unwrap().contains(&staged(meta.last)));
+            assert!(!copy.names().unwrap().contains(&staged_name(meta.last)));
             assert_eq!(
                 startup_snapshot(&copy, &log).0,
                 expected,
@@ -293,14 +293,14 @@ fn snapshot_write_is_atomic() {
 }
 
 /// Forwards the snapshot thread's reports and acknowledgments to the test.
-struct TestListener(Sender<Report>, Sender<Got>);
+struct TestListener(Sender<SnapshotEvent>, Sender<ChunkAck>);
 
-impl Hears for TestListener {
-    fn report(&self, report: Report) {
+impl SnapshotObserver for TestListener {
+    fn report(&self, report: SnapshotEvent) {
         let _ = self.0.send(report);
     }
 
-    fn answer(&self, to: u64, ack: Got) {
+    fn acknowledge(&self, to: u64, ack: ChunkAck) {
         assert_eq!(to, 2);
         let _ = self.1.send(ack);
     }
@@ -313,8 +313,8 @@ impl Hears for TestListener {
 struct Harness {
     files: MemFiles,
     snapshots: Snapshots,
-    reports: Reports<Report>,
-    acks: Reports<Got>,
+    reports: Reports<SnapshotEvent>,
+    acks: Reports<ChunkAck>,
 }
 
 fn harness() -> Harness {
@@ -323,7 +323,7 @@ fn harness() -> Harness {
     let (ack_sender, acks) = channel();
     let listener = TestListener(report_sender, ack_sender);
     let disk = SnapshotDisk {
-        folder: folder(&files),
+        dir: folder(&files),
         path: PathBuf::new(),
         reserve: RESERVE_BYTES,
     };
@@ -345,7 +345,7 @@ fn lane(term: u64) -> Lane {
 
 impl Harness {
     fn send(&self, term: u64, meta: &SnapshotMeta, offset: usize, bytes: &[u8]) {
-        self.snapshots.chunks().chunk(
+        self.snapshots.chunks().push(
             2,
             Chunk {
                 group: 0,
@@ -366,7 +366,7 @@ impl Harness {
         (ack.upto, ack.staged)
     }
 
-    fn report(&self) -> Report {
+    fn report(&self) -> SnapshotEvent {
         let report = self.reports.recv_timeout(Duration::from_secs(20));
         report.expect("a report")
     }
@@ -406,7 +406,7 @@ fn s7_transfer_resumes_at_received_offset() {
         harness.exchange(3, &meta, 300, &state[300..]),
         (total, true)
     );
-    let Report::Staged {
+    let SnapshotEvent::Staged {
         lane: reported_lane,
         meta: reported,
         store: Some(found),
@@ -422,16 +422,16 @@ fn s7_transfer_resumes_at_received_offset() {
     assert_eq!(harness.exchange(3, &meta, 0, &[]), (total, true));
     assert!(matches!(
         harness.report(),
-        Report::Staged { store: None, .. }
+        SnapshotEvent::Staged { store: None, .. }
     ));
-    harness.snapshots.committed(40);
+    harness.snapshots.set_commit_index(40);
     assert_eq!(
         harness.exchange(4, &meta, 0, &[]),
         (total, true),
         "a committed snapshot is acknowledged without being stored"
     );
     assert!(harness.reports.try_recv().is_err());
-    assert_eq!(harness.files.names().unwrap(), [staged(meta.last)]);
+    assert_eq!(harness.files.names().unwrap(), [staged_name(meta.last)]);
 }
 
 /// A snapshot that arrives corrupt, or contains no valid state, is discarded as a whole.
@@ -442,27 +442,31 @@ fn s7_invalid_snapshot_is_never_staged() {
     let mut corrupt = state.clone();
     corrupt[90] ^= 4;
     assert_eq!(harness.exchange(2, &meta, 0, &corrupt), (0, false));
-    assert!(matches!(harness.report(), Report::Note(message) if message.contains("in transit")));
+    assert!(
+        matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("in transit"))
+    );
     // The hash is right, but the content is not a state.
     let mut other = meta.clone();
-    sign(&mut other, b"no state at all");
+    set_length_and_hash(&mut other, b"no state at all");
     assert_eq!(
         harness.exchange(2, &other, 0, b"no state at all"),
         (0, false)
     );
-    assert!(matches!(harness.report(), Report::Note(_)));
+    assert!(matches!(harness.report(), SnapshotEvent::Warning(_)));
     // The state is newer than the snapshot's last entry.
     let mut short = meta.clone();
     short.last.index = Index(39);
     assert_eq!(harness.exchange(2, &short, 0, &state), (0, false));
-    assert!(matches!(harness.report(), Report::Note(message) if message.contains("newer than")));
+    assert!(
+        matches!(harness.report(), SnapshotEvent::Warning(message) if message.contains("newer than"))
+    );
     let huge = SnapshotMeta {
         bytes: SNAPSHOT_BYTES + 1,
         ..meta.clone()
     };
     harness.send(2, &huge, 0, &state);
     assert_eq!(harness.exchange(2, &meta, 0, &state), (meta.bytes, true));
-    assert_eq!(harness.files.names().unwrap(), [staged(meta.last)]);
+    assert_eq!(harness.files.names().unwrap(), [staged_name(meta.last)]);
 }
 
 #[test]
@@ -475,14 +479,14 @@ fn disk_error_fails_only_the_snapshot() {
         harness.files.fail_after(call);
         harness.snapshots.take(meta.clone(), store(40));
         match harness.report() {
-            Report::NotTaken(_) => assert!(call < 6, "{call}"),
-            Report::Taken(taken) => {
+            SnapshotEvent::Failed(_) => assert!(call < 6, "{call}"),
+            SnapshotEvent::Taken(taken) => {
                 assert_eq!((call, &*taken), (6, &meta));
             }
             other => panic!("{other:?}"),
         }
     }
-    harness.snapshots.in_force(LogId::new(2, 41));
+    harness.snapshots.set_active(LogId::new(2, 41));
     for call in 0..5 {
         harness.exchange(2, &meta, 0, &[]);
         harness.files.fail_after(call);
@@ -491,7 +495,10 @@ fn disk_error_fails_only_the_snapshot() {
             assert_eq!(call, 4, "write, sync, rename and directory sync");
             return;
         }
-        assert!(matches!(harness.report(), Report::Note(_)), "{call}");
+        assert!(
+            matches!(harness.report(), SnapshotEvent::Warning(_)),
+            "{call}"
+        );
     }
     panic!("the snapshot was never staged");
 }
@@ -502,10 +509,10 @@ fn older_snapshots_are_deleted_on_activation() {
     for index in [9, 20, 30] {
         write(&harness.files, 1, index).unwrap();
     }
-    harness.snapshots.in_force(LogId::new(1, 20));
+    harness.snapshots.set_active(LogId::new(1, 20));
     harness.snapshots.take(snapshot(1, 40).0, store(40));
-    assert!(matches!(harness.report(), Report::Taken(_)));
+    assert!(matches!(harness.report(), SnapshotEvent::Taken(_)));
     let names = harness.files.names().unwrap();
-    let left = [20, 30, 40].map(|index| snap(LogId::new(1, index)));
+    let left = [20, 30, 40].map(|index| active_name(LogId::new(1, index)));
     assert_eq!(names, left);
 }

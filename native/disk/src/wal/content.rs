@@ -12,7 +12,7 @@ use super::evicted::Evicted;
 use super::{Groups, MAIN, State};
 use crate::limits::{COPY_BYTES, EVICTION_BYTES};
 use raftwerk_core::{Entry, Index};
-use raftwerk_wire::record::{Change, Head, Record};
+use raftwerk_wire::record::{Change, GroupState, Record};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The state that results from replaying all records.
@@ -81,7 +81,7 @@ impl Content {
     }
 
     /// The current term, vote and last index of each group.
-    pub fn heads(&self) -> impl Iterator<Item = Head> {
+    pub fn heads(&self) -> impl Iterator<Item = GroupState> {
         let groups = self.groups.iter();
         groups.map(|(id, group)| group.state.head(*id, group.record))
     }
@@ -93,7 +93,7 @@ impl Content {
 
     /// Adds a segment whose header has these `heads`. The first segment initializes the groups from
     /// them. For later segments, returns false if they contradict the replayed state.
-    pub fn add_segment(&mut self, name: &str, heads: &[Head]) -> bool {
+    pub fn add_segment(&mut self, name: &str, heads: &[GroupState]) -> bool {
         if self.segments.is_empty() {
             for head in heads {
                 let group = Group {
@@ -112,7 +112,7 @@ impl Content {
         heads.iter().all(|head| {
             let state = self.state(head.group);
             state.is_some_and(|state| {
-                (state.replica, state.hard_state, state.end())
+                (state.replica, state.hard_state, state.last_index())
                     == (head.replica, head.hard_state, head.end)
             })
         })
@@ -228,7 +228,7 @@ impl Content {
             evicted.retain(covered, state.base);
             let entries = &state.entries;
             *bytes -= size(&entries[..entries.partition_point(|entry| entry.id.index <= covered)]);
-            state.compact_to(covered.min(state.end()));
+            state.compact_to(covered.min(state.last_index()));
         }
     }
 

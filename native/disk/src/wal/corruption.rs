@@ -19,7 +19,9 @@ use super::scan::{Corruption, Scan, first_record, is_known_synced, is_same_wal, 
 use super::segment::Segment;
 use super::{Groups, State, end_after};
 use crate::older_versions;
-use raftwerk_wire::record::{self, Change, FORMAT, HEADER_BYTES, Head, Header, Kind, Record};
+use raftwerk_wire::record::{
+    self, Change, FORMAT, GroupState, HEADER_BYTES, Header, Record, RecordKind,
+};
 use std::collections::BTreeMap;
 
 /// Updates `groups`, the state before the corruption, with their latest terms and votes, and marks
@@ -48,7 +50,7 @@ pub(super) fn repair<F>(
         state.hard_state = head.hard_state;
         state.suspicion = head.suspicion;
         if !head.replica.destroyed {
-            state.suspicion = Some(state.suspicion_of(state.end().next(), Some(head.end)));
+            state.suspicion = Some(state.suspicion_of(state.last_index().next(), Some(head.end)));
         }
     }
     Some(())
@@ -61,7 +63,7 @@ fn scan_after_corruption<F>(
     intact: &Scan,
     corruption: &Corruption,
     lost_from: u64,
-) -> Option<BTreeMap<u32, Head>> {
+) -> Option<BTreeMap<u32, GroupState>> {
     let first = segments.get(corruption.segment)?;
     let opening = first_record(&first.bytes).and_then(record::read_opening);
     let mut tail = TailScan {
@@ -106,7 +108,7 @@ struct TailScan<'a> {
     gap: Option<u64>,
     /// Each group's latest head. These may be stale while there is a gap. The seal that closes the
     /// gap replaces the heads of all groups that changed since.
-    heads: BTreeMap<u32, Head>,
+    heads: BTreeMap<u32, GroupState>,
 }
 
 impl TailScan<'_> {
@@ -150,22 +152,22 @@ impl TailScan<'_> {
     }
 
     /// Updates the heads from an intact record, and closes the gap if the record covers it.
-    fn read_heads(&mut self, kind: Kind, body: &[u8]) -> Option<()> {
+    fn read_heads(&mut self, kind: RecordKind, body: &[u8]) -> Option<()> {
         let (from, heads) = match kind {
-            Kind::Open => {
+            RecordKind::Open => {
                 let start = read_start(self.next, body)?;
                 is_same_wal(start.opening, self.intact.opening).then_some(())?;
                 self.format = start.opening.format;
                 (0, start.heads)
             }
-            Kind::Record => match record::read_body(body)? {
+            RecordKind::Record => match record::read_body(body)? {
                 Record::Seal { from, heads } => (from, heads),
                 other => {
                     self.track_record(other);
                     return Some(());
                 }
             },
-            Kind::Change => {
+            RecordKind::Change => {
                 let change = older_versions::records::read_change(self.format, body)?;
                 let head = older_versions::records::head_after(self.next, &change);
                 (0, Vec::from_iter(head))
@@ -194,7 +196,7 @@ impl TailScan<'_> {
             } => {
                 let head = self.heads.entry(group).or_default();
                 if head.replica != replica {
-                    *head = Head::default();
+                    *head = GroupState::default();
                 }
                 head.replica = replica;
                 head.suspicion = suspicion;
@@ -220,7 +222,7 @@ impl TailScan<'_> {
         offsets.find_map(|offset| {
             let Header { kind, number, .. } = Header::read(&bytes[offset..])?;
             // The watermark excludes the last seal, so allow one more record.
-            let has_seals = kind == Kind::Record && self.format >= record::SHARED_FORMAT;
+            let has_seals = kind == RecordKind::Record && self.format >= record::SHARED_FORMAT;
             let last = self.intact.last_synced.saturating_add(has_seals.into());
             let known = number > self.next && number <= last;
             (known && chains_to_end(bytes, offset)).then_some((offset, number))

@@ -2,7 +2,9 @@
 
 use super::content::Content;
 use raftwerk_core::Entry;
-use raftwerk_wire::record::{self, Change, Head, Kind, Opening, Record, Start};
+use raftwerk_wire::record::{
+    self, Change, FileIdentity, FileStart, GroupState, Record, RecordKind,
+};
 use serde::Serialize;
 
 /// The maximum total [`Entry::size`] per record. A larger entry gets a record of its own.
@@ -50,9 +52,9 @@ impl Encoder {
     }
 
     /// Encodes the header record of a new segment.
-    pub fn start(&mut self, name: &str, start: &Start) {
+    pub fn start(&mut self, name: &str, start: &FileStart) {
         self.format = start.opening.format;
-        self.push(Kind::Open, start);
+        self.push(RecordKind::Open, start);
         assert!(
             self.content.add_segment(name, &start.heads),
             "a segment header must match the current state"
@@ -63,8 +65,8 @@ impl Encoder {
     }
 
     /// Encodes the header of a segment that continues the existing WAL.
-    pub fn continue_in(&mut self, name: &str, opening: Opening) {
-        let start = Start {
+    pub fn continue_in(&mut self, name: &str, opening: FileIdentity) {
+        let start = FileStart {
             opening,
             replaces: false,
             heads: self.content.heads().collect(),
@@ -109,7 +111,7 @@ impl Encoder {
     /// Encodes a record and applies it to the index.
     pub fn record(&mut self, record: Record) {
         let number = self.next;
-        self.push(Kind::Record, &record);
+        self.push(RecordKind::Record, &record);
         let is_consistent = self.content.apply(number, record);
         assert!(is_consistent, "the core must not leave gaps in the log");
     }
@@ -139,7 +141,7 @@ impl Encoder {
     /// Builds a seal with the heads of all groups that record `first` or a later one changed.
     fn seal_since(&self, first: u64) -> Record {
         let mut from = 0;
-        let mut heads = Vec::<Head>::new();
+        let mut heads = Vec::<GroupState>::new();
         for head in self.content.heads() {
             if head.record >= first {
                 heads.push(head);
@@ -151,7 +153,7 @@ impl Encoder {
         Record::Seal { from, heads }
     }
 
-    fn push<T: Serialize>(&mut self, kind: Kind, body: &T) {
+    fn push<T: Serialize>(&mut self, kind: RecordKind, body: &T) {
         self.last_offset = self.buffer.len();
         record::push(&mut self.buffer, kind, self.next, self.synced, body);
         self.next += 1;

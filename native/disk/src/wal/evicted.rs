@@ -57,8 +57,8 @@ mod tests {
         let mut indexes = [Content::default(), Content::default()];
         for record in 1..5_000 {
             let state = indexes[0].state(MAIN).unwrap();
-            let end = state.end().0;
-            let random_index = Index(rng.between(state.base.0, state.end().0 + 1));
+            let end = state.last_index().0;
+            let random_index = Index(rng.between(state.base.0, state.last_index().0 + 1));
             let mut change = Change::default();
             let mut covered = Index(0);
             match rng.below(200) {

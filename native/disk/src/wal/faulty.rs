@@ -299,7 +299,7 @@ impl Files for MemFiles {
         Ok(())
     }
 
-    fn room(&self) -> Option<u64> {
+    fn free_space(&self) -> Option<u64> {
         let space = self.lock().space?;
         Some(space.saturating_sub(self.used()))
     }
@@ -321,7 +321,7 @@ impl LogFile for MemFile {
         let end = offset + bytes.len() as u64;
         // The number of bytes by which the file grows.
         let growth = end.saturating_sub(self.content().visible.len() as u64);
-        if result.is_ok() && self.disk.room().is_some_and(|free| free < growth) {
+        if result.is_ok() && self.disk.free_space().is_some_and(|free| free < growth) {
             result = Err(io::Error::from(io::ErrorKind::StorageFull));
         }
         // A failed write still writes half of its bytes.

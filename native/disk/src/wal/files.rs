@@ -40,7 +40,7 @@ pub trait Files: Send + 'static {
     fn sync_dir(&self) -> io::Result<()>;
 
     /// The free space on this file system in bytes, if known.
-    fn room(&self) -> Option<u64>;
+    fn free_space(&self) -> Option<u64>;
 }
 
 /// An open file. Errors are those of the operating system.
@@ -60,7 +60,7 @@ pub trait LogFile: Send + 'static {
 
     /// Appends at `offset`, after which the file must contain only zeros. Preallocates zeros up to
     /// at least `until`.
-    fn write_end(&mut self, offset: u64, bytes: &[u8], until: u64) -> io::Result<()> {
+    fn append_at(&mut self, offset: u64, bytes: &[u8], until: u64) -> io::Result<()> {
         self.write_at(offset, &padded(offset, bytes, until))
     }
 
@@ -175,7 +175,7 @@ impl Files for DirFiles {
         self.dir.sync_all()
     }
 
-    fn room(&self) -> Option<u64> {
+    fn free_space(&self) -> Option<u64> {
         let stats = rustix::fs::statvfs(&self.path).ok()?;
         // A file system that reports no size, such as ramfs, is not full.
         if stats.f_blocks == 0 {
@@ -224,7 +224,7 @@ impl LogFile for DiskFile {
         self.cached()?.write_all_at(bytes, offset)
     }
 
-    fn write_end(&mut self, offset: u64, bytes: &[u8], until: u64) -> io::Result<()> {
+    fn append_at(&mut self, offset: u64, bytes: &[u8], until: u64) -> io::Result<()> {
         self.direct.write(&self.file, offset, bytes, until)
     }
 

@@ -2,7 +2,7 @@
 
 use super::read::{TornTail, read};
 use super::{Files, Groups, LogFile, MAIN, State, WalError};
-use raftwerk_wire::record::Opening;
+use raftwerk_wire::record::FileIdentity;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
@@ -12,7 +12,7 @@ use std::path::PathBuf;
 #[derive(Debug)]
 pub struct LogContent {
     /// The owning node and cluster, or `None` if the WAL has no records.
-    pub opening: Option<Opening>,
+    pub opening: Option<FileIdentity>,
     /// The groups after recovery. If recovery would fail, their state before the corruption.
     pub groups: Groups,
     /// Segment names and lengths, oldest first.
@@ -66,7 +66,7 @@ pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
             offset: corruption.offset as u64,
             record: corruption.record,
             reason: corruption.reason,
-            repairable: !matches!(groups, Err(WalError::Suspect { .. })),
+            repairable: !matches!(groups, Err(WalError::Unrecoverable { .. })),
         },
     };
     let (groups, error) = match groups {
@@ -86,7 +86,7 @@ pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
             .map(|segment| (segment.name.clone(), segment.bytes.len()))
             .collect(),
         end,
-        suspect_file_error: error.filter(|err| matches!(err, WalError::ForeignNote { .. })),
+        suspect_file_error: error.filter(|err| matches!(err, WalError::ForeignSuspectFile { .. })),
     })
 }
 
@@ -137,7 +137,7 @@ impl Files for ReadOnly {
         ReadOnly::read_only_error()
     }
 
-    fn room(&self) -> Option<u64> {
+    fn free_space(&self) -> Option<u64> {
         None
     }
 }

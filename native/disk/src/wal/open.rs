@@ -8,14 +8,14 @@ use super::{
     Files, LogFile, Sizes, Wal, WalError, io_error, rewrite, sync_dir, sync_error, watermark,
 };
 use crate::older_versions;
-use raftwerk_wire::record::Opening;
+use raftwerk_wire::record::FileIdentity;
 
 impl<F: Files> Wal<F> {
     /// Opens the WAL in a directory, or creates it. Also returns the torn write that was truncated,
     /// if any. A WAL in an older format moves to a new segment on its first write.
     pub fn open(
         files: F,
-        opening: Opening,
+        opening: FileIdentity,
         sizes: Sizes,
     ) -> Result<(Wal<F>, Option<TornTail>), WalError> {
         let mut recovered = read(&files, Some(opening))?;
@@ -40,7 +40,7 @@ impl<F: Files> Wal<F> {
             rewrite(&files, opening, sizes, &groups)?;
             drop(groups);
             if has_suspect_file {
-                older_versions::note::remove(&files)?;
+                older_versions::suspect_file::remove(&files)?;
             }
             recovered = read(&files, Some(opening))?;
         }
@@ -51,7 +51,7 @@ impl<F: Files> Wal<F> {
     /// Prepares an intact WAL for appending: deletes leftover segments, and reopens the last one.
     fn resume(
         files: F,
-        opening: Opening,
+        opening: FileIdentity,
         sizes: Sizes,
         recovered: RecoveredWal<F::File>,
     ) -> Result<Wal<F>, WalError> {

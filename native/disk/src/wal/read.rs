@@ -7,9 +7,9 @@
 use super::scan::{Corruption, End, Scan, Stop, first_record};
 use super::segment::{Segment, read_segments};
 use super::{Files, Groups, MAIN, WalError, corruption, names, watermark};
-use crate::older_versions::note::NoteFile;
+use crate::older_versions::suspect_file::SuspectFile;
 use raftwerk_core::{ClusterId, NodeId};
-use raftwerk_wire::record::{self, FORMAT, Opening, Start};
+use raftwerk_wire::record::{self, FORMAT, FileIdentity, FileStart};
 
 /// An unacknowledged write that a crash interrupted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct TornTail {
 /// A log as it is on disk.
 pub(super) struct RecoveredWal<F> {
     /// The owning node and cluster, according to the segment headers.
-    pub opening: Option<Opening>,
+    pub opening: Option<FileIdentity>,
     /// The live segments, oldest first.
     pub segments: Vec<Segment<F>>,
     /// Obsolete segments that a rewrite has replaced but not yet deleted.
@@ -35,24 +35,24 @@ pub(super) struct RecoveredWal<F> {
     /// The end of the log (`None` if it has no records), or the first corruption.
     pub end: Result<Option<End>, Corruption>,
     /// An older version's `suspect` file.
-    pub note: Option<NoteFile>,
+    pub note: Option<SuspectFile>,
 }
 
 /// Reads a WAL. If `owner` is given, fails unless the WAL belongs to that node and cluster.
 pub(super) fn read<F: Files>(
     files: &F,
-    owner: Option<Opening>,
+    owner: Option<FileIdentity>,
 ) -> Result<RecoveredWal<F::File>, WalError> {
     let names = names(files)?;
     let last_synced = watermark::read(files, &names)?;
-    let note = NoteFile::read(files, &names)?;
+    let note = SuspectFile::read(files, &names)?;
     let mut replaced = read_segments(files, names)?;
     let segments = replaced.split_off(replaced.iter().rposition(is_rewrite).unwrap_or(0));
     let mut headers = segments
         .iter()
         .filter_map(|segment| first_record(&segment.bytes));
     let opening = headers.find_map(record::read_opening);
-    let unknown_owner = Opening {
+    let unknown_owner = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(0),
         node: NodeId(0),
@@ -80,7 +80,7 @@ pub(super) fn read<F: Files>(
 
 /// Whether this segment is the result of a rewrite, which supersedes all earlier segments.
 fn is_rewrite<F>(segment: &Segment<F>) -> bool {
-    let start = first_record(&segment.bytes).and_then(record::read_body::<Start>);
+    let start = first_record(&segment.bytes).and_then(record::read_body::<FileStart>);
     start.is_some_and(|start| start.opening.format >= record::SHARED_FORMAT && start.replaces)
 }
 
@@ -91,7 +91,8 @@ impl<F> RecoveredWal<F> {
     /// A term or vote may have been lost.
     pub fn groups(&self) -> Result<Groups, WalError> {
         let mut groups = self.scan.content.to_groups();
-        let has_saved_vote = groups.len() == 1 && self.note.is_some_and(NoteFile::has_latest_vote);
+        let has_saved_vote =
+            groups.len() == 1 && self.note.is_some_and(SuspectFile::has_latest_vote);
         if let Err(corruption) = &self.end
             && !has_saved_vote
         {

@@ -15,9 +15,9 @@ pub enum Repair {
     /// The log ends before the snapshot with this last entry. Restart it after the snapshot.
     Restart(LogId),
     /// No readable snapshot reaches the start of the log. Discard all entries.
-    LoseAll,
+    DiscardAll,
     /// This entry was corrupted in memory before it was written. Discard it and all later entries.
-    LoseFrom(Index),
+    DiscardFrom(Index),
 }
 
 impl<F: Files> Wal<F> {
@@ -40,7 +40,7 @@ impl<F: Files> Wal<F> {
     }
 
     /// Records that a suspect group has recovered all its lost entries.
-    pub fn forget_suspicion(&mut self, group: u32) -> Result<(), WalError> {
+    pub fn clear_suspicion(&mut self, group: u32) -> Result<(), WalError> {
         let replica = self.group(group).replica;
         self.write_replica(group, replica, None, Change::default())
     }
@@ -55,20 +55,20 @@ impl<F: Files> Wal<F> {
                 change.after = Some(last);
                 state.suspicion
             }
-            Repair::LoseAll => {
+            Repair::DiscardAll => {
                 change.after = Some(LogId::ORIGIN);
                 self.save_segments()?;
-                Some(state.suspicion_of(Index(1), Some(state.end())))
+                Some(state.suspicion_of(Index(1), Some(state.last_index())))
             }
-            Repair::LoseFrom(from) => {
+            Repair::DiscardFrom(from) => {
                 change.cut_from = Some(from);
                 let lost = state.entries.iter().filter(|entry| entry.id.index == from);
-                if let Some((_, bytes)) = entries::damaged_bytes(lost) {
+                if let Some((_, bytes)) = entries::first_corrupt_with_bytes(lost) {
                     save_corrupt_copy(&self.files, &format!("entry-{from}"), bytes)?;
                 }
                 // Later entries may have been acknowledged too, so save them for manual recovery.
                 self.save_segments()?;
-                Some(state.suspicion_of(from, Some(state.end())))
+                Some(state.suspicion_of(from, Some(state.last_index())))
             }
         };
         self.write_replica(group, state.replica, suspicion, change)?;

@@ -38,7 +38,7 @@ impl WalError {
 impl<F: Files> Wal<F> {
     /// Creates or restores a reserve of this size. 0 removes it. Twice the size must be free, so
     /// that newly freed space is not consumed again immediately.
-    pub fn keep_reserve(&mut self, bytes: u64) {
+    pub fn ensure_reserve(&mut self, bytes: u64) {
         self.is_low_on_space = match bytes {
             0 => {
                 self.drop_reserve();
@@ -50,7 +50,7 @@ impl<F: Files> Wal<F> {
 
     /// Whether the reserve was used and could not be restored yet.
     #[must_use]
-    pub fn is_low(&self) -> bool {
+    pub fn is_low_on_space(&self) -> bool {
         self.is_low_on_space
     }
 
@@ -71,7 +71,7 @@ impl<F: Files> Wal<F> {
         }
         if self
             .files
-            .room()
+            .free_space()
             .is_some_and(|free| free < bytes.saturating_mul(2))
         {
             return false;

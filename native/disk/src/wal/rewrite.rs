@@ -11,12 +11,12 @@ use super::{
     Files, Groups, LogFile, Sizes, WATERMARK, WalError, io_error, names, sync_dir, sync_error,
     watermark,
 };
-use raftwerk_wire::record::{Change, FORMAT, Head, Opening, Start};
+use raftwerk_wire::record::{Change, FORMAT, FileIdentity, FileStart, GroupState};
 
 /// Writes a new WAL that contains exactly these groups.
 pub(crate) fn rewrite<F: Files>(
     files: &F,
-    opening: Opening,
+    opening: FileIdentity,
     sizes: Sizes,
     groups: &Groups,
 ) -> Result<(), WalError> {
@@ -45,13 +45,13 @@ pub(crate) fn rewrite<F: Files>(
     watermark_file.sync().map_err(what)
 }
 
-fn encode(name: &str, first: u64, opening: Opening, groups: &Groups) -> Encoder {
-    let heads = groups.iter().map(|(group, state)| Head {
+fn encode(name: &str, first: u64, opening: FileIdentity, groups: &Groups) -> Encoder {
+    let heads = groups.iter().map(|(group, state)| GroupState {
         end: state.base,
         ..state.head(*group, first)
     });
-    let start = Start {
-        opening: Opening {
+    let start = FileStart {
+        opening: FileIdentity {
             format: FORMAT,
             ..opening
         },

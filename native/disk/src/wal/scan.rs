@@ -4,13 +4,15 @@ use super::content::Content;
 use super::segment::{Segment, segment_name};
 use super::{MAIN, WalError};
 use crate::older_versions;
-use raftwerk_wire::newer::Newer;
-use raftwerk_wire::record::{self, FORMAT, HEADER_BYTES, Header, Kind, Opening, Record, Start};
+use raftwerk_wire::newer::NewerVersionError;
+use raftwerk_wire::record::{
+    self, FORMAT, FileIdentity, FileStart, HEADER_BYTES, Header, Record, RecordKind,
+};
 
 impl<F> Segment<F> {
     fn newer(&self, offset: usize, unknown: &str) -> Stop {
         let what = format!("the log file {} at byte {offset}", self.name);
-        Stop::Error(WalError::Newer(Newer::new(what, unknown)))
+        Stop::Error(WalError::Newer(NewerVersionError::new(what, unknown)))
     }
 }
 
@@ -29,7 +31,7 @@ pub(super) struct Corruption {
 impl Corruption {
     /// The error to return if this corruption cannot be repaired.
     pub fn to_error(&self) -> WalError {
-        WalError::Suspect {
+        WalError::Unrecoverable {
             file: self.file.clone(),
             offset: self.offset as u64,
             record: self.record,
@@ -58,7 +60,7 @@ pub(super) struct End {
 
 /// Replays records in order.
 pub(super) struct Scan {
-    pub opening: Opening,
+    pub opening: FileIdentity,
     /// The watermark: the last record that is known to be synced.
     pub last_synced: u64,
     pub content: Content,
@@ -72,7 +74,7 @@ pub(super) struct Scan {
 
 impl Scan {
     /// Prepares to scan a WAL whose first record has the number `next`.
-    pub fn new(opening: Opening, last_synced: u64, next: u64) -> Scan {
+    pub fn new(opening: FileIdentity, last_synced: u64, next: u64) -> Scan {
         Scan {
             opening,
             last_synced,
@@ -188,17 +190,17 @@ impl Scan {
         &mut self,
         segment: &Segment<F>,
         offset: usize,
-        kind: Kind,
+        kind: RecordKind,
         body: &[u8],
     ) -> Result<bool, Stop> {
         let record = match (kind, offset, self.format) {
-            (Kind::Open, 0, _) => {
+            (RecordKind::Open, 0, _) => {
                 let start = read_start(self.next, body);
                 let start = start.ok_or_else(|| segment.newer(0, "an unknown first record"))?;
                 return self.replay_header(&segment.name, &start);
             }
-            (Kind::Record, 1.., record::SHARED_FORMAT..) => record::read_body(body),
-            (Kind::Change, 1.., ..record::SHARED_FORMAT) => {
+            (RecordKind::Record, 1.., record::SHARED_FORMAT..) => record::read_body(body),
+            (RecordKind::Change, 1.., ..record::SHARED_FORMAT) => {
                 let change = older_versions::records::read_change(self.format, body);
                 change.map(|change| Record::Change {
                     group: MAIN,
@@ -213,7 +215,7 @@ impl Scan {
     }
 
     /// Replays a segment's header record. Returns false if it contradicts earlier records.
-    fn replay_header(&mut self, name: &str, start: &Start) -> Result<bool, Stop> {
+    fn replay_header(&mut self, name: &str, start: &FileStart) -> Result<bool, Stop> {
         let found = start.opening;
         if !is_same_wal(found, self.opening) {
             return Err(Stop::Error(WalError::Foreign { found }));
@@ -250,7 +252,7 @@ fn newer_format<F>(segment: &Segment<F>) -> Option<WalError> {
     let found = found.filter(|found| found.format > FORMAT)?;
     let what = format!("the log file {}", segment.name);
     let unknown = format!("log format {}", found.format);
-    Some(WalError::Newer(Newer::new(what, unknown)))
+    Some(WalError::Newer(NewerVersionError::new(what, unknown)))
 }
 
 /// The body of a segment's header record, if it is intact.
@@ -259,7 +261,7 @@ pub(super) fn first_record(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// Decodes a header record of any supported format. `number` is its record number.
-pub(super) fn read_start(number: u64, body: &[u8]) -> Option<Start> {
+pub(super) fn read_start(number: u64, body: &[u8]) -> Option<FileStart> {
     match record::read_opening(body)?.format {
         record::SHARED_FORMAT..=FORMAT => record::read_body(body),
         _ => older_versions::records::read_start(number, body),
@@ -267,9 +269,9 @@ pub(super) fn read_start(number: u64, body: &[u8]) -> Option<Start> {
 }
 
 /// Whether a segment has the expected owner and a supported format.
-pub(super) fn is_same_wal(found: Opening, expected: Opening) -> bool {
+pub(super) fn is_same_wal(found: FileIdentity, expected: FileIdentity) -> bool {
     let known = (1..=FORMAT).contains(&found.format);
-    let Opening { cluster, node, .. } = expected;
+    let FileIdentity { cluster, node, .. } = expected;
     known && (found.cluster, found.node) == (cluster, node)
 }
 

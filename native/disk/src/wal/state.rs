@@ -1,7 +1,7 @@
 //! The persistent Raft state of one group.
 
 use raftwerk_core::{Entry, HardState, Index, LogId, Suspicion};
-use raftwerk_wire::record::{Change, Head, Replica};
+use raftwerk_wire::record::{Change, GroupState, Replica};
 use std::collections::BTreeMap;
 
 /// The ID of the `main` group, which every node has.
@@ -32,7 +32,7 @@ pub struct State {
 impl State {
     /// Last index of the log.
     #[must_use]
-    pub fn end(&self) -> Index {
+    pub fn last_index(&self) -> Index {
         let last = self.entries.last();
         last.map_or(self.base, |entry| entry.id.index)
     }
@@ -45,7 +45,7 @@ impl State {
     }
 
     /// Creates a state from a head, with no entries.
-    pub(super) fn from_head(head: &Head) -> State {
+    pub(super) fn from_head(head: &GroupState) -> State {
         State {
             replica: head.replica,
             hard_state: head.hard_state,
@@ -57,12 +57,12 @@ impl State {
     }
 
     /// Summarizes this state. `record` is the number of the last record that changed it.
-    pub(super) fn head(&self, group: u32, record: u64) -> Head {
-        Head {
+    pub(super) fn head(&self, group: u32, record: u64) -> GroupState {
+        GroupState {
             group,
             replica: self.replica,
             hard_state: self.hard_state,
-            end: self.end(),
+            end: self.last_index(),
             installed: self.installed,
             suspicion: self.suspicion,
             record,
@@ -134,7 +134,7 @@ impl State {
         }
         for entry in change.append {
             let term = self.entries.last().map(|last| last.id.term);
-            let follows = self.end().following() == Some(entry.id.index);
+            let follows = self.last_index().following() == Some(entry.id.index);
             if !follows || entry.id.term < term.unwrap_or_default() {
                 return false;
             }
@@ -149,7 +149,7 @@ impl State {
         let Some(last) = from.0.checked_sub(1).map(Index) else {
             return false;
         };
-        if last > self.end() {
+        if last > self.last_index() {
             return false;
         }
         self.base = self.base.min(last);

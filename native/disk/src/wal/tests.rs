@@ -6,9 +6,9 @@ use proptest::prelude::*;
 use raftwerk_core::{
     ClusterId, Entry, EntryBody, HardState, Index, LogId, NodeId, Term, Write, WriteSeq,
 };
-use raftwerk_wire::record::{FORMAT, Header, Opening};
+use raftwerk_wire::record::{FORMAT, FileIdentity, Header};
 
-const OPENING: Opening = Opening {
+const OPENING: FileIdentity = FileIdentity {
     format: FORMAT,
     cluster: ClusterId(77),
     node: NodeId(1),
@@ -235,7 +235,7 @@ fn acknowledged_last_record_is_not_truncated() {
         files.set_bytes(&name, complete[..length].to_vec());
         let error = open(&files, ONE_FILE).err().expect("recovery should fail");
         assert!(
-            matches!(error, WalError::Suspect { .. }),
+            matches!(error, WalError::Unrecoverable { .. }),
             "length {length}: {error}"
         );
         assert_eq!(
@@ -247,7 +247,7 @@ fn acknowledged_last_record_is_not_truncated() {
     files.remove(&name).unwrap();
     assert!(matches!(
         open(&files, ONE_FILE),
-        Err(WalError::Suspect { .. })
+        Err(WalError::Unrecoverable { .. })
     ));
 }
 
@@ -282,7 +282,7 @@ fn corruption_never_yields_wrong_data() {
                     Ok((_, found)) => {
                         assert!(expected_states.contains(&found.state), "{name} at {offset}")
                     }
-                    Err(WalError::Suspect { .. }) => {}
+                    Err(WalError::Unrecoverable { .. }) => {}
                     Err(other) => panic!("{name} at {offset}: {other}"),
                 }
             }
@@ -301,7 +301,7 @@ fn run(files: &MemFiles, sizes: Sizes, writes: &[Write], batch: usize) -> usize 
     for batch in writes.chunks(batch) {
         if append(&mut wal, batch).is_err() {
             assert!(
-                matches!(append(&mut wal, batch), Err(WalError::Ended)),
+                matches!(append(&mut wal, batch), Err(WalError::Closed)),
                 "a failed WAL must stay closed"
             );
             break;
@@ -384,7 +384,7 @@ proptest! {
 fn wal_of_another_node_is_rejected() {
     let files = MemFiles::default();
     drop(open(&files, SMALL).unwrap());
-    let other = Opening {
+    let other = FileIdentity {
         node: NodeId(2),
         ..OPENING
     };

@@ -51,7 +51,7 @@ impl Delivery {
     /// Whether the client has exceeded its time while others may be waiting for this memory.
     #[must_use]
     pub fn is_overdue(&self) -> bool {
-        self.reservation.is_wanted()
+        self.reservation.is_contended()
             && self.started_at.elapsed() > time_for(self.bytes, self.reservation.is_write)
     }
 
@@ -70,7 +70,7 @@ impl Delivery {
 /// Registers a buffered, already charged response with the current connection, so that the
 /// slow-reader timeout applies until the returned bytes are dropped.
 #[must_use]
-pub fn whole(body: Bytes, is_write: bool) -> Bytes {
+pub fn track_buffered(body: Bytes, is_write: bool) -> Bytes {
     if body.len() <= BUDGET_SMALL {
         return body;
     }
@@ -181,7 +181,7 @@ mod tests {
         share::scope(async {
             for (is_write, time) in [(false, SLOW_TIME), (true, SLOW_WRITE_TIME)] {
                 let early = Instant::now() + time;
-                let rest = whole(body.clone(), is_write).slice(9..);
+                let rest = track_buffered(body.clone(), is_write).slice(9..);
                 let late = Instant::now() + time + POLL_INTERVAL;
                 assert!(!must_yield(early, early) && must_yield(late, late));
                 drop(rest);

@@ -110,7 +110,7 @@ pub(crate) async fn grow(bytes: usize) {
 pub async fn allocate(bytes: usize) -> Result<Reservation, ApiError> {
     let message = "too many large responses are in flight. Nothing was done; try again shortly";
     OUTBOUND
-        .take(bytes)
+        .wait_with_timeout(bytes)
         .await
         .ok_or_else(|| ApiError::new(ErrorKind::Overloaded, message))
 }

@@ -46,7 +46,7 @@ pub struct Channel {
 pub enum CallError {
     /// The server returned this error status.
     #[error("{}", .0.message)]
-    Refused(Status),
+    Status(Status),
     /// The call ended without a status, so it may have been executed.
     #[error("{0}")]
     Unknown(String),
@@ -298,8 +298,8 @@ fn status(trailers: &HeaderMap) -> Result<(), CallError> {
             let message = text("grpc-message")
                 .and_then(percent::decode)
                 .unwrap_or_default();
-            Err(CallError::Refused(
-                Code::of(code).because(String::from_utf8_lossy(&message)),
+            Err(CallError::Status(
+                Code::from_number(code).with_message(String::from_utf8_lossy(&message)),
             ))
         }
     }

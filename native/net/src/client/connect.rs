@@ -64,9 +64,9 @@ pub enum ConnectError {
 
 /// The timeouts for opening a connection.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct ConnectTimeouts {
     /// For resolving the name. A lookup that takes longer continues, for the next attempt.
-    pub name: Duration,
+    pub dns: Duration,
     /// For connecting to any of the addresses.
     pub connect: Duration,
 }
@@ -74,7 +74,10 @@ pub struct Patience {
 static RESOLVER: Resolver = Resolver::new(resolve);
 
 /// Connects to `host:port`.
-pub async fn connect(authority: &str, timeouts: Patience) -> Result<TcpStream, ConnectError> {
+pub async fn connect(
+    authority: &str,
+    timeouts: ConnectTimeouts,
+) -> Result<TcpStream, ConnectError> {
     RESOLVER.connect(authority, timeouts).await
 }
 
@@ -124,7 +127,7 @@ impl Resolver {
     async fn connect(
         &'static self,
         authority: &str,
-        timeouts: Patience,
+        timeouts: ConnectTimeouts,
     ) -> Result<TcpStream, ConnectError> {
         if let Ok(address) = authority.parse() {
             return race(&[address], timeouts.connect).await;
@@ -151,7 +154,7 @@ impl Resolver {
                 return connected;
             }
         }
-        let addresses = lookup_within(host, &mut lookup, timeouts.name).await?;
+        let addresses = lookup_within(host, &mut lookup, timeouts.dns).await?;
         self.connect_to_any(host, port, &addresses, timeouts.connect)
             .await
     }

@@ -137,7 +137,7 @@ pub(super) async fn read(
     let (parts, body) = response.into_parts();
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limits.body, |length| length.unwrap_or(limits.body));
-    let Some(reservation) = OUTBOUND.take(length.min(limits.body)).await else {
+    let Some(reservation) = OUTBOUND.wait_with_timeout(length.min(limits.body)).await else {
         let message = format!("not enough memory for the response from {authority}");
         return Err(ClientError::Unknown(message));
     };
@@ -145,7 +145,7 @@ pub(super) async fn read(
         Ok(body) => Ok(Response {
             status: parts.status,
             headers: parts.headers,
-            body: reservation.hold(body.to_bytes()),
+            body: reservation.attach_to(body.to_bytes()),
         }),
         Err(err) if err.is::<LengthLimitError>() => Err(ClientError::TooLarge {
             status: parts.status,

@@ -1,6 +1,6 @@
 //! Opens a TCP connection to a node, and performs the TLS handshake if required.
 
-use super::connect::{Patience, connect, deprioritize};
+use super::connect::{ConnectTimeouts, connect, deprioritize};
 use super::connection::unreachable;
 use super::{Client, ClientError, Limits};
 use crate::tls::{ClientTlsOptions, Tls, TlsError, client_config};
@@ -33,7 +33,7 @@ pub(super) enum Trust {
 impl Client {
     /// Creates the client with which a node connects to other nodes.
     #[must_use]
-    pub fn of_node(tls: Option<Arc<Tls>>) -> Client {
+    pub fn for_node(tls: Option<Arc<Tls>>) -> Client {
         let trust = tls.map_or(Trust::NoTls, Trust::Node);
         Client {
             trust,
@@ -51,7 +51,7 @@ impl Client {
     }
 
     /// Creates the client for a CLI command from its TLS flags.
-    pub fn of_command(options: &ClientTlsOptions) -> Result<Client, TlsError> {
+    pub fn for_cli(options: &ClientTlsOptions) -> Result<Client, TlsError> {
         let trust = client_config(options)?.map_or(Trust::NoTls, Trust::Command);
         Ok(Client {
             trust,
@@ -70,7 +70,11 @@ impl Client {
     }
 
     /// Connects to a node. The error does not name the node.
-    pub async fn dial(&self, url: &PeerUrl, timeouts: Patience) -> Result<Stream, ClientError> {
+    pub async fn dial(
+        &self,
+        url: &PeerUrl,
+        timeouts: ConnectTimeouts,
+    ) -> Result<Stream, ClientError> {
         self.try_dial(url, timeouts).await
     }
 
@@ -80,8 +84,8 @@ impl Client {
         node: &PeerUrl,
         limits: Limits,
     ) -> Result<Stream, ClientError> {
-        let timeouts = Patience {
-            name: limits.total,
+        let timeouts = ConnectTimeouts {
+            dns: limits.total,
             connect: limits.connect,
         };
         match timeout(limits.total, self.try_dial(node, timeouts)).await {
@@ -97,7 +101,7 @@ impl Client {
     fn try_dial<'a>(
         &'a self,
         url: &'a PeerUrl,
-        timeouts: Patience,
+        timeouts: ConnectTimeouts,
     ) -> BoxFuture<'a, Result<Stream, ClientError>> {
         // Boxed, so that the TLS handshake is not compiled into every caller.
         Box::pin(async move {

@@ -24,7 +24,7 @@ pub struct ResponseStream {
 ///
 /// # Errors
 /// See [`ClientError`].
-pub async fn begin(
+pub async fn open_stream(
     client: &Client,
     url: &str,
     headers: HeaderMap,
@@ -56,7 +56,7 @@ pub async fn begin(
 
 impl ResponseStream {
     /// Sets the timeout for each chunk.
-    pub fn allow_silence(&mut self, idle_timeout: std::time::Duration) {
+    pub fn set_idle_timeout(&mut self, idle_timeout: std::time::Duration) {
         self.limits.total = idle_timeout;
     }
 

@@ -27,10 +27,11 @@ const OK_TRAILERS: &[u8] = b"\0\x0bgrpc-status\x010";
 /// The maximum length of an error message, so that it fits in one frame after escaping.
 const MAX_ERROR_BYTES: usize = 2_048;
 
-const TRUNCATED: Status = Code::Internal.says("the request ended in the middle of a message");
+const TRUNCATED: Status =
+    Code::Internal.with_static("the request ended in the middle of a message");
 
 const READ_TIMEOUT: Status =
-    Code::Unavailable.says("timed out reading the request. Nothing was done");
+    Code::Unavailable.with_static("timed out reading the request. Nothing was done");
 
 /// The stream of request messages, each limited to `max_bytes`.
 pub fn requests(streams: SharedStreams, id: u32, max_bytes: usize) -> Messages {
@@ -51,7 +52,7 @@ async fn receive(
         [] => return Ok(None),
         [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
         [_, _, _, _, _] => {
-            return Err(Code::Unimplemented.says(
+            return Err(Code::Unimplemented.with_static(
                 "compression is not supported; send messages \
                                                                 uncompressed",
             ));
@@ -59,7 +60,7 @@ async fn receive(
         _ => return Err(TRUNCATED),
     };
     if length > max_bytes {
-        return Err(Code::ResourceExhausted.because(format!(
+        return Err(Code::ResourceExhausted.with_message(format!(
             "grpc: received message larger than max ({length} vs. {max_bytes})"
         )));
     }
@@ -76,12 +77,12 @@ async fn receive(
 /// Receives a message that needs inbound memory. A slow client is tolerated unless others wait for
 /// that memory.
 async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Result<Bytes, Status> {
-    let reservation = INBOUND.take(length).await.ok_or(BUSY)?;
+    let reservation = INBOUND.wait_with_timeout(length).await.ok_or(BUSY)?;
     streams.lock().grow_window(id, length);
     let mut message = Vec::with_capacity(length);
     let started_at = Instant::now();
     while message.len() < length {
-        if started_at.elapsed() > SLOW_TIME && reservation.is_wanted() {
+        if started_at.elapsed() > SLOW_TIME && reservation.is_contended() {
             return Err(READ_TIMEOUT);
         }
         // Each `SLOW_BYTES` of the message has its own timeout.
@@ -98,7 +99,7 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
         };
         timeout(BODY_TIMEOUT, step).await.or(Err(READ_TIMEOUT))??;
     }
-    Ok(reservation.hold(message))
+    Ok(reservation.attach_to(message))
 }
 
 /// Sends the response messages, followed by trailers with the call's status.
@@ -155,7 +156,7 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let mut bytes_since_yield = 0;
     for chunk in message {
         // Yield, so that other tasks run and the connection can move to the background.
-        background::note(bytes);
+        background::report_message_size(bytes);
         if bytes_since_yield >= HTTP2_BUFFER_BYTES {
             bytes_since_yield = 0;
             yield_now().await;

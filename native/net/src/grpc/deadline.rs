@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 /// The name of the header.
 pub const HEADER: &str = "grpc-timeout";
 
-const EXCEEDED: Status = Code::DeadlineExceeded.says("context deadline exceeded");
+const EXCEEDED: Status = Code::DeadlineExceeded.with_static("context deadline exceeded");
 
 /// Each unit's letter and length in nanoseconds.
 const UNITS: [(u8, u64); 6] = [

@@ -6,20 +6,21 @@ use super::Code::{
 };
 use super::Status;
 use crate::problem::ApiError;
-use raftwerk_wire::access::{AccessError, NAME_BYTES};
+use raftwerk_wire::access::{AccessError, MAX_NAME_BYTES};
 use raftwerk_wire::problem::ErrorKind;
 use tokio::task::JoinError;
 
 /// A limit is reached.
-pub const BUSY: Status = ResourceExhausted.says("etcdserver: too many requests");
+pub const BUSY: Status = ResourceExhausted.with_static("etcdserver: too many requests");
 /// The disk or the quota is full.
-pub const NO_SPACE: Status = ResourceExhausted.says("etcdserver: mvcc: database space exceeded");
+pub const NO_SPACE: Status =
+    ResourceExhausted.with_static("etcdserver: mvcc: database space exceeded");
 /// The node is stopping.
-pub const STOPPED: Status = Unavailable.says("etcdserver: server stopped");
+pub const STOPPED: Status = Unavailable.with_static("etcdserver: server stopped");
 /// The request timed out. A write may have been executed.
-pub const TIMED_OUT: Status = Unavailable.says("etcdserver: request timed out");
+pub const TIMED_OUT: Status = Unavailable.with_static("etcdserver: request timed out");
 /// The request is too long.
-pub const TOO_LARGE: Status = InvalidArgument.says("etcdserver: request is too large");
+pub const TOO_LARGE: Status = InvalidArgument.with_static("etcdserver: request is too large");
 
 /// Whether etcd would report this error as [`TIMED_OUT`].
 #[must_use]
@@ -33,18 +34,20 @@ impl From<ApiError> for Status {
         match error.kind() {
             kind if is_timeout(kind) => TIMED_OUT,
             ErrorKind::LeaderLost | ErrorKind::Lost | ErrorKind::Transferring => {
-                Unavailable.says("etcdserver: leader changed")
+                Unavailable.with_static("etcdserver: leader changed")
             }
             ErrorKind::Fenced | ErrorKind::Stopping => STOPPED,
-            ErrorKind::Corrupt => DataLoss.says("etcdserver: corrupt cluster"),
-            ErrorKind::Unauthenticated => InvalidArgument.says("etcdserver: user name is empty"),
+            ErrorKind::Corrupt => DataLoss.with_static("etcdserver: corrupt cluster"),
+            ErrorKind::Unauthenticated => {
+                InvalidArgument.with_static("etcdserver: user name is empty")
+            }
             ErrorKind::Denied => AccessError::Denied(String::new()).into(),
             ErrorKind::NoSpace => NO_SPACE,
             ErrorKind::Overloaded => BUSY,
             ErrorKind::TooLarge => TOO_LARGE,
             // etcd has no equivalent for the remaining errors.
-            kind if kind.status() < 500 => FailedPrecondition.because(&error.problem().detail),
-            _ => Unavailable.because(&error.problem().detail),
+            kind if kind.status() < 500 => FailedPrecondition.with_message(&error.problem().detail),
+            _ => Unavailable.with_message(&error.problem().detail),
         }
     }
 }
@@ -59,9 +62,9 @@ impl From<AccessError> for Status {
     fn from(error: AccessError) -> Status {
         let (code, text) = match error {
             AccessError::Busy => return BUSY,
-            AccessError::LongName => {
+            AccessError::NameTooLong => {
                 return InvalidArgument
-                    .because(format!("a name must be at most {NAME_BYTES} bytes"));
+                    .with_message(format!("a name must be at most {MAX_NAME_BYTES} bytes"));
             }
             AccessError::Anonymous | AccessError::EmptyUser => {
                 (InvalidArgument, "user name is empty")
@@ -79,13 +82,13 @@ impl From<AccessError> for Status {
             AccessError::NoSuchUser => (FailedPrecondition, "user name not found"),
             AccessError::NoSuchRole => (FailedPrecondition, "role name not found"),
             AccessError::RoleNotGranted => (FailedPrecondition, "role is not granted to the user"),
-            AccessError::NotPermitted => {
+            AccessError::PermissionNotGranted => {
                 (FailedPrecondition, "permission is not granted to the role")
             }
             AccessError::NoRootUser => (FailedPrecondition, "root user does not exist"),
             AccessError::NoRootRole => (FailedPrecondition, "root user does not have root role"),
-            AccessError::RootIsNeeded => (InvalidArgument, "invalid auth management"),
+            AccessError::RootRequired => (InvalidArgument, "invalid auth management"),
         };
-        code.because(format!("etcdserver: {text}"))
+        code.with_message(format!("etcdserver: {text}"))
     }
 }

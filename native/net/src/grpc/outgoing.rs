@@ -11,13 +11,13 @@ use futures_util::stream::BoxStream;
 pub type Responses = BoxStream<'static, Result<Outgoing, Status>>;
 
 /// Chunks that are encoded on demand.
-pub type Pieces = Box<dyn Iterator<Item = Bytes> + Send>;
+pub type Chunks = Box<dyn Iterator<Item = Bytes> + Send>;
 
 /// An encoded response message. Iterating over it yields its chunks.
 pub struct Outgoing {
     length: usize,
     buffered: Option<Bytes>,
-    chunks: Option<Pieces>,
+    chunks: Option<Chunks>,
     /// The memory that is reserved until the message is sent.
     pub reservation: Reservation,
 }
@@ -50,7 +50,8 @@ impl Outgoing {
     }
 
     fn within_limit(self) -> Result<Outgoing, Status> {
-        let too_large = Code::ResourceExhausted.says("the response exceeds 2 GiB; set a limit");
+        let too_large =
+            Code::ResourceExhausted.with_static("the response exceeds 2 GiB; set a limit");
         i32::try_from(self.length).map(|_| self).or(Err(too_large))
     }
 
@@ -65,7 +66,7 @@ impl Outgoing {
 
     /// Creates a message from chunks whose total size is `length`.
     #[must_use]
-    pub fn in_pieces(length: usize, chunks: Pieces) -> Outgoing {
+    pub fn from_chunks(length: usize, chunks: Chunks) -> Outgoing {
         Outgoing {
             length,
             buffered: None,

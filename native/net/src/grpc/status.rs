@@ -34,7 +34,7 @@ pub struct Status {
 impl Code {
     /// The code with this number, or `Unknown`.
     #[must_use]
-    pub fn of(number: u8) -> Code {
+    pub fn from_number(number: u8) -> Code {
         use Code::*;
         let all = [
             Canceled,
@@ -58,7 +58,7 @@ impl Code {
 
     /// Creates a status with a static message.
     #[must_use]
-    pub const fn says(self, message: &'static str) -> Status {
+    pub const fn with_static(self, message: &'static str) -> Status {
         Status {
             code: self,
             message: Cow::Borrowed(message),
@@ -67,7 +67,7 @@ impl Code {
 
     /// Creates a status with a formatted message.
     #[must_use]
-    pub fn because(self, message: impl ToString) -> Status {
+    pub fn with_message(self, message: impl ToString) -> Status {
         Status {
             code: self,
             message: message.to_string().into(),

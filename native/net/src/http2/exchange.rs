@@ -175,7 +175,7 @@ pub async fn respond(
                 streams.lock().headers(id, CONTINUE);
             }
             let may_cancel = is_cancellable(&request);
-            let handler = service.answer(request);
+            let handler = service.handle(request);
             tokio::select! {
                 biased;
                 _ = &mut cancelled, if may_cancel => return,

@@ -28,7 +28,7 @@ static FINISHED: Semaphore = Semaphore::const_new(0);
 struct Echo(mpsc::UnboundedSender<bool>);
 
 impl Service for Echo {
-    fn call(&self, head: Head, requests: Messages) -> Responses {
+    fn call(&self, head: CallHeaders, requests: Messages) -> Responses {
         if head.path == "/wait" {
             return stream::pending().boxed();
         }
@@ -36,7 +36,7 @@ impl Service for Echo {
         all.map(|message| message.map(Into::into)).boxed()
     }
 
-    fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+    fn handle(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
         if request.uri() == "/wait" {
             return pending().boxed();
         }

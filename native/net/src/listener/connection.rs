@@ -109,11 +109,11 @@ struct Http2<'a> {
 }
 
 impl http2::Service for Http2<'_> {
-    fn call(&self, head: grpc::Head, requests: grpc::Messages) -> grpc::Responses {
+    fn call(&self, head: grpc::CallHeaders, requests: grpc::Messages) -> grpc::Responses {
         let Some(node) = self.node.clone() else {
             let message = "this connection does not serve gRPC. Nothing was done; try another member \
                        of the cluster";
-            return stream::iter([Err(Code::Unavailable.says(message))]).boxed();
+            return stream::iter([Err(Code::Unavailable.with_static(message))]).boxed();
         };
         let Context {
             permits,
@@ -134,18 +134,18 @@ impl http2::Service for Http2<'_> {
         responses.inspect(hold).boxed()
     }
 
-    fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+    fn handle(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
         self.context.handle(request).boxed()
     }
 
-    fn most_streams(&self) -> usize {
+    fn max_streams(&self) -> usize {
         let node = self.node.as_ref();
-        node.map_or(HTTP2_REQUESTS_OF_CONNECTION, |node| node.most_calls())
+        node.map_or(HTTP2_REQUESTS_OF_CONNECTION, |node| node.max_calls())
     }
 
-    fn most_message_bytes(&self) -> usize {
+    fn max_message_bytes(&self) -> usize {
         let node = self.node.as_ref();
-        node.map_or(0, |node| node.most_message_bytes())
+        node.map_or(0, |node| node.max_message_bytes())
     }
 
     fn set_busy(&self, busy: bool) {
@@ -300,7 +300,7 @@ impl Context {
             self.state.set_busy(watch);
             // Closing now sends the client's next request to a node that is staying, and keeps it
             // from racing with the shutdown.
-            let leaving = *self.phases.borrow() >= ShutdownPhase::Leaving;
+            let leaving = *self.phases.borrow() >= ShutdownPhase::Draining;
             if self.is_over_limit || watch || leaving {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);

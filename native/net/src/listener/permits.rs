@@ -15,7 +15,7 @@
 //! clients.
 
 use crate::limits::{IDLE_CLOSED_AFTER, PERMIT_WAIT};
-use crate::open_files::Shares;
+use crate::open_files::SocketLimits;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -80,7 +80,7 @@ pub struct StreamPermit {
 impl Permits {
     /// Creates the permits for these connection limits.
     #[must_use]
-    pub fn new(shares: Shares) -> Permits {
+    pub fn new(shares: SocketLimits) -> Permits {
         Permits {
             clients: shares.clients,
             reserved: shares.reserved,
@@ -270,11 +270,11 @@ mod tests {
     use super::*;
 
     fn permits(clients: usize, reserved: usize) -> Arc<Permits> {
-        Arc::new(Permits::new(Shares {
+        Arc::new(Permits::new(SocketLimits {
             clients,
             reserved,
             streams: 1,
-            ..Shares::of(0)
+            ..SocketLimits::for_file_limit(0)
         }))
     }
 

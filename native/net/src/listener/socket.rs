@@ -133,7 +133,7 @@ impl AsyncWrite for Socket {
 mod tests {
     use super::*;
     use crate::listener::permits::Permits;
-    use crate::open_files::Shares;
+    use crate::open_files::SocketLimits;
     use futures_util::FutureExt;
     use tokio::io::AsyncWriteExt;
     use tokio::net::{TcpListener, TcpSocket};
@@ -147,7 +147,9 @@ mod tests {
             .connect(listener.local_addr().unwrap())
             .await
             .unwrap();
-        let permit = Arc::new(Permits::new(Shares::of(1_024))).acquire().await;
+        let permit = Arc::new(Permits::new(SocketLimits::for_file_limit(1_024)))
+            .acquire()
+            .await;
         let mut socket = Socket::new(listener.accept().await.unwrap().0, permit);
         let chunk = vec![0; 1 << 16];
         let mut bytes_sent = socket.write(&chunk).await.unwrap();

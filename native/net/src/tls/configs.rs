@@ -112,7 +112,7 @@ impl Configs {
 
     /// Reads all files, and builds the configurations for clients and, if enabled, for peers.
     pub(super) fn read(sources: &Sources) -> Result<Configs, TlsError> {
-        let given = &sources.given;
+        let given = &sources.options;
         let mut files = Files::default();
         let revoked = given
             .client_crl
@@ -165,10 +165,10 @@ impl TlsOptions {
     /// Validates the files as a node would, but does not create the built-in CA. `nodes` says
     /// whether peers use TLS.
     pub fn check_files(&self, nodes: bool) -> Result<(), TlsError> {
-        if !self.need_authority(nodes) {
+        if !self.needs_built_in_ca(nodes) {
             let sources = Sources {
-                given: self.clone(),
-                folder: PathBuf::new(),
+                options: self.clone(),
+                ca_dir: PathBuf::new(),
                 hosts: Vec::new(),
                 node_host: nodes.then(String::new),
             };
@@ -201,9 +201,9 @@ pub fn client_config(options: &ClientTlsOptions) -> Result<Option<Arc<ClientConf
 }
 
 fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKey>, TlsError> {
-    match (&sources.given.peer_cert, &sources.given.peer_key) {
+    match (&sources.options.peer_cert, &sources.options.peer_key) {
         (Some(cert), Some(key)) => files.identity(cert, key),
-        _ => authority::issue(files, &sources.folder, &sources.hosts),
+        _ => authority::issue(files, &sources.ca_dir, &sources.hosts),
     }
 }
 
@@ -214,8 +214,8 @@ fn peer_configs(
     files: &mut Files,
     revoked: &Revoked,
 ) -> Result<NodeConfigs, TlsError> {
-    let built_in_ca = sources.folder.join(authority::CERTIFICATE);
-    let ca = sources.given.peer_ca.as_ref().unwrap_or(&built_in_ca);
+    let built_in_ca = sources.ca_dir.join(authority::CERTIFICATE);
+    let ca = sources.options.peer_ca.as_ref().unwrap_or(&built_in_ca);
     let identity = node_identity(sources, files)?;
     let roots = files.authorities(ca)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
@@ -250,7 +250,7 @@ fn peer_configs(
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
     let mut nodes = NodeConfigs {
         accept: server_config(
-            &sources.given,
+            &sources.options,
             Arc::clone(&identity),
             Arc::clone(&verifier),
             &[NODE_PROTOCOL],

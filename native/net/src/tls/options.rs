@@ -46,7 +46,7 @@ pub struct TlsOptions {
 impl TlsOptions {
     /// Whether the node must generate a certificate. `nodes` says whether peers use TLS.
     #[must_use]
-    pub fn need_authority(&self, nodes: bool) -> bool {
+    pub fn needs_built_in_ca(&self, nodes: bool) -> bool {
         self.peer_cert.is_none() && (nodes || self.tls_cert.is_none())
     }
 }

@@ -3,7 +3,7 @@
 use super::{SeedError, any_port};
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
-use raftwerk_disk::identity::new_id;
+use raftwerk_disk::identity::generate_id;
 use raftwerk_net::dns::{UDP_BYTES, read_frame, write_frame};
 use raftwerk_wire::peer_url::PeerUrl;
 use std::io;
@@ -72,7 +72,11 @@ fn system_servers() -> Vec<SocketAddr> {
 /// Returns all targets regardless of priority, because a new node must see every other node.
 pub async fn targets(text: &str, tls: bool) -> Result<Vec<Target>, SeedError> {
     let SrvName { name, server } = SrvName::parse(text, tls)?;
-    let mut query = Message::new((new_id()? >> 1) as u16, MessageType::Query, OpCode::Query);
+    let mut query = Message::new(
+        (generate_id()? >> 1) as u16,
+        MessageType::Query,
+        OpCode::Query,
+    );
     query.metadata.recursion_desired = true;
     query.add_query(Query::query(name.clone(), RecordType::SRV));
     let mut reason = "/etc/resolv.conf lists no name server".to_string();

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::limits::SNAPSHOT_CHUNK_BYTES;
-use crate::records::PeerDisks;
-use crate::{Parts, Peers};
+use crate::records::PeerRecords;
+use crate::{Peers, PeersConfig};
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
@@ -11,7 +11,7 @@ use raftwerk_core::{ClusterId, Config, LogId, Term};
 use raftwerk_disk::identity::DataDir;
 use raftwerk_wire::frame::{Incoming, PeerHello, decode};
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::snapshot::sign;
+use raftwerk_wire::snapshot::set_length_and_hash;
 
 const CLUSTER: ClusterId = ClusterId(1);
 
@@ -30,7 +30,7 @@ pub fn harness() -> Harness {
     let metrics = Arc::new(Metrics::default());
     let inbox = Arc::new(Inbox::default());
     let url = PeerUrl::parse("http://127.0.0.1:1").unwrap();
-    let peers = Arc::new(Peers::new(Parts {
+    let peers = Arc::new(Peers::new(PeersConfig {
         settings: Arc::default(),
 
         client: raftwerk_net::client::Client::default(),
@@ -47,7 +47,7 @@ pub fn harness() -> Harness {
         urls: BTreeMap::from([(2, url)]),
         moved: BTreeMap::new(),
         flags: String::new(),
-        disks: PeerDisks::new(dir).unwrap(),
+        records: PeerRecords::new(dir).unwrap(),
         inbox: Arc::clone(&inbox),
         observer: Arc::new(Observer::new(1, 7, Arc::clone(&metrics))),
         metrics,
@@ -72,8 +72,8 @@ impl Harness {
             last: LogId::new(2, 90),
             ..SnapshotMeta::default()
         };
-        sign(&mut meta, &state);
-        let head = Head::new(CLUSTER, meta.clone()).encode().unwrap();
+        set_length_and_hash(&mut meta, &state);
+        let head = SnapshotHeader::new(CLUSTER, meta.clone()).encode().unwrap();
         let path = self.temp.path().join("90-2.staged");
         std::fs::write(&path, [head, state.clone()].concat()).unwrap();
         (meta, state, [self.temp.path().join("90-2.snap"), path])
@@ -96,14 +96,14 @@ impl Harness {
     }
 
     fn acknowledge(&self, last: LogId, upto: u64, staged: bool) {
-        let ack = Got {
+        let ack = ChunkAck {
             group: 0,
             lane: lane(),
             last,
             upto,
             staged,
         };
-        self.peers.streams.on_ack(2, ack);
+        self.peers.transfers.on_ack(2, ack);
     }
 
     /// Waits for the transfer's outcome, and whether the local file was corrupt.
@@ -114,13 +114,13 @@ impl Harness {
             }
         });
         filled.await.expect("the transfer should end");
-        let mut urgent = self.inbox.take().urgent;
+        let mut urgent = self.inbox.take().events;
         assert_eq!(urgent.len(), 1);
         match urgent.pop_front() {
-            Some(Urgent::Streamed {
+            Some(PriorityEvent::Streamed {
                 to: NodeId(2),
                 outcome,
-                damaged,
+                corrupt: damaged,
                 ..
             }) => (outcome, damaged),
             other => panic!("{other:?}"),
@@ -136,7 +136,7 @@ async fn s7_transfer_resumes_and_retransmits() {
     let mut received = state[..200_000].to_vec();
     harness
         .peers
-        .streams
+        .transfers
         .start(0, NodeId(2), lane(), meta.clone(), paths);
     let first = harness.next().await;
     assert_eq!(
@@ -175,7 +175,7 @@ async fn transfer_fails_after_too_many_restarts() {
     let (meta, _, paths) = harness.file(1_000);
     harness
         .peers
-        .streams
+        .transfers
         .start(0, NodeId(2), lane(), meta.clone(), paths);
     harness.next().await;
     harness.acknowledge(meta.last, 0, false);
@@ -198,7 +198,7 @@ async fn corrupt_snapshot_is_not_sent() {
     std::fs::write(&paths[1], bytes).unwrap();
     harness
         .peers
-        .streams
+        .transfers
         .start(0, NodeId(2), lane(), meta.clone(), paths.clone());
     assert_eq!(harness.end().await, (Streamed::Failed, true));
     let other = SnapshotMeta {
@@ -207,14 +207,14 @@ async fn corrupt_snapshot_is_not_sent() {
     };
     harness
         .peers
-        .streams
+        .transfers
         .start(0, NodeId(2), lane(), other.clone(), paths.clone());
     assert_eq!(harness.end().await, (Streamed::Failed, true));
     // A file that a newer snapshot has replaced is not corrupt.
     std::fs::remove_file(&paths[1]).unwrap();
     harness
         .peers
-        .streams
+        .transfers
         .start(0, NodeId(2), lane(), other, paths);
     assert_eq!(harness.end().await, (Streamed::Failed, false));
     let link = harness.peers.links.find(2).unwrap();

@@ -1,27 +1,27 @@
 //! Boots one group's Raft core from disk, and connects it to the writer threads. `main` and range
 //! replicas share this code.
 
-use super::words::{beyond_help, describe};
-use super::{data, progress};
+use super::messages::{describe, unrecoverable_error};
+use super::{data_error, progress};
 use crate::options::NodeOptions;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
-use raftwerk_channels::figures::Activity;
-use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::settings::LocalSettings;
+use raftwerk_channels::stats::Activity;
 use raftwerk_core::{Condition, Config, Raft, Write};
-use raftwerk_disk::boot::{self, Loaded, Others};
+use raftwerk_disk::boot::{self, LoadedGroup, OtherNodes};
 use raftwerk_disk::flusher::{Flusher, LogQueue};
-use raftwerk_disk::identity::applied::{APPLIED, Keeper, Recorder};
-use raftwerk_disk::identity::{cluster_of, snapshots_folder};
+use raftwerk_disk::identity::applied::{APPLIED, AppliedRecorder, AppliedTracker};
+use raftwerk_disk::identity::{group_cluster_id, snapshot_dir_name};
 use raftwerk_disk::limits::RESERVE_BYTES;
-use raftwerk_disk::snapshots::folder::Folder;
-use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk, Snapshots};
+use raftwerk_disk::snapshots::directory::SnapshotDir;
+use raftwerk_disk::snapshots::{SnapshotDisk, SnapshotEvent, SnapshotObserver, Snapshots};
 use raftwerk_disk::wal::{DirFiles, MAIN, Repair, State, TornTail, Wal, WalError};
 use raftwerk_kv::Store;
 use raftwerk_peers::{Links, Peers};
-use raftwerk_wire::frame::Got;
+use raftwerk_wire::frame::ChunkAck;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ use tracing::warn;
 pub struct Writers {
     /// The WAL writer.
     pub log: Flusher<DirFiles>,
-    applied: Arc<Recorder>,
+    applied: Arc<AppliedRecorder>,
 }
 
 impl Writers {
@@ -43,12 +43,12 @@ impl Writers {
         activity: Arc<Activity>,
     ) -> Writers {
         let timed = move |took, writes| {
-            metrics.synced(took, writes);
+            metrics.record_sync(took, writes);
             activity.syncs.add(took);
         };
         Writers {
             log: Flusher::start(wal, reserve(options), timed),
-            applied: Recorder::start(&options.data.join(APPLIED)),
+            applied: AppliedRecorder::start(&options.data.join(APPLIED)),
         }
     }
 }
@@ -63,7 +63,7 @@ pub struct GroupDisk {
     data: PathBuf,
     snapshots: SnapshotDisk<DirFiles>,
     /// The state that the core boots from.
-    pub loaded: Loaded,
+    pub loaded: LoadedGroup,
     /// A description of the log's condition.
     pub condition: String,
 }
@@ -74,7 +74,7 @@ pub struct Booted {
     pub store: Store,
     pub log: Box<dyn LogQueue>,
     pub snapshots: Snapshots,
-    pub applied: Keeper,
+    pub applied: AppliedTracker,
 }
 
 impl GroupDisk {
@@ -85,16 +85,16 @@ impl GroupDisk {
         group: u32,
         log: State,
         torn: Option<TornTail>,
-        others: &Others,
+        others: &OtherNodes,
         repair: impl FnMut(Repair) -> Result<State, WalError>,
     ) -> Result<GroupDisk, NodeError> {
-        let path = options.data.join(snapshots_folder(group));
-        let files = DirFiles::new(&path).map_err(|error| data(&path, &error))?;
-        let folder = Folder::new(files, cluster_of(options.cluster, group));
-        let cut_at = log.end().next();
+        let path = options.data.join(snapshot_dir_name(group));
+        let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
+        let folder = SnapshotDir::new(files, group_cluster_id(options.cluster, group));
+        let cut_at = log.last_index().next();
         let loading = progress::logged("loading the snapshot", 0, "bytes");
         let loaded = boot::load(log, &folder.clone().with_progress(loading), others, repair);
-        let mut loaded = loaded.map_err(|err| data(&options.data, &err))?;
+        let mut loaded = loaded.map_err(|err| data_error(&options.data, &err))?;
         if torn.is_some() && loaded.durable.condition == Condition::Clean {
             loaded.durable.condition = Condition::TornTail { cut_at };
         }
@@ -103,7 +103,7 @@ impl GroupDisk {
             data: options.data.clone(),
             condition: describe(loaded.durable.condition, torn),
             snapshots: SnapshotDisk {
-                folder,
+                dir: folder,
                 path,
                 reserve: reserve(options),
             },
@@ -121,37 +121,37 @@ impl GroupDisk {
         settings: &Arc<LocalSettings>,
     ) -> Result<Booted, NodeError> {
         let GroupDisk { group, loaded, .. } = self;
-        loaded.notes.iter().for_each(|note| warn!("{note}"));
+        loaded.repairs.iter().for_each(|note| warn!("{note}"));
         let mut raft = Raft::boot(config, loaded.durable, clock::now())
             .map_err(|error| NodeError::Data(error.to_string()))?;
         if raft.view().suspect().is_some() {
-            if loaded.alone || raft.view().suspect_alone() {
-                return Err(beyond_help(&self.data, &self.condition));
+            if loaded.is_sole_voter || raft.view().suspect_alone() {
+                return Err(unrecoverable_error(&self.data, &self.condition));
             }
             warn!("not voting until the lost log entries are recovered");
         }
-        let folder = self.snapshots.folder.clone();
+        let folder = self.snapshots.dir.clone();
         let levels = Arc::clone(&peers.levels);
         let settings = Arc::clone(settings);
         // Runs on the WAL thread for each write.
         let on_write = move |write: &Write| {
-            settings.note_logged(&write.append);
+            settings.on_entries_written(&write.append);
             if group == MAIN {
-                levels.note_entries(&write.append)?;
+                levels.on_entries_written(&write.append)?;
             } else if write.install.is_some() {
-                settings.note_range_snapshot();
+                settings.on_range_snapshot();
             }
             let installed = write.install.as_ref();
             installed.map_or(Ok(()), |meta| folder.install(meta.last))
         };
         let report_inbox = Arc::clone(inbox);
-        let report = move |report| report_inbox.urgent(Urgent::Disk(report));
+        let report = move |report| report_inbox.push_event(PriorityEvent::Disk(report));
         let listener = SnapshotListener {
             inbox: Arc::clone(inbox),
             links: Arc::clone(&peers.links),
         };
         let replaying = progress::logged("replaying the log", raft.view().applied().0, "entries");
-        let applied = writers.applied.keeper(group, |entry| raft.recall(entry));
+        let applied = writers.applied.tracker(group, |entry| raft.recall(entry));
         Ok(Booted {
             applied: applied.with_progress(replaying),
             raft,
@@ -168,18 +168,18 @@ struct SnapshotListener {
     links: Arc<Links>,
 }
 
-impl Hears for SnapshotListener {
-    fn report(&self, report: Report) {
-        self.inbox.urgent(Urgent::Snapshot(report));
+impl SnapshotObserver for SnapshotListener {
+    fn report(&self, report: SnapshotEvent) {
+        self.inbox.push_event(PriorityEvent::Snapshot(report));
     }
 
-    fn answer(&self, to: u64, got: Got) {
+    fn acknowledge(&self, to: u64, got: ChunkAck) {
         self.links.send_bulk(to, got.encode());
     }
 
     fn store(&self) -> Store {
         let (reply, response) = std::sync::mpsc::channel();
-        self.inbox.urgent(Urgent::Store(reply));
+        self.inbox.push_event(PriorityEvent::Store(reply));
         // A stopped event loop never replies, and is waiting for this thread, so do not wait
         // forever.
         let store = response.recv_timeout(Duration::from_secs(2));

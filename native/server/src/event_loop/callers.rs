@@ -4,9 +4,9 @@ use super::iteration::Iteration;
 use raftwerk_api::limits::LIST_MAX;
 use raftwerk_channels::call::Completion;
 use raftwerk_channels::clock;
-use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{LeaseState, QueryResult, ReadResult, TimeToLive};
-use raftwerk_channels::node::Caller;
+use raftwerk_channels::node::ReplyChannel;
 use raftwerk_kv::Keys;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_node::{AdminOutcome, ReadError, ReadPermit, Reply, WriteOutcome};
@@ -14,9 +14,9 @@ use raftwerk_wire::lease::{LeaseList, LeaseTime};
 use tracing::error;
 
 impl Iteration<'_> {
-    pub(super) fn deliver(&self, caller: Option<Caller>, reply: Reply) {
+    pub(super) fn deliver(&self, caller: Option<ReplyChannel>, reply: Reply) {
         self.count(&reply);
-        let Some(Caller::Call(pending)) = caller else {
+        let Some(ReplyChannel::Call(pending)) = caller else {
             return;
         };
         let completion = match reply {
@@ -30,26 +30,26 @@ impl Iteration<'_> {
 
     fn count(&self, reply: &Reply) {
         match reply {
-            Reply::Write(WriteOutcome::Damaged) => {
-                self.own.metrics.damaged.inc();
+            Reply::Write(WriteOutcome::Corrupt) => {
+                self.driver.metrics.corrupt.inc();
                 error!("rejected a write that was damaged in this host's memory");
             }
             Reply::Write(
-                WriteOutcome::Refused(_) | WriteOutcome::NoSpace | WriteOutcome::TooOld(_),
+                WriteOutcome::Rejected(_) | WriteOutcome::NoSpace | WriteOutcome::TooOld(_),
             ) => {
-                self.own.metrics.refused.inc();
-                self.own.metrics.failed_proposals.inc();
+                self.driver.metrics.rejected.inc();
+                self.driver.metrics.failed_proposals.inc();
             }
-            Reply::Read(Err(ReadError::Refused(_)))
-            | Reply::Admin(AdminOutcome::Refused(_) | AdminOutcome::Impossible(_)) => {
-                self.own.metrics.refused.inc();
+            Reply::Read(Err(ReadError::Rejected(_)))
+            | Reply::Admin(AdminOutcome::Rejected(_) | AdminOutcome::Invalid(_)) => {
+                self.driver.metrics.rejected.inc();
             }
             _ => {}
         }
     }
 
-    fn read(&self, query: Query, permit: ReadPermit) -> ReadResult {
-        self.own.metrics.reads.inc();
+    fn read(&self, query: ReadQuery, permit: ReadPermit) -> ReadResult {
+        self.driver.metrics.reads.inc();
         let store = self.node[self.group].store();
         ReadResult {
             missing: query.keys().and_then(|keys| store.check_keys(&keys).err()),
@@ -60,48 +60,52 @@ impl Iteration<'_> {
         }
     }
 
-    fn look_up(&self, query: Query) -> QueryResult {
+    fn look_up(&self, query: ReadQuery) -> QueryResult {
         let store = self.node[self.group].store();
-        match what {
-            Query::Barrier => QueryResult::Nothing,
+        match query {
+            ReadQuery::Barrier => QueryResult::Nothing,
             // Even one page may scan much of the history, so the handler reads it from a copy.
-            Query::Range(range) if range.revision > 0 && !matches!(range.keys, Keys::One(_)) => {
+            ReadQuery::Range(range)
+                if range.revision > 0 && !matches!(range.keys, Keys::One(_)) =>
+            {
                 QueryResult::All(store.clone().into())
             }
-            Query::Range(range) => QueryResult::Range(store.read(&range)),
-            Query::LeaseToChange(_) if store.is_importing() => {
+            ReadQuery::Range(range) => QueryResult::Range(store.read(&range)),
+            ReadQuery::LeaseToChange(_) if store.is_importing() => {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Importing)
             }
-            Query::KeepAlive(id)
-            | Query::LeaseToChange(id)
-            | Query::Lease(id)
-            | Query::LeaseTime(id)
+            ReadQuery::KeepAlive(id)
+            | ReadQuery::LeaseToChange(id)
+            | ReadQuery::Lease(id)
+            | ReadQuery::LeaseTime(id)
                 if store.check_lease(id).is_err() =>
             {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Sealed)
             }
-            Query::KeepAlive(id) | Query::LeaseToChange(id) => QueryResult::Kept(store.lease(id)),
-            Query::Lease(id) => QueryResult::Lease(self.lease(id)),
-            Query::LeaseTime(id) => {
+            ReadQuery::KeepAlive(id) | ReadQuery::LeaseToChange(id) => {
+                QueryResult::LeaseGrant(store.lease(id))
+            }
+            ReadQuery::Lease(id) => QueryResult::Lease(self.lease(id)),
+            ReadQuery::LeaseTime(id) => {
                 let lease = store.lease(id);
                 QueryResult::LeaseTime(TimeToLive {
                     has_copies: lease.as_ref().is_some_and(|lease| lease.copies.is_some()),
                     seconds: lease.map(|_| self.node[self.group].seconds_left(id, clock::now())),
                 })
             }
-            Query::LeasesAfter(after) => QueryResult::Leases(self.leases(after)),
-            Query::Watch {
+            ReadQuery::LeasesAfter(after) => QueryResult::Leases(self.leases(after)),
+            ReadQuery::Watch {
                 mut watch,
                 from_now,
             } => {
                 if from_now {
                     watch.skip_to(store.revision());
                 }
-                QueryResult::Watcher(self.own.host.watches.open(watch, store))
+                QueryResult::Watcher(self.driver.host.watches.open(watch, store))
             }
             // The store is a persistent tree, so cloning it is cheap.
-            Query::All => QueryResult::All(store.clone().into()),
-            Query::AllWithLog => {
+            ReadQuery::All => QueryResult::All(store.clone().into()),
+            ReadQuery::AllWithLog => {
                 let log = Unapplied::of(self.node[self.group].raft().view());
                 QueryResult::AllWithLog(log.map(|log| (store.clone().into(), log)))
             }

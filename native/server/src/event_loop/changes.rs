@@ -1,13 +1,13 @@
 //! Handles changes to a replica's leader, membership and disk state, and its fatal errors.
 
 use super::iteration::Iteration;
-use crate::report::BROKEN;
+use crate::report::LOST_ENTRIES_MESSAGE;
 use raftwerk_channels::error::NodeError;
 
 use raftwerk_core::{EntryBody, Fence, LogId, Membership, NodeId, Output, Term, Time};
 
 use raftwerk_node::{Halt, Input};
-use raftwerk_wire::entries::of_newer;
+use raftwerk_wire::entries::newer_entry_error;
 use tracing::{error, info, warn};
 
 const DATA_DIR_MISSING: &str = "the data directory was deleted or renamed while the node was \
@@ -30,7 +30,7 @@ fn corrupt_entry_error(entry: LogId) -> String {
 
 impl Iteration<'_> {
     /// For `main` only: updates the roster with the membership in `output`.
-    pub(super) fn note_members(&mut self, output: &Output) {
+    pub(super) fn track_membership(&mut self, output: &Output) {
         if !self.is_main() {
             return;
         }
@@ -39,7 +39,7 @@ impl Iteration<'_> {
             Output::Apply { from, to } => {
                 for entry in raft.entries(*from, *to) {
                     if let EntryBody::Membership(members) = &entry.body {
-                        self.peers.roster.note_used(members);
+                        self.peers.roster.mark_ids_used(members);
                     }
                 }
             }
@@ -48,8 +48,8 @@ impl Iteration<'_> {
                 committed: true,
             } => {
                 let roster = &self.peers.roster;
-                roster.note_members(Membership::clone(membership));
-                roster.note_used(&membership.members);
+                roster.set_membership(Membership::clone(membership));
+                roster.mark_ids_used(&membership.members);
             }
             _ => {}
         }
@@ -66,10 +66,10 @@ impl Iteration<'_> {
     }
 
     /// Handles the disk filling up or recovering. A snapshot may free space.
-    pub(super) fn note_low(&mut self, now: Time, low: bool) {
-        self.own.host.disk_full = low;
-        self.own.inbox.progress().set_disk_full(low);
-        self.own.metrics.low.set(u64::from(low));
+    pub(super) fn on_disk_space_changed(&mut self, now: Time, low: bool) {
+        self.driver.host.disk_full = low;
+        self.driver.inbox.progress().set_disk_full(low);
+        self.driver.metrics.disk_low.set(u64::from(low));
         if low {
             warn!("{DISK_LOW}");
             self.input(now, Input::DiskFull);
@@ -79,32 +79,32 @@ impl Iteration<'_> {
     }
 
     /// Warns once about each data loss, on this node or another member.
-    pub(super) fn note_losses(&mut self) {
+    pub(super) fn warn_about_data_loss(&mut self) {
         let broken = self.node[self.group].raft().view().broken();
-        if broken != self.own.broken {
-            for id in broken.iter().filter(|id| !self.own.broken.contains(id)) {
+        if broken != self.driver.broken {
+            for id in broken.iter().filter(|id| !self.driver.broken.contains(id)) {
                 let node = self.peers.groups.node_of(self.group, *id);
-                warn!("node {node}: {BROKEN}");
+                warn!("node {node}: {LOST_ENTRIES_MESSAGE}");
             }
-            self.own.broken = broken;
+            self.driver.broken = broken;
         }
-        if !self.own.status.disk_gone && self.own.applied.is_gone() {
-            self.own.status.disk_gone = true;
+        if !self.driver.status.disk_gone && self.driver.applied.is_data_dir_missing() {
+            self.driver.status.disk_gone = true;
             warn!("{DATA_DIR_MISSING}");
         }
     }
 
     /// Handles a change of the known leader.
-    pub(super) fn leader(&mut self, term: Term, id: Option<NodeId>) {
+    pub(super) fn on_leader_changed(&mut self, term: Term, id: Option<NodeId>) {
         let groups = &self.peers.groups;
         let group = self.group;
         let me = self.node[self.group].raft().view().id();
         // Count each term once, even if contact with its leader is lost and regained.
-        if id.is_some() && std::mem::replace(&mut self.own.led_term, term.0) != term.0 {
-            self.own.metrics.leaders.inc();
+        if id.is_some() && std::mem::replace(&mut self.driver.last_leader_term, term.0) != term.0 {
+            self.driver.metrics.leader_changes.inc();
         }
         if id != Some(me) {
-            self.peers.streams.end(group);
+            self.peers.transfers.abort_group(group);
         }
         match id {
             Some(id) if id == me => info!("elected leader in term {term}"),
@@ -117,32 +117,32 @@ impl Iteration<'_> {
     }
 
     /// Handles a permanent stop of the Raft core.
-    pub(super) fn fenced(&mut self, fence: Fence) {
-        self.own.metrics.fenced.set(1);
+    pub(super) fn on_fenced(&mut self, fence: Fence) {
+        self.driver.metrics.fenced.set(1);
         if fence == Fence::Forgot {
             // Keep the process running, so that it can tell clients and operators why it is
             // excluded.
-            let not_admitted = self.peers.disks.outside();
+            let not_admitted = self.peers.records.not_admitted();
             let not_admitted = not_admitted
                 .map(|reason| reason.to_string())
                 .unwrap_or_default();
             error!("{not_admitted}");
             return;
         }
-        let error = match (fence, self.own.disk_error.take()) {
+        let error = match (fence, self.driver.disk_error.take()) {
             (Fence::Storage, Some(detail)) => NodeError::disk(&detail),
             (fence, _) => NodeError::Fenced(format!(
                 "the node stopped because an invariant was violated ({fence:?}). Keep its data \
                  directory and report this bug"
             )),
         };
-        self.end(error);
+        self.fail(error);
     }
 
     /// Handles an entry that the replica cannot apply.
-    pub(super) fn halted(&mut self, halt: Halt) {
+    pub(super) fn on_halted(&mut self, halt: Halt) {
         let error = match halt {
-            Halt::Damaged(id) => NodeError::Fenced(corrupt_entry_error(id)),
+            Halt::Corrupt(id) => NodeError::Fenced(corrupt_entry_error(id)),
             Halt::Unreadable(id) => {
                 let entry = self.node[self.group]
                     .raft()
@@ -151,14 +151,14 @@ impl Iteration<'_> {
                 let Some(EntryBody::Command(command)) = entry.map(|entry| &entry.body) else {
                     unreachable!("the replica has just read this command")
                 };
-                NodeError::Newer(of_newer(id, command))
+                NodeError::Newer(newer_entry_error(id, command))
             }
         };
-        self.end(error);
+        self.fail(error);
     }
 
-    pub(super) fn end(&mut self, error: NodeError) {
+    pub(super) fn fail(&mut self, error: NodeError) {
         error!("{error}");
-        self.own.ended = Some(Err(error));
+        self.driver.exit = Some(Err(error));
     }
 }

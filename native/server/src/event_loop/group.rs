@@ -7,7 +7,7 @@ use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_channels::node::{Caller, NodeInput};
+use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{LogId, NodeId, SnapshotMeta, Time};
 use raftwerk_disk::flusher::LogQueue;
@@ -15,7 +15,7 @@ use raftwerk_disk::identity::applied;
 use raftwerk_disk::snapshots::Snapshots;
 use raftwerk_kv::Store;
 use raftwerk_node::node::MAIN;
-use raftwerk_node::{Node, Options, Replica, Retention};
+use raftwerk_node::{Node, Replica, ReplicaOptions, Retention};
 use raftwerk_peers::Peers;
 use raftwerk_peers::groups::LocalReplica;
 use raftwerk_wire::client::Status;
@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use tracing::Span;
 
 /// A replica that is ready to run.
-pub struct Parts {
+pub struct ReplicaParts {
     /// The group number, which is 0 for `main`.
     pub group: u32,
     /// The Raft core, the store and their disk threads.
@@ -43,7 +43,7 @@ pub struct Parts {
     pub span: Span,
 }
 
-/// A replica's I/O state. [`Parts`] documents the shared fields. Dropping it waits for the disk.
+/// A replica's I/O state. [`ReplicaParts`] documents the shared fields. Dropping it waits for the disk.
 pub struct GroupDriver {
     pub(super) group: u32,
     pub(super) host: ServerHost,
@@ -52,7 +52,7 @@ pub struct GroupDriver {
     pub(super) snapshots: Snapshots,
     pub(super) publisher: Publisher,
     /// Persists the applied index.
-    pub(super) applied: applied::Keeper,
+    pub(super) applied: applied::AppliedTracker,
     pub(super) metrics: Arc<Metrics>,
     pub(super) status: Status,
     pub(super) span: Span,
@@ -65,20 +65,24 @@ pub struct GroupDriver {
     /// The snapshot that replaces the store after the current outputs, with its last entry.
     pub(super) installing: Option<(LogId, Store)>,
     /// The last term whose leader this node has seen.
-    pub(super) led_term: u64,
+    pub(super) last_leader_term: u64,
     /// Members that lost entries that they had acknowledged to this leader.
     pub(super) broken: Vec<NodeId>,
     /// The disk failure to report when the node stops.
     pub(super) disk_error: Option<String>,
     /// Set when the node must stop.
-    pub(super) ended: Option<Result<(), NodeError>>,
+    pub(super) exit: Option<Result<(), NodeError>>,
     /// Dropping this tells handlers that a range replica has stopped.
     _running: watch::Sender<()>,
 }
 
 impl GroupDriver {
     /// Adds a replica to the node, and makes it reachable by peers and handlers.
-    pub(super) fn start(parts: Parts, node: &mut Node<Caller>, peers: &Arc<Peers>) -> GroupDriver {
+    pub(super) fn start(
+        parts: ReplicaParts,
+        node: &mut Node<ReplyChannel>,
+        peers: &Arc<Peers>,
+    ) -> GroupDriver {
         let group = parts.group;
         let host = ServerHost::new(&parts, peers);
         let Booted {
@@ -93,18 +97,18 @@ impl GroupDriver {
         let (running, ended) = watch::channel(());
         let id = raft.view().id().0;
         let was_suspect = raft.view().suspect().is_some();
-        let options = Options {
+        let options = ReplicaOptions {
             node: parts.status.node,
             group,
             needs_confirmed_map: group != MAIN,
-            starting: !applied.complete,
+            starting: !applied.can_catch_up,
             retention: Some(parts.retention),
-            ..Options::server()
+            ..ReplicaOptions::server()
         };
         let mut replica = Replica::new(raft, store, options);
         if group == MAIN {
-            replica.keep_settings();
-            peers.levels.note_store(replica.store());
+            replica.track_settings();
+            peers.levels.on_snapshot_loaded(replica.store());
         } else {
             peers
                 .groups
@@ -115,7 +119,7 @@ impl GroupDriver {
                     observer: parts.observer,
                     metrics: Arc::clone(&parts.metrics),
                     chunks: snapshots.chunks(),
-                    ended,
+                    stopped: ended,
                 })));
         }
         node.handle(clock::now(), NodeInput::Start(group, replica.into()));
@@ -135,10 +139,10 @@ impl GroupDriver {
             was_suspect,
             staged: Vec::new(),
             installing: None,
-            led_term: 0,
+            last_leader_term: 0,
             broken: Vec::new(),
             disk_error: None,
-            ended: None,
+            exit: None,
             _running: running,
         }
     }
@@ -147,7 +151,7 @@ impl GroupDriver {
     pub(super) fn close(&self, peers: &Peers) {
         if self.group != MAIN {
             peers.groups.get(self.group).set_replica(None);
-            peers.streams.end(self.group);
+            peers.transfers.abort_group(self.group);
         }
         self.inbox.close();
     }

@@ -1,14 +1,14 @@
 //! The server's side of the [`Host`] trait, through which a replica reaches peers, watches and
 //! metrics.
 
-use super::group::Parts;
+use super::group::ReplicaParts;
 use super::large_command::LargeCommand;
-use crate::limits::KEYS_ON_THE_LOOP;
+use crate::limits::KEYS_PER_ITERATION;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
-use raftwerk_kv::{Answer, DecodedEntry, IMPORT_VERSION, Request, SETTINGS_VERSION, Store};
+use raftwerk_kv::{CommandResult, DecodedEntry, IMPORT_VERSION, Request, SETTINGS_VERSION, Store};
 
 use raftwerk_node::apply_budget::{ApplyBudget, Execution};
 use raftwerk_node::comparison::Capture;
@@ -43,14 +43,14 @@ pub(super) struct ServerHost {
 }
 
 impl ServerHost {
-    pub fn new(parts: &Parts, peers: &Arc<Peers>) -> ServerHost {
+    pub fn new(parts: &ReplicaParts, peers: &Arc<Peers>) -> ServerHost {
         ServerHost {
             group: parts.group,
             peers: Arc::clone(peers),
             metrics: Arc::clone(&parts.metrics),
             watches: parts.inbox.progress().watches().clone(),
             inbox: Arc::clone(&parts.inbox),
-            budget: ApplyBudget::new(KEYS_ON_THE_LOOP),
+            budget: ApplyBudget::new(KEYS_PER_ITERATION),
             large_command: LargeCommand::None,
             capture: Capture::default(),
             disk_full: false,
@@ -96,14 +96,14 @@ impl Host for ServerHost {
     }
 
     fn is_used(&self, id: u64) -> bool {
-        self.peers.roster.used().contains(id)
+        self.peers.roster.used_ids().contains(id)
     }
 
     fn is_too_old(&self, node: NodeId) -> bool {
         self.peers.levels.is_too_old(node)
     }
 
-    fn in_common_form(
+    fn negotiate_format(
         &mut self,
         command: Payload,
         members: &Members,
@@ -117,9 +117,14 @@ impl Host for ServerHost {
             || Request::is_compaction(&command);
         if self.group != 0 && may_be_newer {
             let nodes = self.peers.nodes();
-            return self.peers.levels.in_common_form(command, &nodes, format);
+            return self
+                .peers
+                .levels
+                .encode_for_members(command, &nodes, format);
         }
-        self.peers.levels.in_common_form(command, members, format)
+        self.peers
+            .levels
+            .encode_for_members(command, members, format)
     }
 
     fn can_execute(
@@ -132,14 +137,14 @@ impl Host for ServerHost {
         if self.large_command.is_done(index) {
             return true;
         }
-        let execution = self.budget.place(store, entry);
+        let execution = self.budget.schedule(store, entry);
         if execution == Execution::Background {
-            self.large_command.begin(store, index, command, &self.inbox);
+            self.large_command.start(store, index, command, &self.inbox);
         }
         execution == Execution::Now
     }
 
-    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         self.offer_store(store, index - 1);
         let finished = self.large_command.finish(store, index);
         finished.unwrap_or_else(|| store.apply_decoded(index, 0, entry))
@@ -165,10 +170,10 @@ impl Host for ServerHost {
         tokio::task::spawn_blocking(move || drop(stores));
     }
 
-    fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
+    fn applied(&mut self, store: &Store, command: &[u8], answer: &CommandResult) {
         // A follower may apply an entry before it is durable in its own log.
         if self.group != 0 {
-            self.peers.levels.note_applied(command);
+            self.peers.levels.on_applied(command);
         }
         if store.revision() > self.revision {
             self.revision = store.revision();

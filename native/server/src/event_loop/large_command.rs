@@ -3,10 +3,10 @@
 //! The command runs on a clone of the store, which then replaces the original. Later commands wait,
 //! as do reads that must see them. Raft does not: heartbeats, votes and appends continue.
 
-use crate::start::bug;
-use raftwerk_channels::inbox::{Inbox, Urgent};
+use crate::start::internal_error;
+use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_core::Payload;
-use raftwerk_kv::{Answer, Store};
+use raftwerk_kv::{CommandResult, Store};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
@@ -17,15 +17,15 @@ pub(super) enum LargeCommand {
     None,
     Running,
     /// The clone has executed the command, with this result.
-    Done(Box<(Store, Answer)>),
+    Done(Box<(Store, CommandResult)>),
     /// The clone has replaced this store.
     Replaced(Box<Store>),
 }
 
 impl LargeCommand {
-    /// Starts executing the command at `index`. The inbox receives [`Urgent::Executed`] when it is
+    /// Starts executing the command at `index`. The inbox receives [`PriorityEvent::Executed`] when it is
     /// done.
-    pub fn begin(&mut self, store: &Store, index: u64, command: &Payload, inbox: &Arc<Inbox>) {
+    pub fn start(&mut self, store: &Store, index: u64, command: &Payload, inbox: &Arc<Inbox>) {
         let mut store = store.clone();
         let command = command.clone();
         let inbox = Arc::clone(inbox);
@@ -37,7 +37,10 @@ impl LargeCommand {
         });
         tokio::spawn(async move {
             let executed = executing.await;
-            inbox.urgent(executed.map_or_else(|_| Urgent::Fail(bug()), Urgent::Executed));
+            inbox.push_event(executed.map_or_else(
+                |_| PriorityEvent::Fail(internal_error()),
+                PriorityEvent::Executed,
+            ));
         });
     }
 
@@ -47,7 +50,7 @@ impl LargeCommand {
     }
 
     /// Replaces `store` with the clone, if the clone has executed the command at `index`.
-    pub fn finish(&mut self, store: &mut Store, index: u64) -> Option<Answer> {
+    pub fn finish(&mut self, store: &mut Store, index: u64) -> Option<CommandResult> {
         if self.is_done(index)
             && let LargeCommand::Done(done) = std::mem::take(self)
         {
@@ -60,7 +63,7 @@ impl LargeCommand {
 
     /// Frees the obsolete store on another thread: the original, or the clone if a snapshot
     /// overtook it.
-    pub fn tidy(&mut self, applied: u64) {
+    pub fn free_obsolete(&mut self, applied: u64) {
         let is_obsolete = match self {
             LargeCommand::None | LargeCommand::Running => false,
             LargeCommand::Done(done) => done.0.applied() <= applied,

@@ -6,10 +6,10 @@ use crate::helper::Work;
 use raftwerk_api::forwarding;
 use raftwerk_channels::call::{Completion, ForwardResult};
 use raftwerk_channels::clock;
-use raftwerk_channels::node::{Caller, NodeInput};
+use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_core::Time;
 use raftwerk_node::admission::{REMOVED, UsedIds};
-use raftwerk_node::forward::Outcome;
+use raftwerk_node::forward::AttemptOutcome;
 use raftwerk_node::node::{Attempt, AttemptId, AttemptResult, Environment, MAIN, Output};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_node::{Reply, WriteOutcome};
@@ -34,7 +34,7 @@ impl Environment for Server<'_> {
     }
 
     fn used_ids(&self) -> UsedIds {
-        UsedIds::clone(&self.peers.roster.used())
+        UsedIds::clone(&self.peers.roster.used_ids())
     }
 }
 
@@ -57,7 +57,7 @@ impl EventLoop {
         let written;
         let result = match result {
             Ok(reply) if self.node.caller(attempt).is_some() => {
-                if let Some(Caller::Call(pending)) =
+                if let Some(ReplyChannel::Call(pending)) =
                     self.node.complete(attempt, AttemptResult::Succeeded)
                 {
                     let _ = pending.reply.send(Ok(Completion::Forwarded(peer, reply)));
@@ -71,10 +71,12 @@ impl EventLoop {
                     written = Reply::Write(WriteOutcome::Applied(write));
                     AttemptResult::Replied(&written)
                 }
-                Err(error) => AttemptResult::Failed(Outcome::Unknown, error.problem().clone()),
+                Err(error) => {
+                    AttemptResult::Failed(AttemptOutcome::Unknown, error.problem().clone())
+                }
             },
             Err(failure) => match self.node.caller(attempt) {
-                Some(Caller::Call(pending))
+                Some(ReplyChannel::Call(pending))
                     if failure.1.error_kind() == ErrorKind::AnswerTooLarge
                         && pending.use_large_lane() =>
                 {
@@ -97,7 +99,7 @@ impl EventLoop {
         }
     }
 
-    fn output(&mut self, output: Output<Caller>) {
+    fn output(&mut self, output: Output<ReplyChannel>) {
         let peers = &self.channels.peers;
         match output {
             Output::Run(group) => {
@@ -105,14 +107,16 @@ impl EventLoop {
                 driver.into_iter().for_each(|driver| driver.due = Time(0));
             }
             Output::Forward(attempt) => self.forward(attempt),
-            Output::Ended(Caller::Call(pending), end) => drop(pending.reply.send(Err(end))),
-            Output::MembersChanged(Caller::Call(pending), outcome) => {
+            Output::Failed(ReplyChannel::Call(pending), end) => drop(pending.reply.send(Err(end))),
+            Output::MembersChanged(ReplyChannel::Call(pending), outcome) => {
                 drop(pending.reply.send(Ok(Completion::Admin(outcome))))
             }
-            Output::RangesChanged(Caller::Ranges(reply), outcome) => drop(reply.send(outcome)),
-            Output::Rerouted(Caller::Rerouting(reply), next) => _ = reply.send(next),
-            Output::Done(Caller::Done(reply)) => _ = reply.send(()),
-            Output::Ended(..)
+            Output::RangesChanged(ReplyChannel::Ranges(reply), outcome) => {
+                drop(reply.send(outcome))
+            }
+            Output::Rerouted(ReplyChannel::Rerouting(reply), next) => _ = reply.send(next),
+            Output::Done(ReplyChannel::Done(reply)) => _ = reply.send(()),
+            Output::Failed(..)
             | Output::Done(_)
             | Output::Rerouted(..)
             | Output::RangesChanged(..)
@@ -120,29 +124,29 @@ impl EventLoop {
                 unreachable!("a reply is of the same kind as its request")
             }
             Output::Lock(number, step) => {
-                if let Some(Caller::Lock(handler)) = self.node.lock_caller(number) {
+                if let Some(ReplyChannel::Lock(handler)) = self.node.lock_caller(number) {
                     // A cancelled handler notifies the node itself, after its last write.
                     let _ = handler.steps.send(*step);
                 }
             }
-            Output::Silent(node) => self.forwarder.reconnect(node),
+            Output::PeerTimedOut(node) => self.forwarder.reconnect(node),
             Output::Stopped(replica) => drop(tokio::task::spawn_blocking(move || drop(replica))),
             Output::Replica(range, step) => self.replica_step(range, step),
             Output::Reports(reports) => peers.links.send_reports(&reports),
-            Output::Copying(progress) => {
+            Output::MigrationProgress(progress) => {
                 debug!("has copied {} of {} keys", progress.copied, progress.keys)
             }
             Output::Leader(MAIN, leadership) => _ = self.channels.leader.send_replace(leadership),
             Output::Leader(group, leadership) => {
                 _ = peers.groups.get(group).leader.send_replace(leadership)
             }
-            Output::View => self.channels.node.publish(self.node.view().clone()),
-            Output::Confirmed(until) => self.channels.settings.note_confirmed(until),
-            Output::Admission => peers.disks.publish(self.node.admission()),
-            Output::Forgot => peers.note_forgot(),
+            Output::ViewChanged => self.channels.node.publish(self.node.view().clone()),
+            Output::MapConfirmed(until) => self.channels.settings.set_confirmed_until(until),
+            Output::AdmissionChanged => peers.records.publish(self.node.admission()),
+            Output::DataLossDetected => peers.on_data_loss_reported(),
             Output::Removed(is_removed) => {
                 self.groups[0].status.removed = is_removed;
-                peers.roster.note_removed(is_removed);
+                peers.roster.set_removed(is_removed);
                 if is_removed {
                     warn!("{REMOVED}");
                 } else {
@@ -157,8 +161,8 @@ impl EventLoop {
 
     fn forward(&mut self, attempt: Attempt) {
         let envelope = match self.node.caller(attempt.id) {
-            Some(Caller::Call(pending)) => Some(pending.envelope.clone()),
-            _ if attempt.is_own => {
+            Some(ReplyChannel::Call(pending)) => Some(pending.envelope.clone()),
+            _ if attempt.is_internal => {
                 self.own_attempts.insert(attempt.id);
                 None
             }

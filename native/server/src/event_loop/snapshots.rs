@@ -3,70 +3,79 @@
 
 use super::iteration::Iteration;
 use raftwerk_core::{LogId, SnapshotMeta, Time};
-use raftwerk_disk::snapshots::Report;
+use raftwerk_disk::snapshots::SnapshotEvent;
 use raftwerk_kv::Store;
 use raftwerk_node::Input;
-use raftwerk_node::node::Step;
+use raftwerk_node::node::ReplicaWork;
 use tracing::{info, warn};
 
 impl Iteration<'_> {
     /// Handles a report of the snapshot thread.
-    pub(super) fn snapshot_report(&mut self, now: Time, report: Report) {
+    pub(super) fn snapshot_report(&mut self, now: Time, report: SnapshotEvent) {
         match report {
-            Report::Taken(meta) => {
+            SnapshotEvent::Taken(meta) => {
                 let last = meta.last;
                 info!("wrote a snapshot up to {last}, {} bytes", meta.bytes);
                 self.input(now, Input::SnapshotTaken(*meta));
-                self.own.snapshots.in_force(last);
-                self.own.metrics.taken.inc();
+                self.driver.snapshots.set_active(last);
+                self.driver.metrics.snapshots_taken.inc();
             }
-            Report::NotTaken(reason) => {
+            SnapshotEvent::Failed(reason) => {
                 warn!("could not write a snapshot, so the log keeps growing: {reason}");
                 self.input(now, Input::SnapshotFailed);
-                self.own.metrics.not_taken.inc();
+                self.driver.metrics.snapshots_failed.inc();
             }
-            Report::Staged { lane, meta, store } => {
+            SnapshotEvent::Staged { lane, meta, store } => {
                 if let Some(store) = store {
-                    self.forget_staged(&meta);
-                    self.own.staged.push(((*meta).clone(), *store));
+                    self.drop_staged(&meta);
+                    self.driver.staged.push(((*meta).clone(), *store));
                 }
-                if self.own.staged.iter().any(|(staged, _)| *staged == *meta) {
+                if self
+                    .driver
+                    .staged
+                    .iter()
+                    .any(|(staged, _)| *staged == *meta)
+                {
                     self.input(now, Input::Staged(lane, *meta));
                 }
             }
-            Report::Note(line) => warn!("{line}"),
+            SnapshotEvent::Warning(line) => warn!("{line}"),
         }
     }
 
-    pub(super) fn forget_staged(&mut self, meta: &SnapshotMeta) {
-        for (_, store) in self.own.staged.extract_if(.., |(staged, _)| staged == meta) {
-            self.own.snapshots.forget(store);
+    pub(super) fn drop_staged(&mut self, meta: &SnapshotMeta) {
+        for (_, store) in self
+            .driver
+            .staged
+            .extract_if(.., |(staged, _)| staged == meta)
+        {
+            self.driver.snapshots.drop_in_background(store);
         }
     }
 
     /// Removes a staged snapshot, and returns its last entry and store.
     pub(super) fn take_staged(&mut self, meta: &SnapshotMeta) -> (LogId, Store) {
         let position = self
-            .own
+            .driver
             .staged
             .iter()
             .position(|(staged, _)| staged == meta);
         let position = position.expect("the core installs only what was staged");
-        (meta.last, self.own.staged.swap_remove(position).1)
+        (meta.last, self.driver.staged.swap_remove(position).1)
     }
 
     /// Replaces the store with a snapshot that is now durable on disk.
     pub(super) fn install(&mut self, now: Time, last: LogId, store: Store) {
         if self.is_main() {
-            self.peers.levels.note_store(&store);
-            self.peers.roster.note_missed();
+            self.peers.levels.on_snapshot_loaded(&store);
+            self.peers.roster.reset_id_reports();
         }
         let revision = store.revision();
-        self.own.host.revision = revision;
-        self.step(now, Step::Install(store.into()));
-        self.own.snapshots.in_force(last);
-        self.own.applied.reached(last);
-        self.own.metrics.installed.inc();
+        self.driver.host.revision = revision;
+        self.step(now, ReplicaWork::Install(store.into()));
+        self.driver.snapshots.set_active(last);
+        self.driver.applied.set_applied(last);
+        self.driver.metrics.snapshots_installed.inc();
         info!("installed a snapshot up to {last}, revision {revision}");
     }
 }

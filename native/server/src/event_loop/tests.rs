@@ -1,19 +1,19 @@
 //! Tests a single node's event loop through its inbox, with an in-memory WAL.
 
-mod damage;
+mod corruption;
 mod disk;
+mod harness;
 mod large_command;
-mod rig;
 
 use super::*;
+use harness::start;
 use raftwerk_channels::inbox::reply::QueryResult;
-use raftwerk_channels::observe::After;
+use raftwerk_channels::observe::ItemsAfter;
 use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_core::{EntryBody, Index, LogId, NodeId, Raft, ReadPath, Term};
-use raftwerk_kv::{Answer, Store};
+use raftwerk_kv::{CommandResult, Store};
 use raftwerk_node::{AppliedWrite, WriteOutcome};
 use raftwerk_wire::observe::ReportKind;
-use rig::start;
 use tokio::sync::oneshot;
 
 #[test]
@@ -22,7 +22,7 @@ fn writes_reads_and_stops() {
     assert!(matches!(
         rig.put("1"),
         WriteOutcome::Applied(AppliedWrite {
-            answer: Answer::Put { revision: 2, .. },
+            result: CommandResult::Put { revision: 2, .. },
             term: 1,
             ..
         })
@@ -32,7 +32,7 @@ fn writes_reads_and_stops() {
     assert!(
         matches!(found.result, QueryResult::Range(Ok(found)) if *found.items[0].value == *b"1")
     );
-    rig.inbox.urgent(Urgent::Stop);
+    rig.inbox.push_event(PriorityEvent::Stop);
     assert!(rig.end().is_ok());
 }
 
@@ -45,13 +45,13 @@ fn observed_events_link_to_their_causes() {
         .subscribe()
         .expect("below the subscriber limit");
     let (reply, view) = oneshot::channel();
-    rig.inbox.urgent(Urgent::View(reply));
+    rig.inbox.push_event(PriorityEvent::View(reply));
     assert_eq!(view.blocking_recv().expect("a view").commit, 3);
     rig.put("2");
-    rig.inbox.urgent(Urgent::Stop);
+    rig.inbox.push_event(PriorityEvent::Stop);
     let observer = Arc::clone(&rig.observer);
     rig.end().expect("a clean shutdown");
-    let After::Items(items) = observer.after(0) else {
+    let ItemsAfter::Items(items) = observer.after(0) else {
         panic!("no events should have been evicted")
     };
     let events: Vec<_> = items

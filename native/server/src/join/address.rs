@@ -1,11 +1,11 @@
 //! The URL of a node that has `--join` and no `--advertise`. It is derived at every start, since a
 //! container may get another address each time.
 
-use crate::limits::{JOIN, JOIN_PAUSE};
+use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT};
 use crate::logging;
 use crate::options::{ListenUrl, NodeOptions};
 use raftwerk_channels::error::NodeError;
-use raftwerk_disk::identity::{Addresses, read_small};
+use raftwerk_disk::identity::{Addresses, read_json};
 use raftwerk_peers::seeds;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use tokio::time::{Instant, sleep};
@@ -16,7 +16,10 @@ use tracing::warn;
 ///
 /// # Errors
 /// No `--join` address became routable in time.
-pub async fn own_url(options: &NodeOptions, socket: &TcpListener) -> Result<String, NodeError> {
+pub async fn advertised_url(
+    options: &NodeOptions,
+    socket: &TcpListener,
+) -> Result<String, NodeError> {
     let mut address = socket.local_addr().unwrap_or(options.listen);
     if address.ip().is_unspecified() {
         address.set_ip(local_ip(options).await?);
@@ -28,14 +31,14 @@ pub async fn own_url(options: &NodeOptions, socket: &TcpListener) -> Result<Stri
 async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
     // Fall back to stored addresses: a restart must work while DNS is down, and this cluster may
     // itself be the DNS server.
-    let known = read_small::<Addresses>(&options.data.join("addresses.json"));
+    let known = read_json::<Addresses>(&options.data.join("addresses.json"));
     let known: Vec<String> = known
         .ok()
         .flatten()
         .unwrap_or_default()
         .into_values()
         .collect();
-    let deadline = Instant::now() + JOIN;
+    let deadline = Instant::now() + JOIN_TIMEOUT;
     let mut logged = false;
     loop {
         let reason = match route(options, &options.join).await {
@@ -53,11 +56,11 @@ async fn local_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
         }
         if !std::mem::replace(&mut logged, true) {
             let span = logging::node(options.id);
-            let seconds = JOIN.as_secs();
+            let seconds = JOIN_TIMEOUT.as_secs();
             warn!(parent: &span, "no route to a --join address yet; retrying for {seconds} s: \
                                   {reason}");
         }
-        sleep(JOIN_PAUSE).await;
+        sleep(JOIN_RETRY_DELAY).await;
     }
 }
 
@@ -74,7 +77,7 @@ enum RouteError {
 async fn route(options: &NodeOptions, to: &[String]) -> Result<IpAddr, RouteError> {
     let (mut seeds, mut failures) = seeds::resolve(to, options.listen_tls).await;
     seeds.retain(|seed| seed.address.is_ipv4() || options.listen.is_ipv6());
-    seeds::own_address(&seeds).ok_or_else(|| match failures.pop() {
+    seeds::local_address(&seeds).ok_or_else(|| match failures.pop() {
         Some(failure) => RouteError::Unresolved(failure),
         None => RouteError::NoRoute(options.listen),
     })

@@ -1,18 +1,18 @@
-//! Obtains a node ID and a cluster ID for a node without `--id`, by driving a [`Search`]. The node
+//! Obtains a node ID and a cluster ID for a node without `--id`, by driving a [`Discovery`]. The node
 //! then starts as if both had been given as flags.
 
-use super::{lobby, record};
-use crate::limits::JOIN;
+use super::{discovery, record};
+use crate::limits::JOIN_TIMEOUT;
 use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
 use crate::start::open_for_probes;
 use axum::http::Method;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
-use raftwerk_disk::identity::{DataDir, new_id};
+use raftwerk_disk::identity::{DataDir, generate_id};
 use raftwerk_net::client::Client;
-use raftwerk_node::admission::Newcomer;
-use raftwerk_node::admission::joining::{Assignment, Decision, Search, UrlTaken, check_url};
+use raftwerk_node::admission::UnassignedNode;
+use raftwerk_node::admission::joining::{Assignment, Discovery, JoinDecision, UrlTaken, check_url};
 use raftwerk_peers::seeds::Seed;
 use raftwerk_wire::client::{Problem, Status};
 use raftwerk_wire::problem::ErrorKind;
@@ -53,11 +53,14 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
         return Ok(());
     }
     if founders.contains(&id) {
-        options.names.founder_seeds = std::mem::take(&mut options.join);
+        options.names.bootstrap_seeds = std::mem::take(&mut options.join);
     }
     let has_stored_urls = options.data.join("addresses.json").exists();
     let urls = if has_stored_urls { Vec::new() } else { urls };
-    options.cluster_info = Some(ClusterInfo { founders, urls });
+    options.cluster_info = Some(ClusterInfo {
+        initial_members: founders,
+        urls,
+    });
     Ok(())
 }
 
@@ -69,42 +72,42 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     };
     let checked = with_id.check().map_err(NodeError::Options)?;
     let dir = DataDir::lock(&options.data)?;
-    if let Some(note) = &dir.note {
+    if let Some(note) = &dir.permission_warning {
         warn!(parent: &logging::node(0), "{note}");
     }
     let tls = with_id.certificates(&checked)?;
     // The wait is unbounded, so reload renewed certificates and release closed connections.
     if let Some(tls) = &tls {
-        logging::node(0).in_scope(|| tls.follow());
+        logging::node(0).in_scope(|| tls.watch_files());
     }
     let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
     let tls = tls.filter(|_| options.listen_tls);
     let record = record::read(&options.data)?.map_or_else(|| record::new(false), Ok)?;
     record::write(&record, &options.data)?;
-    let search = Search {
+    let search = Discovery {
         record,
         url: options.advertise.clone().unwrap_or_default(),
         expect: options.placement.expect,
         cluster: (!options.names.any_cluster).then_some(options.cluster),
     };
-    let (shown, state) = watch::channel(search.shown());
+    let (shown, state) = watch::channel(search.published_state());
     let driver = Driver {
         options,
-        client: Client::of_node(tls.clone()),
+        client: Client::for_node(tls.clone()),
         search,
         shown,
     };
-    lobby::serve(socket, tls, probes, state, driver.run())
+    discovery::serve(socket, tls, probes, state, driver.run())
         .await
         .map_err(|err| NodeError::Listen(format!("cannot listen: {err}")))?
 }
 
-/// Performs the network and disk I/O for a [`Search`].
+/// Performs the network and disk I/O for a [`Discovery`].
 struct Driver<'a> {
     options: &'a NodeOptions,
     client: Client,
-    search: Search,
-    shown: watch::Sender<Newcomer>,
+    search: Discovery,
+    shown: watch::Sender<UnassignedNode>,
 }
 
 /// The result of a round. `Err` is not a failure: it is the log line that says what the node awaits.
@@ -125,7 +128,7 @@ enum ReserveError {
 
 impl Driver<'_> {
     async fn run(mut self) -> Result<Assignment, NodeError> {
-        let deadline = Instant::now() + JOIN;
+        let deadline = Instant::now() + JOIN_TIMEOUT;
         let mut logged = String::new();
         loop {
             match self.round().await? {
@@ -154,17 +157,17 @@ impl Driver<'_> {
     }
 
     async fn round(&mut self) -> Result<Round, NodeError> {
-        let (survey, seeds) = lobby::survey(self.options, &self.client).await;
-        let random_id = ClusterId(new_id()?.into());
+        let (survey, seeds) = discovery::survey(self.options, &self.client).await;
+        let random_id = ClusterId(generate_id()?.into());
         Ok(match self.search.decide(&survey, random_id) {
-            Decision::Wait(waiting_for) => Err(waiting_for),
-            Decision::Plan(plan, line) => {
+            JoinDecision::Wait(waiting_for) => Err(waiting_for),
+            JoinDecision::Plan(plan, line) => {
                 self.search.record.plan = plan;
                 record::write(&self.search.record, &self.options.data)?;
-                self.shown.send_replace(self.search.shown());
+                self.shown.send_replace(self.search.published_state());
                 Err(line.to_string())
             }
-            Decision::AskForId(members) => {
+            JoinDecision::RequestId(members) => {
                 let members = members.into_iter();
                 let members = members.map(|index| (&seeds[index], &survey.members[index]));
                 let members = Vec::from_iter(members);
@@ -176,7 +179,7 @@ impl Driver<'_> {
                     }
                 }
             }
-            Decision::Start(assignment) => Ok(assignment),
+            JoinDecision::Start(assignment) => Ok(assignment),
         })
     }
 
@@ -237,7 +240,7 @@ impl Driver<'_> {
 
     async fn reserve_id(&self, seed: &Seed) -> Result<u64, ReserveError> {
         let response = seed
-            .ask(&self.client, Method::POST, "/v1/cluster/ids", &[])
+            .request(&self.client, Method::POST, "/v1/cluster/ids", &[])
             .await?;
         match serde_json::from_slice::<Problem>(&response.body) {
             Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => {

@@ -1,22 +1,22 @@
-//! `joining.json`: the [`Record`] of a node without `--id`.
+//! `joining.json`: the [`JoinState`] of a node without `--id`.
 
 use raftwerk_channels::error::NodeError;
-use raftwerk_disk::identity::{JOINING_FILE, new_id, read_small, replace};
-use raftwerk_node::admission::joining::Record;
+use raftwerk_disk::identity::{JOINING_FILE, generate_id, read_json, write_json};
+use raftwerk_node::admission::joining::JoinState;
 use std::path::Path;
 
-pub fn new(was_member: bool) -> Result<Record, NodeError> {
-    let token = new_id()?;
-    Ok(Record {
+pub fn new(was_member: bool) -> Result<JoinState, NodeError> {
+    let token = generate_id()?;
+    Ok(JoinState {
         token,
         was_member,
-        ..Record::default()
+        ..JoinState::default()
     })
 }
 
-pub fn read(data: &Path) -> Result<Option<Record>, NodeError> {
+pub fn read(data: &Path) -> Result<Option<JoinState>, NodeError> {
     let path = data.join(JOINING_FILE);
-    read_small(&path).map_err(|err| {
+    read_json(&path).map_err(|err| {
         NodeError::Data(format!(
             "{} cannot be used: {err}. If the cluster is running, delete this file",
             path.display()
@@ -24,8 +24,8 @@ pub fn read(data: &Path) -> Result<Option<Record>, NodeError> {
     })
 }
 
-pub fn write(record: &Record, data: &Path) -> Result<(), NodeError> {
-    replace(data, JOINING_FILE, record).map_err(|err| {
+pub fn write(record: &JoinState, data: &Path) -> Result<(), NodeError> {
+    write_json(data, JOINING_FILE, record).map_err(|err| {
         NodeError::Data(format!(
             "cannot write {JOINING_FILE} in {}: {err}",
             data.display()

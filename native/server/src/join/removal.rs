@@ -64,7 +64,7 @@ async fn statuses(options: &NodeOptions, client: &Client, urls: &[String]) -> Ve
 /// Whether `leader` still has a quorum, and has committed the whole log that it reported in
 /// `before`.
 async fn is_removal_committed(leader: &Seed, client: &Client, before: &Status) -> bool {
-    let ready = leader.ask(client, Method::GET, "/readyz", &[]).await;
+    let ready = leader.request(client, Method::GET, "/readyz", &[]).await;
     if !ready.is_ok_and(|response| response.status.is_success()) {
         return false;
     }

@@ -11,7 +11,7 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
 /// The node and replica that logged a line, taken from its span.
 #[derive(Clone, Default, Serialize)]
-pub struct Speaker {
+pub struct LogSource {
     #[serde(skip_serializing_if = "Option::is_none")]
     node: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -20,7 +20,7 @@ pub struct Speaker {
     replica: Option<u64>,
 }
 
-impl Visit for Speaker {
+impl Visit for LogSource {
     fn record_u64(&mut self, field: &Field, id: u64) {
         match field.name() {
             "node" => self.node = Some(id),
@@ -44,12 +44,12 @@ pub struct Line {
     time: String,
     level: &'static str,
     #[serde(flatten)]
-    source: Speaker,
+    source: LogSource,
     message: String,
 }
 
 impl Line {
-    pub fn of(event: &Event<'_>, source: Speaker) -> Line {
+    pub fn from_event(event: &Event<'_>, source: LogSource) -> Line {
         let mut message = String::new();
         event.record(&mut |field: &Field, value: &dyn Debug| {
             let _ = match field.name() {
@@ -63,12 +63,12 @@ impl Line {
         Line::new(*event.metadata().level(), source, message)
     }
 
-    pub(crate) fn about_lost(lines: u64) -> Line {
+    pub(crate) fn dropped_lines(lines: u64) -> Line {
         let message = format!("{lines} log lines were lost: the output is too slow");
-        Line::new(Level::WARN, Speaker::default(), message)
+        Line::new(Level::WARN, LogSource::default(), message)
     }
 
-    fn new(level: Level, source: Speaker, message: String) -> Line {
+    fn new(level: Level, source: LogSource, message: String) -> Line {
         let mut time = String::new();
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
         time.truncate("2000-01-01T00:00:00.000".len());

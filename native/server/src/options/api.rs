@@ -16,10 +16,10 @@ impl NodeOptions {
             own_url,
             data: self.data.clone(),
             guard: self.guard(checked),
-            unguarded: [false, true].map(|has_auth| self.unguarded(has_auth)),
+            exposure_warnings: [false, true].map(|has_auth| self.exposure_warning(has_auth)),
             page: self.page,
             confirmed_for: checked.confirmed_for(),
-            scales: self.placement.expect.is_some(),
+            autoscales: self.placement.expect.is_some(),
         }
     }
 

@@ -23,7 +23,7 @@ impl NodeOptions {
     ///
     /// # Errors
     /// A node would reject these flags.
-    pub fn check_given(mut self) -> Result<(), NodeError> {
+    pub fn check_explicit_flags(mut self) -> Result<(), NodeError> {
         let mut errors = Vec::new();
         if !self.join.is_empty() || !self.initial_cluster.is_empty() {
             if let (0, Some((first, _))) = (self.id, self.initial_cluster.first()) {
@@ -33,7 +33,7 @@ impl NodeOptions {
             self.check_early()?;
         } else {
             self.id = self.id.max(1);
-            errors = self.wrong_values();
+            errors = self.value_errors();
             self.check_tls(&mut BTreeMap::new(), &mut errors);
         }
         errors.extend(

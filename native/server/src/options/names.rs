@@ -12,7 +12,7 @@ pub struct NameOptions {
     pub any_cluster: bool,
     /// The `--join` addresses of a node that became an initial member. It does not ask them to add
     /// it.
-    pub founder_seeds: Vec<String>,
+    pub bootstrap_seeds: Vec<String>,
     /// `--dns`.
     pub dns: Option<SocketAddr>,
 }
@@ -21,6 +21,6 @@ impl super::NodeOptions {
     /// Where this node looks for members that it cannot reach.
     #[must_use]
     pub fn seeds(&self) -> Vec<String> {
-        [&self.join[..], &self.names.founder_seeds].concat()
+        [&self.join[..], &self.names.bootstrap_seeds].concat()
     }
 }

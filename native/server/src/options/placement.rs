@@ -2,14 +2,15 @@
 
 use super::{NodeOptions, ValidOptions};
 use crate::limits::{
-    CONFIRMED, CONFIRMED_ELECTIONS, LEAVE, LEAVE_BLOCKED, RANGE_REPORTS, TAKE_OVER,
+    LEAVE_BLOCKED_TIMEOUT, LEAVE_MOVE_TIMEOUT, MAP_CONFIRMATION_ELECTIONS, MAP_CONFIRMATION_TTL,
+    RANGE_REPORT_INTERVAL, TRANSFER_TIMEOUT,
 };
 use clap::Args;
-use raftwerk_api::limits::{MIGRATION_CHUNK_BYTES, REQUEST};
+use raftwerk_api::limits::{MIGRATION_CHUNK_BYTES, REQUEST_TIMEOUT};
 use raftwerk_core::Span;
 use raftwerk_node::admission::Admission;
 use raftwerk_node::node;
-use raftwerk_node::placement::{Options, Timing};
+use raftwerk_node::placement::{PlacementConfig, Timing};
 use raftwerk_wire::ranges::{REPLICAS, RangeChange, check_name};
 use std::time::Duration;
 
@@ -38,46 +39,46 @@ impl ValidOptions {
     /// How long a confirmation of the range map lasts.
     pub(crate) fn confirmed_for(&self) -> Span {
         let election = self.config.timing.election_max.0;
-        let elections = election.saturating_mul(CONFIRMED_ELECTIONS);
-        Span(elections.max(CONFIRMED.as_micros() as u64))
+        let elections = election.saturating_mul(MAP_CONFIRMATION_ELECTIONS);
+        Span(elections.max(MAP_CONFIRMATION_TTL.as_micros() as u64))
     }
 }
 
 impl NodeOptions {
     /// The options for the `Node` state machine.
-    pub(crate) fn for_machine(
+    pub(crate) fn node_options(
         &self,
         checked: &ValidOptions,
         admission: Admission,
-    ) -> node::Options {
-        node::Options {
+    ) -> node::NodeConfig {
+        node::NodeConfig {
             placement: self.for_placement(checked),
             admission,
-            confirmed_for: Some(checked.confirmed_for()),
-            piece_bytes: MIGRATION_CHUNK_BYTES,
+            confirmation_ttl: Some(checked.confirmed_for()),
+            chunk_bytes: MIGRATION_CHUNK_BYTES,
         }
     }
 
-    fn for_placement(&self, checked: &ValidOptions) -> Options {
+    fn for_placement(&self, checked: &ValidOptions) -> PlacementConfig {
         let span = |duration: Duration| Span(duration.as_micros() as u64);
         let timing = &checked.config.timing;
         let policy = self.policy(REPLICAS as u64, timing);
-        Options {
+        PlacementConfig {
             id: self.id,
             zone: self.placement.zone.clone().unwrap_or_default(),
-            floor: self.placement.expect.map(usize::from),
+            min_nodes: self.placement.expect.map(usize::from),
             ranges: self.placement.ranges.clone(),
             migrates_new_ranges: true,
             max_replica_id: None,
             timing: Timing {
-                round: span(RANGE_REPORTS),
-                report_lifetime: timing.election_min.max(span(4 * RANGE_REPORTS)),
+                round: span(RANGE_REPORT_INTERVAL),
+                report_lifetime: timing.election_min.max(span(4 * RANGE_REPORT_INTERVAL)),
                 stable_after: policy.stable_after,
                 dead_after: policy.dead_after,
-                return_after: span(TAKE_OVER),
-                retry: span(REQUEST),
-                leave: span(LEAVE),
-                leave_blocked: span(LEAVE_BLOCKED),
+                return_after: span(TRANSFER_TIMEOUT),
+                retry: span(REQUEST_TIMEOUT),
+                leave: span(LEAVE_MOVE_TIMEOUT),
+                leave_blocked: span(LEAVE_BLOCKED_TIMEOUT),
             },
         }
     }

@@ -33,7 +33,7 @@ impl NodeOptions {
 
     /// Rejects an unused `--tls-dir`, because an operator would assume that its CA is trusted.
     pub(super) fn check_tls_dir(&self, errors: &mut Vec<String>) {
-        if self.tls.tls_dir.is_some() && !self.tls.need_authority(self.listen_tls) {
+        if self.tls.tls_dir.is_some() && !self.tls.needs_built_in_ca(self.listen_tls) {
             let message = "--tls-dir has no effect because all certificates are set explicitly: omit \
                        it";
             errors.push(message.to_string());
@@ -58,8 +58,8 @@ impl NodeOptions {
         hosts.extend(own_hosts.iter().map(|host| host.replace(['[', ']'], "")));
         let peer_url = self.listen_tls.then(|| &checked.urls[&self.id]);
         let loaded = Tls::load(Sources {
-            given: self.tls.clone(),
-            folder: self.tls.tls_dir.clone().unwrap_or(self.data.join("tls")),
+            options: self.tls.clone(),
+            ca_dir: self.tls.tls_dir.clone().unwrap_or(self.data.join("tls")),
             hosts: hosts.into_iter().collect(),
             node_host: peer_url.map(|url| url.host().replace(['[', ']'], "")),
         });
@@ -70,7 +70,7 @@ impl NodeOptions {
 
     /// Warnings for flags that seem to require a certificate from every client, but do not.
     #[must_use]
-    pub fn gaps(&self) -> Vec<String> {
+    pub fn tls_warnings(&self) -> Vec<String> {
         if self.tls.require_client_cert {
             let plain = self.listen_urls().filter(|url| !url.tls);
             let warning = |url| {
@@ -92,7 +92,7 @@ impl NodeOptions {
 
     /// A warning if other machines can reach this node and it lacks TLS or authentication.
     #[must_use]
-    pub fn unguarded(&self, has_auth: bool) -> Option<String> {
+    pub fn exposure_warning(&self, has_auth: bool) -> Option<String> {
         let requires_peer_cert = |address| self.tls.require_peer_cert && address == self.listen;
         let exposed = self
             .exposed_urls()
@@ -141,51 +141,56 @@ mod tests {
     #[test]
     fn warns_if_clients_can_bypass_certificates() {
         let mut options = options("http://a:1");
-        assert!(options.gaps().is_empty());
+        assert!(options.tls_warnings().is_empty());
         options.tls.client_ca = Some("ca.pem".into());
-        assert!(options.gaps()[0].contains("add --require-client-cert"));
+        assert!(options.tls_warnings()[0].contains("add --require-client-cert"));
         options.tls.require_client_cert = true;
-        assert!(options.gaps()[0].starts_with("http://127.0.0.1:7878 serves keys"));
+        assert!(options.tls_warnings()[0].starts_with("http://127.0.0.1:7878 serves keys"));
         options.listen_metrics_urls = options.listen_urls().collect();
         options.listen_tls = true;
-        assert!(options.gaps().is_empty());
+        assert!(options.tls_warnings().is_empty());
     }
 
     #[test]
     fn exposure_warning_names_the_missing_protection() {
         let mut options = options("http://a:1");
-        assert_eq!(options.unguarded(false), None);
+        assert_eq!(options.exposure_warning(false), None);
         options.listen = "0.0.0.0:1".parse().unwrap();
         assert!(
             options
-                .unguarded(false)
+                .exposure_warning(false)
                 .unwrap()
                 .contains("TLS and authentication")
         );
         assert!(
             options
-                .unguarded(true)
+                .exposure_warning(true)
                 .unwrap()
                 .contains("impersonate a node")
         );
         options.listen_tls = true;
         assert!(
             options
-                .unguarded(false)
+                .exposure_warning(false)
                 .unwrap()
                 .contains("without authentication")
         );
-        assert_eq!(options.unguarded(true), None);
+        assert_eq!(options.exposure_warning(true), None);
         options.tls.require_peer_cert = true;
-        assert_eq!(options.unguarded(false), None);
+        assert_eq!(options.exposure_warning(false), None);
         options.tls.require_peer_cert = false;
         options.tls.require_client_cert = true;
-        assert_eq!(options.unguarded(false), None);
+        assert_eq!(options.exposure_warning(false), None);
         let address = "0.0.0.0:2".parse().unwrap();
         options.etcd_listen.push(ListenUrl {
             address,
             tls: false,
         });
-        assert!(options.unguarded(true).unwrap().contains(":2 without TLS"));
+        assert!(
+            options
+                .exposure_warning(true)
+                .unwrap()
+                .contains(":2 without TLS")
+        );
     }
 }

@@ -9,18 +9,18 @@
 //!
 //! Killing the node at any point loses no data.
 
-use super::Node;
-use crate::limits::{STOP, TAKE_OVER};
+use super::RunningNode;
+use crate::limits::{STOP_TIMEOUT, TRANSFER_TIMEOUT};
 use futures_util::future::{join, join_all};
-use raftwerk_api::limits::REQUEST;
+use raftwerk_api::limits::REQUEST_TIMEOUT;
 use raftwerk_channels::call::{Completion, Submission};
-use raftwerk_channels::inbox::Urgent;
-use raftwerk_channels::node::{Caller, NodeInput};
+use raftwerk_channels::inbox::PriorityEvent;
+use raftwerk_channels::node::{NodeInput, ReplyChannel};
 use raftwerk_core::{NodeId, Outcome, Refusal};
 use raftwerk_net::shutdown::ShutdownPhase;
-use raftwerk_node::forward::{End, Executor, RetryWindow};
-use raftwerk_node::node::{Call, Failure, MAIN};
-use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, Reply, Request};
+use raftwerk_node::forward::{Executor, RequestError, RetryWindow};
+use raftwerk_node::node::{AttemptError, Call, MAIN};
+use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, Reply, Request};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
@@ -28,42 +28,47 @@ use tracing::{info, warn};
 /// The polling interval for conditions that send no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-impl Node {
+impl RunningNode {
     /// `--leave`: returns when this node has left the cluster, or cannot.
     pub async fn leave(&self) {
         let removed = async {
-            while self.peers.disks.outside().is_none() {
+            while self.peers.records.not_admitted().is_none() {
                 sleep(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
             biased;
             () = removed => {}
-            _ = self.machine.ask(|reply| NodeInput::Leave(Caller::Ranges(reply))) => {}
+            _ = self.handle.request(|reply| NodeInput::Leave(ReplyChannel::Ranges(reply))) => {}
         }
     }
 
     /// Stops the node, in the order that the module documentation describes.
     pub async fn stop(mut self) {
-        self.phase.send_replace(ShutdownPhase::Leaving);
+        self.phase.send_replace(ShutdownPhase::Draining);
         self.transfer_all().await;
         self.phase.send_replace(ShutdownPhase::Closing);
         // No request outlasts the request timeout.
-        let _ = timeout(REQUEST, &mut self.server).await;
+        let _ = timeout(REQUEST_TIMEOUT, &mut self.server).await;
         self.server.abort();
         // The node may have been re-elected meanwhile.
         self.transfer_all().await;
-        self.phase.send_replace(ShutdownPhase::Over);
-        for task in self.peers.hang_up().into_iter().chain(self.joining.take()) {
+        self.phase.send_replace(ShutdownPhase::Stopped);
+        for task in self
+            .peers
+            .shut_down()
+            .into_iter()
+            .chain(self.joining.take())
+        {
             task.abort();
             let _ = task.await;
         }
-        self.inbox.urgent(Urgent::Stop);
-        match timeout(STOP, join(&mut self.event_loop, &mut self.helper)).await {
+        self.inbox.push_event(PriorityEvent::Stop);
+        match timeout(STOP_TIMEOUT, join(&mut self.event_loop, &mut self.helper)).await {
             Ok(_) => {
                 // A connected client can keep the node alive briefly, so release the directory lock
                 // explicitly.
-                self.peers.disks.unlock();
+                self.peers.records.unlock();
                 info!(parent: &self.span, "stopped");
             }
             Err(_) => {
@@ -75,7 +80,7 @@ impl Node {
 
     /// Transfers leadership of `main` and all ranges concurrently.
     async fn transfer_all(&self) {
-        let view = self.machine.view();
+        let view = self.handle.view();
         let ranges = join_all(Vec::from_iter(
             view.map.groups().map(|range| self.transfer(range.group)),
         ));
@@ -87,14 +92,14 @@ impl Node {
     /// Transfers leadership, if this node leads, so that writes pause only for a round of votes and
     /// not for an election timeout. Does not wait if no other node can take over.
     async fn transfer(&self, group: u32) -> Option<u64> {
-        let deadline = Instant::now() + TAKE_OVER;
+        let deadline = Instant::now() + TRANSFER_TIMEOUT;
         while Instant::now() < deadline && !self.event_loop.is_finished() {
             let mut call = Call::new(
                 group,
                 Request::Admin(AdminRequest::Transfer(None)),
                 RetryWindow::Short,
             );
-            call.policy.executor = Executor::LeaderHere;
+            call.policy.executor = Executor::LocalLeader;
             let (submission, result) = Submission::new(call);
             if self.inbox.request(submission).is_err() {
                 sleep(POLL_INTERVAL).await;
@@ -106,21 +111,21 @@ impl Node {
             };
             let outcome = match result {
                 Ok(Ok(Completion::Admin(outcome))) => outcome,
-                Ok(Err(End::Failed(failure))) => match *failure {
-                    Failure::Replied(Reply::Admin(outcome)) => outcome,
+                Ok(Err(RequestError::Failed(failure))) => match *failure {
+                    AttemptError::Replied(Reply::Admin(outcome)) => outcome,
                     _ => break,
                 },
                 _ => break,
             };
             match outcome {
-                AdminOutcome::Ended(AdminEnd {
+                AdminOutcome::Completed(AdminResult {
                     outcome: Outcome::HandedOver(NodeId(next)),
                     ..
                 }) => {
                     return Some(next);
                 }
                 // The target did not take over, or another transfer is in progress.
-                AdminOutcome::Ended(_) | AdminOutcome::Refused(Refusal::Transferring) => {
+                AdminOutcome::Completed(_) | AdminOutcome::Rejected(Refusal::Transferring) => {
                     sleep(POLL_INTERVAL).await;
                 }
                 // This node does not lead, or no other node can take over.

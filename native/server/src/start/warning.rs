@@ -2,7 +2,7 @@
 //! clients can avoid presenting a certificate.
 
 use crate::options::NodeOptions;
-use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::inbox::{Inbox, PriorityEvent};
 use raftwerk_channels::settings::LocalSettings;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,15 +17,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Logs the warnings, if there are any.
 pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, settings: Arc<LocalSettings>) {
-    for gap in options.gaps() {
+    for gap in options.tls_warnings() {
         warn!("{gap}");
     }
-    if options.unguarded(false).is_none() {
+    if options.exposure_warning(false).is_none() {
         return;
     }
     // An unapplied log entry may enable authentication.
     let _ = timeout(APPLY_TIMEOUT, applied(&inbox)).await;
-    if let Some(warning) = options.unguarded(settings.get().access.enabled) {
+    if let Some(warning) = options.exposure_warning(settings.get().access.enabled) {
         warn!("{warning}");
     }
 }
@@ -34,7 +34,7 @@ pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, settings: Arc<LocalSe
 async fn applied(inbox: &Inbox) {
     loop {
         let (reply, status) = oneshot::channel();
-        inbox.urgent(Urgent::Status(reply));
+        inbox.push_event(PriorityEvent::Status(reply));
         match status.await {
             Ok(status) if status.applied < status.last => sleep(POLL_INTERVAL).await,
             _ => return,

@@ -7,8 +7,10 @@ use crate::cli::output::Failure;
 use crate::cli::progress::Progress;
 use raftwerk_api::etcd::snapshot::to_backup;
 use raftwerk_api::users_of;
-use raftwerk_disk::backup::{Bad, Head, Preamble, Reader, RevisionClock, Writer, bolt};
-use raftwerk_disk::identity::new_id;
+use raftwerk_disk::backup::{
+    BackupError, BackupHeader, Preamble, Reader, RevisionClock, Writer, bolt,
+};
+use raftwerk_disk::identity::generate_id;
 use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_disk::recover::plan::{Plan, SavedStore, Visitor};
 use raftwerk_kv::Lease;
@@ -73,34 +75,34 @@ impl BackupFile {
         range: &str,
         plan: &Plan<BackupFile>,
         copies: &LeaseCopies,
-    ) -> Result<BackupFile, Bad> {
-        let heads = plan.stores().map(|store| &store.preamble.head);
-        let newest = heads.max_by_key(|head| (RevisionClock::of(head), head.revision));
-        let Head {
+    ) -> Result<BackupFile, BackupError> {
+        let heads = plan.stores().map(|store| &store.preamble.header);
+        let newest = heads.max_by_key(|head| (RevisionClock::for_backup(head), head.revision));
+        let BackupHeader {
             version,
             created,
             lead,
             ..
         } = newest.cloned().unwrap_or_default();
-        let mut head = Head {
+        let mut head = BackupHeader {
             range: range.to_string(),
             revision: plan.revision(),
             version,
             created,
             lead,
-            ..Head::default()
+            ..BackupHeader::default()
         };
         plan.scan(&mut |_| {
             head.keys += 1;
             Ok(())
         })?;
         let preamble = Preamble {
-            head,
+            header: head,
             leases: plan.leases(copies)?,
             users: Vec::new(),
         };
         let file = temporary()?;
-        let mut writer = Writer::begin(BufWriter::new(&file), &preamble)?;
+        let mut writer = Writer::new(BufWriter::new(&file), &preamble)?;
         plan.scan(&mut |item| writer.push(item).map_err(temp_dir_error))?;
         drop(writer.finish().map_err(temp_dir_error)?);
         check(format!("the keys of range {range}"), file)
@@ -111,12 +113,12 @@ impl BackupFile {
         &self,
         preambles: &[Preamble],
         index_of: impl Fn(&[u8]) -> usize,
-    ) -> Result<Vec<BackupFile>, Bad> {
+    ) -> Result<Vec<BackupFile>, BackupError> {
         let files = preambles.iter().map(|_| temporary());
         let files = files.collect::<io::Result<Vec<File>>>()?;
         let mut writers = Vec::new();
         for (file, preamble) in files.iter().zip(preambles) {
-            writers.push(Writer::begin(BufWriter::new(file), preamble)?);
+            writers.push(Writer::new(BufWriter::new(file), preamble)?);
         }
         self.scan(&mut |item| {
             let writer = &mut writers[index_of(&item.key)];
@@ -141,14 +143,14 @@ impl BackupFile {
 
     /// Whether it is the backup of one prefix or range.
     pub fn is_partial(&self) -> bool {
-        let head = &self.preamble.head;
+        let head = &self.preamble.header;
         !head.prefix.is_empty() || !head.range.is_empty()
     }
 
     /// Whether it shows if its keys required authentication. Before 0.5.0 only the users showed that,
     /// which format 1 and the backup of a prefix or a range omit.
     pub fn records_protection(&self) -> bool {
-        let head = &self.preamble.head;
+        let head = &self.preamble.header;
         let omits_users = self.is_partial() || self.kind == Kind::Raftwerk(1);
         let is_old = ["0.1.", "0.4."]
             .iter()
@@ -164,7 +166,7 @@ impl BackupFile {
     /// The store that is recorded as belonging to the range `name`.
     pub fn of_range(&self, name: &str) -> Option<&BackupFile> {
         self.stores()
-            .find(|store_file| store_file.preamble.head.range == name)
+            .find(|store_file| store_file.preamble.header.range == name)
     }
 
     /// Warnings about data that may be missing although the file is intact.
@@ -175,10 +177,10 @@ impl BackupFile {
             };
         let copy = "warning: this is a copy of etcd's database, not a snapshot. It has no \
                     checksum and may be missing recent writes; prefer `etcdctl snapshot save`";
-        let lacks = super::lacks(self.preamble.head.omitted_entries);
+        let lacks = super::lacks(self.preamble.header.omitted_entries);
         let lost = self
             .preamble
-            .head
+            .header
             .suspect
             .as_ref()
             .map(|lost| format!("warning: this backup comes from a damaged log: {lost}"));
@@ -188,7 +190,7 @@ impl BackupFile {
 
     /// Reads this store from its start. Readers share the file offset, so earlier ones become
     /// invalid.
-    pub fn read(&self) -> Result<Reader<BufReader<Take<Arc<File>>>>, Bad> {
+    pub fn read(&self) -> Result<Reader<BufReader<Take<Arc<File>>>>, BackupError> {
         let mut file = Arc::clone(&self.file);
         file.seek(SeekFrom::Start(self.span.start))?;
         Reader::open(BufReader::new(file.take(self.span.end - self.span.start)))
@@ -197,14 +199,14 @@ impl BackupFile {
 
 impl SavedStore for BackupFile {
     fn revision(&self) -> u64 {
-        self.preamble.head.revision
+        self.preamble.header.revision
     }
 
     fn leases(&self) -> Vec<Lease> {
         self.preamble.leases.clone()
     }
 
-    fn scan(&self, visit: Visitor) -> Result<(), Bad> {
+    fn scan(&self, visit: Visitor) -> Result<(), BackupError> {
         let mut reader = self.read()?;
         while let Some(item) = reader.next_key()? {
             visit(&item)?;
@@ -213,7 +215,7 @@ impl SavedStore for BackupFile {
     }
 }
 
-fn seekable(path: &Path) -> Result<File, Bad> {
+fn seekable(path: &Path) -> Result<File, BackupError> {
     if path == Path::new("-") {
         if io::stdin().is_terminal() {
             return Err(io::Error::other("it is a terminal; specify a file or use a pipe").into());
@@ -223,7 +225,7 @@ fn seekable(path: &Path) -> Result<File, Bad> {
     let file = File::open(path)?;
     match file.metadata()? {
         found if found.is_file() => Ok(file),
-        found if found.is_dir() => Err(Bad::Unfit(
+        found if found.is_dir() => Err(BackupError::Incompatible(
             "it is a directory; specify a file from `raftwerk backup` or `etcdctl snapshot save`"
                 .into(),
         )),
@@ -231,11 +233,11 @@ fn seekable(path: &Path) -> Result<File, Bad> {
     }
 }
 
-fn spool(mut pipe: impl Read) -> Result<File, Bad> {
+fn spool(mut pipe: impl Read) -> Result<File, BackupError> {
     // Check the magic bytes first, so that an endless stream of other data does not fill the disk.
     let start = start(&mut pipe)?;
-    if !bolt::is_start(&start) {
-        Bad::check_start(&start)?;
+    if !bolt::has_magic(&start) {
+        BackupError::check_magic(&start)?;
     }
     let mut file = temporary()?;
     let copied = io::copy(&mut start.chain(pipe).take(MAX_PIPE_BYTES), &mut file);
@@ -251,7 +253,7 @@ fn start(from: impl Read) -> io::Result<Vec<u8>> {
 }
 
 fn temporary() -> io::Result<File> {
-    let id = new_id().map_err(io::Error::other)?;
+    let id = generate_id().map_err(io::Error::other)?;
     let path = std::env::temp_dir().join(format!("raftwerk-{id:x}"));
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true).mode(0o600);
@@ -268,20 +270,20 @@ fn temp_dir_error(message: io::Error) -> io::Error {
     ))
 }
 
-fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, Bad> {
+fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, BackupError> {
     file.rewind()?;
-    if !bolt::is_start(&start(&file)?) {
+    if !bolt::has_magic(&start(&file)?) {
         return check(name, file);
     }
     let backup = temporary()?;
     let mut progress = None;
     let converted = to_backup(file, BufWriter::new(&backup), &mut |done, total| {
         let new = || Progress::new("convert", "keys", total);
-        progress.get_or_insert_with(new).at(done);
+        progress.get_or_insert_with(new).update(done);
     });
     drop(progress);
     let has_checksum = converted.map_err(|err| match err {
-        Bad::Io(err) => Bad::Io(temp_dir_error(err)),
+        BackupError::Io(err) => BackupError::Io(temp_dir_error(err)),
         other => other,
     })?;
     Ok(BackupFile {
@@ -291,7 +293,7 @@ fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, Bad> {
 }
 
 /// Verifies the whole file, so that a cluster does not reject it partway through a restore.
-fn check(name: String, mut file: File) -> Result<BackupFile, Bad> {
+fn check(name: String, mut file: File) -> Result<BackupFile, BackupError> {
     file.rewind()?;
     let file = Arc::new(file);
     let mut reader = Reader::open(BufReader::new(Arc::clone(&file)))?;
@@ -311,22 +313,22 @@ fn check_store(
     file: &Arc<File>,
     start: u64,
     reader: &mut Reader<impl Read + Seek>,
-) -> Result<BackupFile, Bad> {
-    let mut progress = Progress::new("check", "keys", reader.preamble.head.keys);
+) -> Result<BackupFile, BackupError> {
+    let mut progress = Progress::new("check", "keys", reader.preamble.header.keys);
     let mut keys = 0;
     let mut leased = 0;
     let mut longest_key = 0;
     while let Some(item) = reader.next_key()? {
-        if !item.can_be_imported() || item.mod_revision > reader.preamble.head.revision {
-            return Err(Bad::Damaged("a key has invalid revisions"));
+        if !item.can_be_imported() || item.mod_revision > reader.preamble.header.revision {
+            return Err(BackupError::Corrupt("a key has invalid revisions"));
         }
         if item.lease != 0 && !reader.preamble.has_lease(item.lease) {
-            return Err(Bad::Damaged("a key refers to a missing lease"));
+            return Err(BackupError::Corrupt("a key refers to a missing lease"));
         }
         keys += 1;
         leased += u64::from(item.lease != 0);
         longest_key = longest_key.max(item.key.len());
-        progress.at(keys);
+        progress.update(keys);
     }
     Ok(BackupFile {
         name,

@@ -22,7 +22,7 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 const WINDOW_BYTES: u32 = 16 << 20;
 
 /// One request.
-pub enum Work {
+pub enum BenchRequest {
     Put(String, Bytes),
     Get(String),
     Nothing,
@@ -31,7 +31,7 @@ pub enum Work {
 pub struct Connection<'a> {
     endpoints: &'a Endpoints,
     url: PeerUrl,
-    /// The gRPC method for each [`Work`] variant, in order.
+    /// The gRPC method for each [`BenchRequest`] variant, in order.
     methods: [Uri; 3],
     sender: Sender,
 }
@@ -73,7 +73,7 @@ impl Connection<'_> {
     }
 
     /// Sends a request and reads the complete response.
-    pub async fn send(&self, work: Work) -> Result<()> {
+    pub async fn send(&self, work: BenchRequest) -> Result<()> {
         match &self.sender {
             Sender::Http(idle) => {
                 let mut idle = idle.lock().await;
@@ -117,14 +117,14 @@ impl Connection<'_> {
             })
     }
 
-    fn http(&self, work: Work) -> Result<Request<Full<Bytes>>> {
+    fn http(&self, work: BenchRequest) -> Result<Request<Full<Bytes>>> {
         let (request, body) = match work {
-            Work::Put(key, value) => (Request::put(format!("/v1/kv/{key}")), value),
-            Work::Get(key) => (
+            BenchRequest::Put(key, value) => (Request::put(format!("/v1/kv/{key}")), value),
+            BenchRequest::Get(key) => (
                 Request::get(format!("/v1/kv/{key}?read=follower")),
                 Bytes::new(),
             ),
-            Work::Nothing => (Request::get("/version"), Bytes::new()),
+            BenchRequest::Nothing => (Request::get("/version"), Bytes::new()),
         };
         Ok(self
             .with_credentials(request)
@@ -132,10 +132,10 @@ impl Connection<'_> {
             .body(body.into())?)
     }
 
-    fn grpc(&self, work: Work) -> Result<(Request<()>, Vec<u8>)> {
+    fn grpc(&self, work: BenchRequest) -> Result<(Request<()>, Vec<u8>)> {
         let [put, range, health] = &self.methods;
         let (method, message) = match work {
-            Work::Put(key, value) => (
+            BenchRequest::Put(key, value) => (
                 put,
                 PutRequest {
                     key: key.into(),
@@ -144,7 +144,7 @@ impl Connection<'_> {
                 }
                 .encode_to_vec(),
             ),
-            Work::Get(key) => (
+            BenchRequest::Get(key) => (
                 range,
                 RangeRequest {
                     key: key.into(),
@@ -152,7 +152,7 @@ impl Connection<'_> {
                 }
                 .encode_to_vec(),
             ),
-            Work::Nothing => (health, Vec::new()),
+            BenchRequest::Nothing => (health, Vec::new()),
         };
         Ok((
             self.with_credentials(Request::post(method)).body(())?,
@@ -163,8 +163,8 @@ impl Connection<'_> {
 
 fn limits(endpoints: &Endpoints) -> Limits {
     Limits {
-        connect: endpoints.patience(),
-        total: endpoints.patience(),
+        connect: endpoints.timeout(),
+        total: endpoints.timeout(),
         ..Limits::default()
     }
 }

@@ -10,11 +10,11 @@ mod yaml;
 
 use super::{Settings, Source, file, is_flag};
 use crate::cli::variables::is_from_kubernetes;
-use raftwerk_disk::identity::{Identity, read_small};
+use raftwerk_disk::identity::{Identity, read_json};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
-use table::{Meaning, meaning};
+use table::{Handling, handling_of};
 
 /// The etcd settings passed to a node, keyed by their names in `table`.
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ fn with_two_dashes(word: OsString) -> OsString {
         .and_then(|word| word.strip_prefix('-'))
         .unwrap_or_default();
     let name = flag.split_once('=').map_or(flag, |(name, _)| name);
-    match meaning(canonical_name(name)) {
+    match handling_of(canonical_name(name)) {
         Some(_) => format!("--{flag}").into(),
         None => word,
     }
@@ -83,7 +83,7 @@ impl EtcdSettings {
                     .any(|member| crate::cli::member(member).is_ok()),
                 "listen-metrics-urls" => value.is_empty() || has_data_dir,
                 "cipher-suites" | "tls-min-version" | "tls-max-version" => value.is_empty(),
-                _ => meaning(canonical_name(name)).is_some() && !is_flag(name),
+                _ => handling_of(canonical_name(name)).is_some() && !is_flag(name),
             };
             if !is_etcd_flag {
                 args.push(arg);
@@ -159,7 +159,7 @@ impl EtcdSettings {
             };
             let name = name.to_lowercase().replace('_', "-");
             let origin = format!("the variable {variable}");
-            match meaning(canonical_name(&name)) {
+            match handling_of(canonical_name(&name)) {
                 None if is_from_kubernetes(&variable) => {}
                 None => warnings.push(format!("{origin} is unknown and has no effect")),
                 Some(meaning) if has_own_data => warnings.push(format!(
@@ -257,7 +257,7 @@ impl EtcdSettings {
 
 /// A file that cannot be read is reported when the node starts.
 fn has_id(identity: &Path, id: &str) -> bool {
-    let found = read_small::<Identity>(identity).ok().flatten();
+    let found = read_json::<Identity>(identity).ok().flatten();
     found.is_some_and(|found| found.node.to_string() == id)
 }
 
@@ -272,27 +272,27 @@ impl RawSetting {
                 "Unix sockets are not supported; use a loopback URL such as http://127.0.0.1:2379";
             return Err(message.to_string());
         }
-        match meaning(name).ok_or("this setting is unknown")? {
+        match handling_of(name).ok_or("this setting is unknown")? {
             // These select etcd's default and no quota, respectively.
-            Meaning::Flag("snapshot-entries") if value == "0" => Ok(()),
-            Meaning::Flag("quota-bytes") if value.parse().is_ok_and(i64::is_negative) => Ok(()),
-            Meaning::Flag(target_flag @ ("etcd-listen" | "listen-metrics-urls")) => {
+            Handling::Flag("snapshot-entries") if value == "0" => Ok(()),
+            Handling::Flag("quota-bytes") if value.parse().is_ok_and(i64::is_negative) => Ok(()),
+            Handling::Flag(target_flag @ ("etcd-listen" | "listen-metrics-urls")) => {
                 self.set(settings, target_flag, &urls::dual_stack(value))
             }
-            Meaning::Flag(target_flag) => self.set(settings, target_flag, value),
-            Meaning::Unneeded(accepted, _) | Meaning::Refused(accepted, _)
+            Handling::Flag(target_flag) => self.set(settings, target_flag, value),
+            Handling::Ignored(accepted, _) | Handling::Rejected(accepted, _)
                 if accepted.contains(&switch) =>
             {
                 Ok(())
             }
-            Meaning::Unneeded(_, message) => {
+            Handling::Ignored(_, message) => {
                 settings
                     .warnings
                     .push(format!("{origin} has no effect: {message}"));
                 Ok(())
             }
-            rejected @ Meaning::Refused(..) => Err(rejected.to_string()),
-            Meaning::Read(_) => match name {
+            rejected @ Handling::Rejected(..) => Err(rejected.to_string()),
+            Handling::Translated(_) => match name {
                 "listen-peer-urls" => self.set_one(settings, "listen", &urls::dual_stack(value)),
                 "initial-advertise-peer-urls" => self.set_one(settings, "advertise", value),
                 "auto-compaction-retention" if value.parse::<u64>().is_ok() => {
@@ -367,6 +367,6 @@ impl Settings {
         let setting = self
             .find(flag)
             .expect("the table names only flags of a node");
-        setting.offer(value.into(), Source::Etcd)
+        setting.set_if_unset(value.into(), Source::Etcd)
     }
 }

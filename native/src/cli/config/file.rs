@@ -80,5 +80,5 @@ fn set(settings: &mut Settings, name: &str, value: &Value, file: &Path) -> Resul
         }
         other => return Err(format!("{name} cannot have the type {}", other.type_str())),
     };
-    setting.offer(text, Source::File)
+    setting.set_if_unset(text, Source::File)
 }

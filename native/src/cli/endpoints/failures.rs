@@ -47,7 +47,7 @@ impl<'a> Failures<'a> {
 
     /// The error after the timeout. `probes` explains why no endpoint passed its probe.
     pub fn timed_out(mut self, probes: Option<String>) -> Failure {
-        let seconds = self.endpoints.patience().as_secs();
+        let seconds = self.endpoints.timeout().as_secs();
         let failure = match self.most_informative.take() {
             Some((url, failure)) if Source::of(&failure) > Source::Network => Failure {
                 detail: format!("{} (from {url}; tried for {seconds} s)", failure.detail),
@@ -82,7 +82,9 @@ impl<'a> Failures<'a> {
 
     /// The final error. A rejection says nothing about an earlier attempt whose response was lost.
     pub fn conclude(self, failure: Failure) -> Failure {
-        if !(self.unknown || failure.unknown) || failure.answer == Some(ErrorKind::OutcomeUnknown) {
+        if !(self.unknown || failure.unknown)
+            || failure.server_error == Some(ErrorKind::OutcomeUnknown)
+        {
             return failure;
         }
         let check = HOW_TO_CHECK
@@ -93,7 +95,7 @@ impl<'a> Failures<'a> {
             None => "It can still be applied later".to_string(),
         };
         Failure {
-            answer: failure.answer,
+            server_error: failure.server_error,
             ..Failure::unknown(format!(
                 "outcome unknown: {}\nThe change may or may not have been applied. {advice}",
                 failure.detail
@@ -115,12 +117,12 @@ impl Source {
         use ErrorKind::{
             Fenced, Starting, Stopping, Timeout, Unhealthy, Unreachable, Unrecognized,
         };
-        match failure.answer {
+        match failure.server_error {
             None | Some(Unreachable) => Source::Network,
             Some(Fenced | Starting | Stopping | Timeout | Unhealthy | Unrecognized(_)) => {
                 Source::Endpoint
             }
-            Some(kind) if kind.is_outside() => Source::Endpoint,
+            Some(kind) if kind.is_not_participating() => Source::Endpoint,
             Some(_) => Source::Cluster,
         }
     }

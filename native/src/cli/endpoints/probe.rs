@@ -2,7 +2,7 @@
 //!
 //! All endpoints are probed concurrently and repeatedly until one is chosen. Probes are read-only.
 
-use super::{Endpoints, PAUSE};
+use super::{Endpoints, RETRY_DELAY};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::Status;
 use std::time::Duration;
@@ -71,7 +71,7 @@ pub async fn choose<'a>(
             Some(_) => wait_until.min(Instant::now() + LEADERLESS_WAIT),
             None => deadline,
         };
-        probes.spawn(probe(endpoints.clone(), index, PAUSE));
+        probes.spawn(probe(endpoints.clone(), index, RETRY_DELAY));
     }
     match best(&health) {
         Some((index, _)) => Ok(&endpoints.urls[index]),
@@ -107,7 +107,7 @@ fn reasons(endpoints: &Endpoints, health: &[Health]) -> String {
 async fn probe(to: Endpoints, index: usize, pause: Duration) -> (usize, Health) {
     sleep(pause).await;
     let url = format!("{}/v1/cluster", to.urls[index]);
-    let health = match to.ask_one(&url, PROBE_TIMEOUT).await {
+    let health = match to.get_once(&url, PROBE_TIMEOUT).await {
         Ok(response) => classify(&response),
         Err(err) => Health::Unusable(err.to_string()),
     };
@@ -115,8 +115,8 @@ async fn probe(to: Endpoints, index: usize, pause: Duration) -> (usize, Health) 
 }
 
 fn classify(response: &Response) -> Health {
-    if super::nothing_done(response.status) {
-        return Health::Unusable(super::refusal(response).detail);
+    if super::had_no_effect(response.status) {
+        return Health::Unusable(super::failure_from_response(response).detail);
     }
     // A server that is not a node may still forward requests to one.
     let Ok(status) = serde_json::from_slice::<Status>(&response.body) else {

@@ -66,7 +66,7 @@ const TRUNCATED: &str = "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhi";
 async fn ask(urls: &[&str], method: Method) -> Result<String, Failure> {
     let urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
     let endpoints = Endpoints::new(&urls, 5).unwrap();
-    let result = endpoints.ask(method, "/v1/kv/a", Bytes::new()).await;
+    let result = endpoints.request(method, "/v1/kv/a", Bytes::new()).await;
     result.map(|(url, _)| url.to_string())
 }
 
@@ -107,14 +107,14 @@ async fn retries_requests_that_had_no_effect() {
 /// A leader running an older version reports a live lease as unknown just after stepping down.
 #[tokio::test]
 async fn unknown_lease_is_confirmed_by_a_lookup() {
-    use crate::cli::lease::Keeper;
+    use crate::cli::lease::LeaseKeeper;
     const GONE: &str = "HTTP/1.1 404 x\r\nconnection: close\r\n\r\n{\"status\":404,\"kind\":\"unknown_lease\",\"detail\":\"\"}";
     const KEPT: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{\"lease\":7,\"seconds\":9}";
     let old = node(IS_LEADER, |n| if matches!(n, 1 | 2) { KEPT } else { GONE }).await;
     let to = Endpoints::new(&[old.url], 60).unwrap();
-    assert_eq!(Keeper::start(&to, 7).await.unwrap().lease.seconds, 9);
+    assert_eq!(LeaseKeeper::start(&to, 7).await.unwrap().lease.seconds, 9);
     assert_eq!(
-        Keeper::start(&to, 7).await.err().unwrap().answer,
+        LeaseKeeper::start(&to, 7).await.err().unwrap().server_error,
         Some(ErrorKind::UnknownLease)
     );
 }
@@ -124,7 +124,7 @@ async fn permanent_error_is_not_retried() {
     let strict = node(IS_LEADER, |_| FORBIDDEN).await;
     let error = ask(&[&strict.url], Method::PUT).await.unwrap_err();
     assert_eq!(
-        (error.answer.map(ErrorKind::status), error.unknown),
+        (error.server_error.map(ErrorKind::status), error.unknown),
         (Some(403), false)
     );
     assert_eq!(strict.requests.load(SeqCst), 1);
@@ -170,7 +170,7 @@ async fn proxy_error_makes_write_outcome_unknown() {
     for status in [500, 502, 503, 504] {
         let error = ask(&[&proxy.url], Method::PUT).await.unwrap_err();
         assert_eq!(
-            (error.answer.map(ErrorKind::status), error.unknown),
+            (error.server_error.map(ErrorKind::status), error.unknown),
             (Some(status), true)
         );
     }
@@ -206,5 +206,8 @@ fn endpoint_shorthand_is_expanded() {
 
 #[test]
 fn keys_are_encoded() {
-    assert_eq!(encode("a b/ü..~".as_bytes()), "a%20b%2F%C3%BC%2E%2E~");
+    assert_eq!(
+        percent_encode("a b/ü..~".as_bytes()),
+        "a%20b%2F%C3%BC%2E%2E~"
+    );
 }

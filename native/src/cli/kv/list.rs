@@ -1,9 +1,9 @@
 //! `list`: keys in order, a page at a time.
 
 use super::age;
-use crate::cli::endpoints::{Endpoints, encode, read};
+use crate::cli::encoding::{bytes, decode_json_bytes, escape_bytes, shell_quote};
+use crate::cli::endpoints::{Endpoints, parse_json, percent_encode};
 use crate::cli::output::{Failure, Output};
-use crate::cli::words::{bytes, from_json, quoted, shown};
 use crate::cli::{ClientFlags, older_versions, read_mode};
 use clap::{ArgGroup, Args};
 use hyper::body::Bytes;
@@ -50,21 +50,24 @@ pub struct ListFlags {
 
 /// `list PREFIX`.
 pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> {
-    let prefix = encode(&bytes(&flags.prefix, flags.base64)?);
+    let prefix = percent_encode(&bytes(&flags.prefix, flags.base64)?);
     let limit = flags.limit;
     let mode = flags.read;
     let mut path = format!("/v1/kv?prefix={prefix}&limit={limit}&read={}", mode.name());
     if let Some(next) = &flags.next {
-        path.push_str(&format!("&next={}", encode(next.as_bytes())));
+        path.push_str(&format!("&next={}", percent_encode(next.as_bytes())));
     }
     if let Some(after) = &flags.after {
-        path.push_str(&format!("&after={}", encode(&bytes(after, flags.base64)?)));
+        path.push_str(&format!(
+            "&after={}",
+            percent_encode(&bytes(after, flags.base64)?)
+        ));
     }
     if let Some(revision) = flags.revision {
         path.push_str(&format!("&revision={revision}"));
     }
-    let (_, response) = endpoints.ask(Method::GET, &path, Bytes::new()).await?;
-    let page: ListPage = read(&response)?;
+    let (_, response) = endpoints.request(Method::GET, &path, Bytes::new()).await?;
+    let page: ListPage = parse_json(&response)?;
     let max_chars = if std::io::stdout().is_terminal() {
         MAX_TERMINAL_CHARS
     } else {
@@ -72,11 +75,11 @@ pub async fn list(endpoints: &Endpoints, flags: &ListFlags) -> Result<Output, Fa
     };
     let mut plain = String::new();
     for item in &page.items {
-        plain.push_str(&shown(&key(item)?));
+        plain.push_str(&escape_bytes(&key(item)?));
         if !flags.keys {
-            let value = from_json(&item.value, item.value_base64.as_deref())?;
+            let value = decode_json_bytes(&item.value, item.value_base64.as_deref())?;
             plain.push('\t');
-            plain.push_str(&truncate(shown(&value), max_chars, value.len()));
+            plain.push_str(&truncate(escape_bytes(&value), max_chars, value.len()));
         }
         plain.push('\n');
     }
@@ -104,7 +107,7 @@ fn more(page: &ListPage) -> Option<String> {
         Some(next) => ("--next", next.as_str()),
         None => older_versions::after_key(last),
     };
-    Some(match quoted(word.as_bytes()) {
+    Some(match shell_quote(word.as_bytes()) {
         Some(word) => format!("more follow: {flag} {word}"),
         None => "more follow, after a key with control characters".to_string(),
     })
@@ -116,7 +119,7 @@ fn more(page: &ListPage) -> Option<String> {
 /// An older node returned the key with lossy UTF-8 conversion.
 pub(super) fn key(item: &Item) -> Result<Vec<u8>, Failure> {
     older_versions::check_key(item)?;
-    from_json(&item.key, item.key_base64.as_deref())
+    decode_json_bytes(&item.key, item.key_base64.as_deref())
 }
 
 /// Truncates a value to `max_chars` characters and appends its full size in `bytes`.

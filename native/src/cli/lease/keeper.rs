@@ -4,9 +4,9 @@
 //! starts counting. The clock keeps running during system suspend.
 
 use super::{grant, path};
-use crate::cli::endpoints::{Endpoints, PAUSE, encode, read};
+use crate::cli::endpoints::{Endpoints, RETRY_DELAY, parse_json, percent_encode};
 use crate::cli::older_versions;
-use crate::cli::output::{Failure, complain};
+use crate::cli::output::{Failure, print_stderr};
 use hyper::body::Bytes;
 use hyper::http::{HeaderValue, Method, header};
 use raftwerk_channels::clock;
@@ -28,7 +28,7 @@ const MIN_RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A lease that this process keeps alive.
-pub struct Keeper {
+pub struct LeaseKeeper {
     endpoints: Endpoints,
     /// The lease, with its granted TTL.
     pub lease: LeaseTime,
@@ -42,10 +42,10 @@ pub struct Keeper {
     token: RefCell<Option<HeaderValue>>,
 }
 
-impl Keeper {
-    fn new(endpoints: &Endpoints, lease: LeaseTime, renewed_at: Time) -> Keeper {
-        Keeper {
-            endpoints: endpoints.repeating().in_range(None),
+impl LeaseKeeper {
+    fn new(endpoints: &Endpoints, lease: LeaseTime, renewed_at: Time) -> LeaseKeeper {
+        LeaseKeeper {
+            endpoints: endpoints.idempotent().in_range(None),
             lease,
             range: RefCell::new(endpoints.range().cloned()),
             key: None,
@@ -55,10 +55,10 @@ impl Keeper {
     }
 
     /// Grants a lease. A retry may leave another, empty lease, which expires.
-    pub async fn grant(endpoints: &Endpoints, seconds: u64) -> Result<Keeper, Failure> {
+    pub async fn grant(endpoints: &Endpoints, seconds: u64) -> Result<LeaseKeeper, Failure> {
         let sent = clock::now();
-        let response = grant(&endpoints.repeating(), &NewLease { seconds, id: None }).await?;
-        let keeper = Keeper::new(endpoints, read(&response)?, sent);
+        let response = grant(&endpoints.idempotent(), &NewLease { seconds, id: None }).await?;
+        let keeper = LeaseKeeper::new(endpoints, parse_json(&response)?, sent);
         keeper.store_token(&response);
         Ok(keeper)
     }
@@ -86,17 +86,17 @@ impl Keeper {
         path: &str,
     ) -> Result<Response, Failure> {
         if let Some(endpoints) = self.with_token(endpoints) {
-            match endpoints.ask(method.clone(), path, Bytes::new()).await {
-                Err(failure) if failure.answer == Some(ErrorKind::Unauthenticated) => {}
+            match endpoints.request(method.clone(), path, Bytes::new()).await {
+                Err(failure) if failure.server_error == Some(ErrorKind::Unauthenticated) => {}
                 result => return Ok(result?.1),
             }
         }
-        Ok(endpoints.ask(method, path, Bytes::new()).await?.1)
+        Ok(endpoints.request(method, path, Bytes::new()).await?.1)
     }
 
     /// Renews an existing lease once.
-    pub async fn start(endpoints: &Endpoints, lease: i64) -> Result<Keeper, Failure> {
-        let mut keeper = Keeper::new(endpoints, LeaseTime { lease, seconds: 0 }, clock::now());
+    pub async fn start(endpoints: &Endpoints, lease: i64) -> Result<LeaseKeeper, Failure> {
+        let mut keeper = LeaseKeeper::new(endpoints, LeaseTime { lease, seconds: 0 }, clock::now());
         keeper.lease = keeper.renew().await?;
         Ok(keeper)
     }
@@ -111,17 +111,17 @@ impl Keeper {
         let Some(key) = &self.key else {
             return Ok(());
         };
-        let path = format!("/v1/kv/{}", encode(key));
+        let path = format!("/v1/kv/{}", percent_encode(key));
         match self.send(&self.endpoints, Method::GET, &path).await {
             Ok(found) => *self.range.borrow_mut() = found.headers.get(HEADER_RANGE).cloned(),
-            Err(failure) if failure.answer == Some(ErrorKind::NotFound) => {}
+            Err(failure) if failure.server_error == Some(ErrorKind::NotFound) => {}
             Err(failure) => return Err(failure),
         }
         Ok(())
     }
 
     /// Sends a lease request. The lease counts as gone only if its key has not moved.
-    async fn ask(&self, method: Method) -> Result<Response, Failure> {
+    async fn request(&self, method: Method) -> Result<Response, Failure> {
         let path = path(self.lease.lease);
         loop {
             let endpoints = self.endpoints.in_range(self.range.borrow().clone());
@@ -134,15 +134,15 @@ impl Keeper {
                 if !older_versions::lease_still_exists(&endpoints, &path, &failure).await {
                     return Err(failure);
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
 
     async fn renew(&self) -> Result<LeaseTime, Failure> {
         let sent = clock::now();
-        let response = self.ask(Method::POST).await?;
-        let lease = read(&response)?;
+        let response = self.request(Method::POST).await?;
+        let lease = parse_json(&response)?;
         self.store_token(&response);
         self.renewed_at.set(sent);
         Ok(lease)
@@ -150,7 +150,7 @@ impl Keeper {
 
     /// Renews the lease until it is gone. Other errors are retried, because a lease does not expire
     /// while there is no leader.
-    pub async fn keep(&self) -> Failure {
+    pub async fn keep_alive(&self) -> Failure {
         let limit = self.percent_of_ttl(20).max(MIN_RENEWAL_TIMEOUT);
         loop {
             self.elapsed(20).await;
@@ -160,7 +160,7 @@ impl Keeper {
                 // The key may have left an unavailable range.
                 _ => drop(tokio::join!(
                     timeout(MIN_RENEWAL_TIMEOUT / 2, self.locate()),
-                    sleep(PAUSE)
+                    sleep(RETRY_DELAY)
                 )),
             }
         }
@@ -170,13 +170,13 @@ impl Keeper {
     pub async fn release(&self) {
         // Revoking a migrated lease can involve other ranges, which must not delay the next contender.
         let delete_key = async {
-            let path = format!("/v1/kv/{}", encode(self.key.as_ref()?));
+            let path = format!("/v1/kv/{}", percent_encode(self.key.as_ref()?));
             self.send(&self.endpoints, Method::DELETE, &path).await.ok()
         };
-        if let (Err(failure), None) = tokio::join!(self.ask(Method::DELETE), delete_key)
+        if let (Err(failure), None) = tokio::join!(self.request(Method::DELETE), delete_key)
             && !is_gone(&failure)
         {
-            complain(&format!(
+            print_stderr(&format!(
                 "raftwerk: cannot revoke lease {}, which will expire: {}",
                 self.lease.lease, failure.detail
             ));
@@ -206,7 +206,7 @@ impl Keeper {
 fn is_gone(failure: &Failure) -> bool {
     use ErrorKind::{NoSuchRange, OtherCluster, UnknownLease};
     matches!(
-        failure.answer,
+        failure.server_error,
         Some(NoSuchRange | OtherCluster | UnknownLease)
     )
 }

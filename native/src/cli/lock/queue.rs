@@ -7,11 +7,11 @@
 //! A split can divide the queue between ranges. New contenders then join only the last of them, whose
 //! revision is above that of every earlier contender, so create revisions still give the arrival order.
 
-use crate::cli::endpoints::{Endpoints, PAUSE, encode, not_understood, read};
-use crate::cli::lease::Keeper;
+use crate::cli::encoding::{decode_json_bytes, escape_bytes};
+use crate::cli::endpoints::{Endpoints, RETRY_DELAY, invalid_response, parse_json, percent_encode};
+use crate::cli::lease::LeaseKeeper;
 use crate::cli::output::Failure;
 use crate::cli::range;
-use crate::cli::words::{from_json, shown};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -52,11 +52,11 @@ impl Queue {
             return Err(Failure::new("bad_key", message));
         }
         let mut queue = Queue {
-            to: to.repeating().in_range(None),
+            to: to.idempotent().in_range(None),
             prefix: [name.as_bytes(), b"/"].concat(),
         };
         if queue.is_in_separate_store(to).await? {
-            queue.to = to.repeating();
+            queue.to = to.idempotent();
         }
         Ok(queue)
     }
@@ -66,22 +66,31 @@ impl Queue {
         if selected.range().is_none_or(|range| range == MAIN) {
             return Ok(false);
         }
-        let path = format!("/v1/kv/{}{}", encode(&self.prefix), char::from(TAIL));
-        match selected.ask(Method::GET, &path, Bytes::new()).await {
-            Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => {
+        let path = format!(
+            "/v1/kv/{}{}",
+            percent_encode(&self.prefix),
+            char::from(TAIL)
+        );
+        match selected.request(Method::GET, &path, Bytes::new()).await {
+            Err(failure) if failure.server_error == Some(ErrorKind::WrongRange) => {
                 return self
                     .reject_hidden_contenders(selected)
                     .await
                     .map(|()| false);
             }
-            Err(failure) if failure.answer != Some(ErrorKind::NotFound) => return Err(failure),
+            Err(failure) if failure.server_error != Some(ErrorKind::NotFound) => {
+                return Err(failure);
+            }
             _ => {}
         }
         match self.tail().await {
             Ok((owner, _)) => Ok(owner.range() != selected.range()),
             // A separate store works while the owner is down. Reading the map needs the `root` role.
             Err(failure) => {
-                let map = range::look(&self.to).await.map_err(|_| failure)?.map;
+                let map = range::fetch_ranges(&self.to)
+                    .await
+                    .map_err(|_| failure)?
+                    .map;
                 let owner = map.name_of(map.group_of(&[&self.prefix[..], &[TAIL]].concat()));
                 Ok(selected.range().is_some_and(|range| range != owner))
             }
@@ -96,7 +105,7 @@ impl Queue {
             prefix: self.prefix.clone(),
         };
         let found = match selected_queue.contenders().await {
-            Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => return Ok(()),
+            Err(failure) if failure.server_error == Some(ErrorKind::WrongRange) => return Ok(()),
             found => found?,
         };
         match found.iter().find(|item| !visible.contains(item)) {
@@ -104,7 +113,7 @@ impl Queue {
                 "locked",
                 format!(
                     "{} holds this lock outside the selected range's bounds; retry once it is released",
-                    shown(hidden.key.as_bytes())
+                    escape_bytes(hidden.key.as_bytes())
                 ),
             )),
             None => Ok(()),
@@ -115,9 +124,9 @@ impl Queue {
     async fn tail(&self) -> Result<(Endpoints, Vec<u8>), Failure> {
         let mut prefix = self.prefix.clone();
         loop {
-            let path = format!("/v1/kv?prefix={}&limit=1", encode(&prefix));
-            let (_, response) = self.to.ask(Method::GET, &path, Bytes::new()).await?;
-            if read::<ListPage>(&response)?.revisions.is_empty() {
+            let path = format!("/v1/kv?prefix={}&limit=1", percent_encode(&prefix));
+            let (_, response) = self.to.request(Method::GET, &path, Bytes::new()).await?;
+            if parse_json::<ListPage>(&response)?.revisions.is_empty() {
                 let range = self.to.range().or(response.headers.get(HEADER_RANGE));
                 return Ok((self.to.in_range(range.cloned()), prefix));
             }
@@ -129,19 +138,19 @@ impl Queue {
     /// granted, so that the caller can release it after an error or a cancellation.
     pub async fn join(
         &self,
-        lease: &mut Option<Keeper>,
+        lease: &mut Option<LeaseKeeper>,
         ttl: u64,
         value: &[u8],
     ) -> Result<Vec<u8>, Failure> {
         use ErrorKind::{AcrossRanges, NoSuchRange, UnknownLease, WrongRange};
-        let deadline = Instant::now() + self.to.patience();
+        let deadline = Instant::now() + self.to.timeout();
         loop {
             let failure = match self.try_join(lease, ttl, value).await {
                 Ok(key) => return Ok(key),
                 Err(failure) => failure,
             };
             let has_moved = matches!(
-                failure.answer,
+                failure.server_error,
                 Some(AcrossRanges | NoSuchRange | UnknownLease | WrongRange)
             );
             if !has_moved || self.to.range().is_some() || Instant::now() >= deadline {
@@ -150,18 +159,18 @@ impl Queue {
             if let Some(unused) = lease.take() {
                 unused.release().await;
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
     async fn try_join(
         &self,
-        lease: &mut Option<Keeper>,
+        lease: &mut Option<LeaseKeeper>,
         ttl: u64,
         value: &[u8],
     ) -> Result<Vec<u8>, Failure> {
         let (range, prefix) = self.tail().await?;
-        let keeper = lease.insert(Keeper::grant(&range, ttl).await?);
+        let keeper = lease.insert(LeaseKeeper::grant(&range, ttl).await?);
         let id = keeper.lease.lease;
         let key = [&prefix, format!("{id:x}").as_bytes()].concat();
         if self.to.range().is_none() {
@@ -174,7 +183,7 @@ impl Queue {
             {"do": "put", "key_base64": base64(&key), "value_base64": base64(value), "lease": id},
         ]});
         range
-            .ask(Method::POST, "/v1/txn", txn.to_string().into())
+            .request(Method::POST, "/v1/txn", txn.to_string().into())
             .await?;
         Ok(key)
     }
@@ -187,9 +196,12 @@ impl Queue {
 
     /// All contenders in order, with the revisions of the first page.
     async fn list(&self) -> Result<ListPage, Failure> {
-        let first = format!("/v1/kv?prefix={}&limit={LIST_MAX}", encode(&self.prefix));
+        let first = format!(
+            "/v1/kv?prefix={}&limit={LIST_MAX}",
+            percent_encode(&self.prefix)
+        );
         let page = async |path: &str| {
-            read::<ListPage>(&self.to.ask(Method::GET, path, Bytes::new()).await?.1)
+            parse_json::<ListPage>(&self.to.request(Method::GET, path, Bytes::new()).await?.1)
         };
         let mut list = page(&first).await?;
         while let Some(next) = list.next.take() {
@@ -202,10 +214,10 @@ impl Queue {
     }
 
     /// Waits until a key owns the lock, and returns its item. `on_wait` is called before each wait.
-    pub async fn turn(
+    pub async fn wait_for_turn(
         &self,
         key: &[u8],
-        keeper: &Keeper,
+        keeper: &LeaseKeeper,
         on_wait: impl Fn(),
     ) -> Result<Item, Failure> {
         let mut items = match self.contenders().await {
@@ -223,13 +235,17 @@ impl Queue {
                 return Ok(items.swap_remove(0));
             };
             on_wait();
-            items = self.departure(before, keeper).await?;
+            items = self.wait_for_departure(before, keeper).await?;
         }
     }
 
     /// Waits until a contender has left the queue, and returns the rest.
-    pub async fn departure(&self, contender: &Item, keeper: &Keeper) -> Result<Vec<Item>, Failure> {
-        let query = format!("key={}&only=delete", encode(&key_of(contender)?));
+    pub async fn wait_for_departure(
+        &self,
+        contender: &Item,
+        keeper: &LeaseKeeper,
+    ) -> Result<Vec<Item>, Failure> {
+        let query = format!("key={}&only=delete", percent_encode(&key_of(contender)?));
         let is_same = |item: &Item| {
             item.key == contender.key && item.create_revision == contender.create_revision
         };
@@ -250,10 +266,10 @@ impl Queue {
     async fn poll(
         &self,
         failure: Failure,
-        keeper: &Keeper,
+        keeper: &LeaseKeeper,
         condition: impl Fn(&[Item]) -> bool,
     ) -> Result<Vec<Item>, Failure> {
-        if failure.answer != Some(ErrorKind::Unauthenticated) {
+        if failure.server_error != Some(ErrorKind::Unauthenticated) {
             return Err(failure);
         }
         // Each renewal replaces the token.
@@ -262,7 +278,7 @@ impl Queue {
             match (Queue { to, prefix }).contenders().await {
                 Ok(items) if condition(&items) => return Ok(items),
                 Ok(_) => {}
-                Err(failure) if failure.answer == Some(ErrorKind::NotFound) => {
+                Err(failure) if failure.server_error == Some(ErrorKind::NotFound) => {
                     return Ok(Vec::new());
                 }
                 Err(failure) if self.is_migration(&failure) => {}
@@ -275,7 +291,7 @@ impl Queue {
 
     /// Whether a key migration caused a failure. It may outlast `--timeout`.
     fn is_migration(&self, failure: &Failure) -> bool {
-        match failure.answer {
+        match failure.server_error {
             Some(ErrorKind::OldMap | ErrorKind::Compacted) => true,
             Some(ErrorKind::NoSuchRange) => self.to.range().is_none(),
             _ => false,
@@ -289,7 +305,7 @@ impl Queue {
         &self,
         mut report: impl FnMut(Option<&Item>) -> Result<bool, Failure>,
     ) -> Result<(), Failure> {
-        let path = format!("/v1/watch?prefix={}", encode(&self.prefix));
+        let path = format!("/v1/watch?prefix={}", percent_encode(&self.prefix));
         let mut reported = None;
         let mut update = |list: &ListPage| {
             let owner = list.items.first();
@@ -301,7 +317,7 @@ impl Queue {
                 async { Ok::<_, Failure>((self.to.open(&path).await?, self.list().await?)) };
             match opened.await {
                 Ok((mut stream, mut list)) => {
-                    stream.allow_silence(WATCH_SILENCE);
+                    stream.set_idle_timeout(WATCH_SILENCE);
                     let mut reader = EventReader::default();
                     loop {
                         if !update(&list)? {
@@ -310,7 +326,7 @@ impl Queue {
                         let Ok(Some(chunk)) = stream.next().await else {
                             break;
                         };
-                        for event in reader.feed(&chunk).map_err(not_understood)? {
+                        for event in reader.feed(&chunk).map_err(invalid_response)? {
                             if let WatchEvent::Update(changes) = event {
                                 apply(&mut list, changes);
                             }
@@ -320,7 +336,7 @@ impl Queue {
                 Err(failure) if self.is_migration(&failure) => {}
                 Err(failure) => return Err(failure),
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -338,13 +354,13 @@ impl Queue {
         match opened.await {
             Ok((_, items)) if condition(&items) => return Ok(Some(items)),
             Ok((mut stream, _)) => {
-                stream.allow_silence(WATCH_SILENCE);
+                stream.set_idle_timeout(WATCH_SILENCE);
                 let mut reader = EventReader::default();
                 let is_change = |event: &WatchEvent| matches!(event, WatchEvent::Update(update) if !update.changes.is_empty());
                 while let Ok(Some(chunk_bytes)) = stream.next().await {
                     if reader
                         .feed(&chunk_bytes)
-                        .map_err(not_understood)?
+                        .map_err(invalid_response)?
                         .iter()
                         .any(is_change)
                     {
@@ -355,7 +371,7 @@ impl Queue {
             Err(failure) if self.is_migration(&failure) => {}
             Err(failure) => return Err(failure),
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
         Ok(None)
     }
 }
@@ -387,5 +403,5 @@ fn apply(list: &mut ListPage, update: WatchUpdate) {
 
 /// The key of a contender.
 pub fn key_of(item: &Item) -> Result<Vec<u8>, Failure> {
-    from_json(&item.key, item.key_base64.as_deref())
+    decode_json_bytes(&item.key, item.key_base64.as_deref())
 }

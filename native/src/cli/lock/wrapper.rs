@@ -19,7 +19,7 @@ use super::descendants;
 use super::signals::{self, Signals};
 use super::witness::Witness;
 use crate::cli::endpoints::Endpoints;
-use crate::cli::output::{self, Failure, Kind};
+use crate::cli::output::{self, CommandKind, Failure};
 use crate::cli::{ClientFlags, block_on, terminal};
 use rustix::io::retry_on_intr;
 use rustix::process::{self, Pid, Signal, WaitOptions};
@@ -66,7 +66,7 @@ pub fn run(
         }))?;
         status.expect("the future has completed")
     });
-    output::finish(status, client_flags.json, Kind::Change)
+    output::finish(status, client_flags.json, CommandKind::Write)
 }
 
 fn setup_failed(error: io::Error) -> Failure {

@@ -4,7 +4,7 @@
 //! identity, so a wrong `--data` never creates a second cluster.
 
 use raftwerk_core::ClusterId;
-use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_small};
+use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_json};
 use raftwerk_disk::recover::switch;
 use raftwerk_server::options::ClusterInfo;
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ pub struct PreviousRun {
     /// The cluster's initial members, and the URLs of the other nodes.
     pub cluster_info: ClusterInfo,
     /// The node stopped before it learned that it is a member, so it must request to join again.
-    pub still_joins: bool,
+    pub is_joining: bool,
 }
 
 impl PreviousRun {
@@ -29,7 +29,7 @@ impl PreviousRun {
     /// # Errors
     /// A file cannot be read or parsed.
     pub fn read(data: &Path) -> Result<Option<PreviousRun>, String> {
-        if switch::is_due(data) {
+        if switch::is_pending(data) {
             // A recovery was interrupted after its commit point: its files have to be moved into
             // place.
             let _locked = DataDir::lock(data).map_err(|error| error.to_string())?;
@@ -40,26 +40,26 @@ impl PreviousRun {
             |name: &str, why| format!("{} cannot be used: {why}", data.join(name).display());
         let name = "identity.json";
         let found: Option<Identity> =
-            read_small(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
+            read_json(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
         let Some(found) = found else {
             return Ok(None);
         };
         let cluster = super::cluster_id(&found.cluster).map_err(|why| unusable(name, why))?;
         let name = "addresses.json";
         let urls: Option<Addresses> =
-            read_small(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
+            read_json(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
         let others = urls.unwrap_or_default().into_iter();
-        let is_initial_member = found.founders.contains(&found.node);
+        let is_initial_member = found.initial_members.contains(&found.node);
         let still_joins = !is_initial_member && !data.join("members.json").exists();
         let cluster_info = ClusterInfo {
-            founders: found.founders,
+            initial_members: found.initial_members,
             urls: others.filter(|(id, _)| *id != found.node).collect(),
         };
         Ok(Some(PreviousRun {
             node: found.node,
             cluster,
             cluster_info,
-            still_joins,
+            is_joining: still_joins,
         }))
     }
 }
@@ -107,7 +107,7 @@ mod tests {
             cluster: cluster.to_string(),
             node: 3,
             disk: "5".to_string(),
-            founders: vec![3],
+            initial_members: vec![3],
         };
         let dir = DataDir::lock(data).unwrap();
         dir.write_identity(&identity("feed")).unwrap();

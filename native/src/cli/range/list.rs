@@ -1,18 +1,18 @@
 //! `range list`: the range table, with sizes, request rates and advice from the cluster's metrics.
 
-use super::{look, table};
-use crate::cli::endpoints::{Endpoints, read};
+use super::{fetch_ranges, table};
+use crate::cli::endpoints::{Endpoints, parse_json};
 use crate::cli::output::{Failure, Output};
 use axum::http::Method;
 use bytes::Bytes;
-use raftwerk_wire::figures::{Figures, NodeFigures, RangeFigures};
+use raftwerk_wire::metrics::{ClusterMetrics, NodeMetrics, RangeMetrics};
 use raftwerk_wire::ranges::RangesView;
 use serde_json::json;
 
 /// Lists all ranges.
 pub async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
-    let view = look(endpoints).await?;
-    let measured = measured(&view, figures(endpoints).await);
+    let view = fetch_ranges(endpoints).await?;
+    let measured = measured(&view, fetch_metrics(endpoints).await);
     let mut output = table(&view, &measured);
     // The table already includes the advice for unavailable ranges.
     let unhealthy = measured
@@ -27,9 +27,11 @@ pub async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
 
 /// Fetches the cluster's metrics. They are optional, so a failure or an older node yields empty
 /// ones.
-pub async fn figures(endpoints: &Endpoints) -> Figures {
-    let response = endpoints.ask(Method::GET, "/v1/figures?seconds=0", Bytes::new());
-    let figures = response.await.and_then(|(_, response)| read(&response));
+pub async fn fetch_metrics(endpoints: &Endpoints) -> ClusterMetrics {
+    let response = endpoints.request(Method::GET, "/v1/figures?seconds=0", Bytes::new());
+    let figures = response
+        .await
+        .and_then(|(_, response)| parse_json(&response));
     figures.unwrap_or_default()
 }
 
@@ -37,15 +39,15 @@ pub async fn figures(endpoints: &Endpoints) -> Figures {
 /// misleading zeros.
 fn measured(
     view: &RangesView,
-    Figures {
+    ClusterMetrics {
         nodes, mut ranges, ..
-    }: Figures,
-) -> Vec<RangeFigures> {
-    let has_reported = |node: &&NodeFigures| !node.older && !node.version.is_empty();
+    }: ClusterMetrics,
+) -> Vec<RangeMetrics> {
+    let has_reported = |node: &&NodeMetrics| !node.older && !node.version.is_empty();
     ranges.retain(|figures| {
         let range = view.map.named(&figures.name);
         let mut nodes = nodes.iter().filter(has_reported);
-        nodes.any(|node| range.is_none_or(|range| range.on(node.id).is_some()))
+        nodes.any(|node| range.is_none_or(|range| range.replica_on(node.id).is_some()))
     });
     ranges
 }

@@ -1,11 +1,11 @@
 //! Validates a range change, and describes its plan and its impact on clients.
 
-use super::list::figures;
-use crate::cli::endpoints::{Endpoints, read};
+use super::list::fetch_metrics;
+use crate::cli::endpoints::{Endpoints, parse_json};
 use crate::cli::older_versions;
 use crate::cli::output::Failure;
 use hyper::http::Method;
-use raftwerk_wire::figures::{Figures, LARGE_MOVE, counted, size};
+use raftwerk_wire::metrics::{ClusterMetrics, LARGE_MIGRATION_BYTES, format_size, pluralize};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{MAIN, Migration, RangeChange, RangeMap, RangePlan, RangesView};
 use serde_json::json;
@@ -19,9 +19,11 @@ pub async fn validate(
     check(view, change)?;
     let endpoints = endpoints.read_only();
     let body = json!(change).to_string().into();
-    match older_versions::ask_upgraded(&endpoints, Method::POST, "/v1/ranges/plan", body).await {
-        Ok(response) => Ok(read::<RangePlan>(&response)?.migration),
-        Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) => {
+    match older_versions::request_from_upgraded(&endpoints, Method::POST, "/v1/ranges/plan", body)
+        .await
+    {
+        Ok(response) => Ok(parse_json::<RangePlan>(&response)?.migration),
+        Err(failure) if failure.server_error == Some(ErrorKind::NoSuchPath) => {
             older_versions::plan(view, change).map_err(|err| rejected("not_possible", err))
         }
         Err(failure) => Err(failure),
@@ -65,7 +67,7 @@ pub async fn notice(endpoints: &Endpoints, map: &RangeMap, plan: Option<&Migrati
     let Some(plan) = plan else {
         return "The range exists or its migration has started, so nothing changes.".into();
     };
-    let warnings = warnings(plan, &figures(endpoints).await);
+    let warnings = warnings(plan, &fetch_metrics(endpoints).await);
     [summary(plan), impact(plan, map), warnings]
         .concat()
         .join("\n")
@@ -93,8 +95,8 @@ fn summary(plan: &Migration) -> Vec<String> {
         }
         Some(moved) => format!(
             "  Data:     {}, {}",
-            counted(moved.keys, "key"),
-            size(moved.bytes)
+            pluralize(moved.keys, "key"),
+            format_size(moved.bytes)
         ),
         None => "  Data:     unknown until all nodes are upgraded".into(),
     });
@@ -104,7 +106,7 @@ fn summary(plan: &Migration) -> Vec<String> {
     } else if let Some(moved) = &plan.size {
         lines.push(format!(
             "  Result:   {target} holds {}",
-            size(moved.target_bytes)
+            format_size(moved.target_bytes)
         ));
     }
     lines
@@ -144,7 +146,7 @@ fn impact(plan: &Migration, map: &RangeMap) -> Vec<String> {
     lines
 }
 
-fn warnings(plan: &Migration, figures: &Figures) -> Vec<String> {
+fn warnings(plan: &Migration, figures: &ClusterMetrics) -> Vec<String> {
     let Migration { source, target, .. } = plan;
     let total_bytes = |name: &str| {
         let group = figures.ranges.iter().find(|group| group.name == name);
@@ -158,13 +160,13 @@ fn warnings(plan: &Migration, figures: &Figures) -> Vec<String> {
         ),
     };
     let mut lines = Vec::new();
-    if moved > LARGE_MOVE {
+    if moved > LARGE_MIGRATION_BYTES {
         lines.push(format!(
             "Warning: up to {} will move. Copying more than about {} takes over 5 seconds, so \
              requests for these keys get 503. To avoid this, move smaller intervals one at a time \
              with `raftwerk range split {source} AT`.",
-            size(moved),
-            size(LARGE_MOVE)
+            format_size(moved),
+            format_size(LARGE_MIGRATION_BYTES)
         ));
     }
     let quotas = figures.nodes.iter().map(|node| node.quota);
@@ -173,8 +175,8 @@ fn warnings(plan: &Migration, figures: &Figures) -> Vec<String> {
     {
         lines.push(format!(
             "Warning: {target} will hold up to {}. At the quota of {}, the whole cluster rejects new data.",
-            size(result),
-            size(quota)
+            format_size(result),
+            format_size(quota)
         ));
     }
     lines
@@ -190,7 +192,11 @@ mod tests {
             let size = json!({"keys": 1, "bytes": mebibytes << 20, "target_bytes": 0});
             let plan = json!({"source": "low", "target": "main", "from": "", "to": "",
                 "new_replicas": [], "size": size});
-            warnings(&serde_json::from_value(plan).unwrap(), &Figures::default()).concat()
+            warnings(
+                &serde_json::from_value(plan).unwrap(),
+                &ClusterMetrics::default(),
+            )
+            .concat()
         };
         assert_eq!(warning(200), "");
         let text = warning(300);

@@ -3,29 +3,31 @@
 //! The procedure is in `raftwerk_disk::recover::range`. This file implements its requests, files
 //! and messages.
 
-use super::list::figures;
-use super::{look, naming};
+use super::list::fetch_metrics;
+use super::{fetch_ranges, with_range};
 use crate::cli::ClientFlags;
-use crate::cli::backup::{BackupFile, Kind, accepting_all, begin, save};
-use crate::cli::endpoints::{Endpoints, read};
+use crate::cli::backup::{BackupFile, Kind, accepting_newest_format, begin, save};
+use crate::cli::endpoints::{Endpoints, parse_json};
 use crate::cli::older_versions;
-use crate::cli::output::{Failure, Output, complain, warn};
+use crate::cli::output::{Failure, Output, print_stderr, warn};
 use crate::cli::recover::{LOST_LOCKS, confirm};
+use crate::cli::restore::full::{NextRevision, Restore};
 use crate::cli::restore::leases::shared_in;
 use crate::cli::restore::protection::Exposure;
-use crate::cli::restore::whole::{NextRevision, Restore};
 use bytes::Bytes;
 use clap::Args;
 use hyper::http::Method;
-use raftwerk_disk::backup::Bad;
+use raftwerk_disk::backup::BackupError;
 use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_disk::recover::plan::{Plan, Planner, Role};
-use raftwerk_disk::recover::range::{self, Data, Driver, Error, Loss, ReplicaUnavailable, Saved};
+use raftwerk_disk::recover::range::{
+    self, Driver, Loss, RangeRecoveryError, RecoverySource, ReplicaUnavailable, Saved,
+};
 use raftwerk_kv::{Keys, Lease};
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
-use raftwerk_wire::figures::counted;
-use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangeMap, RangesView, range_keys};
+use raftwerk_wire::metrics::pluralize;
+use raftwerk_wire::ranges::{KeyMigration, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -87,19 +89,19 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         return Err(rejected(message.to_string()));
     }
     let data = match &flags.from {
-        Some(path) => Data::Backup(BackupFile::open(path)?),
-        None if flags.empty => Data::Empty,
-        None => Data::Survivors,
+        Some(path) => RecoverySource::Backup(BackupFile::open(path)?),
+        None if flags.empty => RecoverySource::Empty,
+        None => RecoverySource::Survivors,
     };
-    if let Data::Backup(file) = &data {
+    if let RecoverySource::Backup(file) = &data {
         let exposure = Exposure::of(to, file).await?;
         exposure.check(file, flags.allow_public, "--allow-public")?;
     }
-    let view = look(to).await?;
+    let view = fetch_ranges(to).await?;
     let range = range_of(&view, name)?;
     let mut recovery = Recovery {
         to,
-        named: naming(to, name)?,
+        named: with_range(to, name)?,
         flags,
         view: &view,
         range,
@@ -109,11 +111,11 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     };
     let result = range::recover(&mut recovery, &view, range, &data).await;
     let mut output = result.map_err(|error| match error {
-        Error::Rejected(message) => rejected(message),
-        Error::BoundsChanged => {
+        RangeRecoveryError::Rejected(message) => rejected(message),
+        RangeRecoveryError::BoundsChanged => {
             recovery.interrupted("a concurrent key migration changed the range's bounds")
         }
-        Error::Driver(failure) => failure,
+        RangeRecoveryError::Driver(failure) => failure,
     })?;
     output.json["file"] = recovery.file.into();
     Ok(output)
@@ -126,7 +128,7 @@ struct Recovery<'a> {
     flags: &'a RecoverFlags,
     view: &'a RangesView,
     range: &'a KeyRange,
-    data: &'a Data<BackupFile>,
+    data: &'a RecoverySource<BackupFile>,
     /// The response to the last [`Driver::members`].
     cluster: Status,
     /// The file to name in a rerun.
@@ -164,10 +166,12 @@ impl Driver for Recovery<'_> {
 
     async fn is_running(&mut self, node: u64) -> bool {
         let url = format!("{}/v1/cluster", self.url(node));
-        let response = self.to.ask_one(&url, PROBE_TIMEOUT).await;
-        let status = response.ok().and_then(|found| read::<Status>(&found).ok());
+        let response = self.to.get_once(&url, PROBE_TIMEOUT).await;
+        let status = response
+            .ok()
+            .and_then(|found| parse_json::<Status>(&found).ok());
         status.is_some_and(|found| {
-            found.node == node && found.cluster == self.cluster.cluster && found.outside.is_none()
+            found.node == node && found.cluster == self.cluster.cluster && found.exclusion.is_none()
         })
     }
 
@@ -178,14 +182,16 @@ impl Driver for Recovery<'_> {
     ) -> Result<(), Failure> {
         let name = &self.range.name;
         let source: &str = match self.data {
-            Data::Backup(file) => &format!("its keys in {}; later writes are lost", file.name),
-            Data::Empty => "no data: its keys are discarded",
-            Data::Survivors => {
+            RecoverySource::Backup(file) => {
+                &format!("its keys in {}; later writes are lost", file.name)
+            }
+            RecoverySource::Empty => "no data: its keys are discarded",
+            RecoverySource::Survivors => {
                 "the surviving data; writes that reached only the failed nodes are lost"
             }
         };
-        complain(&format!("Range {name} will be recreated with {source}."));
-        if let Data::Backup(file) = self.data {
+        print_stderr(&format!("Range {name} will be recreated with {source}."));
+        if let RecoverySource::Backup(file) = self.data {
             compare_backup(self.to, name, file, planner, has_survivor).await?;
         }
         Ok(())
@@ -208,7 +214,7 @@ impl Driver for Recovery<'_> {
             Loss::Unsaved(node, message) => {
                 format!("the replica on node {node} cannot be saved: {message}")
             }
-            Loss::Damaged(node, lost) => format!("the log of node {node} is damaged: {lost}"),
+            Loss::Corrupt(node, lost) => format!("the log of node {node} is damaged: {lost}"),
             Loss::Missing(keys) => missing_keys_message(&self.range.name, keys, self.data),
         };
         if !self.flags.accept_loss {
@@ -217,16 +223,16 @@ impl Driver for Recovery<'_> {
             );
             return Err(Failure::new("damaged", message));
         }
-        complain(&format!("LOST: {loss}."));
+        print_stderr(&format!("LOST: {loss}."));
         Ok(())
     }
 
     async fn save(
         &mut self,
         node: u64,
-        source_of: Option<&HandOver>,
+        source_of: Option<&KeyMigration>,
     ) -> Result<Saved<PathBuf>, Failure> {
-        let at_node = |endpoints: &Endpoints| endpoints.only(self.url(node), endpoints.patience());
+        let at_node = |endpoints: &Endpoints| endpoints.only(self.url(node), endpoints.timeout());
         let Some(migration) = source_of else {
             let file = file_for(&self.range.name, node, self.flags)?;
             return Ok(save_one(&at_node(&self.named), node, "", file).await);
@@ -236,14 +242,14 @@ impl Driver for Recovery<'_> {
         let query = format!("&hand_over={}", migration.id);
         let saved = save_one(&at_node(self.to), node, &query, file).await;
         match &saved {
-            Ok((head, _)) if head.is_sealed() => complain(&format!(
+            Ok((head, _)) if head.is_sealed() => print_stderr(&format!(
                 "The keys in {}..{} come from {name}, which has sealed {}.",
                 migration.from,
                 migration.to,
-                counted(migration.keys, "key")
+                pluralize(migration.keys, "key")
             )),
             Ok(_) => {}
-            Err(err) => complain(&format!(
+            Err(err) => print_stderr(&format!(
                 "The replica of {name} on node {node} cannot be saved: {err}"
             )),
         }
@@ -273,15 +279,15 @@ impl Driver for Recovery<'_> {
 
     async fn replace_group(&mut self) -> Result<RangeMap, Failure> {
         let interrupted = |failure: Failure| self.interrupted(&failure.detail);
-        let named = self.named.repeating();
+        let named = self.named.idempotent();
         let path = "/v1/restore?do=recover";
-        let (url, _) = match named.ask(Method::POST, path, Bytes::new()).await {
-            Err(failure) if failure.answer.is_some_and(|kind| kind.status() < 500) => {
+        let (url, _) = match named.request(Method::POST, path, Bytes::new()).await {
+            Err(failure) if failure.server_error.is_some_and(|kind| kind.status() < 500) => {
                 return Err(failure);
             }
             response => response.map_err(interrupted)?,
         };
-        let view = look(&self.to.only(url, self.to.patience())).await;
+        let view = fetch_ranges(&self.to.only(url, self.to.timeout())).await;
         Ok(view.map_err(interrupted)?.map)
     }
 
@@ -317,17 +323,20 @@ async fn compare_backup(
         Ok(())
     });
     scanned.map_err(|err| unreadable(&err))?;
-    let keys = counted(keys, "key");
+    let keys = pluralize(keys, "key");
     let mut line = format!("{} has {keys} for this range.", file.name);
     if has_survivor
-        && let Some(range) = figures(endpoints).await.ranges.iter().find(|range| range.name == name)
+        && let Some(range) = fetch_metrics(endpoints).await.ranges.iter().find(|range| range.name == name)
         // A replica that has not reported yet also counts as 0.
         && range.keys > 0
     {
-        line += &format!(" The surviving replica has {}.", counted(range.keys, "key"));
+        line += &format!(
+            " The surviving replica has {}.",
+            pluralize(range.keys, "key")
+        );
     }
-    complain(&line);
-    let theirs = &file.preamble.head.cluster;
+    print_stderr(&line);
+    let theirs = &file.preamble.header.cluster;
     let ours = status(endpoints).await?.cluster;
     if !theirs.is_empty() && *theirs != ours {
         warn(&format!(
@@ -364,7 +373,7 @@ fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Fail
 /// Saves the replica on a node with its whole log.
 async fn save_one(at: &Endpoints, node: u64, query: &str, file: PathBuf) -> Saved<PathBuf> {
     let path = format!("/v1/backup?read=stale&uncommitted=true{query}");
-    let saved = save(&accepting_all(at), &path, &file, false).await;
+    let saved = save(&accepting_newest_format(at), &path, &file, false).await;
     let (head, ..) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
     if head.node != node {
         // Remove the file, because its name has the wrong node ID.
@@ -374,26 +383,26 @@ async fn save_one(at: &Endpoints, node: u64, query: &str, file: PathBuf) -> Save
             head.node
         )));
     }
-    let keys = counted(head.keys, "key");
+    let keys = pluralize(head.keys, "key");
     let file_name = file.display();
-    complain(&format!("Saved {keys} of node {node} to {file_name}."));
+    print_stderr(&format!("Saved {keys} of node {node} to {file_name}."));
     Ok((head, file))
 }
 
 async fn status(endpoints: &Endpoints) -> Result<Status, Failure> {
-    read(
+    parse_json(
         &endpoints
-            .ask(Method::GET, "/v1/cluster", Bytes::new())
+            .request(Method::GET, "/v1/cluster", Bytes::new())
             .await?
             .1,
     )
 }
 
 /// Explains why keys may be missing in these intervals, and how to keep them.
-fn missing_keys_message(name: &str, missing: &[Keys], data: &Data<BackupFile>) -> String {
+fn missing_keys_message(name: &str, missing: &[Keys], data: &RecoverySource<BackupFile>) -> String {
     let missing = Vec::from_iter(missing.iter().map(Keys::to_string)).join(" and ");
     let message = match data {
-        Data::Backup(file) => format!("{} is not known to hold them", file.name),
+        RecoverySource::Backup(file) => format!("{} is not known to hold them", file.name),
         _ => "no reachable replica is known to hold them all".to_string(),
     };
     format!(
@@ -408,8 +417,8 @@ fn add_stores<'a>(
     file: &'a BackupFile,
     range: &KeyRange,
 ) -> Result<(), Failure> {
-    file.warnings().for_each(|warning| complain(&warning));
-    let head = &file.preamble.head;
+    file.warnings().for_each(|warning| print_stderr(&warning));
+    let head = &file.preamble.header;
     let has_no_bounds =
         head.holds.is_none() && (!head.range.is_empty() || older_versions::has_only_keys(file));
     if !head.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
@@ -432,7 +441,7 @@ fn add_stores<'a>(
     Ok(())
 }
 
-fn unreadable(message: &Bad) -> Failure {
+fn unreadable(message: &BackupError) -> Failure {
     Failure::new(
         "backup",
         format!("cannot combine the keys: {message}. Nothing was changed"),

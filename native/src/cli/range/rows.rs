@@ -1,7 +1,7 @@
 //! One row per range: an aligned table on a terminal, and labeled, tab-separated fields in a pipe.
 
 use crate::cli::output::table;
-use raftwerk_wire::figures::{RangeFigures, size};
+use raftwerk_wire::metrics::{RangeMetrics, format_size};
 use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
 use std::io::{IsTerminal, stdout};
 
@@ -15,7 +15,7 @@ const BASIC_COLUMNS: usize = 6;
 type Row = [Option<String>; HEAD.len()];
 
 /// The rows of all ranges, and of `main` if it has statistics.
-pub fn render(view: &RangesView, measured: &[RangeFigures]) -> String {
+pub fn render(view: &RangesView, measured: &[RangeMetrics]) -> String {
     let figures = |name: &str| measured.iter().find(|figures| figures.name == name);
     let ranges = view
         .map
@@ -46,7 +46,7 @@ fn labeled(row: Row) -> String {
     Vec::from_iter(fields).join("\t") + "\n"
 }
 
-fn range_row(view: &RangesView, range: &KeyRange, figures: Option<&RangeFigures>) -> Row {
+fn range_row(view: &RangesView, range: &KeyRange, figures: Option<&RangeMetrics>) -> Row {
     let nodes = range.replicas.iter().map(|replica| match replica.node {
         node if replica.arriving => format!("+{node}"),
         node if replica.leaving => format!("-{node}"),
@@ -77,7 +77,7 @@ fn range_row(view: &RangesView, range: &KeyRange, figures: Option<&RangeFigures>
     ]
 }
 
-fn main_row(main: &RangeFigures) -> Row {
+fn main_row(main: &RangeMetrics) -> Row {
     let [name, interval, nodes] = [MAIN, "all other keys", "all"].map(|text| Some(text.into()));
     let leader = (main.leader != 0).then(|| main.leader.to_string());
     let keys = Some(main.keys.to_string());
@@ -87,9 +87,9 @@ fn main_row(main: &RangeFigures) -> Row {
     ]
 }
 
-fn load(figures: &RangeFigures) -> [Option<String>; 3] {
+fn load(figures: &RangeMetrics) -> [Option<String>; 3] {
     [
-        size(figures.bytes),
+        format_size(figures.bytes),
         figures.writes.to_string(),
         figures.reads.to_string(),
     ]

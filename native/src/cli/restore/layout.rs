@@ -4,12 +4,12 @@
 //! had migrated. If it conflicts with a range of the backup, it is removed: two groups number their leases
 //! independently, so their keys cannot always be combined.
 
-use super::whole::{has_keys, unfinished};
+use super::full::{has_keys, unfinished};
 use crate::cli::backup::BackupFile;
 use crate::cli::endpoints::Endpoints;
-use crate::cli::output::{Failure, complain};
+use crate::cli::output::{Failure, print_stderr};
 use crate::cli::range;
-use raftwerk_disk::backup::{Bad, Head, Preamble, SavedRange};
+use raftwerk_disk::backup::{BackupError, BackupHeader, Preamble, SavedRange};
 use raftwerk_kv::{Copies, Keys, Lease};
 use raftwerk_wire::ranges::{KeyRange, MAIN, MAX_RANGES, RangeMap};
 use std::collections::BTreeSet;
@@ -21,9 +21,9 @@ pub async fn adapt(
     file: &BackupFile,
     map: &RangeMap,
 ) -> Result<BackupFile, Failure> {
-    let saved = &file.preamble.head.ranges;
+    let saved = &file.preamble.header.ranges;
     let mut additional = map.ranges.clone();
-    additional.retain(|range| !saved.iter().any(|saved_range| saved_range.is(range)));
+    additional.retain(|range| !saved.iter().any(|saved_range| saved_range.matches(range)));
     if additional.is_empty() {
         return Ok(file.clone());
     }
@@ -38,7 +38,7 @@ pub async fn adapt(
             kept.ranges.push(range);
         } else if is_empty {
             let name = &range.name;
-            complain(&format!(
+            print_stderr(&format!(
                 "removing the empty range {name}, which conflicts with the backup's ranges"
             ));
             range::remove(endpoints, name).await?;
@@ -55,7 +55,7 @@ pub async fn adapt(
 async fn is_empty(endpoints: &Endpoints, map: &RangeMap) -> Result<bool, Failure> {
     let ranges = map.ranges.iter().map(|range| range.name.as_str());
     for name in std::iter::once(MAIN).chain(ranges) {
-        if has_keys(&range::naming(endpoints, name)?).await? {
+        if has_keys(&range::with_range(endpoints, name)?).await? {
             return Ok(false);
         }
     }
@@ -75,7 +75,7 @@ fn conflicts(range: &KeyRange, saved: &[SavedRange]) -> bool {
 
 /// Moves the keys that belong to the ranges in `map` out of the backup's `main`, and copies each
 /// lease to every store that uses it.
-fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, Bad> {
+fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupError> {
     // The stores are `main` and then the ranges.
     let groups =
         Vec::from_iter(std::iter::once(0).chain(map.ranges.iter().map(|entry| entry.group)));
@@ -88,10 +88,10 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, Bad> {
     let mut reader = file.read()?;
     while let Some(item) = reader.next_key()? {
         let store = store_of(&item.key);
-        stores[store].head.keys += 1;
+        stores[store].header.keys += 1;
         used.insert((item.lease, store));
     }
-    let head = &file.preamble.head;
+    let head = &file.preamble.header;
     for lease in &file.preamble.leases {
         let with_keys = used.range((lease.id, 0)..=(lease.id, usize::MAX));
         let mut holders = BTreeSet::from_iter(with_keys.map(|(_, store)| *store));
@@ -113,22 +113,22 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, Bad> {
     }
     let mut added = Vec::new();
     for (store, range) in stores[1..].iter_mut().zip(&map.ranges) {
-        store.head.range.clone_from(&range.name);
-        store.head.revision = head.revision;
+        store.header.range.clone_from(&range.name);
+        store.header.revision = head.revision;
         added.push(SavedRange {
             span: None,
-            ..SavedRange::new(map, range, head.revision, store.head.keys)
+            ..SavedRange::new(map, range, head.revision, store.header.keys)
         });
     }
     stores[0].users.clone_from(&file.preamble.users);
-    stores[0].head = Head {
-        keys: stores[0].head.keys,
+    stores[0].header = BackupHeader {
+        keys: stores[0].header.keys,
         ranges: Vec::new(),
         ..head.clone()
     };
     let mut stores = file.split(&stores, store_of)?;
     let mut main = stores.remove(0);
-    main.preamble.head.ranges = [head.ranges.clone(), added].concat();
+    main.preamble.header.ranges = [head.ranges.clone(), added].concat();
     main.ranges = [file.ranges.clone(), stores].concat();
     Ok(main)
 }

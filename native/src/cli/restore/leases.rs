@@ -1,9 +1,9 @@
 //! Reads the leases of the other groups, so that a restored range can be linked with them.
 
-use crate::cli::backup::accepting_all;
+use crate::cli::backup::accepting_newest_format;
 use crate::cli::endpoints::Endpoints;
-use crate::cli::output::{Failure, complain};
-use crate::cli::range::naming;
+use crate::cli::output::{Failure, print_stderr};
+use crate::cli::range::with_range;
 use raftwerk_disk::backup::Reader;
 use raftwerk_kv::Lease;
 
@@ -12,7 +12,7 @@ use raftwerk_kv::Lease;
 pub async fn shared_in(endpoints: &Endpoints, name: &str) -> Vec<Lease> {
     let mut leases = leases_in(endpoints, name).await.unwrap_or_else(
         |Failure { detail, .. }| {
-            complain(&format!(
+            print_stderr(&format!(
                 "warning: cannot read the leases of {name}: {detail}. Leases shared with it may \
                  expire. If its nodes are only stopped, start one of them first"
             ));
@@ -26,7 +26,7 @@ pub async fn shared_in(endpoints: &Endpoints, name: &str) -> Vec<Lease> {
 /// Streams a backup of the group only as far as its leases, which precede the keys. Parsing is
 /// retried each time the buffer doubles, to keep the total work linear.
 async fn leases_in(endpoints: &Endpoints, name: &str) -> Result<Vec<Lease>, Failure> {
-    let endpoints = accepting_all(&naming(endpoints, name)?);
+    let endpoints = accepting_newest_format(&with_range(endpoints, name)?);
     let mut response = endpoints.open("/v1/backup?read=stale").await?;
     let mut buffer = Vec::new();
     let mut parsed_len = 0;

@@ -5,14 +5,14 @@
 //! alone and reported, and the command is always safe to rerun.
 
 use crate::cli::backup::BackupFile;
-use crate::cli::endpoints::{Endpoints, encode, read};
+use crate::cli::endpoints::{Endpoints, parse_json, percent_encode};
 use crate::cli::output::{Failure, Output};
 use crate::cli::progress::Progress;
-use crate::cli::{range, words};
+use crate::cli::{encoding, range};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_disk::backup::{Bad, Reader};
+use raftwerk_disk::backup::{BackupError, Reader};
 use raftwerk_kv::{MAX_KEY_BYTES, Payload};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::problem::ErrorKind;
@@ -63,7 +63,7 @@ pub async fn merge(
                 "{}: with the prefix \"{}\", a key has more than {MAX_KEY_BYTES} bytes. Nothing was \
                  changed",
                 file.name,
-                words::shown(key_prefix)
+                encoding::escape_bytes(key_prefix)
             );
             return Err(Failure::new("backup", message));
         }
@@ -117,7 +117,7 @@ pub async fn merge(
     let line = format!(
         "wrote {written} of {total} keys (revision {}): {kept} were there already, {conflicts} had \
          another value",
-        stores[0].1.preamble.head.revision
+        stores[0].1.preamble.header.revision
     );
     if !changed.is_empty() {
         let examples: Vec<&str> = changed
@@ -168,18 +168,18 @@ async fn compare_all(
     file: &BackupFile,
     key_prefix: &Arc<[u8]>,
 ) -> Result<Plan, Failure> {
-    let path = format!("/v1/backup?prefix={}", encode(key_prefix));
+    let path = format!("/v1/backup?prefix={}", percent_encode(key_prefix));
     match endpoints.open(&path).await {
-        Err(rejection) if rejection.answer == Some(ErrorKind::AcrossRanges) => {}
+        Err(rejection) if rejection.server_error == Some(ErrorKind::AcrossRanges) => {}
         current => return compare(current?, file, key_prefix, |_| true).await,
     }
-    let map = range::look(endpoints).await?.map;
+    let map = range::fetch_ranges(endpoints).await?.map;
     let mut all = Plan::default();
     for name in map.owners(&raftwerk_kv::Keys::prefix(key_prefix)) {
         let (map, name, endpoints) = (
             map.clone(),
             name.to_string(),
-            range::naming(endpoints, name)?,
+            range::with_range(endpoints, name)?,
         );
         let owns = move |key: &[u8]| map.range_of(key).map_or(MAIN, |range| &range.name) == name;
         let mut part = compare(endpoints.open(&path).await?, file, key_prefix, owns).await?;
@@ -246,7 +246,7 @@ fn plan(
     mut current: Reader<impl Read>,
     key_prefix: &[u8],
     owns: impl Fn(&[u8]) -> bool,
-) -> Result<Plan, Bad> {
+) -> Result<Plan, BackupError> {
     let mut plan = Plan::default();
     let mut existing = current.next_key()?;
     while let Some(item) = file.next_key()? {
@@ -265,7 +265,7 @@ fn plan(
             Some(found) => {
                 plan.conflicts += 1;
                 if plan.examples.len() < MAX_EXAMPLES {
-                    plan.examples.push(words::shown(&key));
+                    plan.examples.push(encoding::escape_bytes(&key));
                 }
                 KeyAction::Write(found.mod_revision)
             }
@@ -300,13 +300,16 @@ impl Writer {
         key_prefix: &[u8],
         steps: Vec<KeyAction>,
     ) -> Result<(), Failure> {
-        let unreadable = |message: Bad| Failure::new("backup", format!("{}: {message}", file.name));
-        let mut endpoints = endpoints.repeating();
+        let unreadable =
+            |message: BackupError| Failure::new("backup", format!("{}: {message}", file.name));
+        let mut endpoints = endpoints.idempotent();
         let mut reader = file.read().map_err(unreadable)?;
         let mut batch = Vec::new();
         let mut bytes = 0;
         for step in steps {
-            let item = reader.next_key().and_then(|item| item.ok_or(Bad::Short));
+            let item = reader
+                .next_key()
+                .and_then(|item| item.ok_or(BackupError::Truncated));
             let (item, KeyAction::Write(revision)) = (item.map_err(unreadable)?, step) else {
                 continue;
             };
@@ -338,17 +341,19 @@ impl Writer {
         while count > 0 {
             let (batch, rest) = puts.split_at(count);
             let (url, response) = match endpoints
-                .ask(Method::POST, "/v1/txn", transaction(batch))
+                .request(Method::POST, "/v1/txn", transaction(batch))
                 .await
             {
-                Err(failure) if failure.answer == Some(ErrorKind::AcrossRanges) && count > 1 => {
+                Err(failure)
+                    if failure.server_error == Some(ErrorKind::AcrossRanges) && count > 1 =>
+                {
                     count /= 2;
                     continue;
                 }
                 result => result?,
             };
-            *endpoints = endpoints.first(url);
-            let mut results = read::<TxnResult>(&response)?.results.into_iter();
+            *endpoints = endpoints.preferring(url);
+            let mut results = parse_json::<TxnResult>(&response)?.results.into_iter();
             for put in batch {
                 let succeeded = matches!(
                     results.next(),
@@ -359,11 +364,11 @@ impl Writer {
                 );
                 // An earlier attempt may have written it, and lost its response.
                 if !succeeded && !has_value(endpoints, put).await? {
-                    self.changed.push(words::shown(&put.key));
+                    self.changed.push(encoding::escape_bytes(&put.key));
                 }
                 self.done += 1;
             }
-            self.progress.at(self.done as u64);
+            self.progress.update(self.done as u64);
             (puts, count) = (rest, rest.len());
         }
         Ok(())
@@ -385,10 +390,10 @@ fn transaction(puts: &[Put]) -> Bytes {
 }
 
 async fn has_value(endpoints: &Endpoints, put: &Put) -> Result<bool, Failure> {
-    let path = format!("/v1/kv/{}", encode(&put.key));
-    match endpoints.ask(Method::GET, &path, Bytes::new()).await {
+    let path = format!("/v1/kv/{}", percent_encode(&put.key));
+    match endpoints.request(Method::GET, &path, Bytes::new()).await {
         Ok((_, found)) => Ok(found.body == put.value[..]),
-        Err(failure) if failure.answer == Some(ErrorKind::NotFound) => Ok(false),
+        Err(failure) if failure.server_error == Some(ErrorKind::NotFound) => Ok(false),
         Err(failure) => Err(failure),
     }
 }

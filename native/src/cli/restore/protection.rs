@@ -3,7 +3,7 @@
 use crate::cli::access;
 use crate::cli::backup::BackupFile;
 use crate::cli::endpoints::Endpoints;
-use crate::cli::output::{Failure, complain};
+use crate::cli::output::{Failure, print_stderr};
 use raftwerk_wire::problem::ErrorKind;
 
 const NOW_PUBLIC: &str = "warning: these keys required authentication, but this cluster has it \
@@ -26,7 +26,7 @@ pub enum Exposure {
 impl Exposure {
     /// Compares the backup with the cluster.
     pub async fn of(endpoints: &Endpoints, file: &BackupFile) -> Result<Exposure, Failure> {
-        let exposure = if file.enables_authentication() || file.preamble.head.protected {
+        let exposure = if file.enables_authentication() || file.preamble.header.protected {
             Exposure::Public
         } else if file.records_protection() {
             return Ok(Exposure::Unchanged);
@@ -36,7 +36,7 @@ impl Exposure {
         match access::is_enabled(&endpoints.in_range(None)).await {
             Ok(true) => Ok(Exposure::Unchanged),
             // The first release has no authentication.
-            Err(failure) if failure.answer != Some(ErrorKind::NoSuchPath) => Err(failure),
+            Err(failure) if failure.server_error != Some(ErrorKind::NoSuchPath) => Err(failure),
             _ => Ok(exposure),
         }
     }
@@ -55,11 +55,11 @@ impl Exposure {
                 "this backup of a prefix or range does not record whether its keys required authentication"
             }
             Exposure::Public => {
-                complain(NOW_PUBLIC);
+                print_stderr(NOW_PUBLIC);
                 return Ok(());
             }
             Exposure::Unknown => {
-                complain(MAYBE_PUBLIC);
+                print_stderr(MAYBE_PUBLIC);
                 return Ok(());
             }
         };

@@ -42,7 +42,7 @@ impl Overview {
         for report in self.rows.iter().flat_map(|row| &row.report) {
             text.extend(
                 report
-                    .unguarded
+                    .insecure_warning
                     .iter()
                     .map(|reason| format!("WARNING: {reason}\n")),
             );
@@ -122,7 +122,7 @@ impl Row {
         all.retain(|problem| problem.node.is_some());
         all.extend(
             self.member
-                .trouble
+                .last_error
                 .iter()
                 .map(|reason| degraded("replication", reason, "Check its log.")),
         );
@@ -151,7 +151,7 @@ impl Row {
         match &self.report {
             Ok(report) => {
                 let leader = report.leader.map_or("-".to_string(), |id| id.to_string());
-                let role = match report.outside {
+                let role = match report.exclusion {
                     Some(_) if is_terminal => "not participating".to_string(),
                     Some(_) => "outside".to_string(),
                     None => report.role.clone(),

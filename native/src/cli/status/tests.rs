@@ -33,7 +33,7 @@ fn report(node: u64, term: u64, leader: Option<u64>) -> Status {
 #[test]
 fn unreachable_member_is_marked() {
     let misconfigured = MemberStatus {
-        trouble: Some("other flags".to_string()),
+        last_error: Some("other flags".to_string()),
         ..member(1)
     };
     let rows = [
@@ -60,7 +60,7 @@ fn unreachable_member_is_marked() {
 #[tokio::test]
 async fn non_participating_node_shows_its_reason() {
     let excluded = Status {
-        outside: Some("its data directory was empty".to_string()),
+        exclusion: Some("its data directory was empty".to_string()),
         ..report(2, 0, None)
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
@@ -158,7 +158,7 @@ async fn every_node_counts_toward_fault_tolerance() {
         Vec::from_iter(kinds).join(", ")
     };
     let broken_link =
-        |node_status: &mut Status| node_status.members[2].trouble = Some("timed out".into());
+        |node_status: &mut Status| node_status.members[2].last_error = Some("timed out".into());
     assert_eq!(kinds(|_| (), None).await, "");
     assert_eq!(kinds(broken_link, None).await, "peer_unreachable Some(2)");
     assert_eq!(kinds(broken_link, Some(3)).await, "unreachable Some(3)");
@@ -247,5 +247,5 @@ async fn members_are_discovered_through_a_removed_node() {
         (overview.from, overview.best.leader),
         (url.clone(), Some(1))
     );
-    assert_eq!(overview.strangers.len(), 1);
+    assert_eq!(overview.non_members.len(), 1);
 }

@@ -1,7 +1,7 @@
 //! A watch that survives node failures. When its stream ends or goes silent, it reconnects to any
 //! endpoint and resumes after the last complete revision.
 
-use crate::cli::endpoints::{Endpoints, PAUSE, not_understood};
+use crate::cli::endpoints::{Endpoints, RETRY_DELAY, invalid_response};
 use crate::cli::output::Failure;
 use raftwerk_api::limits::WATCH_SILENCE;
 use raftwerk_net::client::events::{EventReader, WatchEvent};
@@ -78,7 +78,7 @@ impl<'a> Feed<'a> {
                     .into_iter();
             } else {
                 self.stream = None;
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -91,7 +91,7 @@ impl<'a> Feed<'a> {
         let id = id.or(self.opened_at.map(|_| (self.from - 1).to_string()));
         if let Some(id) = id {
             to.credentials
-                .insert(HEADER_LAST_EVENT, id.parse().map_err(not_understood)?);
+                .insert(HEADER_LAST_EVENT, id.parse().map_err(invalid_response)?);
         }
         let mut stream = to.open(&path).await?;
         if stream
@@ -99,7 +99,7 @@ impl<'a> Feed<'a> {
             .get("content-type")
             .is_none_or(|content_type| content_type != EVENT_STREAM)
         {
-            return Err(not_understood("expected an event stream"));
+            return Err(invalid_response("expected an event stream"));
         }
         let revision = stream.headers.get(HEADER_REVISION);
         if let Some(revision) = revision.and_then(|text| text.to_str().ok()?.parse::<u64>().ok()) {
@@ -108,7 +108,7 @@ impl<'a> Feed<'a> {
                 self.from = revision.saturating_add(1);
             }
         }
-        stream.allow_silence(WATCH_SILENCE);
+        stream.set_idle_timeout(WATCH_SILENCE);
         self.stream = Some((stream, EventReader::default()));
         Ok(())
     }

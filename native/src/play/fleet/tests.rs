@@ -48,7 +48,7 @@ fn condition(fleet: &Fleet, node: u64) -> NodeCondition {
 }
 
 fn is_rejected<T: std::fmt::Debug>(result: Result<T, FleetError>) -> bool {
-    matches!(result, Err(FleetError::Refused(_)))
+    matches!(result, Err(FleetError::WrongState(_)))
 }
 
 #[tokio::test(flavor = "multi_thread")]

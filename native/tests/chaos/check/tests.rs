@@ -2,7 +2,7 @@
 
 use super::*;
 use Action::{Delete, Get, Put, PutIf};
-use Answer::Changed;
+use Reply::Changed;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -22,15 +22,15 @@ fn unknown(sent: u64, action: Action) -> Operation {
 }
 
 /// An operation that completes one second after it is sent.
-fn answered(sent: u64, action: Action, response: Answer) -> Operation {
+fn answered(sent: u64, action: Action, response: Reply) -> Operation {
     let mut op = unknown(sent, action);
-    op.outcome = Outcome::Answered(at(sent + 1), response);
+    op.outcome = Outcome::Completed(at(sent + 1), response);
     op
 }
 
-fn observed(store: Option<u64>, key: u64, value: Option<u64>) -> Answer {
+fn observed(store: Option<u64>, key: u64, value: Option<u64>) -> Reply {
     let key = Some(key);
-    Answer::Unchanged { store, key, value }
+    Reply::Unchanged { store, key, value }
 }
 
 fn put_if(revision: u64, value: u64) -> Action {
@@ -123,7 +123,7 @@ fn detects_writes_that_must_not_have_applied() {
         change(&mut events, &mut all);
         check(&events, &all)
     };
-    let rejected = changed(|_, all| all[2].outcome = Outcome::Refused);
+    let rejected = changed(|_, all| all[2].outcome = Outcome::NotExecuted);
     assert_violation(rejected, "no request has made");
     let twice = changed(|events, _| events[3].change.value = Some(9));
     assert_violation(twice, "no request has made");

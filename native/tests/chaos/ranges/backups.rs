@@ -17,7 +17,7 @@ const RESTORE_EVERY: usize = 10;
 
 /// Takes and verifies backups until the workload stops. `keys` is the expected key count.
 pub async fn take(mut caller: Caller, keys: usize) {
-    let scene = Arc::clone(&caller.scene);
+    let scene = Arc::clone(&caller.shared);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
     let mut with_ranges = 0;
@@ -52,7 +52,7 @@ type Saved = BTreeMap<String, (String, KeyValue)>;
 fn items(file: &Path) -> Saved {
     let stores = stores(file);
     let mut saved = Saved::new();
-    let ranges = &stores[0].0.head.ranges;
+    let ranges = &stores[0].0.header.ranges;
     for (index, (_, items)) in stores.iter().enumerate() {
         let stored_in = index.checked_sub(1).map(|index| &ranges[index].name);
         for item in items {

@@ -1,6 +1,6 @@
 //! The client of one task. It keeps using the same node until a request fails.
 
-use super::Scene;
+use super::SharedState;
 use crate::client::ATTEMPT_TIMEOUT;
 use crate::common::{TIMEOUT, Worker};
 use crate::launcher::PROGRAM;
@@ -15,19 +15,19 @@ use std::time::Instant;
 pub type Headers = [(&'static str, String)];
 
 pub struct Caller {
-    pub scene: Arc<Scene>,
+    pub shared: Arc<SharedState>,
     pub worker: Worker,
 }
 
 impl Caller {
-    pub fn new(scene: &Arc<Scene>, seed: u64) -> Caller {
+    pub fn new(scene: &Arc<SharedState>, seed: u64) -> Caller {
         Caller {
-            scene: Arc::clone(scene),
+            shared: Arc::clone(scene),
             worker: scene.workload.worker(seed),
         }
     }
 
-    pub fn any<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
+    pub fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
         items.get(self.worker.random.below(items.len().max(1) as u64) as usize)
     }
 
@@ -59,7 +59,7 @@ impl Caller {
     /// Lists a prefix in a random linearizable read mode. Also returns the group, if one group has
     /// all the keys.
     pub async fn list(&mut self, prefix: &str) -> (ListPage, String) {
-        let mode = self.any(&crate::http::READS).unwrap();
+        let mode = self.pick(&crate::http::READS).unwrap();
         let path = format!("/v1/kv?prefix={prefix}&limit=1000&read={mode}");
         let response = self.retry(Method::GET, &path, &[], "").await;
         assert_eq!(response.status, 200, "{path}: {response:?}");
@@ -106,6 +106,6 @@ impl Caller {
     }
 }
 
-pub fn naming(range: &str) -> [(&'static str, String); 1] {
+pub fn select_range(range: &str) -> [(&'static str, String); 1] {
     [(HEADER_RANGE, range.to_string())]
 }

@@ -1,8 +1,8 @@
 //! One lease with a key under each prefix. Its client always renews it in `main`, and each renewal
 //! must apply to all its keys, whichever groups own them.
 
-use super::PARTS;
-use super::caller::{Caller, naming};
+use super::PREFIXES;
+use super::caller::{Caller, select_range};
 use crate::common::random_delay;
 use hyper::http::Method;
 use raftwerk_wire::ranges::MAIN;
@@ -19,7 +19,7 @@ pub async fn grant(caller: &mut Caller) -> i64 {
         .await;
     let granted: Value = serde_json::from_slice(&response.body).unwrap();
     let lease = granted["lease"].as_i64().unwrap();
-    for part in PARTS {
+    for part in PREFIXES {
         let path = format!("/v1/kv/{part}/leased?lease={lease}");
         let response = caller.retry(Method::PUT, &path, &[], "held").await;
         assert_eq!(response.status, 200, "{response:?}");
@@ -30,14 +30,18 @@ pub async fn grant(caller: &mut Caller) -> i64 {
 /// Renews the lease in a loop, and checks the remaining TTL in the group of a random key.
 pub async fn keep(mut caller: Caller, lease: i64) {
     let path = format!("/v1/leases/{lease}");
-    while caller.scene.workload.is_running() {
+    while caller.shared.workload.is_running() {
         let sent = Instant::now();
-        let response = caller.retry(Method::POST, &path, &naming(MAIN), "").await;
+        let response = caller
+            .retry(Method::POST, &path, &select_range(MAIN), "")
+            .await;
         assert_eq!(response.status, 200, "{response:?}");
-        let key = format!("{}/leased", caller.any(&PARTS).unwrap());
+        let key = format!("{}/leased", caller.pick(&PREFIXES).unwrap());
         let (item, range) = caller.read(&key).await;
         assert_eq!(item.lease, Some(lease), "{item:?}");
-        let response = caller.retry(Method::GET, &path, &naming(&range), "").await;
+        let response = caller
+            .retry(Method::GET, &path, &select_range(&range), "")
+            .await;
         let details: Value = serde_json::from_slice(&response.body).unwrap();
         // If the key is not listed, it has just migrated to another group.
         let mut items = details["items"].as_array().into_iter().flatten();
@@ -49,7 +53,7 @@ pub async fn keep(mut caller: Caller, lease: i64) {
                 "{range}: {details}"
             );
             if range != MAIN {
-                caller.scene.count("renewals seen in another group");
+                caller.shared.count("renewals seen in another group");
             }
         }
         random_delay(&mut caller.worker.random, 200).await;

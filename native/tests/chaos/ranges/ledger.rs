@@ -1,6 +1,6 @@
 //! The keys and the progress of each writer.
 
-use super::PARTS;
+use super::PREFIXES;
 use crate::common::wait_for;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
@@ -36,7 +36,7 @@ impl Ledger {
     /// Four writers span the ranges. Three stay in `main`, so that writes continue while a range is
     /// unavailable.
     pub fn new() -> Ledger {
-        let crossing = (0..4).map(|name| Chain::new(&PARTS, name, name % 2 == 0));
+        let crossing = (0..4).map(|name| Chain::new(&PREFIXES, name, name % 2 == 0));
         let staying = (4..7).map(|name| Chain::new(&["main"], name, false));
         let chains = crossing.chain(staying).collect();
         Ledger { chains }

@@ -52,7 +52,7 @@ async fn run(mut caller: Caller, items: Arc<Mutex<Vec<Item>>>) {
             }
             caller.worker.fail_over().await;
         }
-        caller.scene.count("watches that ended as compacted");
+        caller.shared.count("watches that ended as compacted");
     }
 }
 
@@ -92,7 +92,7 @@ async fn watch(caller: &Caller, id: &mut String, items: &Mutex<Vec<Item>>) -> Op
                 let is_next = item.version == old.version + 1;
                 assert!(is_next, "after {id}, {item:?} follows {old:?}");
                 *old = item;
-                caller.scene.count("changes that the watch delivered");
+                caller.shared.count("changes that the watch delivered");
             }
             *id = update.covered.unwrap_or(update.revision.to_string());
         }

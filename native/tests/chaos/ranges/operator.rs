@@ -5,7 +5,7 @@ use super::caller::Caller;
 use super::{END, PREFIX};
 use crate::common::{random_delay, wait_for};
 use hyper::http::Method;
-use raftwerk_wire::ranges::{Phase, RangeMap, RangesView};
+use raftwerk_wire::ranges::{MigrationPhase, RangeMap, RangesView};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -16,11 +16,11 @@ const CHANGES: [&str; 6] = ["add", "split", "abort", "merge", "split", "remove"]
 const MAX_RANGES: usize = 4;
 
 pub async fn run(mut caller: Caller) {
-    let scene = Arc::clone(&caller.scene);
+    let scene = Arc::clone(&caller.shared);
     for (number, change) in CHANGES.into_iter().cycle().enumerate() {
         caller.worker.fail_over().await;
         let mut map = caller.view().await.map;
-        while map.hand_over.is_some() && scene.workload.is_running() {
+        while map.migration.is_some() && scene.workload.is_running() {
             caller.worker.fail_over().await;
             map = caller.view().await.map;
         }
@@ -37,16 +37,16 @@ pub async fn run(mut caller: Caller) {
 
 /// Runs one change. Returns whether it succeeded, or `None` if the range map does not allow it.
 async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -> Option<bool> {
-    let random_range = caller.any(&map.ranges).map(|range| &range.name);
+    let random_range = caller.pick(&map.ranges).map(|range| &range.name);
     let line = match change {
-        "add" => format!("add {new} {}", caller.any(&gaps(map))?),
+        "add" => format!("add {new} {}", caller.pick(&gaps(map))?),
         "split" if map.ranges.len() >= MAX_RANGES => return None,
         "split" => format!("split {} --new {new}", random_range?),
         "remove" => format!("remove {}", random_range?),
         "merge" => {
             let pairs = map.ranges.windows(2);
             let pairs = Vec::from_iter(pairs.filter(|pair| pair[0].to == pair[1].from));
-            let pair = caller.any(&pairs)?;
+            let pair = caller.pick(&pairs)?;
             let side = caller.worker.random.below(2) as usize;
             format!("merge {} {}", pair[side].name, pair[1 - side].name)
         }
@@ -76,7 +76,7 @@ async fn start_migration(caller: &mut Caller, map: &RangeMap, name: &str, new: &
     for pair in pairs.filter(|pair| pair[0].to == pair[1].from && pair[0].name == name) {
         changes.push(json!({"do": "merge", "name": pair[1].name, "into": name}));
     }
-    let change = caller.any(&changes).unwrap().to_string();
+    let change = caller.pick(&changes).unwrap().to_string();
     caller.retry(Method::POST, "/v1/ranges", &[], &change).await;
     random_delay(&mut caller.worker.random, 60).await;
 }
@@ -87,7 +87,7 @@ async fn abort(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) -> Op
     let abort = json!({"do": "abort"}).to_string();
     let response = caller.retry(Method::POST, "/v1/ranges", &[], &abort).await;
     let view: RangesView = serde_json::from_slice(&response.body).ok()?;
-    Some(view.map.hand_over?.phase == Phase::Aborting)
+    Some(view.map.migration?.phase == MigrationPhase::Aborting)
 }
 
 /// Removes all ranges, which migrates their keys back to `main`.
@@ -97,11 +97,11 @@ pub async fn remove_all(caller: &mut Caller) {
         let path = "/v1/kv?prefix=main/&read=follower";
         caller.retry(Method::GET, path, &[], "").await;
         let map = caller.view().await.map;
-        if let (Some(range), None) = (map.ranges.first(), &map.hand_over) {
+        if let (Some(range), None) = (map.ranges.first(), &map.migration) {
             let line = format!("range remove {}", range.name);
             caller.command(&line).await;
         }
-        map.groups().next().is_none() && map.hand_over.is_none()
+        map.groups().next().is_none() && map.migration.is_none()
     };
     wait_for("all ranges are removed", are_gone).await;
 }

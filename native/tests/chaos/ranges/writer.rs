@@ -1,7 +1,7 @@
 //! A writer that reads each key before writing it. Wherever the key has migrated, it must have the
 //! value, revisions and version that the writer left. This detects lost and duplicated writes.
 
-use super::caller::{Caller, naming};
+use super::caller::{Caller, select_range};
 use crate::common::{problem, random_delay};
 use hyper::http::Method;
 use raftwerk_net::client::Response;
@@ -29,7 +29,7 @@ struct Key {
 }
 
 pub async fn run(mut caller: Caller, chain: usize) {
-    let scene = Arc::clone(&caller.scene);
+    let scene = Arc::clone(&caller.shared);
     let chain = &scene.ledger.chains[chain];
     let mut keys = Vec::new();
     for key in &chain.keys {
@@ -107,7 +107,7 @@ impl Key {
         value: u64,
     ) -> Option<Response> {
         let Some(session) = &mut self.session else {
-            let range_header = naming(range);
+            let range_header = select_range(range);
             let response = caller
                 .retry(Method::POST, "/v1/sessions", &range_header, "")
                 .await;
@@ -124,7 +124,7 @@ impl Key {
             return None;
         };
         session.sequence += 1;
-        let [range] = naming(&session.range);
+        let [range] = select_range(&session.range);
         let headers = [
             range,
             (HEADER_SESSION, session.id.to_string()),
@@ -153,7 +153,7 @@ impl Key {
             .retry(Method::DELETE, &close, &headers[..1], "")
             .await;
         self.session = None;
-        let scene = &caller.scene;
+        let scene = &caller.shared;
         scene.count("sessions that a migration ended");
         None
     }

@@ -1,7 +1,7 @@
 //! Binary keys and values survive JSON encoding, and pagination neither skips nor repeats keys.
 
 use crate::common::{Cluster, problem};
-use raftwerk_api::query::{bytes::exact, encode};
+use raftwerk_api::query::{bytes::decode_field, encode};
 use raftwerk_wire::client::{Item, ListPage};
 
 const KEYS: [&[u8]; 9] = [
@@ -30,7 +30,7 @@ async fn pages(cluster: &Cluster, node: u64, next: impl Fn(&ListPage) -> String)
     while keys.len() <= KEYS.len() {
         let page = page(cluster, node, &format!("limit=1{query}")).await;
         let item = &page.items[0];
-        keys.push(exact(&item.key, item.key_base64.as_deref()).expect("base64"));
+        keys.push(decode_field(&item.key, item.key_base64.as_deref()).expect("base64"));
         assert_eq!(page.more, page.next.is_some());
         if !page.more {
             break;
@@ -77,7 +77,7 @@ async fn any_value_fits_into_a_page() {
         let mut query = String::new();
         loop {
             let page = page(&cluster, node, &query).await;
-            let value = |item: &Item| exact(&item.value, item.value_base64.as_deref());
+            let value = |item: &Item| decode_field(&item.value, item.value_base64.as_deref());
             found.extend(page.items.iter().filter_map(value));
             match page.next {
                 Some(next) => query = format!("next={next}"),

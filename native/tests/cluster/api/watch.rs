@@ -14,7 +14,7 @@ struct Watch(ResponseStream, EventReader, VecDeque<WatchEvent>);
 impl Watch {
     async fn open(cluster: &Cluster, node: u64, query: &str) -> Watch {
         let mut stream = cluster.client(node).watch(query).await;
-        stream.allow_silence(TIMEOUT);
+        stream.set_idle_timeout(TIMEOUT);
         Watch(stream, EventReader::default(), VecDeque::new())
     }
 

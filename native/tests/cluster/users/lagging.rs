@@ -1,7 +1,7 @@
 //! No request is authorized by outdated state, at a node that lags in `main` or in a range.
 
-use super::routes::{Needs, OF_A_STORE, ROUTES, methods};
-use super::{ADA, ROOT, ask, done};
+use super::routes::{Needs, ROUTES, STORE_ROUTES, methods};
+use super::{ADA, ROOT, send_as, send_ok};
 use crate::common::grpc::{pb, response, watch_request};
 use crate::common::{Client, Cluster, TIMEOUT, wait_for, wait_until};
 use futures_util::future::join_all;
@@ -74,7 +74,7 @@ impl Group {
             wait_until(|| client.get(&path), |entry| entry.status == 200).await;
         }
         let cut = json!({"fault": "cut", "from": self.leader, "to": BEHIND});
-        done(cluster, self.leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
+        send_ok(cluster, self.leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
     }
 
     /// Ends the cut once `count` requests have finished or wait in [`BEHIND`]'s replicas.
@@ -85,7 +85,7 @@ impl Group {
                 >= count
         })
         .await;
-        done(
+        send_ok(
             cluster,
             self.leader,
             ROOT,
@@ -96,7 +96,7 @@ impl Group {
 }
 
 pub async fn change(cluster: &Cluster, change: serde_json::Value) {
-    done(cluster, 1, ROOT, &format!("POST /v1/access {change}")).await;
+    send_ok(cluster, 1, ROOT, &format!("POST /v1/access {change}")).await;
 }
 
 /// Three nodes with the [`GROUPS`], and users for whom authentication is not enabled yet. Ada is root.
@@ -114,7 +114,7 @@ pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
         cluster.start_with(options);
     }
     cluster.leader().await;
-    done(
+    send_ok(
         &cluster,
         1,
         "",
@@ -154,7 +154,7 @@ pub async fn log_in(cluster: &Cluster, user: &str) -> String {
         "POST /v1/tokens {}",
         json!({"user": user, "password": "pw"})
     );
-    let token = done(cluster, BEHIND, "", &request).await;
+    let token = send_ok(cluster, BEHIND, "", &request).await;
     format!("Bearer {}", token["token"].as_str().unwrap())
 }
 
@@ -206,7 +206,7 @@ impl Request {
                 let (requests, mut responses) = client.try_grpc(&path[1..]).await.unwrap();
                 requests.finish(Some(message));
                 match timeout(TIMEOUT, responses.next()).await.unwrap() {
-                    Err(CallError::Refused(status)) if status.code == Code::Unavailable => {
+                    Err(CallError::Status(status)) if status.code == Code::Unavailable => {
                         Outcome::Unavailable
                     }
                     // A watch is rejected in a response.
@@ -234,7 +234,7 @@ fn requests(
                 .replace("LEASE", &lease.to_string());
             let (target, body) = request.split_once(' ').unwrap_or((&request, ""));
             let mut client = client.clone();
-            if !OF_A_STORE.iter().any(|prefix| target.starts_with(prefix)) {
+            if !STORE_ROUTES.iter().any(|prefix| target.starts_with(prefix)) {
                 client.headers.remove("raftwerk-range");
             }
             let method = route.split(' ').next().unwrap();
@@ -295,7 +295,7 @@ async fn assert_all_are_listed(cluster: &Cluster) {
         let target = path
             .replace("{*method}", "kv/range")
             .replace(['{', '*', '}'], "");
-        let response = ask(cluster, 1, "", &format!("PATCH {target}")).await;
+        let response = send_as(cluster, 1, "", &format!("PATCH {target}")).await;
         let allowed = response
             .headers
             .get("allow")
@@ -360,7 +360,7 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
     let diagnostics =
         ["", &ada, &bob].map(|user| requests(cluster, user, LEASE, &[LocalPermission]));
     let diagnostics = Vec::from_iter(diagnostics.into_iter().flatten());
-    done(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
+    send_ok(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
     assert_rejected(cluster, main, &diagnostics, "the node was cut off").await;
 
     for (lagging, lease) in GROUPS.iter().zip(LEASE + 1..) {
@@ -434,13 +434,13 @@ async fn a_lagging_node_does_not_pass_an_old_password_on() {
     change(cluster, json!({"do": "enable"})).await;
     let fault = r#"POST /v1/chaos?everywhere=true {"fault":"restore","from":2,"to":1}"#;
     main.cut(cluster).await;
-    done(cluster, BEHIND, ADA, fault).await;
+    send_ok(cluster, BEHIND, ADA, fault).await;
     change(
         cluster,
         json!({"do": "set_password", "user": "ada", "password": "new"}),
     )
     .await;
-    let response = ask(cluster, BEHIND, ADA, fault).await;
+    let response = send_as(cluster, BEHIND, ADA, fault).await;
     assert!(!response.status.is_success(), "{response:?}");
 }
 
@@ -453,7 +453,7 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     .await;
     let [main, range] = &GROUPS;
     main.cut(cluster).await;
-    done(
+    send_ok(
         cluster,
         2,
         "",
@@ -464,7 +464,7 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     for _ in 0..50 {
         range.run(cluster, "PUT", "/v1/kv/r/new", "hidden").await;
     }
-    done(
+    send_ok(
         cluster,
         2,
         ROOT,

@@ -92,7 +92,7 @@ pub const ROUTES: &[(&str, &str, &[&str], Needs)] = &[
 
 /// The routes that operate on one store, which the request can select with a range.
 #[rustfmt::skip]
-pub const OF_A_STORE: [&str; 13] = [
+pub const STORE_ROUTES: [&str; 13] = [
     "/v1/kv", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore",
     "/v1/compact", "/v1/sessions", "/v1/cluster/transfer", "/v3/", "/v3beta/",
 ];

@@ -1,7 +1,7 @@
 //! Permissions for a lease that a split has shared between `main` and a range.
 
 use super::lagging::{BEHIND, GROUPS, change, log_in, sharded, sharded_with};
-use super::{ROOT, done};
+use super::{ROOT, send_ok};
 use crate::common::{Client, Cluster, wait_for, wait_until};
 use raftwerk_net::client::Response;
 use serde_json::json;
@@ -19,7 +19,7 @@ async fn share(cluster: &Cluster, leases: Range<i64>) {
         }
     }
     let split = r#"POST /v1/ranges {"do":"add","name":"o","from":"m/own/","to":"m/p"}"#;
-    done(cluster, 1, "", split).await;
+    send_ok(cluster, 1, "", split).await;
     let range = in_range(cluster, 1, "");
     wait_until(
         || range.post("/v1/cluster/transfer", r#"{"to":2}"#),
@@ -47,13 +47,13 @@ async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
 
     let revoked = wait_until(|| bob.delete("/v1/leases/9"), is_decided).await;
     assert_eq!(revoked.status, 204, "{revoked:?}");
-    let left = done(cluster, 1, ROOT, "GET /v1/kv?prefix=m/own").await;
+    let left = send_ok(cluster, 1, ROOT, "GET /v1/kv?prefix=m/own").await;
     assert_eq!(left["items"].as_array().unwrap().len(), 2, "{left}");
 
     // The range's leader cannot confirm a read, so the search stalls after it has checked `main`.
     for to in [1, 3] {
         let cut = json!({"fault": "cut", "from": 2, "to": to});
-        done(cluster, 2, ROOT, &format!("POST /v1/chaos {cut}")).await;
+        send_ok(cluster, 2, ROOT, &format!("POST /v1/chaos {cut}")).await;
     }
     let attach = async {
         wait_for("the search has reached the range", async || {
@@ -62,7 +62,7 @@ async fn a_key_that_is_attached_during_a_revocation_keeps_the_whole_lease() {
         })
         .await;
         main.run(cluster, "PUT", "/v1/kv/m/late?lease=8", "").await;
-        done(cluster, 2, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
+        send_ok(cluster, 2, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
     };
     let revoke = wait_until(|| bob.delete("/v1/leases/8"), is_decided);
     let (revoked, ()) = tokio::join!(revoke, attach);
@@ -129,12 +129,12 @@ async fn a_lagging_replica_does_not_approve_a_renewal() {
     assert_eq!(wait_until(renew, is_decided).await.status, 200);
 
     let cut = r#"POST /v1/chaos {"fault":"cut","from":2,"to":3}"#;
-    done(cluster, 2, ROOT, cut).await;
+    send_ok(cluster, 2, ROOT, cut).await;
     let root = in_range(cluster, 2, ROOT);
     let attached = wait_until(|| root.put("/v1/kv/m/oz?lease=8", b""), is_decided).await;
     assert_eq!(attached.status, 200, "{attached:?}");
     wait_for("the node hears no leader of a range", async || {
-        let ranges = done(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
+        let ranges = send_ok(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
         ranges["reports"].as_array().unwrap().is_empty()
     })
     .await;

@@ -1,13 +1,13 @@
 //! `access` and `--user`.
 
 use crate::commands::running::Running;
-use crate::commands::{code, command, run, said};
+use crate::commands::{code, command, run, stdout_of};
 use crate::common::{Cluster, wait_blocking};
 use axum::http::Method;
 
 fn as_root(cluster: &Cluster, line: &str) -> String {
     let line = format!("{line} --user root:a:b --timeout 60");
-    said(cluster, &Vec::from_iter(line.split(' ')))
+    stdout_of(cluster, &Vec::from_iter(line.split(' ')))
 }
 
 fn cluster_with_auth() -> Cluster {
@@ -45,7 +45,7 @@ fn user_has_only_its_role_permissions() {
     }
     assert_eq!(code(&run(&cluster, &["access", "disable"])), 1);
     as_root(&cluster, "access disable");
-    said(&cluster, &["put", "t", ""]);
+    stdout_of(&cluster, &["put", "t", ""]);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
     });
     as_root(&cluster, &format!("get {key}"));
     as_root(&cluster, &format!("del {key}"));
-    assert_ne!(holder.end(), Some(0));
+    assert_ne!(holder.wait_for_exit(), Some(0));
     assert!(waiter.line().starts_with("job/"));
 }
 
@@ -100,7 +100,7 @@ fn an_election_observer_survives_a_password_change() {
 #[tokio::test]
 async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
     let cluster = Cluster::start(1, &[]);
-    let run = |line: &str| said(&cluster, &Vec::from_iter(line.split(' ')));
+    let run = |line: &str| stdout_of(&cluster, &Vec::from_iter(line.split(' ')));
     let [own, other] = ["s/9", "t"].map(|key| {
         let lease = run("lease grant 3600").trim().to_string();
         run(&format!("put {key} v --lease {lease}"));
@@ -157,7 +157,7 @@ fn root_backs_up_and_restores_the_longest_value() {
     let cluster = cluster_with_auth();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");
-    let value = "v".repeat(raftwerk_kv::MAX_LONG_VALUE_BYTES);
+    let value = "v".repeat(raftwerk_kv::MAX_LARGE_VALUE_BYTES);
     let put = serde_json::json!({"then": [{"do": "put", "key": "long", "value": value}]});
     std::fs::write(&file, put.to_string()).unwrap();
     let mut txn = command(&cluster, &[1], &["txn", "-", "--user", "root:a:b"]);

@@ -1,6 +1,6 @@
 //! Flags of a node from the environment and from a file.
 
-use crate::commands::{PROGRAM, code, said};
+use crate::commands::{PROGRAM, code, stdout_of};
 use crate::common::Cluster;
 use raftwerk_launcher::Process;
 use serde_json::{Value, json};
@@ -102,6 +102,6 @@ fn data_path_is_relative_to_config_file() {
     );
     let node = with_file(dir.path(), "node", text.as_bytes());
     let _node = Process::start(node, &dir.path().join("log")).unwrap();
-    said(&cluster, &["put", "city", "Basel", "--timeout", "60"]);
+    stdout_of(&cluster, &["put", "city", "Basel", "--timeout", "60"]);
     assert!(dir.path().join("n1/identity.json").exists());
 }

@@ -2,7 +2,7 @@
 
 use super::running::Running;
 use super::tls::authority::Authority;
-use super::{PROGRAM, code, said};
+use super::{PROGRAM, code, stdout_of};
 use crate::common::{Cluster, TIMEOUT, wait_blocking, wait_for};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -304,7 +304,7 @@ fn a_burst_of_connections_is_queued() {
 }
 
 fn watch(cluster: &Cluster, request: &Value) -> Running {
-    said(cluster, &["put", "other", "", "--timeout", "60"]);
+    stdout_of(cluster, &["put", "other", "", "--timeout", "60"]);
     let request = json!({"create_request": request});
     let mut curl = Command::new("curl");
     curl.args(["-sN", "--noproxy", "*", "-d", &request.to_string()])
@@ -348,7 +348,7 @@ async fn idle_watch_resumes_after_automatic_compaction() {
             &["put", "b", ""],
             &["put", "b", ""],
         ] {
-            said(&cluster, args);
+            stdout_of(&cluster, args);
         }
         let read = || {
             cluster
@@ -366,7 +366,7 @@ async fn idle_watch_resumes_after_automatic_compaction() {
         let missed = watch(&cluster, &json!({"key": "YQ==", "start_revision": 3}));
         assert!(missed.line().contains("compact_revision"));
         let resumed = watch(&cluster, &request);
-        said(&cluster, &["put", "k1", ""]);
+        stdout_of(&cluster, &["put", "k1", ""]);
         assert!(resumed.line().contains("events"), "{flag}");
 
         let compact = cluster
@@ -385,7 +385,7 @@ async fn resumed_watch_fragments_large_revision() {
     let put = |n| json!({"do": "put", "key": format!("k{n}"), "value": "v".repeat(7_000)});
     let txn = json!({"then": Vec::from_iter((0..100).map(put))}).to_string();
     assert_eq!(cluster.client(1).post("/v1/txn", &txn).await.status, 200);
-    said(&cluster, &["put", "other", ""]);
+    stdout_of(&cluster, &["put", "other", ""]);
     let read = || {
         cluster
             .client(1)
@@ -410,7 +410,7 @@ async fn resumed_watch_fragments_large_revision() {
 async fn only_manual_compaction_rejects_a_repeat() {
     let cluster = Cluster::start(2, &["--history-seconds=1"]);
     for _ in 0..2 {
-        said(&cluster, &["put", "a", "", "--timeout", "60"]);
+        stdout_of(&cluster, &["put", "a", "", "--timeout", "60"]);
     }
     let status = async |id, method, revision| {
         let path = format!("/v3/kv/{method}");

@@ -1,13 +1,13 @@
 //! `lock` and `elect`.
 
 use crate::commands::running::Running;
-use crate::commands::{code, command, run, said};
+use crate::commands::{code, command, run, stdout_of};
 use crate::common::{Cluster, wait_blocking};
 use rustix::process::{Pid, Signal, kill_process};
 
 pub fn started(nodes: usize) -> Cluster {
     let cluster = Cluster::start(nodes, &[]);
-    said(&cluster, &["list", "--timeout", "60"]);
+    stdout_of(&cluster, &["list", "--timeout", "60"]);
     cluster
 }
 
@@ -41,18 +41,18 @@ async fn lock_is_fifo_across_leader_crash() {
     let leader = cluster.leader().await;
     cluster.kill(leader);
     assert_eq!(
-        start(&cluster, &format!("{lock} --wait 0"), "echo ran").end(),
+        start(&cluster, &format!("{lock} --wait 0"), "echo ran").wait_for_exit(),
         Some(3)
     );
     assert!(!turns.exists());
     owner.signal(Signal::TERM);
-    assert_eq!(owner.end(), Some(0));
-    assert_eq!(contenders.map(Running::end), [Some(0); 3]);
+    assert_eq!(owner.wait_for_exit(), Some(0));
+    assert_eq!(contenders.map(Running::wait_for_exit), [Some(0); 3]);
     assert_eq!(
         std::fs::read_to_string(turns).unwrap(),
         "1\n1\n2\n2\n3\n3\n"
     );
-    assert_eq!(said(&cluster, &["list"]), "");
+    assert_eq!(stdout_of(&cluster, &["list"]), "");
 }
 
 #[test]
@@ -71,9 +71,9 @@ fn cancelled_waiter_removes_its_key_and_lease() {
         if let Some(signal) = signal {
             contender.signal(signal);
         }
-        assert_eq!(contender.end(), Some(status));
-        assert_eq!(said(&cluster, &["list", "--keys"]).trim(), key);
-        assert_eq!(said(&cluster, &["lease", "list"]).lines().count(), 1);
+        assert_eq!(contender.wait_for_exit(), Some(status));
+        assert_eq!(stdout_of(&cluster, &["list", "--keys"]).trim(), key);
+        assert_eq!(stdout_of(&cluster, &["lease", "list"]).lines().count(), 1);
         assert!(changes.line().contains("delete"));
     }
 }
@@ -82,7 +82,7 @@ fn cancelled_waiter_removes_its_key_and_lease() {
 fn job_gets_lock_key_and_signals_and_sets_exit_status() {
     let cluster = started(1);
     assert_eq!(
-        start(&cluster, "lock job --wait 0", "exit 7").end(),
+        start(&cluster, "lock job --wait 0", "exit 7").wait_for_exit(),
         Some(7)
     );
     assert_eq!(
@@ -92,19 +92,19 @@ fn job_gets_lock_key_and_signals_and_sets_exit_status() {
     assert_eq!(code(&run(&cluster, &["lock", "", "--", "true"])), 1);
     // Advance the revision so that the next lease ID exceeds 9, which shows that the key uses
     // hexadecimal.
-    said(&cluster, &["put", "other", ""]);
+    stdout_of(&cluster, &["put", "other", ""]);
     let job = start(
         &cluster,
         "lock job",
         "echo $RAFTWERK_LOCK_KEY $RAFTWERK_LOCK_REVISION; read end",
     );
     let line = job.line();
-    let leases = said(&cluster, &["lease", "list"]);
+    let leases = stdout_of(&cluster, &["lease", "list"]);
     let lease: i64 = leases.split('\t').next().unwrap().parse().unwrap();
     assert_eq!(line, format!("job/{lease:x} 7"));
     job.signal(Signal::TERM);
-    assert_eq!(job.end(), Some(128 + 15));
-    assert_eq!(said(&cluster, &["lease", "list"]), "");
+    assert_eq!(job.wait_for_exit(), Some(128 + 15));
+    assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
 }
 
 #[test]
@@ -115,8 +115,8 @@ fn job_is_killed_when_lock_is_lost() {
         "lock job",
         "echo $RAFTWERK_LOCK_KEY; cat; echo late",
     );
-    said(&cluster, &["del", &job.line()]);
-    assert_eq!(job.end(), Some(2));
+    stdout_of(&cluster, &["del", &job.line()]);
+    assert_eq!(job.wait_for_exit(), Some(2));
     let job = start(
         &cluster,
         "lock job --ttl 3 --timeout 3",
@@ -124,7 +124,7 @@ fn job_is_killed_when_lock_is_lost() {
     );
     job.line();
     cluster.kill(1);
-    assert_eq!(job.end(), Some(2));
+    assert_eq!(job.wait_for_exit(), Some(2));
 }
 
 #[test]
@@ -143,11 +143,14 @@ fn the_next_candidate_leads_when_the_leader_dies() {
     });
     // Eve's predecessor in the queue leaves, which must not make her the leader.
     bob.signal(Signal::TERM);
-    assert_eq!(bob.end(), Some(1));
-    assert_eq!(said(&cluster, &["elect", "web"]), "ada\n");
-    assert_eq!(start(&cluster, "elect web", "echo no value").end(), Some(1));
+    assert_eq!(bob.wait_for_exit(), Some(1));
+    assert_eq!(stdout_of(&cluster, &["elect", "web"]), "ada\n");
+    assert_eq!(
+        start(&cluster, "elect web", "echo no value").wait_for_exit(),
+        Some(1)
+    );
     drop(ada);
-    assert_eq!(eve.line(), said(&cluster, &["list", "--keys"]).trim());
+    assert_eq!(eve.line(), stdout_of(&cluster, &["list", "--keys"]).trim());
     assert_eq!(listener.line(), "eve");
 }
 
@@ -166,17 +169,17 @@ fn lease_is_held_until_process_group_exits() {
         let worker = Pid::from_raw(job.line().parse().unwrap()).unwrap();
         job.signal(signal);
         assert_eq!(job.line(), "orphaned");
-        said(&cluster, &["put", "barrier", ""]);
-        assert_eq!(said(&cluster, &["lease", "list"]).lines().count(), 1);
+        stdout_of(&cluster, &["put", "barrier", ""]);
+        assert_eq!(stdout_of(&cluster, &["lease", "list"]).lines().count(), 1);
         kill_process(worker, Signal::KILL).unwrap();
-        assert_eq!(job.end(), Some(128 + signal.as_raw()));
-        assert_eq!(said(&cluster, &["lease", "list"]), "");
+        assert_eq!(job.wait_for_exit(), Some(128 + signal.as_raw()));
+        assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
     }
 }
 
 /// Runs a command that must succeed, and returns its output.
 pub fn output_of(cluster: &Cluster, line: &str) -> String {
-    said(
+    stdout_of(
         cluster,
         &Vec::from_iter(line.split(' ').chain(["--timeout", "60"])),
     )
@@ -214,21 +217,21 @@ fn locks_follow_their_keys_through_migrations() {
             &format!("lock job --wait 0 --range {range}"),
             "echo ran",
         );
-        assert_eq!(late.end(), Some(3), "{change}");
+        assert_eq!(late.wait_for_exit(), Some(3), "{change}");
     }
     // This outlasts the TTL, so the others must have renewed their leases.
     assert_eq!(
-        start(&cluster, "lock job --wait 6", "echo ran").end(),
+        start(&cluster, "lock job --wait 6", "echo ran").wait_for_exit(),
         Some(3)
     );
     assert_eq!(output_of(&cluster, &format!("list {record}")), registered);
     ada.signal(Signal::TERM);
-    assert_eq!(ada.end(), Some(0));
+    assert_eq!(ada.wait_for_exit(), Some(0));
     bob.line();
     assert_eq!(listener.line(), "bob");
     for holder in [bob, service] {
         holder.signal(Signal::TERM);
-        assert_eq!(holder.end(), Some(0));
+        assert_eq!(holder.wait_for_exit(), Some(0));
     }
     assert_eq!(output_of(&cluster, "list"), "");
 }
@@ -253,14 +256,14 @@ fn split_inside_queue_preserves_mutual_exclusion() {
     ] {
         output_of(&cluster, &format!("range {change}"));
         assert_eq!(
-            start(&cluster, "lock job --wait 0", "echo ran").end(),
+            start(&cluster, "lock job --wait 0", "echo ran").wait_for_exit(),
             Some(3),
             "{change}"
         );
         let next = contend();
         await_contenders(&cluster, 2);
         holder.signal(Signal::TERM);
-        assert_eq!(holder.end(), Some(128 + 15));
+        assert_eq!(holder.wait_for_exit(), Some(128 + 15));
         let next_token = next.line().parse().unwrap();
         assert!(next_token > token, "{change}");
         (holder, token) = (next, next_token);
@@ -273,9 +276,12 @@ fn a_range_used_as_a_separate_store_has_its_own_locks() {
     output_of(&cluster, "range add app x..y");
     let holder = start(&cluster, "lock job --range app", "");
     holder.line();
-    assert_eq!(start(&cluster, "lock job --wait 0", "true").end(), Some(0));
     assert_eq!(
-        start(&cluster, "lock job --wait 0 --range app", "true").end(),
+        start(&cluster, "lock job --wait 0", "true").wait_for_exit(),
+        Some(0)
+    );
+    assert_eq!(
+        start(&cluster, "lock job --wait 0 --range app", "true").wait_for_exit(),
         Some(3)
     );
 }

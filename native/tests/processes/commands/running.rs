@@ -39,7 +39,7 @@ impl Running {
 
     /// Waits for the command and its children to exit, and returns its exit code. Panics if it
     /// prints another line.
-    pub fn end(mut self) -> Option<i32> {
+    pub fn wait_for_exit(mut self) -> Option<i32> {
         let line = self.lines.recv_timeout(TIMEOUT);
         assert_eq!(line, Err(RecvTimeoutError::Disconnected));
         self.child.wait().unwrap().code()

@@ -11,8 +11,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
-const DONE: &str = "status: 0";
-const ALONE: &str = "--listen https://@1 --initial-cluster 1=@1";
+const SUCCESS: &str = "status: 0";
+const SINGLE_NODE: &str = "--listen https://@1 --initial-cluster 1=@1";
 const WEBSOCKET: &str = "--http1.1 -H connection:upgrade -H upgrade:websocket \
                          -H sec-websocket-version:13 \
                          -H sec-websocket-key:AAAAAAAAAAAAAAAAAAAAAA==";
@@ -28,7 +28,10 @@ fn peers_connect_once_they_share_a_tls_dir() {
         copy(from, to).unwrap();
     }
     let ca = "--cacert n1/tls/ca.pem";
-    cluster.expect_cli(&format!("member add 3 @3 {ca} --endpoint https://@1"), DONE);
+    cluster.expect_cli(
+        &format!("member add 3 @3 {ca} --endpoint https://@1"),
+        SUCCESS,
+    );
     let _third = cluster.launch_node(
         3,
         "--listen https://@3 --advertise @3 --join @1 --tls-dir n1/tls",
@@ -37,11 +40,11 @@ fn peers_connect_once_they_share_a_tls_dir() {
     // The learner forwards every request. The value is larger than the TLS buffers.
     let learner = format!("{ca} --endpoint https://@3");
     let long = "x".repeat(100_000);
-    cluster.expect_cli(&format!("put long {long} {learner}"), DONE);
+    cluster.expect_cli(&format!("put long {long} {learner}"), SUCCESS);
     cluster.expect_cli(&format!("get long {learner}"), &long);
-    cluster.expect_cli(&format!("member promote 3 {learner}"), DONE);
-    cluster.expect_cli(&format!("status --check {learner}"), DONE);
-    cluster.expect_cli(&format!("backup copy {learner}"), DONE);
+    cluster.expect_cli(&format!("member promote 3 {learner}"), SUCCESS);
+    cluster.expect_cli(&format!("status --check {learner}"), SUCCESS);
+    cluster.expect_cli(&format!("backup copy {learner}"), SUCCESS);
     cluster.expect_curl(&format!("{ca} https://@3/v1/past"), r#""node":2,"boot""#);
     cluster.expect_curl(
         &format!("{ca} {WEBSOCKET} https://@3/v1/observe?node=2"),
@@ -52,7 +55,7 @@ fn peers_connect_once_they_share_a_tls_dir() {
 #[test]
 fn http2_works_with_and_without_tls() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, &format!("{ALONE} --etcd-listen http://@2"));
+    let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --etcd-listen http://@2"));
     std::fs::write(cluster.directory().join("empty"), [0; 5]).unwrap();
     let call = "-H content-type:application/grpc --data-binary @empty";
     // Over TLS, curl offers both HTTP/1.1 and HTTP/2 through ALPN.
@@ -74,7 +77,7 @@ fn tls_can_be_enabled_by_restarting() {
     let cluster = Cluster::new(4, &[]);
     let plain = [1, 2]
         .map(|id| cluster.launch_node(id, &format!("--listen @{id} --initial-cluster 1=@1,2=@2")));
-    cluster.expect_cli("put city Basel --endpoint @1", DONE);
+    cluster.expect_cli("put city Basel --endpoint @1", SUCCESS);
     drop(plain);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("peer");
@@ -82,7 +85,10 @@ fn tls_can_be_enabled_by_restarting() {
     let _nodes =
         [1, 2].map(|id| cluster.launch_node(id, &format!("--listen https://@{id} {files}")));
     cluster.expect_cli("get city --cacert ca.pem --endpoint https://@2", "Basel");
-    cluster.expect_cli("status --check --cacert ca.pem --endpoint https://@2", DONE);
+    cluster.expect_cli(
+        "status --check --cacert ca.pem --endpoint https://@2",
+        SUCCESS,
+    );
     cluster.expect_cli("get city --endpoint @2", "use https://");
     cluster.expect_cli("get city --endpoint https://@2", "needs --cacert");
 }
@@ -119,7 +125,7 @@ fn client_only_certificate_cannot_act_as_peer() {
         authority.sign(name);
         format!("--peer-cert {name}.pem --peer-key {name}.key --peer-ca ca.pem")
     };
-    let _node = cluster.launch_node(1, &format!("{ALONE} {}", files("node")));
+    let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} {}", files("node")));
     authority.sign("client");
     for (name, accepted) in [("node", true), ("client", false)] {
         let file = |name: &str, kind| Some(cluster.directory().join(name).with_extension(kind));
@@ -144,10 +150,10 @@ fn client_only_certificate_cannot_act_as_peer() {
 #[test]
 fn bench_runs_on_both_apis_with_tls_and_a_user() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, ALONE);
+    let _node = cluster.launch_node(1, SINGLE_NODE);
     let client_flags = "--endpoint https://@1 --cacert n1/tls/ca.pem --user root:pw --timeout 60";
     for change in ["add-user root pw", "grant root root", "enable"] {
-        cluster.expect_cli(&format!("access {change} {client_flags}"), DONE);
+        cluster.expect_cli(&format!("access {change} {client_flags}"), SUCCESS);
     }
     for load in ["--api etcd --rate 500", "--api http --reads 50"] {
         cluster.expect_cli(
@@ -163,7 +169,7 @@ fn bench_runs_on_both_apis_with_tls_and_a_user() {
 #[test]
 fn peer_routes_are_closed_to_clients() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, &format!("{ALONE} --etcd-listen @2,https://@2,@3"));
+    let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} --etcd-listen @2,https://@2,@3"));
     let header = raftwerk_wire::client::HEADER_FORWARDED;
     for url in ["https://@1", "http://@2", "https://@2", "http://@3"] {
         let api = format!("--cacert n1/tls/ca.pem {url}/v1");
@@ -183,7 +189,7 @@ fn certificate_reload_keeps_the_last_valid_one() {
     old.sign("server");
     let _node = cluster.launch_node(
         1,
-        &format!("{ALONE} --tls-cert server.pem --tls-key server.key"),
+        &format!("{SINGLE_NODE} --tls-cert server.pem --tls-key server.key"),
     );
     let list = |ca| format!("list --endpoint https://@1 --cacert {ca}.pem");
     write(cluster.directory().join("server.pem"), "half a file").unwrap();
@@ -199,9 +205,9 @@ fn certificate_reload_keeps_the_last_valid_one() {
     )
     .unwrap();
     cluster.expect_log(1, "the key does not match server.pem");
-    cluster.expect_cli(&list("old"), DONE);
+    cluster.expect_cli(&list("old"), SUCCESS);
     new.sign("server");
-    cluster.expect_cli(&list("new"), DONE);
+    cluster.expect_cli(&list("new"), SUCCESS);
     cluster.expect_cli(&list("old"), "check --cacert");
 }
 
@@ -213,10 +219,10 @@ fn client_certificate_must_be_trusted_and_unrevoked() {
     authority.revoke("bob");
     Authority::new(cluster.directory(), "other").sign("eve");
     let files = "--client-ca ca.pem --require-client-cert --client-crl revoked.pem";
-    let _node = cluster.launch_node(1, &format!("{ALONE} {files}"));
+    let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} {files}"));
     let put = "put city Basel --endpoint https://@1 --cacert n1/tls/ca.pem";
     let put_as = |name| format!("{put} --cert {name}.pem --key {name}.key");
-    cluster.expect_cli(&put_as("ada"), DONE);
+    cluster.expect_cli(&put_as("ada"), SUCCESS);
     cluster.expect_cli(put, "is missing: check --cert and --key\nexit status: 1");
     cluster.expect_cli(
         &put_as("eve"),
@@ -233,7 +239,7 @@ fn probe_port_serves_no_keys() {
     let cluster = Cluster::new(4, &[]);
     Authority::new(cluster.directory(), "ca");
     let flags = "--client-ca ca.pem --require-client-cert --listen-metrics-urls http://@2";
-    let _node = cluster.launch_node(1, &format!("{ALONE} {flags}"));
+    let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} {flags}"));
     for path in ["health", "livez", "readyz", "metrics"] {
         cluster.expect_curl(&format!("http://@2/{path}"), "200 OK");
     }
@@ -250,7 +256,7 @@ fn probe_port_serves_no_keys() {
 #[test]
 fn stalled_handshake_times_out() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, ALONE);
+    let _node = cluster.launch_node(1, SINGLE_NODE);
     let mut stream = TcpStream::connect(cluster.expand("@1")).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(&[22, 3, 1]).unwrap();
@@ -278,9 +284,9 @@ fn intermediate_crl_covers_its_own_clients() {
     let issuer = Authority::issued_by(Some(&root), cluster.directory(), "issuer");
     issuer.revoke("eve");
     let flags = "--client-ca ca.pem --require-client-cert --client-crl revoked.pem";
-    let _node = cluster.launch_node(1, &format!("{ALONE} {flags}"));
+    let _node = cluster.launch_node(1, &format!("{SINGLE_NODE} {flags}"));
     for (name, signer, expected) in [
-        ("ada", &issuer, DONE),
+        ("ada", &issuer, SUCCESS),
         ("eve", &issuer, "is revoked"),
         ("unlisted", &root, "client certificate is"),
     ] {
@@ -306,7 +312,7 @@ fn self_signed_certificate_needs_trust_and_host_name() {
     let _nodes =
         [1, 2].map(|id| cluster.launch_node(id, &format!("--listen https://@{id} {flags}")));
     let put = cluster.expand("put k v --timeout 2 --cacert own.pem --endpoint https://@1");
-    cluster.expect_cli(&put, DONE);
+    cluster.expect_cli(&put, SUCCESS);
     cluster.expect_cli(&put.replace("own", "other"), "certificate");
     cluster.expect_cli(&put.replace("127.0.0.1", "localhost"), "not valid for name");
 }

@@ -1,6 +1,6 @@
 //! `txn` and historical reads.
 
-use crate::commands::{code, run, said};
+use crate::commands::{code, run, stdout_of};
 use crate::common::Cluster;
 use crate::launcher::PROGRAM;
 
@@ -15,13 +15,19 @@ async fn txn_prints_branch_and_results() {
         )
     };
     let wait = ["--timeout", "60"];
-    let first = said(&cluster, &[&["txn", &take("me")], &wait[..]].concat());
+    let first = stdout_of(&cluster, &[&["txn", &take("me")], &wait[..]].concat());
     assert_eq!(first, "then, revision 2\ndeleted 0 keys\n");
-    let second = said(&cluster, &["txn", &take("you")]);
+    let second = stdout_of(&cluster, &["txn", &take("you")]);
     assert_eq!(second, "else, revision 2\nlock\tme\n");
-    said(&cluster, &["put", "lock", "you"]);
-    assert_eq!(said(&cluster, &["get", "lock", "--revision", "2"]), "me");
-    assert_eq!(said(&cluster, &["list", "--revision", "2"]), "lock\tme\n");
+    stdout_of(&cluster, &["put", "lock", "you"]);
+    assert_eq!(
+        stdout_of(&cluster, &["get", "lock", "--revision", "2"]),
+        "me"
+    );
+    assert_eq!(
+        stdout_of(&cluster, &["list", "--revision", "2"]),
+        "lock\tme\n"
+    );
     for invalid in ["", r#"{"if":[{"key":"lock"}]}"#] {
         let output = run(&cluster, &["txn", invalid]);
         assert_eq!(code(&output), 1, "{output:?}");

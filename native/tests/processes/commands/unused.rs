@@ -1,6 +1,6 @@
 //! Every accepted flag takes effect, and input that would be ignored is rejected.
 
-use crate::commands::{PROGRAM, code, command, said};
+use crate::commands::{PROGRAM, code, command, stdout_of};
 use crate::common::Cluster;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -76,7 +76,7 @@ fn no_command_ignores_the_range_flag() {
             message.contains("--range has no effect") || message.contains("there is no range");
         assert!(code(&output) != 0 && is_refused, "{subcommand}: {output:?}");
     }
-    said(&cluster, &["member", "list", "--range", "main"]);
+    stdout_of(&cluster, &["member", "list", "--range", "main"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Help, hints and messages that lead the user to the next step.
 
 use crate::commands::lock::{output_of, started};
-use crate::commands::{PROGRAM, run, said};
+use crate::commands::{PROGRAM, run, stdout_of};
 use crate::common::Cluster;
 use std::process::Command;
 
@@ -29,9 +29,12 @@ fn commands_from_other_tools_get_the_equivalent() {
             "{text}"
         );
     }
-    assert_eq!(said(&cluster, &["version"]), said(&cluster, &["--version"]));
-    assert!(said(&cluster, &["--help"]).contains("KEYS\n  put "));
-    let help = said(&cluster, &["range", "split", "-h"]);
+    assert_eq!(
+        stdout_of(&cluster, &["version"]),
+        stdout_of(&cluster, &["--version"])
+    );
+    assert!(stdout_of(&cluster, &["--help"]).contains("KEYS\n  put "));
+    let help = stdout_of(&cluster, &["range", "split", "-h"]);
     assert!(
         help.contains("Examples:") && !help.contains("--range"),
         "{help}"
@@ -74,7 +77,7 @@ fn reports_account_for_ranges() {
         output_of(&cluster, line);
     }
     assert!(stderr(&cluster, "lease list").contains("--range for: users"));
-    let text = said(&cluster, &["inspect", &file]);
+    let text = stdout_of(&cluster, &["inspect", &file]);
     for part in ["1 key, 0 leases in main", "total: 2 keys", "created 20"] {
         assert!(text.contains(part), "{text}");
     }
@@ -96,7 +99,7 @@ fn lock_needs_only_its_prefix_and_denials_name_the_permission() {
     for change in setup.split(',') {
         output_of(&cluster, &format!("access {change}"));
     }
-    said(&cluster, &["lock", "job", "--user", "ada:pw", "--", "true"]);
+    stdout_of(&cluster, &["lock", "job", "--user", "ada:pw", "--", "true"]);
     for (line, missing) in [
         ("put city 1", "write permission on city"),
         ("get joy", "read permission on joy"),

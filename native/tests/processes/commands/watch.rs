@@ -1,7 +1,7 @@
 //! Tests `raftwerk watch` and the per-node watch limit.
 
 use crate::commands::running::Running;
-use crate::commands::{code, command, run, said};
+use crate::commands::{code, command, run, stdout_of};
 use crate::common::{Cluster, TIMEOUT, problem};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 #[tokio::test]
 async fn watch_delivers_each_revision_once_across_failover() {
     let mut cluster = Cluster::start(3, &[]);
-    said(&cluster, &["put", "k", "0", "--timeout", "60"]);
+    stdout_of(&cluster, &["put", "k", "0", "--timeout", "60"]);
     let args = ["watch", "k", "--from", "2", "--timeout", "60"];
     let watch = Running::start(command(&cluster, &cluster.ids(), &args));
     assert_eq!(watch.line(), "2\tput\tk\t0");
@@ -34,24 +34,24 @@ async fn watch_delivers_each_revision_once_across_failover() {
     };
     tokio::join!(write(0), write(1), write(2));
     cluster.kill(victim);
-    let last: Value = serde_json::from_str(&said(&cluster, &["del", "k", "--json"])).unwrap();
+    let last: Value = serde_json::from_str(&stdout_of(&cluster, &["del", "k", "--json"])).unwrap();
     let last = last["revision"].as_u64().unwrap();
     for revision in 3..last {
         assert_eq!(watch.line(), format!("{revision}\tput\tk\t1"));
     }
     assert_eq!(watch.line(), format!("{last}\tdelete\tk"));
     watch.signal(Signal::TERM);
-    watch.end();
+    watch.wait_for_exit();
 }
 
 #[tokio::test]
 async fn past_events_print_as_text_and_json() {
     let mut cluster = Cluster::start(1, &[]);
-    said(&cluster, &["put", "a", "1\n", "--timeout", "60"]);
+    stdout_of(&cluster, &["put", "a", "1\n", "--timeout", "60"]);
     for args in [&["put", "a", "2"][..], &["del", "a"], &["put", "b", "3"]] {
-        said(&cluster, args);
+        stdout_of(&cluster, args);
     }
-    let watch = |flags: &[&str]| said(&cluster, &[&["watch", "--from", "1"], flags].concat());
+    let watch = |flags: &[&str]| stdout_of(&cluster, &[&["watch", "--from", "1"], flags].concat());
     assert_eq!(
         watch(&["a", "--no-follow", "--prev"]),
         "2\tput\ta\t1\\n\n3\tput\ta\t2\t1\\n\n4\tdelete\ta\t2\n"
@@ -68,9 +68,9 @@ async fn past_events_print_as_text_and_json() {
 #[tokio::test]
 async fn watch_limit_leaves_capacity_for_writes() {
     let mut cluster = Cluster::new(1, &[]);
-    cluster.files = Some("-n 128".to_string());
+    cluster.file_limit = Some("-n 128".to_string());
     cluster.restart(1);
-    said(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    stdout_of(&cluster, &["put", "a", "1", "--timeout", "60"]);
     let client = cluster.client(1);
     let open = async || client.try_watch("key=a").await.unwrap();
     let mut watches = Vec::new();
@@ -78,12 +78,12 @@ async fn watch_limit_leaves_capacity_for_writes() {
         watches.push(open().await.unwrap());
     }
     assert_eq!(problem(&open().await.err().unwrap()).kind, "overloaded");
-    said(&cluster, &["put", "a", "2"]);
+    stdout_of(&cluster, &["put", "a", "2"]);
     drop(watches);
     let deadline = Instant::now() + TIMEOUT;
     while cluster.try_metric(1, "watches").await != Some(0) {
         assert!(Instant::now() < deadline, "the watches stay open");
-        said(&cluster, &["put", "a", "3"]);
+        stdout_of(&cluster, &["put", "a", "3"]);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

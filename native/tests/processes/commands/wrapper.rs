@@ -2,7 +2,7 @@
 
 use super::lock::started;
 use super::running::Running;
-use super::{command, said};
+use super::{command, stdout_of};
 use crate::common::{Cluster, wait_blocking};
 use crate::launcher::PROGRAM;
 use rustix::fs::{Mode, OFlags};
@@ -73,7 +73,9 @@ fn start(command: Command, has_terminal: bool) -> (Running, Option<File>) {
 
 fn await_release(cluster: &Cluster) {
     wait_blocking("the lease is released", || {
-        said(cluster, &["lease", "list"]).is_empty().then_some(())
+        stdout_of(cluster, &["lease", "list"])
+            .is_empty()
+            .then_some(())
     });
 }
 
@@ -92,7 +94,7 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
             } else {
                 job.signal(Signal::KILL);
             }
-            assert_eq!(job.end(), None);
+            assert_eq!(job.wait_for_exit(), None);
             await_release(&cluster);
         }
     }
@@ -117,7 +119,7 @@ fn killing_the_holder_kills_the_job() {
         if !spares_wrapper {
             job.signal(Signal::KILL);
         }
-        assert_eq!(job.end(), spares_wrapper.then_some(2));
+        assert_eq!(job.wait_for_exit(), spares_wrapper.then_some(2));
     }
 }
 
@@ -126,7 +128,7 @@ fn the_holder_has_another_name_than_the_wrapper() {
     let cluster = started(1);
     let job = in_session(wrapped(&cluster, "lock job", "cat /proc/$PPID/comm"), None);
     assert_eq!(job.line(), "lease-holder");
-    assert_eq!(job.end(), Some(0));
+    assert_eq!(job.wait_for_exit(), Some(0));
 }
 
 #[test]
@@ -136,7 +138,7 @@ fn a_pipeline_outlives_the_wrapper() {
     let (job, _keyboard) = on_terminal(shell(&cluster, script));
     assert_eq!(job.line(), "ran");
     assert_eq!(job.line(), "done");
-    assert_eq!(job.end(), Some(0));
+    assert_eq!(job.wait_for_exit(), Some(0));
 }
 
 #[test]
@@ -159,8 +161,8 @@ fn the_signal_that_ends_a_job_does_not_cancel_the_release() {
         for signal in [Signal::HUP, Signal::INT, Signal::TERM, Signal::CONT] {
             job.signal(signal);
         }
-        assert_eq!(job.end(), Some(128 + 15));
-        assert_eq!(said(&cluster, &["lease", "list"]), "");
+        assert_eq!(job.wait_for_exit(), Some(128 + 15));
+        assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
     }
 }
 
@@ -184,7 +186,7 @@ fn each_signal_is_forwarded_once() {
         assert_eq!(job.line(), name);
     }
     process::kill_process(holder, Signal::TERM).unwrap();
-    assert_eq!(job.end(), Some(128 + 15));
+    assert_eq!(job.wait_for_exit(), Some(128 + 15));
 }
 
 #[test]
@@ -210,7 +212,7 @@ fn a_signal_to_the_group_reaches_a_job_on_a_terminal_once() {
     assert_eq!(job.line(), "ALRM");
     job.signal(Signal::CONT);
     process::kill_process(holder, Signal::TERM).unwrap();
-    assert_eq!(job.end(), Some(128 + 15));
+    assert_eq!(job.wait_for_exit(), Some(128 + 15));
 }
 
 #[test]
@@ -224,7 +226,7 @@ fn a_job_that_stops_itself_returns_to_the_shell() {
         let (job, _keyboard) = on_terminal(shell(&cluster, &script));
         assert_eq!(job.line(), "suspended");
         assert_eq!(job.line(), "resumed");
-        assert_eq!(job.end(), Some(0));
+        assert_eq!(job.wait_for_exit(), Some(0));
     }
 }
 
@@ -237,7 +239,7 @@ fn a_job_with_redirected_input_can_prompt_on_the_terminal() {
         // No shell could resume this session, so Ctrl-Z must have no effect.
         keyboard.write_all(b"\x1asecret\n").unwrap();
         assert_eq!(job.line(), "secret");
-        assert_eq!(job.end(), Some(0));
+        assert_eq!(job.wait_for_exit(), Some(0));
     }
 }
 
@@ -253,13 +255,17 @@ fn interrupts_reach_a_job_on_a_terminal_once() {
     job.signal(Signal::INT);
     assert_eq!(job.line(), "interrupted");
     job.signal(Signal::TERM);
-    assert_eq!(job.end(), Some(7));
+    assert_eq!(job.wait_for_exit(), Some(7));
 
     let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", "echo; exec sleep 600"));
     job.line();
     keyboard.write_all(b"\x03").unwrap();
-    assert_eq!(job.end(), None, "the wrapper dies of SIGINT like its job");
-    assert_eq!(said(&cluster, &["lease", "list"]), "");
+    assert_eq!(
+        job.wait_for_exit(),
+        None,
+        "the wrapper dies of SIGINT like its job"
+    );
+    assert_eq!(stdout_of(&cluster, &["lease", "list"]), "");
 }
 
 #[test]
@@ -272,9 +278,9 @@ fn a_suspended_job_keeps_its_lock() {
     keyboard.write_all(b"\x1a").unwrap();
     assert_eq!(job.line(), "suspended");
     let contender = in_session(wrapped(&cluster, "lock job --wait 6", "echo ran"), None);
-    assert_eq!(contender.end(), Some(3));
+    assert_eq!(contender.wait_for_exit(), Some(3));
     keyboard.write_all(b"resume\nend\n").unwrap();
-    assert_eq!(job.end(), Some(0));
+    assert_eq!(job.wait_for_exit(), Some(0));
 }
 
 #[test]
@@ -285,12 +291,12 @@ fn processes_in_other_groups_belong_to_the_job() {
     for is_lost in [false, true] {
         let job = in_session(wrapped(&cluster, "lock job", script), None);
         let key = job.line();
-        assert_eq!(said(&cluster, &["list", "--keys"]).trim(), key);
+        assert_eq!(stdout_of(&cluster, &["list", "--keys"]).trim(), key);
         match is_lost {
-            true => drop(said(&cluster, &["del", &key])),
+            true => drop(stdout_of(&cluster, &["del", &key])),
             false => job.signal(Signal::TERM),
         }
-        assert_eq!(job.end(), Some(if is_lost { 2 } else { 0 }));
+        assert_eq!(job.wait_for_exit(), Some(if is_lost { 2 } else { 0 }));
     }
 }
 
@@ -320,12 +326,12 @@ fn an_ignored_signal_does_not_interrupt_the_wait() {
     let script = "trap '' HUP; exec \"$0\" lock job -- echo ran";
     let contender = in_session(shell(&cluster, script), None);
     wait_blocking("the contender waits", || {
-        (said(&cluster, &["list"]).lines().count() == 2).then_some(())
+        (stdout_of(&cluster, &["list"]).lines().count() == 2).then_some(())
     });
     for signal in [Signal::HUP, Signal::WINCH, Signal::CONT] {
         contender.signal(signal);
     }
     owner.signal(Signal::TERM);
     assert_eq!(contender.line(), "ran");
-    assert_eq!(contender.end(), Some(0));
+    assert_eq!(contender.wait_for_exit(), Some(0));
 }

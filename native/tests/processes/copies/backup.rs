@@ -1,6 +1,6 @@
 //! `raftwerk backup` and `raftwerk restore`.
 
-use super::{content, done, fill, raftwerk, ready, records, said, text};
+use super::{content, fill, raftwerk, records, run_captured, run_ok, text, wait_until_writable};
 use crate::common::{Cluster, wait_blocking};
 use raftwerk_wire::ranges::RangesView;
 use std::os::unix::fs::PermissionsExt;
@@ -22,7 +22,7 @@ async fn backup_under_load_restores_to_a_new_cluster() {
         let writer = scope.spawn(|| {
             for round in (1..).take_while(|_| !stop.load(SeqCst)) {
                 for key in ["a", "b"] {
-                    done(&[
+                    run_ok(&[
                         "put",
                         key,
                         &round.to_string(),
@@ -33,7 +33,7 @@ async fn backup_under_load_restores_to_a_new_cluster() {
             }
         });
         for _ in 0..5 {
-            done(&["backup", text(&file), "--force", "--endpoint", &follower]);
+            run_ok(&["backup", text(&file), "--force", "--endpoint", &follower]);
             let found = records(&file);
             let number = |key: &[u8]| {
                 let item = found.iter().find(|(found, _)| found == key);
@@ -50,22 +50,22 @@ async fn backup_under_load_restores_to_a_new_cluster() {
     });
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     assert!(!temp_dir.path().join("all.backup.partial").exists());
-    let (status, reason) = said(&["backup", text(&file), "--endpoint", &follower]);
+    let (status, reason) = run_captured(&["backup", text(&file), "--endpoint", &follower]);
     assert!(status == 1 && reason.contains("--force"), "{reason}");
     let directory = text(temp_dir.path());
-    let (status, reason) = said(&["backup", directory, "--force", "--endpoint", &follower]);
+    let (status, reason) = run_captured(&["backup", directory, "--force", "--endpoint", &follower]);
     assert!(status == 1 && reason.contains("is not a file"), "{reason}");
 
     let piped = raftwerk(&["backup", "-", "--endpoint", &follower]);
     assert_eq!(piped.status.code(), Some(0));
-    done(&["backup", text(&file), "--force", "--endpoint", &follower]);
+    run_ok(&["backup", text(&file), "--force", "--endpoint", &follower]);
     std::fs::write(temp_dir.path().join("piped"), piped.stdout).unwrap();
     assert_eq!(records(&temp_dir.path().join("piped")), records(&file));
 
     let other = Cluster::start(1, &[]);
     let url = other.url(1);
-    ready(&url);
-    done(&["del", "ready", "--endpoint", &url]);
+    wait_until_writable(&url);
+    run_ok(&["del", "ready", "--endpoint", &url]);
     check_restore_safety(&url, &file, temp_dir.path());
 }
 
@@ -75,14 +75,14 @@ fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path:
     let all = records(file);
     let restore = |more: &[&str]| {
         let args = [&["restore", text(file), "--endpoint", url], more].concat();
-        said(&args)
+        run_captured(&args)
     };
     let corrupt = temp_dir.join("damaged");
     let mut bytes = std::fs::read(file).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(&corrupt, bytes).unwrap();
-    let (status, reason) = said(&["restore", text(&corrupt), "--endpoint", url]);
+    let (status, reason) = run_captured(&["restore", text(&corrupt), "--endpoint", url]);
     assert!(
         status == 1 && reason.contains("Nothing was changed"),
         "{reason}"
@@ -94,15 +94,15 @@ fn check_restore_safety(url: &str, file: &std::path::Path, temp_dir: &std::path:
     let (status, text) = restore(&[]);
     assert!(status == 0 && text.starts_with("wrote 0 of"), "{text}");
 
-    done(&["put", "a", "mine", "--endpoint", url]);
+    run_ok(&["put", "a", "mine", "--endpoint", url]);
     let (status, reason) = restore(&[]);
     assert!(
         status == 1 && reason.contains("value: a.") && reason.contains("--overwrite"),
         "{reason}"
     );
-    assert_eq!(done(&["get", "a", "--endpoint", url]), "mine");
+    assert_eq!(run_ok(&["get", "a", "--endpoint", url]), "mine");
     assert_eq!(restore(&["--below", "old/"]).0, 0);
-    assert_eq!(done(&["get", "a", "--endpoint", url]), "mine");
+    assert_eq!(run_ok(&["get", "a", "--endpoint", url]), "mine");
     assert_eq!(restore(&["--overwrite"]).0, 0);
     let prefixed = all
         .iter()
@@ -117,7 +117,7 @@ async fn a_value_at_a_raised_request_limit_is_restored() {
     let cluster = Cluster::start(1, &["--max-request-bytes", "3000020"]);
     let temp_dir = tempfile::tempdir().unwrap();
     let url = cluster.url(1);
-    ready(&url);
+    wait_until_writable(&url);
     let put = format!(r#"{{"key":"Ymln","value":"{}"}}"#, "eHh4".repeat(1_000_000));
     let put = cluster.client(1).post("/v3/kv/put", &put).await;
     assert_eq!(put.status, 200);
@@ -127,9 +127,9 @@ async fn a_value_at_a_raised_request_limit_is_restored() {
         ["del", "big"],
         ["restore", text(&file)],
     ] {
-        done(&[command, argument, "--endpoint", &url]);
+        run_ok(&[command, argument, "--endpoint", &url]);
     }
-    assert_eq!(done(&["get", "big", "--endpoint", &url]).len(), 3_000_000);
+    assert_eq!(run_ok(&["get", "big", "--endpoint", &url]).len(), 3_000_000);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,12 +140,14 @@ async fn range_recovery_warns_about_a_foreign_backup() {
     let mut other = Cluster::new(1, &[]);
     other.cluster = "f00".to_string();
     other.restart(1);
-    ready(&other.url(1));
-    done(&["backup", text(&file), "--endpoint", &other.url(1)]);
+    wait_until_writable(&other.url(1));
+    run_ok(&["backup", text(&file), "--endpoint", &other.url(1)]);
     cluster.leader().await;
     let client_flags =
         ["--endpoint", &cluster.url(1), "--timeout", "60", "--json"].map(String::from);
-    let run = |args: &[&str]| said(&[args, &client_flags.each_ref().map(String::as_str)].concat());
+    let run = |args: &[&str]| {
+        run_captured(&[args, &client_flags.each_ref().map(String::as_str)].concat())
+    };
     assert_eq!(run(&["range", "add", "users", "u..v"]).0, 0);
     let view: RangesView = serde_json::from_str(&run(&["range", "list"]).1).unwrap();
     let nodes = view.map.ranges[0]

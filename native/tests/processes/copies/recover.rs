@@ -1,6 +1,6 @@
 //! `raftwerk recover`: recovery from permanent quorum loss.
 
-use super::{PROGRAM, content, done, fill, ready, said, text};
+use super::{PROGRAM, content, fill, run_captured, run_ok, text, wait_until_writable};
 use crate::common::Cluster;
 use raftwerk_launcher::{Process, free_port};
 use std::path::Path;
@@ -33,7 +33,7 @@ async fn surviving_directory_becomes_a_new_cluster() {
     fill(&cluster, 70).await;
     let all = content(&cluster.url(3), temp_dir.path());
     let data = cluster.data(3);
-    let (status, reason) = said(&["recover", text(&data), "--yes"]);
+    let (status, reason) = run_captured(&["recover", text(&data), "--yes"]);
     assert!(
         status == 1 && reason.contains("another process"),
         "{reason}"
@@ -46,13 +46,13 @@ async fn surviving_directory_becomes_a_new_cluster() {
     }
 
     let before = files(&data);
-    let (status, reason) = said(&["recover", text(&data)]);
+    let (status, reason) = run_captured(&["recover", text(&data)]);
     assert!(
         status == 1 && reason.contains("--yes") && reason.contains("Excluded members"),
         "{reason}"
     );
     assert_eq!(files(&data), before);
-    let printed = done(&["recover", text(&data), "--yes", "--cluster", "abc1"]);
+    let printed = run_ok(&["recover", text(&data), "--yes", "--cluster", "abc1"]);
     let command = printed
         .lines()
         .find_map(|line| line.trim().strip_prefix("raftwerk "))
@@ -62,8 +62,8 @@ async fn surviving_directory_becomes_a_new_cluster() {
     let log = temp_dir.path().join("log");
     let _first = start(&command.split(' ').collect::<Vec<_>>(), &log);
     let url = format!("http://{address}");
-    ready(&url);
-    done(&["del", "ready", "--endpoint", &url]);
+    wait_until_writable(&url);
+    run_ok(&["del", "ready", "--endpoint", &url]);
     assert_eq!(content(&url, temp_dir.path()), all, "nothing is lost");
 
     // A new node can join and receives all the data.
@@ -83,8 +83,8 @@ async fn surviving_directory_becomes_a_new_cluster() {
         &url,
     ];
     let _second = start(&[&["node", "--cluster", "abc1"], &join[..]].concat(), &log);
-    ready(&joiner_url);
-    done(&["member", "promote", "4", "--endpoint", &url]);
-    done(&["del", "ready", "--endpoint", &url]);
+    wait_until_writable(&joiner_url);
+    run_ok(&["member", "promote", "4", "--endpoint", &url]);
+    run_ok(&["del", "ready", "--endpoint", &url]);
     assert_eq!(content(&joiner_url, temp_dir.path()), all);
 }

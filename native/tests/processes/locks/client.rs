@@ -38,7 +38,7 @@ impl Call {
             match self {
                 Call::Grpc(responses) => match responses.discard().await {
                     Ok(()) => 0,
-                    Err(CallError::Refused(status)) => status.code as u64,
+                    Err(CallError::Status(status)) => status.code as u64,
                     Err(error) => panic!("{error}"),
                 },
                 Call::Http(mut socket) => {
@@ -57,7 +57,7 @@ impl Call {
 pub struct Contender(pub Client);
 
 impl Contender {
-    pub fn sending(&self, name: &str, value: &str) -> Contender {
+    pub fn with_header(&self, name: &str, value: &str) -> Contender {
         Contender(self.0.with_headers(&[(name, value)]))
     }
 
@@ -92,7 +92,7 @@ impl Contender {
     }
 
     /// Waits until the queue consists of these `(lease, key version)` entries.
-    pub async fn sees(&self, expected: &[(i64, u64)]) {
+    pub async fn wait_for_queue(&self, expected: &[(i64, u64)]) {
         let probe = async || {
             let queue = self.queue().await?.into_iter();
             let lease = |item: &Item| i64::from_str_radix(&item.key[3..], 16).unwrap();

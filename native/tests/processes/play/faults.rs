@@ -3,7 +3,7 @@
 use super::supervisor::{Supervisor, runs};
 use crate::common::{wait_blocking, wait_for};
 use crate::launcher::PROGRAM;
-use raftwerk_wire::observe::{FromSupervisor, ProcessView};
+use raftwerk_wire::observe::{ProcessView, SupervisorEvent};
 use raftwerk_wire::view::NodeCondition;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -75,8 +75,8 @@ async fn faults_are_applied_and_reported() {
         .map(|process| process.node)
         .collect();
     assert_eq!(frozen, [leader]);
-    let old = |item: &FromSupervisor| match item {
-        FromSupervisor::Kept { report, .. } => report.node == leader,
+    let old = |item: &SupervisorEvent| match item {
+        SupervisorEvent::Kept { report, .. } => report.node == leader,
         _ => false,
     };
     assert!(

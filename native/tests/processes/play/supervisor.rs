@@ -5,7 +5,7 @@ use crate::launcher::PROGRAM;
 use futures_util::StreamExt;
 use raftwerk_launcher::Process;
 use raftwerk_wire::client::Status;
-use raftwerk_wire::observe::{FromSupervisor, ProcessView, ReportKind};
+use raftwerk_wire::observe::{ProcessView, ReportKind, SupervisorEvent};
 use rustix::process::{Pid, Signal, test_kill_process};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Output};
@@ -29,7 +29,7 @@ impl Supervisor {
         command.arg(data);
         let mut process = Process::start(command, _log.path()).unwrap();
         let url = wait_blocking("the URL of the supervisor", || {
-            process.must_run().unwrap();
+            process.ensure_running().unwrap();
             let output = process.output();
             let (_, rest) = output.split_once("Raftwerk runs on ")?;
             Some(rest.split_once('\n')?.0.to_string())
@@ -93,7 +93,7 @@ impl Supervisor {
 
     /// Reads the event stream until `nodes` nodes have reported their state. Returns the processes
     /// and all items.
-    pub async fn observe(&self, nodes: usize) -> (Vec<ProcessView>, Vec<FromSupervisor>) {
+    pub async fn observe(&self, nodes: usize) -> (Vec<ProcessView>, Vec<SupervisorEvent>) {
         let mut stream = self.client().websocket("/v1/observe").await;
         let mut processes = Vec::new();
         let mut items = Vec::new();
@@ -105,15 +105,15 @@ impl Supervisor {
             let Message::Text(text) = next.unwrap().unwrap() else {
                 continue;
             };
-            let item: FromSupervisor = serde_json::from_str(&text).unwrap();
+            let item: SupervisorEvent = serde_json::from_str(&text).unwrap();
             match &item {
-                FromSupervisor::Processes { nodes, .. } => processes.clone_from(nodes),
-                FromSupervisor::Node(report) | FromSupervisor::Kept { report, .. } => {
+                SupervisorEvent::Processes { nodes, .. } => processes.clone_from(nodes),
+                SupervisorEvent::Node(report) | SupervisorEvent::Kept { report, .. } => {
                     if matches!(report.kind, ReportKind::View(_)) && !views.contains(&report.node) {
                         views.push(report.node);
                     }
                 }
-                FromSupervisor::Stream { .. } => {}
+                SupervisorEvent::Stream { .. } => {}
             }
             items.push(item);
         }
@@ -130,7 +130,9 @@ impl Supervisor {
     }
 
     pub fn end(&mut self) -> ExitStatus {
-        wait_blocking("the supervisor ends", || self.process.ended().unwrap())
+        wait_blocking("the supervisor ends", || {
+            self.process.exit_status().unwrap()
+        })
     }
 }
 

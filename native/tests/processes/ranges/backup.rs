@@ -1,6 +1,6 @@
 //! Backup and restore of a cluster with ranges.
 
-use super::outsider;
+use super::non_replica_node;
 use crate::common::backup::stores;
 use crate::common::{Cluster, problem, wait_blocking};
 use raftwerk_disk::backup::Preamble;
@@ -17,7 +17,7 @@ impl Cluster {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_restore_brings_back_ranges_keys_and_leases() {
-    let (old, view) = Cluster::partitioned().await;
+    let (old, view) = Cluster::sharded().await;
     let lease = old.run(1, "lease grant 3600 --range low").unwrap();
     let leased = format!("put lock held --range low --lease {}", lease.trim());
     for line in ["put a 1", "put c 1", "put c 2", "put n 1", &leased] {
@@ -28,7 +28,7 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
         let put = old.client(1).put(key, &value).await;
         assert_eq!(put.status, 200);
     }
-    let before = old.backup(outsider(&view, "low"));
+    let before = old.backup(non_replica_node(&view, "low"));
     let file = old.data(9).display().to_string();
     let inspected = std::process::Command::new(old.program(1))
         .args(["inspect", &file])
@@ -54,7 +54,7 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
     assert_eq!((before.len(), after.len()), (3, 3));
     for ((old, old_keys), (new, new_keys)) in before.iter().zip(&after) {
         assert!(old_keys == new_keys && old.leases == new.leases);
-        assert!(new.head.range == old.head.range && new.head.revision > 1_000_000_000);
+        assert!(new.header.range == old.header.range && new.header.revision > 1_000_000_000);
     }
 
     // Restoring into a non-empty cluster writes only the differences, including keys outside a
@@ -81,9 +81,9 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
         old.run(1, line).unwrap();
     }
     let stores = old.backup(1);
-    let id = stores[0].0.head.restore_id(7);
+    let id = stores[0].0.header.restore_id(7);
     let mut begin = Preamble::default();
-    begin.head.ranges = stores[0].0.head.ranges.clone();
+    begin.header.ranges = stores[0].0.header.ranges.clone();
     let empty = Preamble::default().with_keys(&[]);
     for (range, step, chunk) in [
         ("main", "begin", begin.with_keys(&[])),

@@ -30,9 +30,9 @@ async fn browse(cluster: &Cluster, node: u64, user: &str, query: &str) -> String
 
 #[tokio::test]
 async fn browse_spans_ranges_and_respects_permissions() {
-    let (cluster, _) = Cluster::partitioned().await;
+    let (cluster, _) = Cluster::sharded().await;
     cluster.run(1, "range add half u/m..v").unwrap();
-    cluster.settled(1, 5).await;
+    cluster.wait_until_settled(1, 5).await;
     for key in [
         "a", "b/1", "b/2", "b/gone", "m/ada", "u/ada", "u/bob", "u/zed",
     ] {

@@ -2,7 +2,7 @@
 
 use crate::common::Cluster;
 use crate::locks::client::Contender;
-use crate::ranges::outsider;
+use crate::ranges::non_replica_node;
 use axum::http::Method;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
@@ -10,8 +10,8 @@ use std::process::{Command, Stdio};
 
 #[tokio::test]
 async fn path_or_header_selects_range_at_non_replica_node() {
-    let (cluster, view) = Cluster::partitioned().await;
-    let node = outsider(&view, "low");
+    let (cluster, view) = Cluster::sharded().await;
+    let node = non_replica_node(&view, "low");
     let post = async |path: &str, headers: &[(&'static str, String)], body: Value| -> Value {
         let response = cluster
             .client(node)
@@ -197,9 +197,9 @@ async fn new_range_cancels_only_watches_of_its_keys() {
 
 #[tokio::test]
 async fn cancelled_waiter_leaves_queue_at_non_replica_node() {
-    let (cluster, view) = Cluster::partitioned().await;
-    let outside =
-        Contender(cluster.client(outsider(&view, "low"))).sending("raftwerk-range", "low");
+    let (cluster, view) = Cluster::sharded().await;
+    let outside = Contender(cluster.client(non_replica_node(&view, "low")))
+        .with_header("raftwerk-range", "low");
     outside.hold().await;
     crate::locks::waiters_give_up(&outside).await;
 }
@@ -215,8 +215,8 @@ fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {
 
 #[tokio::test]
 async fn etcdctl_reaches_a_range_through_its_listener() {
-    let (mut cluster, view) = Cluster::partitioned().await;
-    let node = outsider(&view, "low");
+    let (mut cluster, view) = Cluster::sharded().await;
+    let node = non_replica_node(&view, "low");
     let spare = Cluster::new(1, &[]).url(1);
     cluster.kill(node);
     let range = format!("--etcd-range={}=low", spare.rsplit(':').next().unwrap());
@@ -224,7 +224,7 @@ async fn etcdctl_reaches_a_range_through_its_listener() {
         .flags
         .extend([format!("--etcd-listen={spare}"), range]);
     cluster.restart(node);
-    cluster.settled(node, 5).await;
+    cluster.wait_until_settled(node, 5).await;
     let etcdctl = |line: &str| {
         let output = run_etcdctl(&spare, line);
         assert!(output.status.success(), "{line}: {output:?}");

@@ -4,7 +4,7 @@ use crate::common::{Cluster, wait_for};
 
 #[tokio::test]
 async fn every_group_fails_over_without_an_election_timeout() {
-    let mut cluster = Cluster::start(3, &super::PARTITIONED);
+    let mut cluster = Cluster::start(3, &super::SHARDED_FLAGS);
     cluster.leader().await;
     cluster.run(1, "range add low b..f").unwrap();
     cluster.run(1, "range add high m..t").unwrap();
@@ -16,9 +16,9 @@ async fn every_group_fails_over_without_an_election_timeout() {
             let is_connected =
                 async || cluster.try_metric(node, "peers_connected").await == Some(2);
             wait_for("peer connections", is_connected).await;
-            cluster.settled(node, 3).await;
+            cluster.wait_until_settled(node, 3).await;
         }
-        let view = cluster.settled(1, 3).await;
+        let view = cluster.wait_until_settled(1, 3).await;
         let victim = match round {
             0..3 => round as u64 + 1,
             3 => cluster.leader().await,

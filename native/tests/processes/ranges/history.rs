@@ -18,7 +18,8 @@ async fn assert_history(cluster: &Cluster, key: &str, revision: u64, status: u16
     let read = format!("/v1/kv/{key}?revision={revision}");
     let watch = format!("/v1/watch?key={key}&from={revision}&follow=false");
     for path in [read, watch] {
-        let response = crate::contract::ask(&cluster.url(1), "GET", &path, &[], "").await;
+        let response =
+            crate::contract::send_with_retry(&cluster.url(1), "GET", &path, &[], "").await;
         let body = String::from_utf8_lossy(&response.body);
         assert_eq!(response.status, status, "{path}: {body}");
         assert_eq!(body.contains("earlier"), status == 200, "{path}: {body}");

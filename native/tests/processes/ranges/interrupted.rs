@@ -8,10 +8,10 @@ use crate::common::{Cluster, problem};
 use raftwerk_core::{Entry, EntryBody, LogId, NodeId, Write, WriteSeq};
 use raftwerk_disk::recover::Survivor;
 use raftwerk_disk::wal::{DirFiles, Sizes, Wal};
-use raftwerk_kv::{Command, HandOverStep, Request};
+use raftwerk_kv::{Command, MigrationStep, Request};
 use raftwerk_node::settings::Settings;
-use raftwerk_wire::ranges::{Progress, RangesView};
-use raftwerk_wire::record::{self, Opening};
+use raftwerk_wire::ranges::{MigrationEvent, RangesView};
+use raftwerk_wire::record::{self, FileIdentity};
 
 const SPLIT: &str = r#"{"do":"split","name":"low","at":"d","new":"top"}"#;
 /// The lowest revision at which the migration's target may continue.
@@ -31,11 +31,13 @@ impl Cluster {
         view.map = settings.ranges;
         let begin = view.request(&serde_json::from_str(change).unwrap());
         view.map.apply(&begin.unwrap().unwrap());
-        let state = view.map.hand_over.clone().unwrap();
+        let state = view.map.migration.clone().unwrap();
         if switched {
             let keys = 1;
             let revision = SWITCHED_AT;
-            let switch = view.map.record(Progress::Switch { keys, revision });
+            let switch = view
+                .map
+                .migration_decision(MigrationEvent::Switch { keys, revision });
             view.map.apply(&switch.unwrap());
         }
         settings.ranges = view.map.clone();
@@ -43,11 +45,11 @@ impl Cluster {
         let value = serde_json::to_vec(&settings).unwrap().into();
         self.commit(0, Command::SetSettings { expect, value });
         let id = state.id;
-        let parts = state.parts();
+        let parts = state.intervals();
         let whole = state.spare.is_none();
         let home = view.map.key_of(state.source);
-        let step = HandOverStep::Seal { parts, whole, home };
-        self.commit(state.source, Command::HandOver { id, step });
+        let step = MigrationStep::Seal { parts, whole, home };
+        self.commit(state.source, Command::Migration { id, step });
         view
     }
 
@@ -56,7 +58,7 @@ impl Cluster {
     fn commit(&self, group: u32, command: Command) {
         let logs = self.ids().into_iter().filter_map(|node| {
             let identity = Survivor::read(&self.data(node)).unwrap().identity;
-            let opening = Opening {
+            let opening = FileIdentity {
                 format: record::FORMAT,
                 cluster: identity.cluster_id().unwrap(),
                 node: NodeId(node),
@@ -109,7 +111,7 @@ impl Cluster {
         for range in ranges.split(',') {
             cluster.run(1, &format!("range add {range}")).unwrap();
         }
-        let view = cluster.settled(1, 5).await;
+        let view = cluster.wait_until_settled(1, 5).await;
         for line in ["put c own", "put e handed"] {
             cluster.run(1, line).unwrap();
         }
@@ -131,7 +133,7 @@ impl Cluster {
             let range = |name: &str| view.map.groups().find(|candidate| candidate.name == name);
             let source = range(source).and_then(|candidate| view.report(candidate.group));
             // A revision above those of the two writes shows that the source has applied the seal.
-            view.map.hand_over.is_some()
+            view.map.migration.is_some()
                 && source.is_some_and(|report| report.revision > 5)
                 && range(name).is_some_and(|candidate| view.advice(candidate).is_some())
                 && others
@@ -140,7 +142,7 @@ impl Cluster {
                     .count()
                     > 1
         };
-        self.until(holders[2], has_lost_quorum).await;
+        self.wait_for_ranges(holders[2], has_lost_quorum).await;
         holders[2]
     }
 }
@@ -161,7 +163,7 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
     let backup = format!("backup {file} --range low --read stale --uncommitted");
     cluster.run(node, &backup).unwrap();
     let saved = crate::common::backup::stores(&cluster.data(9));
-    assert!(saved[0].0.head.revision >= SWITCHED_AT);
+    assert!(saved[0].0.header.revision >= SWITCHED_AT);
     cluster.replace_low(node).await;
     let rejected = cluster.run(node, &format!("restore {} --range low", whole.display()));
     assert!(
@@ -173,7 +175,7 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
         .recover(node, &format!("low --from {file}"))
         .unwrap();
     cluster
-        .until(node, |view| view.map.hand_over.is_none())
+        .wait_for_ranges(node, |view| view.map.migration.is_none())
         .await;
     assert_eq!(cluster.run(node, "get c").unwrap(), "own");
     assert_eq!(cluster.run(node, "get e").unwrap(), "handed");
@@ -210,7 +212,9 @@ async fn cluster_recovery_keeps_sealed_keys_for_missing_target() {
     for line in ["range add low b..f", "put c own", "put e handed"] {
         cluster.run(1, line).unwrap();
     }
-    let view = cluster.until(1, |view| view.reports.len() == 1).await;
+    let view = cluster
+        .wait_for_ranges(1, |view| view.reports.len() == 1)
+        .await;
     cluster.stop_during(view, SPLIT, true);
     let (printed, _node) = cluster.recover_cluster(1, &[]);
     assert!(
@@ -223,10 +227,12 @@ async fn cluster_recovery_keeps_sealed_keys_for_missing_target() {
             .named("top")
             .is_some_and(|candidate| view.awaits_keys(candidate))
     };
-    cluster.until(1, waits).await;
+    cluster.wait_for_ranges(1, waits).await;
     assert_eq!(cluster.run(1, "get c").unwrap(), "own");
     cluster.recover(1, "top --empty").unwrap();
-    cluster.until(1, |view| view.map.hand_over.is_none()).await;
+    cluster
+        .wait_for_ranges(1, |view| view.map.migration.is_none())
+        .await;
     assert_eq!(cluster.run(1, "get e").unwrap(), "handed");
     let rejected = cluster.run(1, "put e unseen --range low").unwrap_err();
     assert!(rejected.contains("handed over"), "{rejected}");

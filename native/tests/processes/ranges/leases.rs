@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 impl Cluster {
     /// Starts a single node and runs these commands on it.
-    pub(super) async fn after(lines: &[&str]) -> Cluster {
+    pub(super) async fn with_commands(lines: &[&str]) -> Cluster {
         let cluster = Cluster::start(1, &[]);
         cluster.leader_of(&[1]).await;
         cluster.run_all(lines);
@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     /// Checks that renewing lease 7 in the range `from` resets the TTL of its copy in `other`.
-    pub(super) async fn renewal_reaches(&self, from: &str, other: &str) {
+    pub(super) async fn assert_renewal_reaches(&self, from: &str, other: &str) {
         let send_request =
             async |range, method| self.json_in(range, method, "/v1/leases/7", json!({})).await;
         let is_fresh =
@@ -83,11 +83,11 @@ const SPREAD_LEASE: [&str; 5] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_copies_stay_linked_after_restore() {
-    let old = Cluster::after(&SPREAD_LEASE).await;
+    let old = Cluster::with_commands(&SPREAD_LEASE).await;
     let file = old.data(9).display().to_string();
     old.run_all(&[&format!("backup {file}")]);
-    let new = Cluster::after(&[&format!("restore {file}")]).await;
-    new.renewal_reaches("main", "high").await;
+    let new = Cluster::with_commands(&[&format!("restore {file}")]).await;
+    new.assert_renewal_reaches("main", "high").await;
     new.run_all(&["range merge high low"]);
     let path = "/v3/lease/revoke";
     let id = json!({"ID": 7});
@@ -98,13 +98,14 @@ async fn lease_copies_stay_linked_after_restore() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_with_missing_copy_is_not_renewed_but_keeps_keys() {
-    let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
+    let cluster =
+        Cluster::with_commands(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
     cluster.run_all(&["put a leased --lease 7", "range add high m.."]);
     let file = cluster.data(9).display().to_string();
     cluster.run_all(&[&format!("backup {file}")]);
 
     // In this cluster, `main` has an unrelated lease with the same ID instead of the copy.
-    let new = Cluster::after(&["range add high m..", "lease grant 3600 --id 7"]).await;
+    let new = Cluster::with_commands(&["range add high m..", "lease grant 3600 --id 7"]).await;
     new.run_all(&[
         "put b other --lease 7",
         &format!("restore {file} --range high"),
@@ -130,7 +131,7 @@ async fn lease_with_missing_copy_is_not_renewed_but_keeps_keys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_renewals_neither_shorten_nor_extend_the_ttl() {
-    let old = Cluster::after(&["lease grant 8 --id 7", "put n leased --lease 7"]).await;
+    let old = Cluster::with_commands(&["lease grant 8 --id 7", "put n leased --lease 7"]).await;
     let file = old.data(9).display().to_string();
     old.run_all(&["range add high m..", &format!("backup {file}")]);
 
@@ -152,7 +153,7 @@ async fn rejected_renewals_neither_shorten_nor_extend_the_ttl() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_permissions_cover_keys_of_all_copies() {
-    let cluster = Cluster::after(&["lease grant 3600 --id 7"]).await;
+    let cluster = Cluster::with_commands(&["lease grant 3600 --id 7"]).await;
     // Attach more than a page of keys that sort before the one key that the user cannot write.
     for batch in 0..9 {
         let put = |key| json!({"request_put": {"key": format!("bQ{batch}{key:05}"), "lease": 7}});
@@ -173,7 +174,8 @@ async fn lease_permissions_cover_keys_of_all_copies() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn etcd_put_with_shared_lease_waits_for_migration() {
-    let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
+    let cluster =
+        Cluster::with_commands(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
     // Use an ordinary user, because root's permissions are not checked in other groups.
     cluster.add_users().await;
     let path = "/v3/auth/authenticate";
@@ -206,13 +208,13 @@ async fn lease_survives_loss_of_a_range_without_its_keys() {
     let mut cluster = Cluster::start(5, &[]);
     cluster.leader().await;
     cluster
-        .until(1, |view| {
+        .wait_for_ranges(1, |view| {
             view.nodes.iter().all(|node| node.health.is_alive())
         })
         .await;
     cluster.run_all(&SPREAD_LEASE);
-    let map = cluster.until(1, |_| true).await.map;
-    let holds = |name, node| map.named(name).unwrap().on(node).is_some();
+    let map = cluster.wait_for_ranges(1, |_| true).await.map;
+    let holds = |name, node| map.named(name).unwrap().replica_on(node).is_some();
     let (lost, alive): (Vec<u64>, _) =
         (1..=5).partition(|id| holds("low", *id) && !holds("high", *id));
     assert_eq!(lost.len(), 2);
@@ -255,7 +257,9 @@ async fn lease_survives_loss_of_a_range_without_its_keys() {
 #[tokio::test(flavor = "multi_thread")]
 async fn generated_ids_do_not_prevent_a_merge() {
     let cluster = Cluster::start(1, &["--ranges=low=a..n,high=n.."]);
-    cluster.until(1, |view| view.reports.len() == 2).await;
+    cluster
+        .wait_for_ranges(1, |view| view.reports.len() == 2)
+        .await;
     cluster.run_all(&[
         "lease grant 600 --range low",
         "lease grant 600 --range high",
@@ -273,7 +277,7 @@ async fn generated_ids_do_not_prevent_a_merge() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restoring_one_range_keeps_the_leases_that_it_shares() {
-    let cluster = Cluster::after(&["range add low b..t"]).await;
+    let cluster = Cluster::with_commands(&["range add low b..t"]).await;
     let file = cluster.data(9).display().to_string();
     cluster.run_all(&[
         &format!("backup {file}"),
@@ -282,12 +286,12 @@ async fn restoring_one_range_keeps_the_leases_that_it_shares() {
         "range split low m --new high",
         &format!("restore {file} --range low"),
     ]);
-    cluster.renewal_reaches("low", "high").await;
+    cluster.assert_renewal_reaches("low", "high").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn range_removal_moves_keyless_leases_and_revoke_ends_all_copies() {
-    let cluster = Cluster::after(&SPREAD_LEASE).await;
+    let cluster = Cluster::with_commands(&SPREAD_LEASE).await;
     cluster.run_all(&["lease grant 3600 --id 8 --range low", "range remove low"]);
     assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 2);
     // This range has none of the lease's keys, but the revocation must still find the lease.

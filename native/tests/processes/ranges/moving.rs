@@ -18,7 +18,9 @@ fn voters(view: &RangesView) -> usize {
 
 async fn started(nodes: usize, more: &[&str]) -> Cluster {
     let cluster = Cluster::start(nodes, &[&FLAGS, more].concat());
-    cluster.until(1, |view| view.reports.len() == 4).await;
+    cluster
+        .wait_for_ranges(1, |view| view.reports.len() == 4)
+        .await;
     cluster
 }
 
@@ -28,11 +30,11 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
     let writers = Writers::start(&cluster);
     writers.wait_for_writes(600).await;
     let _ = (cluster.join(1), cluster.join(1));
-    let view = cluster.settled(1, 5).await;
+    let view = cluster.wait_until_settled(1, 5).await;
     assert_eq!(voters(&view), 5);
     for node in cluster.ids() {
         assert!(
-            (2..=3).contains(&view.map.held_by(node).count()),
+            (2..=3).contains(&view.map.groups_on(node).count()),
             "{view:#?}"
         );
     }
@@ -40,14 +42,18 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
         cluster.signal(node, Signal::TERM);
     }
     // The leaving nodes must keep waiting while another node is briefly down.
-    cluster.until(3, |view| view.map.label(1).leaving).await;
+    cluster
+        .wait_for_ranges(3, |view| view.map.label(1).leaving)
+        .await;
     cluster.kill(4);
-    cluster.until(3, |view| !view.health(4).is_alive()).await;
+    cluster
+        .wait_for_ranges(3, |view| !view.health(4).is_alive())
+        .await;
     cluster.restart(4);
     for node in [1, 2] {
         assert_eq!(cluster.wait_for_exit(node).await.0, Some(0));
     }
-    let view = cluster.settled(3, 3).await;
+    let view = cluster.wait_until_settled(3, 3).await;
     assert!(
         voters(&view) == 3
             && view
@@ -60,9 +66,9 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
     cluster.signal(3, Signal::TERM);
     cluster.wait_for_exit(3).await;
     cluster.restart(3);
-    cluster.settled(3, 3).await;
+    cluster.wait_until_settled(3, 3).await;
     writers.wait_for_writes(100).await;
-    cluster.gone = vec![1, 2];
+    cluster.removed = vec![1, 2];
     writers.finish(&cluster).await;
 }
 
@@ -71,32 +77,40 @@ async fn spare_takes_over_vote_and_replicas_of_dead_node() {
     let mut cluster = started(3, &["--expect=3", "--autopilot-dead-ms=4000"]).await;
     let writers = Writers::start(&cluster);
     cluster.join(1);
-    assert_eq!(voters(&cluster.settled(1, 4).await), 3);
+    assert_eq!(voters(&cluster.wait_until_settled(1, 4).await), 3);
     cluster.kill(2);
-    let view = cluster.settled(1, 3).await;
-    assert_eq!((voters(&view), view.map.held_by(4).count()), (3, 4));
-    cluster.gone = vec![2];
+    let view = cluster.wait_until_settled(1, 3).await;
+    assert_eq!((voters(&view), view.map.groups_on(4).count()), (3, 4));
+    cluster.removed = vec![2];
     writers.finish(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn drain_survives_full_restart_and_can_be_undone() {
     let mut cluster = started(5, &[]).await;
-    let generation = cluster.settled(2, 5).await.map.generation;
+    let generation = cluster.wait_until_settled(2, 5).await.map.generation;
     let writers = Writers::start(&cluster);
     writers.wait_for_writes(50).await;
     let error = cluster.run(2, "member remove 1").unwrap_err();
     assert!(error.contains("raftwerk drain 1"), "{error}");
     let mut drain = cluster.command(2, "drain 1").spawn().unwrap();
     cluster
-        .until(2, |view| view.map.generation > generation + 1)
+        .wait_for_ranges(2, |view| view.map.generation > generation + 1)
         .await;
     (1..=5).for_each(|node| cluster.kill(node));
     (1..=5).for_each(|node| cluster.restart(node));
     assert!(drain.wait().unwrap().success());
     writers.finish(&cluster).await;
     cluster.run(2, "drain 1 --undo").unwrap();
-    assert!(cluster.settled(2, 5).await.map.held_by(1).count() >= 2);
+    assert!(
+        cluster
+            .wait_until_settled(2, 5)
+            .await
+            .map
+            .groups_on(1)
+            .count()
+            >= 2
+    );
 }
 
 #[tokio::test]
@@ -114,17 +128,17 @@ async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
     ];
     let full = cluster.join(1);
     let held = cluster
-        .until(1, |view| view.map.label(full).full)
+        .wait_for_ranges(1, |view| view.map.label(full).full)
         .await
         .map
-        .held_by(full)
+        .groups_on(full)
         .count();
     cluster.flags = vec!["--zone=west".into()];
     let west = cluster.join(1);
     // A replica may have moved to the full node before it reported its disk. That replica stays
     // there.
     let view = cluster
-        .until(1, |view| view.map.held_by(west).count() >= 4 - held)
+        .wait_for_ranges(1, |view| view.map.groups_on(west).count() >= 4 - held)
         .await;
-    assert_eq!(view.map.held_by(full).count(), held);
+    assert_eq!(view.map.groups_on(full).count(), held);
 }

@@ -1,6 +1,6 @@
 //! Range changes are validated and sized before their notice is printed.
 
-use super::outsider;
+use super::non_replica_node;
 use crate::common::{Cluster, problem};
 use serde_json::{Value, json};
 
@@ -50,8 +50,8 @@ async fn a_rejected_change_prints_no_notice() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_a_replica_plans_and_compacts() {
-    let (cluster, view) = Cluster::partitioned().await;
-    let run = |line: &str| cluster.run(outsider(&view, "low"), line);
+    let (cluster, view) = Cluster::sharded().await;
+    let run = |line: &str| cluster.run(non_replica_node(&view, "low"), line);
     for key in ["b", "c", "d", "e"] {
         run(&format!("put {key} 1234")).unwrap();
     }

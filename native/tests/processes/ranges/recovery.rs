@@ -5,7 +5,7 @@ use crate::launcher::PROGRAM;
 use axum::http::Method;
 use raftwerk_launcher::Process;
 use raftwerk_wire::client::ListPage;
-use raftwerk_wire::figures::Figures;
+use raftwerk_wire::metrics::ClusterMetrics;
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -23,7 +23,7 @@ pub(super) fn nodes(view: &RangesView, name: &str) -> Vec<u64> {
 impl Cluster {
     /// Kills two replicas of `low`. Returns the third replica's node, which has the latest write,
     /// once it has detected the loss of quorum.
-    async fn lose_low(&mut self, view: &RangesView) -> u64 {
+    async fn lose_quorum_of_low(&mut self, view: &RangesView) -> u64 {
         let nodes = nodes(view, "low");
         self.run(nodes[0], "get c --read follower").unwrap();
         nodes[1..].iter().for_each(|node| self.kill(*node));
@@ -32,7 +32,7 @@ impl Cluster {
             let leads = view.leader.is_some_and(|node| !nodes[1..].contains(&node));
             leads && view.advice(low).is_some()
         };
-        self.until(nodes[0], has_lost_quorum).await;
+        self.wait_for_ranges(nodes[0], has_lost_quorum).await;
         nodes[0]
     }
 
@@ -48,7 +48,7 @@ impl Cluster {
         };
         wait_for("the group is replaced", replace).await;
         let waits = |view: &RangesView| view.awaits_keys(view.map.named("low").unwrap());
-        self.until(node, waits).await;
+        self.wait_for_ranges(node, waits).await;
     }
 
     /// Runs `range recover` with these arguments.
@@ -94,7 +94,7 @@ impl Cluster {
     async fn wait_for_leader_of_low(&self, node: u64) {
         let has_reported =
             |view: &RangesView| view.report(view.map.named("low").unwrap().group).is_some();
-        self.until(node, has_reported).await;
+        self.wait_for_ranges(node, has_reported).await;
     }
 
     /// Writes a key and returns the new revision.
@@ -107,7 +107,7 @@ impl Cluster {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn range_recovers_from_survivor_and_fences_lost_nodes() {
-    let (mut cluster, view) = Cluster::partitioned().await;
+    let (mut cluster, view) = Cluster::sharded().await;
     cluster.run(1, "put c kept").unwrap();
     let rejected = cluster.run(1, "range recover low --yes").unwrap_err();
     assert!(rejected.contains("has a majority"), "{rejected}");
@@ -116,7 +116,7 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     let mut watch = watch.stderr(Stdio::piped()).spawn().unwrap();
     let mut events = BufReader::new(watch.stdout.take().unwrap()).lines();
     events.next().unwrap().unwrap();
-    let survivor = cluster.lose_low(&view).await;
+    let survivor = cluster.lose_quorum_of_low(&view).await;
     let lost = &nodes(&view, "low")[1..];
     let remedy = "`raftwerk range recover low`";
 
@@ -140,7 +140,7 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     let write = cluster.client(survivor).put("/v1/kv/d", "").await;
     assert!(problem(&write).detail.contains(remedy));
     let figures = cluster.client(survivor).get("/v1/figures").await;
-    let figures: Figures = serde_json::from_slice(&figures.body).unwrap();
+    let figures: ClusterMetrics = serde_json::from_slice(&figures.body).unwrap();
     assert!(figures.ranges[1].stopped && figures.ranges[1].name == "low");
     cluster.write(survivor, "a");
 
@@ -181,19 +181,19 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
         .for_each(|id| cluster.signal(*id, Signal::CONT));
     for node in lost {
         let is_new = |view: &RangesView| view.map.named("low").is_some_and(|low| low.lost > 0);
-        cluster.until(*node, is_new).await;
+        cluster.wait_for_ranges(*node, is_new).await;
         assert_eq!(cluster.run(*node, "get e").unwrap(), "new");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_recovery_blocks_range_until_restored() {
-    let (mut cluster, view) = Cluster::partitioned().await;
+    let (mut cluster, view) = Cluster::sharded().await;
     let file = cluster.data(9).display().to_string();
     for line in ["put c saved", &format!("backup {file}"), "put c later"] {
         cluster.run(1, line).unwrap();
     }
-    let survivor = cluster.lose_low(&view).await;
+    let survivor = cluster.lose_quorum_of_low(&view).await;
     cluster.replace_low(survivor).await;
     let range_header = [("raftwerk-range", "low".to_string())];
     for (method, path) in [
@@ -243,7 +243,7 @@ async fn recover_merges_ranges_from_surviving_directories() {
     ] {
         cluster.run(1, line).unwrap();
     }
-    let view = cluster.settled(1, 3).await;
+    let view = cluster.wait_until_settled(1, 3).await;
     assert_eq!(nodes(&view, "low").len(), 3);
     cluster.run(1, "get n --read follower").unwrap();
     cluster.kill(1);
@@ -275,7 +275,9 @@ async fn recover_merges_ranges_from_surviving_directories() {
         assert_eq!(cluster.run(node, &format!("get {key}")).unwrap(), value);
         assert!(cluster.write(node, key) > 1_000_000_000);
     }
-    let view = cluster.until(node, |view| view.reports.len() == 2).await;
+    let view = cluster
+        .wait_for_ranges(node, |view| view.reports.len() == 2)
+        .await;
     assert_eq!(nodes(&view, "low"), [node]);
     assert_eq!(cluster.renewal_status(node, "main", 7).await, 200);
     assert_eq!(cluster.run(node, "get z").unwrap(), "leased");
@@ -303,8 +305,8 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
     ] {
         cluster.run(1, line).unwrap();
     }
-    let view = cluster.settled(1, 5).await;
-    let node = cluster.lose_low(&view).await;
+    let view = cluster.wait_until_settled(1, 5).await;
+    let node = cluster.lose_quorum_of_low(&view).await;
 
     let rejected = cluster
         .recover(node, &format!("low --from {range}"))
@@ -321,7 +323,7 @@ async fn outdated_backup_is_clipped_to_current_range_bounds() {
     // The survivor is saved before the backup replaces it.
     let saved = std::fs::read_dir(&directory).unwrap().next().unwrap();
     let (preamble, keys) = &crate::common::backup::stores(&saved.unwrap().path())[0];
-    assert_eq!(preamble.head.node, node);
+    assert_eq!(preamble.header.node, node);
     assert_eq!(&keys[0].value[..], b"later");
 
     let page = cluster
@@ -358,8 +360,8 @@ async fn lease_from_pre_split_backup_is_relinked() {
     ] {
         cluster.run(1, line).expect(line);
     }
-    let view = cluster.settled(1, 5).await;
-    let survivor = cluster.lose_low(&view).await;
+    let view = cluster.wait_until_settled(1, 5).await;
+    let survivor = cluster.lose_quorum_of_low(&view).await;
     cluster
         .recover(survivor, &format!("low --from {file}"))
         .unwrap();
@@ -396,7 +398,9 @@ async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
         "lease grant 3600 --id 9",
         "put a9 v --lease 9",
     ]);
-    let node = cluster.lose_low(&cluster.settled(1, 5).await).await;
+    let node = cluster
+        .lose_quorum_of_low(&cluster.wait_until_settled(1, 5).await)
+        .await;
     cluster
         .recover(node, &format!("low --from {file}"))
         .unwrap();
@@ -416,13 +420,13 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     cluster.run_all(&["range add low b..f", "put c kept"]);
-    let view = cluster.settled(1, 5).await;
+    let view = cluster.wait_until_settled(1, 5).await;
     let holders = nodes(&view, "low");
-    let node = super::outsider(&view, "low");
+    let node = super::non_replica_node(&view, "low");
     cluster.run(holders[0], "get c --read follower").unwrap();
     cluster.kill(holders[0]);
     cluster
-        .until(node, |view| !view.health(holders[0]).is_alive())
+        .wait_for_ranges(node, |view| !view.health(holders[0]).is_alive())
         .await;
     for line in [
         "lease grant 3600 --id 7",
@@ -434,7 +438,7 @@ async fn lease_missing_on_survivor_is_not_renewed() {
         cluster.run(node, line).expect(line);
     }
     cluster
-        .until(node, |view| view.map.hand_over.is_none())
+        .wait_for_ranges(node, |view| view.map.migration.is_none())
         .await;
     holders[1..].iter().for_each(|node| cluster.kill(*node));
     cluster.restart(holders[0]);
@@ -447,7 +451,7 @@ async fn lease_missing_on_survivor_is_not_renewed() {
                 .eq([true, false, false])
             && view.has_lost_majority(view.map.named("low").unwrap())
     };
-    cluster.until(node, has_lost_quorum).await;
+    cluster.wait_for_ranges(node, has_lost_quorum).await;
     cluster.recover(node, "low --accept-loss").unwrap();
     cluster.wait_for_leader_of_low(node).await;
     assert_eq!(cluster.renewal_status(node, "main", 7).await, 404);
@@ -468,12 +472,12 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
         ]);
     }
     cluster.run_all(&["range add low 0..f", "del 7", "del 8"]);
-    let view = cluster.settled(1, 5).await;
+    let view = cluster.wait_until_settled(1, 5).await;
     let holders = nodes(&view, "low");
     cluster.run(holders[0], "get 9 --read follower").unwrap();
     cluster.add_users().await;
     holders[1..].iter().for_each(|node| cluster.kill(*node));
-    for (id, node) in [(7, holders[0]), (8, super::outsider(&view, "low"))] {
+    for (id, node) in [(7, holders[0]), (8, super::non_replica_node(&view, "low"))] {
         let run = |line: &str| cluster.run(node, &format!("{line} --user app:a"));
         run(&format!("get n{id}")).unwrap();
         // The surviving replica may lack a key, so it cannot approve a renewal or a revocation.

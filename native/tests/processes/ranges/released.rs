@@ -3,7 +3,7 @@
 //! `cargo xtask test upgrade` builds that release, sets `RAFTWERK_RELEASED` and runs these tests.
 
 use super::moving::FLAGS;
-use super::{PARTITIONED, outsider};
+use super::{SHARDED_FLAGS, non_replica_node};
 use crate::common::{Cluster, Writers, wait_for};
 use rustix::process::Signal;
 
@@ -28,7 +28,7 @@ async fn upgrade_node(cluster: &mut Cluster, id: u64) {
     assert_eq!(status, Some(0), "{last}");
     cluster.programs.remove(&id);
     cluster.restart(id);
-    cluster.settled(id, cluster.ids().len()).await;
+    cluster.wait_until_settled(id, cluster.ids().len()).await;
 }
 
 enum Order {
@@ -39,8 +39,10 @@ enum Order {
 
 async fn upgrade(order: Order) {
     let mut cluster = released(3, &FLAGS);
-    cluster.until(1, |view| view.reports.len() == 4).await;
-    cluster.settled(1, 3).await;
+    cluster
+        .wait_for_ranges(1, |view| view.reports.len() == 4)
+        .await;
+    cluster.wait_until_settled(1, 3).await;
     let writers = Writers::start(&cluster);
     writers.wait_for_writes(WRITES_PER_STEP).await;
 
@@ -65,7 +67,7 @@ async fn upgrade(order: Order) {
     cluster.ids().into_iter().for_each(|id| cluster.restart(id));
     writers.wait_for_writes(WRITES_PER_STEP).await;
     // Keys that the release stored can be migrated, and migrated back.
-    cluster.settled(1, 3).await;
+    cluster.wait_until_settled(1, 3).await;
     for line in ["range split one --new half", "range merge half one"] {
         cluster.run(1, line).unwrap();
         writers.wait_for_writes(WRITES_PER_STEP).await;
@@ -95,8 +97,8 @@ async fn a_stopped_cluster_starts_on_this_build() {
 #[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn streams_are_forwarded_between_versions() {
     for is_newer in [true, false] {
-        let mut cluster = released(5, &PARTITIONED);
-        let node = outsider(&cluster.partition().await, "low");
+        let mut cluster = released(5, &SHARDED_FLAGS);
+        let node = non_replica_node(&cluster.add_test_ranges().await, "low");
         for id in cluster
             .ids()
             .into_iter()
@@ -104,8 +106,8 @@ async fn streams_are_forwarded_between_versions() {
         {
             upgrade_node(&mut cluster, id).await;
         }
-        let view = cluster.settled(node, 5).await;
-        assert!(view.map.named("low").unwrap().on(node).is_none());
+        let view = cluster.wait_until_settled(node, 5).await;
+        assert!(view.map.named("low").unwrap().replica_on(node).is_none());
         cluster.enable_users().await;
         cluster.check_streams(node).await;
     }
@@ -114,7 +116,7 @@ async fn streams_are_forwarded_between_versions() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary: `cargo xtask test upgrade`"]
 async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
-    let mut cluster = released(3, &PARTITIONED);
+    let mut cluster = released(3, &SHARDED_FLAGS);
     cluster.leader().await;
     cluster.run_all(&[
         "lease grant 3600 --id 7",
@@ -135,7 +137,7 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
             cluster.run(1, &transfer).is_ok()
         })
         .await;
-        cluster.renewal_reaches("main", "top").await;
+        cluster.assert_renewal_reaches("main", "top").await;
         for (lease, seconds) in [(10 + id, 3600), (20 + id, 6)] {
             cluster.run_all(&[
                 &format!("lease grant {seconds} --id {lease}"),

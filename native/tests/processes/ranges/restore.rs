@@ -16,13 +16,13 @@ fn backup(cluster: &Cluster, name: &str, flags: &str) -> String {
 }
 
 async fn range_names(cluster: &Cluster) -> Vec<String> {
-    let ranges = cluster.until(1, |_| true).await.map.ranges;
+    let ranges = cluster.wait_for_ranges(1, |_| true).await.map.ranges;
     ranges.into_iter().map(|range| range.name).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn additional_ranges_get_their_keys_and_share_their_leases() {
-    let old = Cluster::after(&[
+    let old = Cluster::with_commands(&[
         "lease grant 3600 --id 7",
         "put a leased --lease 7",
         "put c leased --lease 7",
@@ -33,7 +33,7 @@ async fn additional_ranges_get_their_keys_and_share_their_leases() {
     ])
     .await;
     let restore = format!("restore {}", backup(&old, "all", ""));
-    let new = Cluster::after(&[
+    let new = Cluster::with_commands(&[
         "range add low b..f",
         "range add high m..t",
         "range add overlapping w..y",
@@ -42,7 +42,7 @@ async fn additional_ranges_get_their_keys_and_share_their_leases() {
     .await;
     assert_eq!(range_names(&new).await, ["low", "high", "last"]);
     assert_eq!(new.all_keys(1).await, old.all_keys(1).await);
-    new.renewal_reaches("main", "high").await;
+    new.assert_renewal_reaches("main", "high").await;
     new.json_in("low", Method::POST, "/v3/lease/revoke", json!({"ID": 7}))
         .await;
     let is_revoked = async || new.all_keys(1).await.keys().eq(["d"]);
@@ -51,13 +51,13 @@ async fn additional_ranges_get_their_keys_and_share_their_leases() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn protected_keys_become_public_only_on_request() {
-    let old = Cluster::after(&["put a secret", "put n secret", "range add high m.."]).await;
+    let old = Cluster::with_commands(&["put a secret", "put n secret", "range add high m.."]).await;
     old.add_users().await;
     let whole = backup(&old, "whole", ROOT);
     let prefix = backup(&old, "prefix", &format!("--prefix a {ROOT}"));
     let range = backup(&old, "range", &format!("--range high {ROOT}"));
 
-    let open = Cluster::after(&["range add high m.."]).await;
+    let open = Cluster::with_commands(&["range add high m.."]).await;
     let assert_rejected = async |arguments: &str, keys| {
         let error = open.run(1, &format!("restore {arguments}")).unwrap_err();
         assert!(error.contains("--keys-only"), "{arguments}: {error}");
@@ -86,14 +86,14 @@ async fn protected_keys_become_public_only_on_request() {
     open.add_users().await;
     open.run_all(&[&format!("restore {whole} {ROOT}")]);
 
-    let empty = Cluster::after(&["range add low a..f", &format!("restore {whole}")]).await;
+    let empty = Cluster::with_commands(&["range add low a..f", &format!("restore {whole}")]).await;
     assert_eq!(empty.get(1, "a").await.status, 401);
     assert_eq!(empty.run(1, "get a --user app:a").unwrap(), "secret");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_partial_backup_needs_consent_in_an_open_cluster() {
-    let cluster = Cluster::after(&["put a 1", "put n 1", "range add high m.."]).await;
+    let cluster = Cluster::with_commands(&["put a 1", "put n 1", "range add high m.."]).await;
     let is_rejected = |flags: &str, version: &str| {
         let file = backup(
             &cluster,
@@ -101,8 +101,8 @@ async fn an_old_partial_backup_needs_consent_in_an_open_cluster() {
             flags,
         );
         let (mut preamble, items) = stores(file.as_ref()).remove(0);
-        preamble.head.version = version.to_string();
-        let mut writer = Writer::begin(File::create(&file).unwrap(), &preamble).unwrap();
+        preamble.header.version = version.to_string();
+        let mut writer = Writer::new(File::create(&file).unwrap(), &preamble).unwrap();
         items.iter().for_each(|item| writer.push(item).unwrap());
         writer.finish().unwrap();
         let result = cluster.run(1, &format!("restore {file}"));

@@ -1,14 +1,14 @@
 //! Any node serves any key, by routing the request to the key's range.
 
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
-use crate::ranges::outsider;
+use crate::ranges::non_replica_node;
 use raftwerk_wire::client::{ListPage, ReadMode};
 use raftwerk_wire::ranges::RangesView;
 use std::io::{BufRead, BufReader};
 
 #[tokio::test]
 async fn any_node_serves_keys_of_all_ranges() {
-    let (cluster, view) = Cluster::partitioned().await;
+    let (cluster, view) = Cluster::sharded().await;
     let listed = cluster.run(1, "range list").unwrap();
     assert!(
         listed.contains("low") && listed.contains("high"),
@@ -58,7 +58,7 @@ async fn any_node_serves_keys_of_all_ranges() {
         }
     }
 
-    let node = outsider(&view, "low");
+    let node = non_replica_node(&view, "low");
     let file = cluster.data(9);
     let txn = r#"{"if":[{"key":"b1","value":"1"}],"then":[{"do":"put","key":"m1","value":"2"}]}"#;
     let rejected = problem(&cluster.client(node).post("/v1/txn", txn).await);
@@ -127,8 +127,8 @@ async fn range_list_shows_sizes_and_advises_a_split() {
 
 #[tokio::test]
 async fn range_leadership_transfer_pins_the_leader() {
-    let (cluster, view) = Cluster::partitioned().await;
-    let via = outsider(&view, "low");
+    let (cluster, view) = Cluster::sharded().await;
+    let via = non_replica_node(&view, "low");
     let low = view.map.named("low").unwrap();
     let rejected = cluster.run(via, &format!("transfer {via} --range low"));
     assert!(rejected.unwrap_err().contains("has no replica"));
@@ -155,15 +155,17 @@ async fn range_leadership_transfer_pins_the_leader() {
                 && low.preferred == to.id
                 && report.is_some_and(|leader_report| leader_report.replica == to.id)
         };
-        cluster.until(via, is_pinned).await;
+        cluster.wait_for_ranges(via, is_pinned).await;
     }
 }
 
 #[tokio::test]
 async fn multi_range_watch_survives_move_but_not_new_range() {
-    let cluster = Cluster::start(5, &[super::PARTITIONED[0], "--ranges=low=b..f,high=m..t"]);
-    cluster.until(1, |view| view.reports.len() == 2).await;
-    let view = cluster.settled(1, 5).await;
+    let cluster = Cluster::start(5, &[super::SHARDED_FLAGS[0], "--ranges=low=b..f,high=m..t"]);
+    cluster
+        .wait_for_ranges(1, |view| view.reports.len() == 2)
+        .await;
+    let view = cluster.wait_until_settled(1, 5).await;
     let node = view.map.named("low").unwrap().replicas[0].node;
     let mut watch = cluster
         .command(node, "watch --prefix  --from 1 --count 6")
@@ -183,7 +185,7 @@ async fn multi_range_watch_survives_move_but_not_new_range() {
     cluster
         .run(
             1,
-            &format!("range move low {node} {}", outsider(&view, "low")),
+            &format!("range move low {node} {}", non_replica_node(&view, "low")),
         )
         .unwrap();
     put("c", "low:3");

@@ -1,7 +1,7 @@
 //! All Raft groups on a node share one WAL, one fsync and their socket writes.
 
 use crate::common::{Cluster, wait_until};
-use raftwerk_disk::inspect::Inspected;
+use raftwerk_disk::inspect::Inspection;
 use raftwerk_disk::inspect::inspect;
 use raftwerk_wire::record::HEADER_BYTES;
 use std::path::{Path, PathBuf};
@@ -58,7 +58,9 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
     cluster.run(1, "put a before").unwrap();
     assert!(inspect(&data, None).unwrap().shared.is_none() && !data.join("ranges").exists());
     cluster.run(1, "range add low b..f").unwrap();
-    cluster.until(1, |view| !view.reports.is_empty()).await;
+    cluster
+        .wait_for_ranges(1, |view| !view.reports.is_empty())
+        .await;
     for key in ["b", "x", "y", "z", "x", "y", "z"] {
         cluster.run(1, &format!("put {key} after")).unwrap();
     }
@@ -119,7 +121,7 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
 
 /// Whether `main` and the only range are marked suspect, meaning that they may have lost
 /// acknowledged entries.
-fn suspects(found: &Inspected) -> [bool; 2] {
+fn suspects(found: &Inspection) -> [bool; 2] {
     let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
     [
         found.suspect.is_some(),
@@ -128,7 +130,7 @@ fn suspects(found: &Inspected) -> [bool; 2] {
 }
 
 /// Waits until inspecting a running node's data directory satisfies `accept`.
-async fn until_on_disk(data: &Path, accept: impl Fn(&Inspected) -> bool) {
+async fn until_on_disk(data: &Path, accept: impl Fn(&Inspection) -> bool) {
     let probe = async || inspect(data, None);
     let found = wait_until(probe, |found| found.as_ref().is_ok_and(&accept));
     found.await.unwrap();
@@ -138,7 +140,9 @@ async fn until_on_disk(data: &Path, accept: impl Fn(&Inspected) -> bool) {
 async fn with_a_range(flags: &[&str]) -> Cluster {
     let cluster = Cluster::start(3, &[&["--ranges=low=b..f", "--expect=3"], flags].concat());
     cluster.leader().await;
-    cluster.until(1, |view| !view.reports.is_empty()).await;
+    cluster
+        .wait_for_ranges(1, |view| !view.reports.is_empty())
+        .await;
     cluster.run(1, "put c early").unwrap();
     cluster.run(1, "put a later").unwrap();
     assert_eq!(cluster.run(3, "get c --read follower").unwrap(), "early");
@@ -184,7 +188,7 @@ async fn corrupt_range_record_is_repaired_without_voting() {
     }
     let found = inspect(&data, None).unwrap();
     assert_eq!(suspects(&found), [true; 2]);
-    let votes = |inspected: &Inspected| {
+    let votes = |inspected: &Inspection| {
         let range = &inspected.shared.as_ref().unwrap().replicas[0];
         [(inspected.term, inspected.vote), (range.term, range.vote)]
     };
@@ -198,7 +202,7 @@ async fn lost_snapshots_are_refetched_for_all_groups() {
     let mut cluster = with_a_range(&["--snapshot-entries=5", "--snapshot-keep=1"]).await;
     let data = cluster.data(3);
     let value = "v".repeat(50_000);
-    let is_trimmed = |found: Inspected| {
+    let is_trimmed = |found: Inspection| {
         found.log.first > 1 && found.shared.is_some_and(|log| log.replicas[0].first > 1)
     };
     while !inspect(&data, None).is_ok_and(is_trimmed) {
@@ -221,9 +225,9 @@ async fn groups_share_the_wal_thread_and_socket_writes() {
     let ranges = format!("--ranges={}", ranges.collect::<Vec<_>>().join(","));
     let cluster = Cluster::start(3, &[&ranges, "--autopilot-stable-ms=500"]);
     cluster
-        .until(1, |view| view.reports.len() as u64 == GROUPS)
+        .wait_for_ranges(1, |view| view.reports.len() as u64 == GROUPS)
         .await;
-    cluster.settled(1, 3).await;
+    cluster.wait_until_settled(1, 3).await;
     assert_eq!(cluster.log_threads(1), 1);
     let before = cluster.appends_and_segments().await;
     let (appends, segments) = loop {

@@ -7,7 +7,7 @@ use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn split_siblings_reject_each_others_keys() {
-    let old = Cluster::after(&[
+    let old = Cluster::with_commands(&[
         "range add low b..t",
         "range split low m --new top",
         "range split main x --new last",
@@ -16,8 +16,8 @@ async fn split_siblings_reject_each_others_keys() {
     let file = old.data(9).display().to_string();
     old.run_all(&[&format!("backup {file}")]);
     let restore = format!("restore {file}");
-    let used = Cluster::after(&["put a v", "del a", &restore]).await;
-    for cluster in [old, Cluster::after(&[&restore]).await, used] {
+    let used = Cluster::with_commands(&["put a v", "del a", &restore]).await;
+    for cluster in [old, Cluster::with_commands(&[&restore]).await, used] {
         for (range, key, base64) in [
             ("low", "n", "bg=="),
             ("top", "c", "Yw=="),
@@ -52,7 +52,7 @@ async fn split_siblings_reject_each_others_keys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn merged_range_rejects_keys_its_source_migrated() {
-    let cluster = Cluster::after(&[
+    let cluster = Cluster::with_commands(&[
         "range add a a..m",
         "range add b m..z",
         "range split b t --new c",
@@ -65,7 +65,7 @@ async fn merged_range_rejects_keys_its_source_migrated() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_session_write_is_not_applied_later() {
-    let cluster = Cluster::after(&[]).await;
+    let cluster = Cluster::with_commands(&[]).await;
     let opened = cluster
         .json_in("main", Method::POST, "/v1/sessions", json!({}))
         .await;

@@ -1,6 +1,6 @@
 //! A node without a replica forwards etcd calls, watches and backups with the caller's permissions.
 
-use super::outsider;
+use super::non_replica_node;
 use crate::common::Cluster;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
@@ -92,7 +92,7 @@ impl Cluster {
 
 #[tokio::test]
 async fn large_forwarded_responses_are_complete_and_authorized() {
-    let (cluster, view) = Cluster::partitioned().await;
+    let (cluster, view) = Cluster::sharded().await;
     cluster.enable_users().await;
-    cluster.check_streams(outsider(&view, "low")).await;
+    cluster.check_streams(non_replica_node(&view, "low")).await;
 }

@@ -16,7 +16,9 @@ impl Cluster {
     async fn with_users() -> Cluster {
         let cluster = Cluster::start(3, &["--ranges=users=u..v", "--election-ms-min=1500"]);
         cluster.leader().await;
-        cluster.until(1, |view| view.reports.len() == 1).await;
+        cluster
+            .wait_for_ranges(1, |view| view.reports.len() == 1)
+            .await;
         cluster
     }
 
@@ -56,11 +58,11 @@ impl Cluster {
         let reader = Reader::open(std::fs::File::open(file).unwrap()).unwrap();
         assert_eq!(
             printed["omitted_entries"],
-            reader.preamble.head.omitted_entries
+            reader.preamble.header.omitted_entries
         );
         (
-            reader.preamble.head.keys,
-            reader.preamble.head.omitted_entries,
+            reader.preamble.header.keys,
+            reader.preamble.header.omitted_entries,
         )
     }
 }
@@ -93,7 +95,7 @@ async fn survivor_serves_the_same_data_after_restart() {
 async fn stale_backup_reports_or_includes_uncommitted_entries() {
     let mut cluster = Cluster::with_users().await;
     cluster.write_to_both(0..2).await;
-    let view = cluster.settled(1, 3).await;
+    let view = cluster.wait_until_settled(1, 3).await;
     let range = view.map.named("users").unwrap();
     let report = &view.reports[0];
     let leader_replica = range

@@ -3,9 +3,9 @@
 //! For each layout, a fixture holds the data directory `LAYOUT`, the backup `LAYOUT.backup`, and the
 //! released binary's responses in `LAYOUT.json`.
 
-use super::{RELEASES, copy, folder, hex, recording};
+use super::{RELEASES, copy, fixture_dir, hex, recording};
 use crate::common::{Cluster, wait_for};
-use crate::contract::ask;
+use crate::contract::send_with_retry;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_REVISION, HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
@@ -60,11 +60,16 @@ impl Node {
         cluster.restart(1);
         let url = cluster.url(1);
         wait_for("the node listens", async || {
-            cluster.process(1).must_run().unwrap();
+            cluster.process(1).ensure_running().unwrap();
             std::net::TcpStream::connect(("127.0.0.1", cluster.port(1))).is_ok()
         })
         .await;
-        assert_eq!(ask(&url, "GET", "/readyz", &[], "").await.status, 200);
+        assert_eq!(
+            send_with_retry(&url, "GET", "/readyz", &[], "")
+                .await
+                .status,
+            200
+        );
         Node {
             cluster,
             login: None,
@@ -77,7 +82,7 @@ impl Node {
     }
 
     async fn send(&self, method: &str, path: &str, body: &str) -> Response {
-        ask(&self.cluster.url(1), method, path, &self.headers(), body).await
+        send_with_retry(&self.cluster.url(1), method, path, &self.headers(), body).await
     }
 
     async fn write(&self, method: &str, path: &str, body: &str) -> Response {
@@ -90,7 +95,8 @@ impl Node {
         let mut headers = self.headers();
         headers.push((HEADER_SESSION, session.to_string()));
         headers.push((HEADER_SEQUENCE, "1".to_string()));
-        let response = ask(&self.cluster.url(1), "PUT", "/v1/kv/once", &headers, "1").await;
+        let response =
+            send_with_retry(&self.cluster.url(1), "PUT", "/v1/kv/once", &headers, "1").await;
         assert_eq!(response.status, 200);
     }
 
@@ -148,7 +154,7 @@ fn recorded(fixture: &Path) -> Recorded {
 #[tokio::test]
 async fn released_data_directories_open() {
     for release in &RELEASES[1..] {
-        for fixture in LAYOUTS.map(|layout| folder(release).join(layout)) {
+        for fixture in LAYOUTS.map(|layout| fixture_dir(release).join(layout)) {
             let recorded = recorded(&fixture);
             let mut node = Node::start("5eed", |cluster| copy(&fixture, &cluster.data(1))).await;
             node.login = Some(ROOT);
@@ -167,7 +173,7 @@ async fn released_backups_restore() {
     for release in &RELEASES[1..] {
         let is_full = has_splits_and_full_backups(release);
         for layout in if is_full { &LAYOUTS } else { &LAYOUTS[..1] } {
-            let fixture = folder(release).join(layout);
+            let fixture = fixture_dir(release).join(layout);
             let recorded = recorded(&fixture);
             let mut node = Node::start("beef", |_| {}).await;
             node.run("restore", Some(&fixture.with_extension("backup")));
@@ -194,7 +200,7 @@ async fn record_fixtures() {
         let mut node = Node::start("5eed", use_release).await;
         let is_sharded = layout == "sharded";
         let recorded = populate(&mut node, is_sharded, is_full).await;
-        let fixture = folder(&release).join(layout);
+        let fixture = fixture_dir(&release).join(layout);
         if is_full || !is_sharded {
             node.run("backup", Some(&fixture.with_extension("backup")));
         }

@@ -1,13 +1,13 @@
 //! The calls in progress, with their states and timers.
 
-use crate::forward::{Executor, FORWARDED_QUEUE_WAIT, Outcome, Retry};
+use crate::forward::{AttemptOutcome, Executor, FORWARDED_QUEUE_WAIT, Retry};
 use crate::node::rerouting::Rerouted;
 use crate::node::tasks::TaskId;
 use crate::node::throttle::Throttle;
-use crate::node::{Attempt, AttemptId, Call, Caller, Failure, Output};
+use crate::node::{Attempt, AttemptError, AttemptId, Call, Caller, Output};
 use crate::request::{AdminOutcome, Reply, WriteOutcome};
 use raftwerk_core::{Span, Time};
-use raftwerk_kv::{Answer, StoreError};
+use raftwerk_kv::{CommandResult, StoreError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The delay before a write is offered to a full log again.
@@ -17,7 +17,7 @@ const BACKOFF_SPACING: Span = Span(50);
 
 /// Who receives a call's result.
 #[derive(Clone)]
-pub(in crate::node) enum Owner<C> {
+pub(in crate::node) enum CallOwner<C> {
     Caller(C),
     Task(TaskId),
     Confirmation,
@@ -32,12 +32,12 @@ pub(in crate::node) enum Owner<C> {
 #[derive(Clone)]
 pub(in crate::node) struct Calls<C> {
     /// Calls that have not started yet.
-    pub(super) new: VecDeque<(Call, Owner<C>)>,
-    pub(super) open: BTreeMap<AttemptId, Box<Open<C>>>,
+    pub(super) new: VecDeque<(Call, CallOwner<C>)>,
+    pub(super) open: BTreeMap<AttemptId, Box<OpenCall<C>>>,
     /// The deadline of each call's current step.
     pub(super) timers: BTreeSet<(Time, AttemptId)>,
     /// Calls whose step has ended, with its result.
-    pub(super) stepped: VecDeque<(Box<Open<C>>, Stepped)>,
+    pub(super) ready: VecDeque<(Box<OpenCall<C>>, StepResult)>,
     last_id: u64,
     /// When the latest backoff ends.
     last_backoff: Time,
@@ -51,7 +51,7 @@ impl<C> Default for Calls<C> {
             new: VecDeque::new(),
             open: BTreeMap::new(),
             timers: BTreeSet::new(),
-            stepped: VecDeque::new(),
+            ready: VecDeque::new(),
             last_id: 0,
             last_backoff: Time(0),
             throttle: Throttle::default(),
@@ -61,12 +61,12 @@ impl<C> Default for Calls<C> {
 }
 
 #[derive(Clone)]
-pub(super) struct Open<C> {
+pub(super) struct OpenCall<C> {
     pub(super) call: Call,
-    pub(super) owner: Owner<C>,
-    pub(super) retry: Retry<Box<Failure>>,
-    pub(super) state: State,
-    pub(super) due: Time,
+    pub(super) owner: CallOwner<C>,
+    pub(super) retry: Retry<Box<AttemptError>>,
+    pub(super) state: CallState,
+    pub(super) deadline: Time,
     /// When the last attempt began.
     pub(super) attempted: Time,
     /// After this time, overload is reported to the caller.
@@ -74,27 +74,27 @@ pub(super) struct Open<C> {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum State {
+pub(super) enum CallState {
     /// It is queued or running at the local replica.
-    Here,
+    Local,
     /// It waits in the [`Throttle`].
     Throttled,
     /// It waits for capacity in the log.
     Backoff,
     /// It was forwarded to the leader of a term.
-    At { node: u64, term: u64 },
+    Forwarded { node: u64, term: u64 },
     /// It was forwarded, and a later leader is now known.
-    Replaced,
+    LeaderDeposed,
     /// It waits for a leader of a later term.
     Waiting { term: u64 },
 }
 
 #[derive(Clone)]
-pub(super) enum Stepped {
+pub(super) enum StepResult {
     Succeeded(Box<Reply>),
-    Failed(Outcome, Box<Failure>),
-    BackoffIsOver,
-    WaitIsOver,
+    Failed(AttemptOutcome, Box<AttemptError>),
+    BackoffElapsed,
+    WaitElapsed,
 }
 
 impl<C: Caller> Calls<C> {
@@ -105,11 +105,13 @@ impl<C: Caller> Calls<C> {
 
     /// Whether the attempt's caller has stopped waiting.
     pub fn is_abandoned(&self, now: Time, attempt: AttemptId) -> bool {
-        self.open.get(&attempt).is_none_or(|open| open.is_gone(now))
+        self.open
+            .get(&attempt)
+            .is_none_or(|open| open.is_abandoned(now))
     }
 
     /// Drops one open call whose owner matches, without a result. Returns false if there is none.
-    pub fn cancel(&mut self, matches: impl Fn(&Owner<C>) -> bool) -> bool {
+    pub fn cancel(&mut self, matches: impl Fn(&CallOwner<C>) -> bool) -> bool {
         let id = self.open.iter().find(|(_, open)| matches(&open.owner));
         id.map(|(id, _)| *id)
             .and_then(|id| self.remove(id))
@@ -121,37 +123,37 @@ impl<C: Caller> Calls<C> {
         AttemptId(self.last_id)
     }
 
-    pub(super) fn back_off(&mut self, now: Time, mut open: Box<Open<C>>) {
+    pub(super) fn back_off(&mut self, now: Time, mut open: Box<OpenCall<C>>) {
         self.last_backoff = (self.last_backoff + BACKOFF_SPACING).max(now + BACKOFF);
-        open.state = State::Backoff;
-        open.due = self.last_backoff.min(open.queue_until);
+        open.state = CallState::Backoff;
+        open.deadline = self.last_backoff.min(open.queue_until);
         let id = self.next_id();
         self.insert(id, open);
     }
 
-    pub(super) fn insert(&mut self, id: AttemptId, open: Box<Open<C>>) {
-        if open.due != Time::NEVER {
-            self.timers.insert((open.due, id));
+    pub(super) fn insert(&mut self, id: AttemptId, open: Box<OpenCall<C>>) {
+        if open.deadline != Time::NEVER {
+            self.timers.insert((open.deadline, id));
         }
         match open.state {
-            State::Here => self.throttle.start(&open.call),
-            State::Throttled => self.throttle.enqueue(id, &open.call),
+            CallState::Local => self.throttle.start(&open.call),
+            CallState::Throttled => self.throttle.enqueue(id, &open.call),
             _ => {}
         }
         self.open.insert(id, open);
     }
 
-    pub(super) fn remove(&mut self, id: AttemptId) -> Option<Box<Open<C>>> {
+    pub(super) fn remove(&mut self, id: AttemptId) -> Option<Box<OpenCall<C>>> {
         let open = self.open.remove(&id)?;
-        self.timers.remove(&(open.due, id));
-        if let State::Here | State::Throttled = open.state {
+        self.timers.remove(&(open.deadline, id));
+        if let CallState::Local | CallState::Throttled = open.state {
             self.throttle.remove(id, &open.call);
         }
         Some(open)
     }
 
     /// The current step of each call to a group.
-    pub(super) fn of_group(&self, group: u32) -> Vec<(AttemptId, State)> {
+    pub(super) fn of_group(&self, group: u32) -> Vec<(AttemptId, CallState)> {
         let in_group = self
             .open
             .iter()
@@ -160,11 +162,11 @@ impl<C: Caller> Calls<C> {
     }
 }
 
-impl<C: Caller> Open<C> {
-    pub(super) fn is_gone(&self, now: Time) -> bool {
+impl<C: Caller> OpenCall<C> {
+    pub(super) fn is_abandoned(&self, now: Time) -> bool {
         match &self.owner {
-            Owner::Caller(caller) => caller.is_gone(now),
-            Owner::Rerouted(rerouted) => rerouted.caller.is_gone(now),
+            CallOwner::Caller(caller) => caller.is_abandoned(now),
+            CallOwner::Rerouted(rerouted) => rerouted.caller.is_abandoned(now),
             _ => false,
         }
     }
@@ -175,35 +177,37 @@ impl<C: Caller> Open<C> {
             group: self.call.group,
             node,
             request: self.call.request.clone(),
-            is_own: !matches!(self.owner, Owner::Caller(_)),
+            is_internal: !matches!(self.owner, CallOwner::Caller(_)),
         })
     }
 
     /// Whether to retry an overloaded write after a backoff. A peer that rejects a request without
     /// queuing it first has hit a different limit.
-    pub(super) fn backs_off(&self, now: Time, err: &Failure) -> bool {
-        let was_queued =
-            matches!(self.state, State::Here) || now.since(self.attempted) >= FORWARDED_QUEUE_WAIT;
+    pub(super) fn backs_off(&self, now: Time, err: &AttemptError) -> bool {
+        let was_queued = matches!(self.state, CallState::Local)
+            || now.since(self.attempted) >= FORWARDED_QUEUE_WAIT;
         err.is_overload() && was_queued && now < self.queue_until
     }
 
     /// How an attempt has failed, or `None` if this reply is final.
-    pub(super) fn failure_of(&self, reply: &Reply) -> Option<Outcome> {
+    pub(super) fn failure_of(&self, reply: &Reply) -> Option<AttemptOutcome> {
         match reply {
             _ if self.call.policy.executor == Executor::Direct => None,
             // The store rejects this before it checks sessions, so an earlier attempt may have been
             // executed.
             Reply::Write(WriteOutcome::Applied(write))
-                if write.answer == Answer::Refused(StoreError::Importing) =>
+                if write.result == CommandResult::Rejected(StoreError::Importing) =>
             {
-                Some(Outcome::Rejected)
+                Some(AttemptOutcome::Rejected)
             }
-            Reply::Write(outcome) => Outcome::of_write(outcome),
+            Reply::Write(outcome) => AttemptOutcome::from_write(outcome),
             Reply::Read(permit) => {
-                let needs_leader = self.call.policy.executor != Executor::Here;
-                permit.err().map(|err| Outcome::of_read(err, needs_leader))
+                let needs_leader = self.call.policy.executor != Executor::Local;
+                permit
+                    .err()
+                    .map(|err| AttemptOutcome::from_read(err, needs_leader))
             }
-            Reply::Admin(AdminOutcome::Refused(err)) => Some(Outcome::of_rejection(*err)),
+            Reply::Admin(AdminOutcome::Rejected(err)) => Some(AttemptOutcome::from_rejection(*err)),
             Reply::Admin(_) => None,
         }
     }

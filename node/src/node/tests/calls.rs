@@ -7,8 +7,12 @@ fn put() -> Call {
     Call::new(MAIN, Request::Write(entry.into()), RetryWindow::Short)
 }
 
-impl Rig {
-    fn put_authorized_by(&mut self, at: usize, revision: u64) -> Result<Answer, Failure> {
+impl Cluster {
+    fn put_authorized_by(
+        &mut self,
+        at: usize,
+        revision: u64,
+    ) -> Result<CommandResult, AttemptError> {
         self.call(
             at,
             Call {
@@ -16,58 +20,58 @@ impl Rig {
                 ..put()
             },
         );
-        self.answer()
+        self.next_result()
     }
 
     fn begin_settings_change(&mut self, at: usize) {
         let value = b"{}"[..].into();
-        self.begin_write(at, MAIN, Command::SetSettings { expect: 0, value });
+        self.start_write(at, MAIN, Command::SetSettings { expect: 0, value });
     }
 
-    fn with_one_write() -> (Rig, usize) {
-        let mut cluster = Rig::new();
+    fn with_one_write() -> (Cluster, usize) {
+        let mut cluster = Cluster::new();
         let leader = cluster.leader();
         cluster.call(leader, put());
-        cluster.answer().unwrap();
+        cluster.next_result().unwrap();
         (cluster, leader)
     }
 }
 
 #[test]
 fn a_write_is_rejected_as_soon_as_newer_settings_are_committed() {
-    let (mut cluster, leader) = Rig::with_one_write();
+    let (mut cluster, leader) = Cluster::with_one_write();
     assert!(cluster.put_authorized_by(leader, 0).is_ok());
     cluster.delays_apply = true;
     cluster.begin_settings_change(leader);
-    cluster.until(|cluster| {
+    cluster.run_until(|cluster| {
         cluster.nodes[leader][MAIN].applicable() > cluster.nodes[leader][MAIN].applied()
     });
     assert!(matches!(
         cluster.put_authorized_by(leader, 0),
-        Err(Failure::StaleSettings)
+        Err(AttemptError::StaleSettings)
     ));
     cluster.delays_apply = false;
-    cluster.answer().unwrap();
+    cluster.next_result().unwrap();
     assert!(matches!(
         cluster.put_authorized_by(leader, 0),
-        Err(Failure::StaleSettings)
+        Err(AttemptError::StaleSettings)
     ));
     assert!(cluster.put_authorized_by(leader, 1).is_ok());
 }
 
 #[test]
 fn a_new_leader_never_confirms_settings_that_its_predecessor_replaced() {
-    let (mut cluster, old_leader) = Rig::with_one_write();
+    let (mut cluster, old_leader) = Cluster::with_one_write();
     cluster.begin_settings_change(old_leader);
-    cluster.answer().unwrap();
+    cluster.next_result().unwrap();
     // The followers have the entry, but do not learn that it is committed.
-    cluster.silent = Some(old_leader);
-    let confirmed = |cluster: &Rig| {
+    cluster.isolated_node = Some(old_leader);
+    let confirmed = |cluster: &Cluster| {
         (0..3)
             .filter(|at| *at != old_leader)
             .find_map(|at| cluster.nodes[at][MAIN].current_settings())
     };
-    cluster.until(|cluster| confirmed(cluster).is_some());
+    cluster.run_until(|cluster| confirmed(cluster).is_some());
     assert_eq!(confirmed(&cluster), Some(1));
 }
 
@@ -77,7 +81,7 @@ fn burst_succeeds_only_with_queuing() {
     let entry = raftwerk_kv::Request::from(Command::put("a", "v".repeat(1_000))).encode();
     let request = Request::Write(entry.into());
     for (queue_for, all_succeed) in [(Span(0), false), (Span::millis(15_000), true)] {
-        let (mut cluster, leader) = Rig::with_one_write();
+        let (mut cluster, leader) = Cluster::with_one_write();
         for _ in 0..BURST {
             cluster.call(
                 leader,
@@ -88,8 +92,8 @@ fn burst_succeeds_only_with_queuing() {
                 },
             );
         }
-        cluster.until(|cluster| cluster.answers.len() == BURST);
-        assert_eq!(cluster.answers.iter().all(Result::is_ok), all_succeed);
+        cluster.run_until(|cluster| cluster.results.len() == BURST);
+        assert_eq!(cluster.results.iter().all(Result::is_ok), all_succeed);
     }
 }
 
@@ -103,23 +107,23 @@ fn throttled_put(bytes: usize) -> Call {
 }
 
 /// A cluster that has lost its leader, and the node that will win the election.
-fn before_election() -> (Rig, usize) {
+fn before_election() -> (Cluster, usize) {
     let start = || {
-        let (mut cluster, old_leader) = Rig::with_one_write();
-        cluster.silent = Some(old_leader);
+        let (mut cluster, old_leader) = Cluster::with_one_write();
+        cluster.isolated_node = Some(old_leader);
         cluster
     };
-    let winner = |cluster: &Rig| {
+    let winner = |cluster: &Cluster| {
         (0..3).find(|&at| {
-            Some(at) != cluster.silent
+            Some(at) != cluster.isolated_node
                 && cluster.nodes[at].groups[0].leader.leader == Some(at as u64 + 1)
         })
     };
     let mut trial = start();
     let mut cluster = start();
-    trial.until(|cluster| winner(cluster).is_some());
+    trial.run_until(|cluster| winner(cluster).is_some());
     let next = winner(&trial).unwrap();
-    cluster.until(|cluster| cluster.nodes[next].groups[0].leader.leader.is_none());
+    cluster.run_until(|cluster| cluster.nodes[next].groups[0].leader.leader.is_none());
     (cluster, next)
 }
 
@@ -129,7 +133,7 @@ fn a_write_that_waits_through_an_election_honors_a_backup_pause() {
     let until = cluster.now + Span::millis(3_000);
     cluster.call(next, throttled_put(1));
     cluster.nodes[next].handle(cluster.now, Input::PauseWrites(until));
-    cluster.answer().unwrap();
+    cluster.next_result().unwrap();
     assert!(cluster.now >= until);
 }
 
@@ -142,18 +146,18 @@ fn large_writes_that_wait_through_an_election_are_throttled() {
     cluster.delays_apply = true;
     let before = cluster.nodes[next][MAIN].applied();
     let until = cluster.now + Span::millis(2_000);
-    cluster.until(|cluster| cluster.now >= until);
+    cluster.run_until(|cluster| cluster.now >= until);
     // Four writes, the new leader's empty entry, and possibly the old leader's last one.
     let committed = cluster.nodes[next][MAIN].applicable().0 - before.0;
     assert!((5..=6).contains(&committed), "{committed}");
     cluster.delays_apply = false;
-    cluster.until(|cluster| cluster.answers.len() == 8);
-    assert!(cluster.answers.iter().all(Result::is_ok));
+    cluster.run_until(|cluster| cluster.results.len() == 8);
+    assert!(cluster.results.iter().all(Result::is_ok));
 }
 
 #[test]
 fn a_paused_write_times_out_without_effect_or_resumes_early() {
-    let (mut cluster, leader) = Rig::with_one_write();
+    let (mut cluster, leader) = Cluster::with_one_write();
     cluster.nodes[leader].handle(cluster.now, Input::PauseWrites(Time::NEVER));
     cluster.call(
         leader,
@@ -163,11 +167,11 @@ fn a_paused_write_times_out_without_effect_or_resumes_early() {
         },
     );
     cluster.call(leader, throttled_put(1));
-    assert!(cluster.answer().unwrap_err().is_overload());
+    assert!(cluster.next_result().unwrap_err().is_overload());
     cluster.nodes[leader].handle(cluster.now, Input::PauseWrites(Time(0)));
     assert!(matches!(
-        cluster.answer(),
-        Ok(Answer::Put { revision: 3, .. })
+        cluster.next_result(),
+        Ok(CommandResult::Put { revision: 3, .. })
     ));
 }
 
@@ -178,13 +182,13 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
         (true, None, true),
         (true, Some(0), false),
     ] {
-        let mut cluster = Rig {
-            silent,
-            ..Rig::boot(true)
+        let mut cluster = Cluster {
+            isolated_node: silent,
+            ..Cluster::boot(true)
         };
         let read = Request::Read {
             path: None,
-            subject: crate::Subject::Store,
+            subject: crate::ReadSubject::Store,
         };
         cluster.call(
             0,
@@ -193,12 +197,12 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
                 ..Call::new(MAIN, read, RetryWindow::Short)
             },
         );
-        cluster.until(|cluster| !cluster.answers.is_empty());
-        assert_eq!(cluster.answers[0].is_ok(), succeeds);
+        cluster.run_until(|cluster| !cluster.results.is_empty());
+        assert_eq!(cluster.results[0].is_ok(), succeeds);
         let starting = Reply::Read(Err(crate::ReadError::Starting));
         assert!(
             succeeds
-                || matches!(cluster.answer(), Err(Failure::Replied(reply)) if reply == starting)
+                || matches!(cluster.next_result(), Err(AttemptError::Replied(reply)) if reply == starting)
         );
     }
 }

@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::access::{self, Change, LeaseGuard, LeaseTicket, Permission, TicketStep};
-use crate::{ReadError, Subject};
+use crate::{ReadError, ReadSubject};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{HandOverStep, Keys, LeaseStep, Operation, Put, Transaction};
-use raftwerk_wire::access::Right;
+use raftwerk_kv::{Keys, LeaseStep, MigrationStep, Operation, Put, Transaction};
+use raftwerk_wire::access::PermissionType;
 
 const LEASE: i64 = 7;
 
@@ -34,7 +34,7 @@ fn guarded_requests() -> [(Request, Reply); 3] {
     let leases = vec![LEASE];
     let renewal = Request::Read {
         path: Some(ReadPath::Leader),
-        subject: Subject::Renewal(LEASE),
+        subject: ReadSubject::Renewal(LEASE),
     };
     [
         (write(attach("own")), rejected.clone()),
@@ -43,14 +43,14 @@ fn guarded_requests() -> [(Request, Reply); 3] {
     ]
 }
 
-impl Rig {
+impl Cluster {
     /// A cluster with the lease, in which Bob may write only the key `own`.
-    fn with_bob() -> Rig {
-        let mut rig = Rig::new();
+    fn with_bob() -> Cluster {
+        let mut rig = Cluster::new();
         let own = Permission {
             key: b"own".to_vec(),
             end: Vec::new(),
-            right: Right::Write,
+            right: PermissionType::Write,
         };
         let mut settings = Settings::default();
         settings.access.enabled = true;
@@ -58,7 +58,7 @@ impl Rig {
             Change::AddUser("bob".into(), None),
             Change::AddRole("own".into()),
             Change::GrantRole("bob".into(), "own".into()),
-            Change::Permit("own".into(), own),
+            Change::GrantPermission("own".into(), own),
         ] {
             settings.access.change(change).unwrap();
         }
@@ -68,8 +68,8 @@ impl Rig {
             settings.to_command(),
             Command::GrantLease { lease, seconds },
         ] {
-            rig.begin_write(rig.leader(), MAIN, command);
-            rig.answer().unwrap();
+            rig.start_write(rig.leader(), MAIN, command);
+            rig.next_result().unwrap();
         }
         rig
     }
@@ -99,23 +99,25 @@ impl Rig {
     fn assert_bob_is_rejected(&mut self, node: usize) {
         for (request, rejection) in guarded_requests() {
             self.begin_as_bob(node, request);
-            assert!(matches!(self.answer(), Err(Failure::Replied(reply)) if reply == rejection));
+            assert!(
+                matches!(self.next_result(), Err(AttemptError::Replied(reply)) if reply == rejection)
+            );
         }
     }
 
     /// Shares the lease through an aborted migration of its key, and then deletes that key.
     fn share_lease(&mut self) {
-        let seal = HandOverStep::Seal {
+        let seal = MigrationStep::Seal {
             parts: vec![Keys::One(b"moved"[..].into())],
             whole: false,
             home: b"a"[..].into(),
         };
-        let steps = [seal, HandOverStep::Keep { revision: 0 }];
-        let steps = steps.map(|step| Command::HandOver { id: 1, step });
+        let steps = [seal, MigrationStep::Keep { revision: 0 }];
+        let steps = steps.map(|step| Command::Migration { id: 1, step });
         let commands = [attach("moved")].into_iter().chain(steps);
         for command in commands.chain([Command::delete("moved")]) {
-            self.begin_write(self.leader(), MAIN, command);
-            self.answer().unwrap();
+            self.start_write(self.leader(), MAIN, command);
+            self.next_result().unwrap();
         }
     }
 
@@ -126,7 +128,7 @@ impl Rig {
         let request = match step {
             TicketStep::Reserve | TicketStep::Check => Request::Read {
                 path: Some(ReadPath::Leader),
-                subject: Subject::Store,
+                subject: ReadSubject::Store,
             },
             TicketStep::Attach { .. } => write(attach("own")),
             TicketStep::Revoke { .. } => write(Command::SharedLeases {
@@ -141,8 +143,8 @@ impl Rig {
     /// Whether the leader accepts that step.
     fn accepts(&mut self, id: u64, user: access::Caller, step: TicketStep) -> bool {
         self.begin_step(id, user, step);
-        self.until(|rig| !rig.answers.is_empty());
-        self.answers.remove(0).is_ok()
+        self.run_until(|rig| !rig.results.is_empty());
+        self.results.remove(0).is_ok()
     }
 
     fn term(&self) -> u64 {
@@ -152,44 +154,46 @@ impl Rig {
     /// Commits a command without applying it.
     fn commit_only(&mut self, leader: usize, command: Command) {
         self.delays_apply = true;
-        self.begin_write(leader, MAIN, command);
-        self.until(|rig| rig.nodes[leader][MAIN].applicable() > rig.nodes[leader][MAIN].applied());
+        self.start_write(leader, MAIN, command);
+        self.run_until(|rig| {
+            rig.nodes[leader][MAIN].applicable() > rig.nodes[leader][MAIN].applied()
+        });
     }
 }
 
 #[test]
 fn a_key_guards_its_lease_before_it_is_applied() {
-    let mut rig = Rig::with_bob();
+    let mut rig = Cluster::with_bob();
     let leader = rig.leader();
     rig.commit_only(leader, attach("secret"));
     rig.assert_bob_is_rejected(leader);
     rig.delays_apply = false;
-    rig.answer().unwrap();
+    rig.next_result().unwrap();
     rig.assert_bob_is_rejected(leader);
 
-    rig.begin_write(leader, MAIN, Command::delete("secret"));
-    rig.answer().unwrap();
+    rig.start_write(leader, MAIN, Command::delete("secret"));
+    rig.next_result().unwrap();
     for (request, _) in guarded_requests() {
         rig.begin_as_bob(leader, request);
-        rig.until(|rig| !rig.answers.is_empty());
-        rig.answers.remove(0).unwrap();
+        rig.run_until(|rig| !rig.results.is_empty());
+        rig.results.remove(0).unwrap();
     }
 }
 
 #[test]
 fn a_key_guards_its_lease_within_one_batch() {
-    let mut rig = Rig::with_bob();
+    let mut rig = Cluster::with_bob();
     let leader = rig.leader();
     let [.., (revocation, _)] = guarded_requests();
-    rig.begin_write(leader, MAIN, attach("secret"));
+    rig.start_write(leader, MAIN, attach("secret"));
     rig.begin_as_bob(leader, revocation);
-    assert!(rig.answer().is_err() && rig.answer().is_ok());
+    assert!(rig.next_result().is_err() && rig.next_result().is_ok());
     assert!(rig.nodes[leader][MAIN].store().get(b"secret").is_some());
 }
 
 #[test]
 fn an_unapplied_settings_change_rejects_guarded_requests() {
-    let mut rig = Rig::with_bob();
+    let mut rig = Cluster::with_bob();
     let leader = rig.leader();
     let mut settings = Settings::clone(&rig.nodes[leader].settings());
     let delete = Change::DeleteUser("bob".into());
@@ -200,17 +204,20 @@ fn an_unapplied_settings_change_rejects_guarded_requests() {
 
 #[test]
 fn an_anonymous_write_is_rejected_once_authentication_is_enabled() {
-    let mut rig = Rig::with_bob();
+    let mut rig = Cluster::with_bob();
     let mut call = Call::new(MAIN, write(Command::put("a", "1")), RetryWindow::Short);
     call.is_anonymous = true;
     rig.call(rig.leader(), call);
-    assert!(matches!(rig.answer(), Err(Failure::StaleSettings)));
+    assert!(matches!(
+        rig.next_result(),
+        Err(AttemptError::StaleSettings)
+    ));
 }
 
 #[test]
 fn another_users_check_cancels_a_reservation() {
     use TicketStep::{Attach, Check, Reserve, Revoke};
-    let mut rig = Rig::with_bob();
+    let mut rig = Cluster::with_bob();
     let term = rig.term();
     assert!(
         rig.accepts(1, bob(), Attach { term }),
@@ -235,7 +242,7 @@ fn another_users_check_cancels_a_reservation() {
 
 #[test]
 fn an_unapplied_revocation_rejects_a_check() {
-    let mut rig = Rig::with_bob();
+    let mut rig = Cluster::with_bob();
     rig.share_lease();
     let leader = rig.leader();
     let leases = Vec::from_iter(rig.nodes[leader][MAIN].store().shared_lease(LEASE));

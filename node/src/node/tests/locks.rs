@@ -3,12 +3,12 @@
 use super::*;
 use crate::locks::{Waiter, revision_of};
 
-impl Rig {
-    fn execute(&mut self, at: usize, command: Command) -> Answer {
-        self.begin_write(at, MAIN, command);
-        let answer = self.answer().unwrap();
+impl Cluster {
+    fn execute(&mut self, at: usize, command: Command) -> CommandResult {
+        self.start_write(at, MAIN, command);
+        let answer = self.next_result().unwrap();
         let applied = self.nodes.iter().map(|node| node[MAIN].applied()).max();
-        self.until(|cluster| Some(cluster.nodes[at][MAIN].applied()) >= applied);
+        self.run_until(|cluster| Some(cluster.nodes[at][MAIN].applied()) >= applied);
         answer
     }
 
@@ -18,24 +18,24 @@ impl Rig {
         let seconds = 600;
         self.execute(at, Command::GrantLease { lease, seconds });
         let waiter = Waiter::new(b"m", lease, b"", true);
-        self.nodes[at].wait_for_lock(number, (MAIN, at as u64 + 1), waiter, Asker::Client);
+        self.nodes[at].wait_for_lock(number, (MAIN, at as u64 + 1), waiter, TestCaller::Client);
         self.serve_lock(at, number)
     }
 
     fn serve_lock(&mut self, at: usize, number: u64) -> LockStep {
         loop {
-            self.until(|cluster| !cluster.lock_steps.is_empty());
+            self.run_until(|cluster| !cluster.lock_steps.is_empty());
             let (woken, step) = self.lock_steps.remove(0);
             assert_eq!(woken, number, "no other call wakes");
             match step {
                 LockStep::Read(range) => {
                     let store = self.nodes[at][MAIN].store().clone();
                     let found = store.read(&range).unwrap().items;
-                    self.nodes[at].lock_read(number, store.revision(), &found);
+                    self.nodes[at].on_lock_read(number, store.revision(), &found);
                 }
                 LockStep::Write(command) => {
                     let revision = revision_of(&self.execute(at, command));
-                    self.nodes[at].lock_wrote(number, revision);
+                    self.nodes[at].on_lock_write(number, revision);
                 }
                 step => return step,
             }
@@ -45,10 +45,10 @@ impl Rig {
 
 #[test]
 fn a_release_wakes_only_the_next_call() {
-    let mut cluster = Rig::new();
+    let mut cluster = Cluster::new();
     assert!(matches!(cluster.lock(0, 1), LockStep::Granted { .. }));
     for number in [2, 3] {
-        assert!(matches!(cluster.lock(1, number), LockStep::Sleeps { .. }));
+        assert!(matches!(cluster.lock(1, number), LockStep::Waiting { .. }));
     }
     cluster.execute(1, Command::put("other", "1"));
     assert!(cluster.lock_steps.is_empty());
@@ -67,17 +67,17 @@ fn a_release_wakes_only_the_next_call() {
 
 #[test]
 fn cleanup_survives_long_partition() {
-    let mut cluster = Rig::new();
+    let mut cluster = Cluster::new();
     let at = (cluster.leader() + 1) % 3;
     cluster.lock(at, 1);
     cluster.lock(at, 2);
     let heal_at = cluster.now + Span::millis(15_000);
-    cluster.silent = Some(at);
+    cluster.isolated_node = Some(at);
     cluster.nodes[at].leave_lock(2);
-    cluster.until(|cluster| cluster.now >= heal_at);
+    cluster.run_until(|cluster| cluster.now >= heal_at);
     assert!(cluster.nodes[at].lock_caller(2).is_some());
-    cluster.silent = None;
-    cluster.until(|cluster| cluster.nodes[at][MAIN].store().leases().count() == 1);
+    cluster.isolated_node = None;
+    cluster.run_until(|cluster| cluster.nodes[at][MAIN].store().leases().count() == 1);
     let store = cluster.nodes[at][MAIN].store();
     assert!(store.get(b"m/1").is_some() && store.get(b"m/2").is_none());
     cluster.execute(at, Command::put("other", "1"));
@@ -86,16 +86,16 @@ fn cleanup_survives_long_partition() {
 
 #[test]
 fn cleanup_follows_migrated_key() {
-    let mut cluster = Rig::new();
+    let mut cluster = Cluster::new();
     cluster.lock(0, 1);
     cluster.lock(0, 2);
     let name = "r".into();
     let from = "m".into();
     let to = "n".into();
-    cluster.change(0, RangeChange::Add { name, from, to });
+    cluster.change_ranges(0, RangeChange::Add { name, from, to });
     assert!(matches!(cluster.lock_steps[..], [(2, LockStep::Read(_))]));
-    cluster.until(|cluster| cluster.nodes[0][1].store().keys() == 2);
+    cluster.run_until(|cluster| cluster.nodes[0][1].store().keys() == 2);
     cluster.nodes[0].leave_lock(2);
-    cluster.until(|cluster| cluster.nodes[0][1].store().get(b"m/2").is_none());
+    cluster.run_until(|cluster| cluster.nodes[0][1].store().get(b"m/2").is_none());
     assert!(cluster.nodes[0][1].store().get(b"m/1").is_some());
 }

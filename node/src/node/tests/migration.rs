@@ -10,15 +10,15 @@ fn add() -> RangeChange {
     RangeChange::Add { name, from, to }
 }
 
-impl Rig {
-    fn write_to(&mut self, group: u32, command: Command) -> Answer {
-        self.begin_write(0, group, command);
-        self.answer().unwrap()
+impl Cluster {
+    fn write_to(&mut self, group: u32, command: Command) -> CommandResult {
+        self.start_write(0, group, command);
+        self.next_result().unwrap()
     }
 
     /// Lease 7 has the key `a`, and the key `n` in the interval of [`add`].
-    fn with_lease(seconds: u64) -> Rig {
-        let mut cluster = Rig::new();
+    fn with_lease(seconds: u64) -> Cluster {
+        let mut cluster = Cluster::new();
         cluster.write_to(MAIN, Command::GrantLease { lease: 7, seconds });
         let put = |key| {
             Operation::Put(Put {
@@ -39,7 +39,7 @@ impl Rig {
         let answer = self.write_to(MAIN, Command::SharedLeases { step, leases });
         matches!(
             answer,
-            Answer::Compared {
+            CommandResult::Compared {
                 succeeded: true,
                 ..
             }
@@ -57,7 +57,7 @@ impl Rig {
 
     fn run(&mut self, millis: u64) {
         let end = self.now + Span::millis(millis);
-        self.until(|cluster| cluster.now >= end);
+        self.run_until(|cluster| cluster.now >= end);
     }
 
     fn leader_of(&self, group: u32) -> Option<usize> {
@@ -66,34 +66,34 @@ impl Rig {
     }
 
     fn removal_abort_reason(&mut self) -> String {
-        self.change(0, RangeChange::Remove { name: "r".into() });
+        self.change_ranges(0, RangeChange::Remove { name: "r".into() });
         self.nodes[0].view().map.last_abort().unwrap().to_string()
     }
 }
 
 #[test]
 fn empty_range_starts_above_main_revision() {
-    let mut cluster = Rig::new();
+    let mut cluster = Cluster::new();
     cluster.write_to(MAIN, Command::put("n", ""));
     cluster.write_to(MAIN, Command::delete("n"));
-    cluster.change(0, add());
+    cluster.change_ranges(0, add());
     let answer = cluster.write_to(1, Command::put("n", ""));
-    assert!(matches!(answer, Answer::Put { revision: 4.., .. }));
+    assert!(matches!(answer, CommandResult::Put { revision: 4.., .. }));
 }
 
 #[test]
 fn renewals_in_main_keep_all_copies_alive_until_they_stop() {
-    let mut cluster = Rig::with_lease(2);
-    cluster.change(0, add());
+    let mut cluster = Cluster::with_lease(2);
+    cluster.change_ranges(0, add());
     let lease = cluster.shared().unwrap();
     for _ in 0..3 {
         let next = cluster.now + Span::millis(1_800);
         assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
-        cluster.until(|cluster| cluster.now >= next);
+        cluster.run_until(|cluster| cluster.now >= next);
         assert_eq!(cluster.keys(), [1, 1]);
     }
     let end = cluster.now + Span::millis(500);
-    cluster.until(|cluster| cluster.keys() == [0, 0]);
+    cluster.run_until(|cluster| cluster.keys() == [0, 0]);
     assert!(cluster.now < end && !cluster.append_to_lease_log(LeaseStep::Renew, lease));
 }
 
@@ -102,24 +102,24 @@ fn renewals_in_main_keep_all_copies_alive_until_they_stop() {
 fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
     for (is_renewed, changes_leader) in [(false, false), (false, true), (true, false)] {
         for (before, outage) in [(500, 3_000), (1_500, 800), (1_750, 600)] {
-            let mut cluster = Rig::with_lease(2);
+            let mut cluster = Cluster::with_lease(2);
             let mut start = cluster.now;
-            cluster.change(0, add());
+            cluster.change_ranges(0, add());
             if is_renewed {
                 assert!(cluster.append_to_lease_log(LeaseStep::Renew, cluster.shared().unwrap()));
                 start = cluster.now;
             }
-            cluster.until(|cluster| cluster.now >= start + Span::millis(before));
-            cluster.silent_group = Some(MAIN);
+            cluster.run_until(|cluster| cluster.now >= start + Span::millis(before));
+            cluster.isolated_group = Some(MAIN);
             cluster.run(outage);
-            cluster.silent_group = None;
-            cluster.until(|cluster| cluster.leader_of(MAIN).is_some());
+            cluster.isolated_group = None;
+            cluster.run_until(|cluster| cluster.leader_of(MAIN).is_some());
             let end = cluster.now + Span::millis(1_990);
             if changes_leader {
                 let transfer = Request::Admin(crate::AdminRequest::Transfer(None));
                 cluster.call(cluster.leader_of(1).unwrap(), Call::direct(1, transfer));
             }
-            cluster.until(|cluster| cluster.now >= end);
+            cluster.run_until(|cluster| cluster.now >= end);
             assert_eq!(
                 cluster.keys(),
                 [1, 1],
@@ -137,21 +137,21 @@ fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
 
 #[test]
 fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
-    let mut cluster = Rig::with_lease(2);
-    cluster.change(0, add());
+    let mut cluster = Cluster::with_lease(2);
+    cluster.change_ranges(0, add());
     let lease = cluster.shared().unwrap();
     let at = cluster.leader_of(1).unwrap();
     assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
     cluster.run(10);
     // The range's leader finds its copy overdue, and has not read the renewal yet.
     let replica = cluster.nodes[at].groups[1].replica.as_mut().unwrap();
-    let mut expired = replica.leases.over(Time::NEVER);
+    let mut expired = replica.leases.pop_expired(Time::NEVER);
     let store = replica.store().clone();
     replica.leases.hold_shared(&mut expired, &store);
-    let too_old = Failure::Replied(Reply::Write(WriteOutcome::TooOld(3)));
-    cluster.nodes[at].expiry_ended(cluster.now, 1, Some(End::Failed(too_old.into())));
+    let too_old = AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(3)));
+    cluster.nodes[at].expiry_ended(cluster.now, 1, Some(RequestError::Failed(too_old.into())));
     let replica = cluster.nodes[at].groups[1].replica.as_mut().unwrap();
-    let mut expired = replica.leases.over(Time::NEVER);
+    let mut expired = replica.leases.pop_expired(Time::NEVER);
     replica.leases.hold_shared(&mut expired, &store);
     assert!(expired.is_empty(), "only `main` may end it");
     assert!(replica.leases.shared_expiry(&store).is_some());
@@ -160,14 +160,14 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
 #[test]
 fn a_lease_that_ends_during_a_migration_does_not_come_back() {
     for end in [LeaseStep::Revoke, LeaseStep::Expire { seen: 0 }] {
-        let mut cluster = Rig::with_lease(3_600);
-        cluster.nodes[0].change_ranges(cluster.now, add(), Asker::Client);
-        cluster.until(|cluster| cluster.shared().is_some());
+        let mut cluster = Cluster::with_lease(3_600);
+        cluster.nodes[0].change_ranges(cluster.now, add(), TestCaller::Client);
+        cluster.run_until(|cluster| cluster.shared().is_some());
         let lease = cluster.shared().unwrap();
         assert!(
             cluster.append_to_lease_log(end, lease) && !cluster.nodes[0][1].store().has_received(1)
         );
-        cluster.until(|cluster| {
+        cluster.run_until(|cluster| {
             cluster.nodes[0][1].store().has_received(1) && cluster.keys() == [0, 0]
         });
         assert!(!cluster.append_to_lease_log(LeaseStep::Renew, lease));
@@ -176,8 +176,8 @@ fn a_lease_that_ends_during_a_migration_does_not_come_back() {
 
 #[test]
 fn abort_names_conflicting_key_or_lease() {
-    let mut cluster = Rig::with_lease(3_600);
-    cluster.change(0, add());
+    let mut cluster = Cluster::with_lease(3_600);
+    cluster.change_ranges(0, add());
     cluster.write_to(1, Command::put("hidden", ""));
     let reason = cluster.removal_abort_reason();
     assert!(

@@ -1,14 +1,14 @@
 //! Leases at a leader whose store lags behind its log.
 
 use super::*;
-use raftwerk_kv::LeaseNote;
+use raftwerk_kv::LeaseCheckpoint;
 
 const TRANSFER: Request = Request::Admin(AdminRequest::Transfer(Some(1)));
 
-impl Rig {
+impl Harness {
     /// A leader with lease 7 and one committed write that it has not applied.
-    fn with_backlog() -> Rig {
-        let mut harness = Rig::with_lease();
+    fn with_backlog() -> Harness {
+        let mut harness = Harness::with_lease();
         harness.request(put());
         harness.sync();
         harness
@@ -21,21 +21,21 @@ impl Rig {
         let EntryBody::Command(command) = &raft.entries(last, last).next()?.body else {
             return None;
         };
-        match LeaseNote::decode(command)? {
-            LeaseNote::TimesLeft { applied, .. } => Some(Index(applied)),
-            LeaseNote::Renewed(_) => None,
+        match LeaseCheckpoint::decode(command)? {
+            LeaseCheckpoint::RemainingTtls { applied, .. } => Some(Index(applied)),
+            LeaseCheckpoint::Renewed(_) => None,
         }
     }
 }
 
 #[test]
 fn a_large_command_delays_expiry_but_not_commits() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     let applied = harness.replica.applied();
     harness.host.is_executing = true;
-    assert_eq!(harness.ask(put()), None);
+    assert_eq!(harness.call(put()), None);
     harness.now = harness.now + Span::millis(10_000);
-    assert_eq!(harness.ask(put()), None);
+    assert_eq!(harness.call(put()), None);
     assert_eq!(harness.replica.applied(), applied);
     assert_eq!(harness.replica.raft().view().commit().0, applied.0 + 2);
     harness.host.is_executing = false;
@@ -47,12 +47,12 @@ fn a_large_command_delays_expiry_but_not_commits() {
 
 #[test]
 fn a_lease_expires_although_the_store_never_catches_up() {
-    let mut harness = Rig::with_backlog();
+    let mut harness = Harness::with_backlog();
     for second in 1..=20 {
         harness.now = harness.now + Span::millis(1_000);
         harness.request(put());
         harness.sync();
-        harness.host.turn = Some(ApplyBudget::new(1));
+        harness.host.budget = Some(ApplyBudget::new(1));
         let to = harness.replica.applicable();
         harness.replica.apply(harness.now, to, &mut harness.host);
         assert!(harness.replica.applied() < to);
@@ -63,25 +63,25 @@ fn a_lease_expires_although_the_store_never_catches_up() {
 
 #[test]
 fn a_transfer_waits_for_the_committed_entries() {
-    let mut harness = Rig::with_backlog();
+    let mut harness = Harness::with_backlog();
     let commit = harness.replica.raft().view().commit();
     harness.request(TRANSFER);
     harness.sync();
     assert_eq!(harness.serve(), None);
     harness.request(TRANSFER);
-    let rejection = AdminOutcome::Refused(Refusal::Transferring);
+    let rejection = AdminOutcome::Rejected(Refusal::Transferring);
     assert_eq!(harness.serve(), Some(Reply::Admin(rejection)));
     assert!(is_applied(&harness.run()));
     assert!(matches!(
         harness.run(),
-        Some(Reply::Admin(AdminOutcome::Ended(_)))
+        Some(Reply::Admin(AdminOutcome::Completed(_)))
     ));
     assert_eq!(harness.ttls_logged_at(), Some(commit));
 }
 
 #[test]
 fn a_transfer_waits_for_the_first_entry_of_the_term() {
-    let mut harness = Rig::with_lease();
+    let mut harness = Harness::with_lease();
     harness.step_down();
     harness.run();
     harness
@@ -97,8 +97,8 @@ fn a_transfer_waits_for_the_first_entry_of_the_term() {
         harness.replica.raft().view().commit()
     );
     assert!(matches!(
-        harness.ask(TRANSFER),
-        Some(Reply::Admin(AdminOutcome::Ended(_)))
+        harness.call(TRANSFER),
+        Some(Reply::Admin(AdminOutcome::Completed(_)))
     ));
     harness.run();
     assert!(harness.ttls_logged_at().is_some());
@@ -106,12 +106,12 @@ fn a_transfer_waits_for_the_first_entry_of_the_term() {
 
 #[test]
 fn a_waiting_transfer_is_rejected_when_the_leader_steps_down() {
-    let mut harness = Rig::with_backlog();
+    let mut harness = Harness::with_backlog();
     harness.request(TRANSFER);
     harness.step_down();
     assert!(matches!(
         harness.serve(),
-        Some(Reply::Admin(AdminOutcome::Refused(
+        Some(Reply::Admin(AdminOutcome::Rejected(
             Refusal::NotLeader { .. }
         )))
     ));
@@ -119,7 +119,7 @@ fn a_waiting_transfer_is_rejected_when_the_leader_steps_down() {
 
 #[test]
 fn an_abandoned_transfer_never_starts() {
-    let mut harness = Rig::with_backlog();
+    let mut harness = Harness::with_backlog();
     harness.request(TRANSFER);
     harness.replica.drop_abandoned(|()| true);
     assert!(is_applied(&harness.run()));
@@ -128,24 +128,24 @@ fn an_abandoned_transfer_never_starts() {
 
 #[test]
 fn a_stalled_store_delays_a_transfer_by_one_second() {
-    let mut harness = Rig::with_backlog();
+    let mut harness = Harness::with_backlog();
     harness.host.is_executing = true;
-    assert_eq!(harness.ask(TRANSFER), None);
+    assert_eq!(harness.call(TRANSFER), None);
     harness.now = harness.now + Span::millis(1_000);
     assert!(matches!(
         harness.run(),
-        Some(Reply::Admin(AdminOutcome::Ended(_)))
+        Some(Reply::Admin(AdminOutcome::Completed(_)))
     ));
 }
 
 #[test]
 fn a_timely_renewal_behind_the_backlog_keeps_its_lease() {
-    let mut harness = Rig::with_backlog();
+    let mut harness = Harness::with_backlog();
     let checked = harness.replica.applicable();
     harness.now = harness.now + Span::millis(9_000);
     harness.request(put());
     harness.sync();
-    harness.request(read(Subject::Renewal(7)));
+    harness.request(read(ReadSubject::Renewal(7)));
     harness.sync();
     harness.now = harness.now + Span::millis(2_000);
     harness

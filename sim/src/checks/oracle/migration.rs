@@ -5,14 +5,18 @@
 
 use super::Oracle;
 use crate::checks::Checks;
-use raftwerk_kv::{Answer, Command, Keys, Operation, Payload, Store, StoreError, Transaction};
+use raftwerk_kv::{
+    Command, CommandResult, Keys, Operation, Payload, Store, StoreError, Transaction,
+};
 
 /// Whether a request was rejected because a migration or an import has sealed its keys. Sessions do
 /// not cache such a response.
-pub(crate) fn is_rejected_as_sealed(command: &Command, answer: &Answer) -> bool {
+pub(crate) fn is_rejected_as_sealed(command: &Command, answer: &CommandResult) -> bool {
     match answer {
-        Answer::Refused(StoreError::Sealed) => true,
-        Answer::Refused(StoreError::Importing) => !matches!(command, Command::HandOver { .. }),
+        CommandResult::Rejected(StoreError::Sealed) => true,
+        CommandResult::Rejected(StoreError::Importing) => {
+            !matches!(command, Command::Migration { .. })
+        }
         _ => false,
     }
 }
@@ -21,7 +25,7 @@ pub(crate) fn is_rejected_as_sealed(command: &Command, answer: &Answer) -> bool 
 /// clients never read key ranges.
 pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
     let first = transaction.success.first();
-    transaction.only_reads()
+    transaction.is_read_only()
         && matches!(first, Some(Operation::Range(range)) if !matches!(range.keys, Keys::One(_)))
 }
 
@@ -50,8 +54,8 @@ impl Oracle {
     fn copy_changes_from(&mut self, store: &Store) {
         self.last_step = store.applied();
         self.revision = store.revision();
-        if store.last_hand_over() > self.migration.0 {
-            self.migration = (store.last_hand_over(), self.last_step);
+        if store.last_migration_id() > self.migration.0 {
+            self.migration = (store.last_migration_id(), self.last_step);
         }
         let mut keys: Vec<Payload> = self.newest.keys().cloned().collect();
         for item in store.range(b"", None, usize::MAX).items {

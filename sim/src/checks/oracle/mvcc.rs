@@ -3,7 +3,7 @@
 
 use super::Oracle;
 use crate::checks::Checks;
-use raftwerk_kv::{Answer, Command, KeyValue, Operation, StoreError};
+use raftwerk_kv::{Command, CommandResult, KeyValue, Operation, StoreError};
 
 /// A change of one key in the reference store.
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +46,7 @@ impl Oracle {
         | Command::RevokeLeases { .. }
         | Command::SharedLeases { .. }
         | Command::SetSettings { .. }
-        | Command::HandOver { .. } = command
+        | Command::Migration { .. } = command
         {
             self.keep_versions();
         }
@@ -58,36 +58,36 @@ impl Oracle {
         self.compacted.get_or_insert(oldest);
     }
 
-    pub(super) fn compact(&mut self, target: u64) -> Answer {
+    pub(super) fn compact(&mut self, target: u64) -> CommandResult {
         let revision = self.revision;
         if target > revision {
-            return Answer::Refused(StoreError::Future { revision });
+            return CommandResult::Rejected(StoreError::Future { revision });
         }
         if let Some(revision) = self.compacted.filter(|oldest| *oldest >= target.max(1)) {
-            return Answer::Refused(StoreError::Compacted { revision });
+            return CommandResult::Rejected(StoreError::Compacted { revision });
         }
         self.compacted = Some(target);
-        Answer::Compacted { revision }
+        CommandResult::Compacted { revision }
     }
 
-    pub(super) fn grant(&mut self, lease: i64) -> Answer {
+    pub(super) fn grant(&mut self, lease: i64) -> CommandResult {
         assert_ne!(lease, 0, "simulated clients choose their lease IDs");
         if self.leases.contains(&lease) {
-            return Answer::Refused(StoreError::LeaseExists);
+            return CommandResult::Rejected(StoreError::LeaseExists);
         }
         self.leases.push(lease);
         let revision = self.revision;
-        Answer::LeaseGranted { lease, revision }
+        CommandResult::LeaseGranted { lease, revision }
     }
 
-    pub(super) fn revoke(&mut self, index: u64, leases: &[i64]) -> Answer {
+    pub(super) fn revoke(&mut self, index: u64, leases: &[i64]) -> CommandResult {
         let next_revision = self.revision + 1;
         let before = self.leases.len();
         self.leases.retain(|lease| !leases.contains(lease));
         for lease in leases {
             self.remove(index, next_revision, |item| item.lease == *lease);
         }
-        Answer::LeasesRevoked {
+        CommandResult::LeasesRevoked {
             count: (before - self.leases.len()) as u64,
             revision: self.revision,
         }

@@ -150,7 +150,7 @@ fn detects_promotion_of_slow_learner() {
     world.act(&Action::StallDisk(4)).unwrap();
     let op = Op::parse("put x=1").unwrap();
     let client = 1;
-    world.act(&Action::Ask { client, node, op }).unwrap();
+    world.act(&Action::Request { client, node, op }).unwrap();
     run(&mut world, 200_000);
     let voters = vec![1, 2, 3, 4];
     let learners = Vec::new();
@@ -203,7 +203,7 @@ fn detects_compaction_of_unapplied_entries() {
     run(&mut world, 2_000_000);
     let node = world.newest_leader().unwrap();
     let op = Op::parse("put x=1").unwrap();
-    let request = Action::Ask {
+    let request = Action::Request {
         client: 1,
         node,
         op,

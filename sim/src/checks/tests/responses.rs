@@ -6,7 +6,7 @@ use crate::action::{Action, Op};
 use crate::network::{Content, Endpoint, Reply, ReplyBody};
 use crate::world::World;
 use raftwerk_core::LogId;
-use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
+use raftwerk_kv::{Command, CommandResult, KeyValue, Request, SessionTag};
 use raftwerk_wire::client::ReadMode;
 
 /// Index 1 opens a session; indexes 2 and 3 set x to 1 and to 2 in it; all in term 1.
@@ -38,12 +38,12 @@ fn request(sequence: u64) -> Request {
     Request::tagged(1, sequence, Command::put("x", sequence.to_string()))
 }
 
-fn opened(session: u64) -> Answer {
-    Answer::SessionOpened { session }
+fn opened(session: u64) -> CommandResult {
+    CommandResult::SessionOpened { session }
 }
 
-fn put(revision: u64, previous: Option<KeyValue>) -> Answer {
-    Answer::Put { revision, previous }
+fn put(revision: u64, previous: Option<KeyValue>) -> CommandResult {
+    CommandResult::Put { revision, previous }
 }
 
 /// The record for x after the request with this sequence number.
@@ -69,7 +69,12 @@ fn failed_check(checks: &Checks) -> Option<&'static str> {
 
 /// Acknowledges `put x=2` as request `sequence`, committed as entry `id`, and returns the check
 /// that fails. `floor` is the highest completed index when the request began.
-fn acknowledge(id: LogId, answer: &Answer, sequence: u64, floor: u64) -> Option<&'static str> {
+fn acknowledge(
+    id: LogId,
+    answer: &CommandResult,
+    sequence: u64,
+    floor: u64,
+) -> Option<&'static str> {
     let mut checks = checks_after_two_writes();
     checks.on_acknowledged(WriteResponse {
         id,
@@ -111,7 +116,7 @@ fn detects_false_write_acknowledgement() {
         "executed after the acknowledged entry"
     );
     assert_eq!(
-        acknowledge(id, &Answer::UnknownSession, 4, 2),
+        acknowledge(id, &CommandResult::UnknownSession, 4, 2),
         violation_name
     );
     let violation_name = Some(check_name(Check::SessionResponses));
@@ -133,7 +138,7 @@ fn detects_substituted_command() {
 
 #[test]
 fn detects_wrong_session_id() {
-    let acknowledge = |answer: &Answer, floor| {
+    let acknowledge = |answer: &CommandResult, floor| {
         let mut checks = checks_after_two_writes();
         let id = LogId::new(1, 1);
         let tag = None;
@@ -150,7 +155,10 @@ fn detects_wrong_session_id() {
     let violation_name = Some(check_name(Check::Linearizable));
     assert_eq!(acknowledge(&opened(1), 0), None);
     assert_eq!(acknowledge(&opened(2), 0), violation_name);
-    assert_eq!(acknowledge(&Answer::SessionClosed, 0), violation_name);
+    assert_eq!(
+        acknowledge(&CommandResult::SessionClosed, 0),
+        violation_name
+    );
     assert_eq!(
         acknowledge(&opened(1), 1),
         violation_name,
@@ -160,7 +168,7 @@ fn detects_wrong_session_id() {
 
 #[test]
 fn detects_wrong_state_machine_response() {
-    let apply = |request: Request, answer: &Answer| {
+    let apply = |request: Request, answer: &CommandResult| {
         let mut checks = checks_after_two_writes();
         checks.on_apply(1, 4, 4, &request.encode(), answer);
         failed_check(&checks)
@@ -177,9 +185,12 @@ fn detects_wrong_state_machine_response() {
         violation_name,
         "executed twice"
     );
-    let stale = Answer::StaleSequence { last: 2 };
+    let stale = CommandResult::StaleSequence { last: 2 };
     assert_eq!(apply(request(1), &stale), None);
-    assert_eq!(apply(request(1), &Answer::UnknownSession), violation_name);
+    assert_eq!(
+        apply(request(1), &CommandResult::UnknownSession),
+        violation_name
+    );
 }
 
 /// Pitfall X2: a failed operation must never take effect. An unknown outcome allows either.

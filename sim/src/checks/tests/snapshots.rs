@@ -19,7 +19,7 @@ fn failing_checks(change: impl FnOnce(&mut Snapshot, &mut World)) -> BTreeSet<&'
     let mut snapshot = Snapshot::of(node.store().expect("the leader is running"), meta);
     change(&mut snapshot, &mut world);
     world.checks.on_snapshot(leader, &snapshot);
-    world.broken_checks().into_iter().collect()
+    world.failed_checks().into_iter().collect()
 }
 
 fn only(check: Check) -> BTreeSet<&'static str> {

@@ -174,15 +174,15 @@ fn tickets_wait_for_quorum_until_crash() {
     let client = 2;
     let node = leader;
     let op = Op::Get { key, mode };
-    world.act(&Action::Ask { client, node, op }).unwrap();
+    world.act(&Action::Request { client, node, op }).unwrap();
     run(&mut world, 100_000);
     assert_eq!((world.violation(), world.checks.open_tickets()), (None, 2));
-    assert!(!world.is_quiet());
+    assert!(!world.has_no_pending_requests());
     world.act(&Action::Crash(leader)).unwrap();
     assert_eq!(world.checks.open_tickets(), 0);
     heal(&mut world);
     assert_eq!(world.violation(), None);
-    assert!(world.is_quiet());
+    assert!(world.has_no_pending_requests());
 }
 
 #[test]

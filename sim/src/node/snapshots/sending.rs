@@ -94,7 +94,7 @@ impl NodeMut<'_> {
         } else {
             // To the core this looks like an unresponsive peer.
             outgoing.resend_at = now + model.resend;
-            self.input(now, Input::SnapshotDamaged);
+            self.input(now, Input::SnapshotCorrupt);
             StreamStart::Corrupt
         };
         self.snapshots.outgoing.retain(|other| other.to != to.0);
@@ -111,7 +111,7 @@ impl NodeMut<'_> {
         }
         let lane = outgoing.swap_remove(index).lane;
         self.injected.count(Class::CorruptSnapshotDetected);
-        self.input(now, Input::SnapshotDamaged);
+        self.input(now, Input::SnapshotCorrupt);
         Sending::End(lane, Streamed::Failed)
     }
 

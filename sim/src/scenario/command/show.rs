@@ -4,9 +4,9 @@ use crate::action::{Action, Op};
 use std::fmt;
 
 /// Displays an action in the syntax that [`Action::parse`] accepts.
-pub struct Line<'a>(pub &'a Action);
+pub struct CommandText<'a>(pub &'a Action);
 
-impl fmt::Display for Line<'_> {
+impl fmt::Display for CommandText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |nodes: &[u64]| {
             let words: Vec<String> = nodes.iter().map(u64::to_string).collect();
@@ -36,14 +36,14 @@ impl fmt::Display for Line<'_> {
             Action::RepairDisk(node) => write!(f, "mend-disk {node}"),
             Action::StopFaults => f.write_str("calm"),
             Action::StopTransientFaults => f.write_str("calm-but-gone"),
-            Action::RunClock { node, rate } => write!(f, "clock-rate {node} {rate}"),
+            Action::SetClockRate { node, rate } => write!(f, "clock-rate {node} {rate}"),
             Action::FillDisk { node, left } => write!(f, "fill-disk {node} {left}"),
-            Action::Rot { node, before } => write!(f, "rot {node} {before}"),
+            Action::CorruptRecord { node, before } => write!(f, "rot {node} {before}"),
             Action::Misdirect { node, before } => write!(f, "misdirect {node} {before}"),
             Action::Clog { from, to } => write!(f, "clog {from}->{to}"),
             Action::Unclog { from, to } => write!(f, "unclog {from}->{to}"),
-            Action::RotVote(node) => write!(f, "rot-vote {node}"),
-            Action::RotSnapshot(node) => write!(f, "rot-snapshot {node}"),
+            Action::CorruptVote(node) => write!(f, "rot-vote {node}"),
+            Action::CorruptSnapshot(node) => write!(f, "rot-snapshot {node}"),
             Action::LoseWrite(node) => write!(f, "lose-write {node}"),
             Action::Wipe(node) => write!(f, "wipe {node}"),
             Action::FreeDisk(node) => write!(f, "free-disk {node}"),
@@ -69,7 +69,7 @@ impl fmt::Display for Line<'_> {
                 write!(f, "timeouts {min} {max} {}", timeouts.heartbeat)
             }
             Action::Propose { node, entry } => write!(f, "propose {node} {entry}"),
-            Action::Confirm(node) => write!(f, "confirm {node}"),
+            Action::ConfirmMap(node) => write!(f, "confirm {node}"),
             Action::Heal => f.write_str("heal"),
             Action::Drop(id) => write!(f, "drop #{id}"),
             Action::Deliver(id) => write!(f, "deliver #{id}"),
@@ -90,7 +90,7 @@ impl fmt::Display for Line<'_> {
                     write!(f, " learners {}", list(learners))
                 }
             }
-            Action::Ask { client, node, op } => {
+            Action::Request { client, node, op } => {
                 write!(f, "ask {client} at {node}: ")?;
                 match op {
                     Op::Get { key, mode } => write!(f, "get {key} {}", mode.name()),

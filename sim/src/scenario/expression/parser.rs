@@ -128,7 +128,7 @@ impl<'a> Parser<'a> {
                 self.rest
             ))),
             "none" => Ok(Expression::Value(Value::None)),
-            "true" | "false" => Ok(Expression::Value(Value::Truth(word == "true"))),
+            "true" | "false" => Ok(Expression::Value(Value::Bool(word == "true"))),
             word if word.starts_with(|first: char| first.is_ascii_digit()) => {
                 let number = word
                     .parse()

@@ -1,15 +1,15 @@
 //! Saves and restores lesson progress for links and files.
 
-use super::{Lesson, LessonStatus, Note, Pace};
+use super::{Advance, Lesson, LessonStatus, Note};
 use crate::history::History;
-use crate::recording::Progress;
-use crate::scenario::file::File;
+use crate::recording::LessonProgress;
+use crate::scenario::file::ScenarioFile;
 use std::sync::Arc;
 
 impl Lesson {
     /// The progress on this history, or `None` if one of the lesson's branches was evicted.
     #[must_use]
-    pub fn progress(&self, history: &History) -> Option<Progress> {
+    pub fn progress(&self, history: &History) -> Option<LessonProgress> {
         let branches = history.branches();
         let index_of = |id| branches.iter().position(|branch| branch.id == id);
         let forks = self
@@ -17,11 +17,11 @@ impl Lesson {
             .iter()
             .map(|(branch, name)| Some((index_of(*branch)?, name.clone())));
         let notes = self.notes_shown.iter().enumerate();
-        Some(Progress {
+        Some(LessonProgress {
             lesson: self.file.id.clone(),
-            ways: forks.collect::<Option<_>>()?,
+            forks: forks.collect::<Option<_>>()?,
             notes: self.notes_shown.len(),
-            over: self.status == LessonStatus::Over,
+            is_finished: self.status == LessonStatus::Finished,
             answers: notes
                 .filter_map(|(index, shown)| Some((index, shown.chosen?)))
                 .collect(),
@@ -32,7 +32,11 @@ impl Lesson {
     /// have been added or moved since it was saved. Returns `None` if the file now produces a
     /// different run.
     #[must_use]
-    pub fn resume(file: Arc<File>, saved: &Progress, history: &mut History) -> Option<Lesson> {
+    pub fn resume(
+        file: Arc<ScenarioFile>,
+        saved: &LessonProgress,
+        history: &mut History,
+    ) -> Option<Lesson> {
         let (mut lesson, mut replay) = Lesson::begin(file).ok()?;
         if lesson.is_challenge() {
             if history.setup() != replay.setup() {
@@ -41,7 +45,7 @@ impl Lesson {
             lesson.check_goals(history);
             return Some(lesson);
         }
-        for (_, name) in &saved.ways {
+        for (_, name) in &saved.forks {
             let fork_position = |lesson: &Lesson| {
                 let fork = lesson.forks.iter().find(|fork| fork.name == *name);
                 fork.map(|fork| fork.position)
@@ -50,15 +54,15 @@ impl Lesson {
             while fork_position(&lesson).is_none_or(|position| replay.position() <= position)
                 && lesson.advance_unattended(&mut replay)
             {}
-            lesson.take(&mut replay, name).ok()?;
+            lesson.take_fork(&mut replay, name).ok()?;
         }
         // The replay numbers its branches in the order of the forks. Map them to the saved
         // history's IDs.
         let branch_of = |replayed_branch: usize| match replayed_branch.checked_sub(1) {
             None => Some(0),
-            Some(fork) => saved.ways.get(fork).map(|(branch, _)| *branch),
+            Some(fork) => saved.forks.get(fork).map(|(branch, _)| *branch),
         };
-        let branch = branch_of(saved.ways.len())?;
+        let branch = branch_of(saved.forks.len())?;
         let branches = history.branches();
         let end = branches.iter().find(|info| info.id == branch)?.end;
         while replay.position() < end && lesson.advance_unattended(&mut replay) {}
@@ -72,20 +76,23 @@ impl Lesson {
         for (note_index, choice) in &saved.answers {
             // A caption added since the save shifts the question to a later index.
             let mut later = lesson.notes_shown.iter_mut().skip(*note_index);
-            let question = later.find(|shown| matches!(shown.note, Note::Ask(..)))?;
+            let question = later.find(|shown| matches!(shown.note, Note::Question(..)))?;
             question.chosen = Some(*choice);
         }
         for fork in &mut lesson.forks {
             fork.branch = branch_of(fork.branch)?;
         }
         lesson.branch = branch;
-        lesson.taken_forks = saved.ways.clone();
+        lesson.taken_forks = saved.forks.clone();
         Some(lesson)
     }
 
     /// Advances without waiting for the reader. Returns false at the end.
     fn advance_unattended(&mut self, history: &mut History) -> bool {
         self.perform_task();
-        matches!(self.advance(history, u64::MAX), Pace::Played | Pace::Stop)
+        matches!(
+            self.advance(history, u64::MAX),
+            Advance::Played | Advance::Stop
+        )
     }
 }

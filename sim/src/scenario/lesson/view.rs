@@ -3,7 +3,7 @@
 use super::{Directive, ForkPoint, Lesson, LessonStatus, Note, ShownNote};
 use crate::action::Action;
 use crate::history::History;
-use crate::scenario::{ChallengeView, Quote};
+use crate::scenario::{CapturedText, ChallengeView};
 
 /// A question as displayed at one position.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,9 +15,9 @@ pub struct Question {
     /// The reader's choice.
     pub chosen: Option<usize>,
     /// The right choice, once the run has shown it.
-    pub right: Option<usize>,
+    pub correct: Option<usize>,
     /// Why the reader's choice is wrong.
-    pub why: Option<String>,
+    pub explanation: Option<String>,
 }
 
 /// An action that the reader is asked to perform.
@@ -26,7 +26,7 @@ pub struct Task {
     /// The prompt.
     pub text: String,
     /// The action.
-    pub what: Action,
+    pub action: Action,
 }
 
 /// A lesson as displayed at one position.
@@ -39,11 +39,11 @@ pub struct LessonView {
     /// The paper and thesis sections that the lesson illustrates.
     pub sections: Vec<String>,
     /// The current caption's number and the total number of captions.
-    pub place: (usize, usize),
+    pub caption_number: (usize, usize),
     /// The current caption.
     pub text: String,
     /// Whether the lesson stopped at this event, so that the caption describes the current state.
-    pub fresh: bool,
+    pub is_current: bool,
     /// The last question. It stays until the caption that follows its answer.
     pub question: Option<Question>,
     /// The action that the lesson is waiting for.
@@ -51,9 +51,9 @@ pub struct LessonView {
     /// The status at this position.
     pub status: LessonStatus,
     /// Whether the history is on the lesson's branch.
-    pub here: bool,
+    pub is_on_branch: bool,
     /// The forks at or before this position, as (name, label).
-    pub ways: Vec<(String, String)>,
+    pub forks: Vec<(String, String)>,
     /// The reader's progress, if this is a challenge.
     pub challenge: Option<ChallengeView>,
 }
@@ -61,7 +61,7 @@ pub struct LessonView {
 impl Lesson {
     /// The position of the previous caption, or of the first if there is none.
     #[must_use]
-    pub fn before(&self, history: &History) -> u64 {
+    pub fn previous_caption(&self, history: &History) -> u64 {
         let current = self.position(history);
         let mut captions = self.captions(u64::MAX).map(|(position, _)| position);
         let first = captions.next().unwrap_or(0);
@@ -86,17 +86,20 @@ impl Lesson {
     }
 
     /// The captions up to a position, with their positions.
-    pub(super) fn captions(&self, position: u64) -> impl DoubleEndedIterator<Item = (u64, &Quote)> {
+    pub(super) fn captions(
+        &self,
+        position: u64,
+    ) -> impl DoubleEndedIterator<Item = (u64, &CapturedText)> {
         self.notes_until(position)
             .filter_map(|shown| match &shown.note {
-                Note::Say(text) => Some((shown.position, text)),
+                Note::Caption(text) => Some((shown.position, text)),
                 _ => None,
             })
     }
 
     /// The caption at the current position.
     #[must_use]
-    pub fn said(&self, history: &History) -> Option<&Quote> {
+    pub fn caption(&self, history: &History) -> Option<&CapturedText> {
         let text = self.captions(self.position(history)).next_back();
         text.map(|(_, text)| text)
     }
@@ -105,8 +108,8 @@ impl Lesson {
     #[must_use]
     pub fn view(&self, history: &History, language: &str) -> LessonView {
         let position = self.position(history);
-        let text = self.said(history);
-        let total_captions = self.captions(u64::MAX).count() + self.player.texts_ahead();
+        let text = self.caption(history);
+        let total_captions = self.captions(u64::MAX).count() + self.player.remaining_captions();
         let title = self.file.text(language, "title");
         let forks = self.forks.iter().filter(|fork| fork.position <= position);
         let name_and_label = |fork: &ForkPoint| {
@@ -114,28 +117,28 @@ impl Lesson {
             (fork.name.clone(), label.to_string())
         };
         let status = match &self.status {
-            LessonStatus::Over if position < history.end() => LessonStatus::Running,
+            LessonStatus::Finished if position < history.end() => LessonStatus::Running,
             status => status.clone(),
         };
         LessonView {
             id: self.file.id.clone(),
             title: title.unwrap_or_default().to_string(),
             sections: self.file.sections.clone(),
-            place: (self.captions(position).count(), total_captions),
-            text: text.map_or_else(String::new, |text| self.file.quoted(language, text)),
-            fresh: self
+            caption_number: (self.captions(position).count(), total_captions),
+            text: text.map_or_else(String::new, |text| self.file.render(language, text)),
+            is_current: self
                 .notes_shown
                 .iter()
                 .any(|shown| shown.position == position),
             question: self.question(position, language),
             task: self.task(history, language),
             status,
-            here: self.is_challenge() || history.branch() == self.branch,
+            is_on_branch: self.is_challenge() || history.branch() == self.branch,
             challenge: self
                 .attempt
                 .as_ref()
                 .map(|attempt| attempt.view(history.position())),
-            ways: forks.map(name_and_label).collect(),
+            forks: forks.map(name_and_label).collect(),
         }
     }
 
@@ -146,8 +149,8 @@ impl Lesson {
                 if self.awaits_reader && self.is_at_its_end(history) =>
             {
                 Some(Task {
-                    text: self.file.quoted(language, text),
-                    what: what.clone(),
+                    text: self.file.render(language, text),
+                    action: what.clone(),
                 })
             }
             _ => None,
@@ -156,38 +159,38 @@ impl Lesson {
 
     /// The last question up to a position, with its answer if the run has shown it.
     fn question(&self, position: u64, language: &str) -> Option<Question> {
-        let render = |quote| self.file.quoted(language, quote);
+        let render = |quote| self.file.render(language, quote);
         let mut latest: Option<Question> = None;
         for shown in self.notes_until(position) {
             match &shown.note {
-                Note::Ask(text, choices) => {
+                Note::Question(text, choices) => {
                     let choice = shown.chosen.and_then(|chosen| choices.get(chosen));
                     latest = Some(Question {
                         text: render(text),
                         choices: choices.iter().map(|(text, _)| render(text)).collect(),
                         chosen: shown.chosen,
-                        right: None,
-                        why: choice
+                        correct: None,
+                        explanation: choice
                             .and_then(|(_, explanation)| explanation.as_ref())
                             .map(render),
                     });
                 }
-                Note::Right(right) => {
+                Note::CorrectChoice(right) => {
                     if let Some(question) = &mut latest {
-                        question.right = Some(*right);
+                        question.correct = Some(*right);
                     }
                 }
                 // The first caption after the answer dismisses the question.
-                Note::Say(_) => {
-                    latest.take_if(|question| question.right.is_some());
+                Note::Caption(_) => {
+                    latest.take_if(|question| question.correct.is_some());
                 }
                 Note::Task(_) => {}
             }
         }
         let mut latest = latest?;
         // Show the explanation only after the answer, which it would give away.
-        let is_answer_wrong = latest.right.is_some() && latest.right != latest.chosen;
-        latest.why = latest.why.filter(|_| is_answer_wrong);
+        let is_answer_wrong = latest.correct.is_some() && latest.correct != latest.chosen;
+        latest.explanation = latest.explanation.filter(|_| is_answer_wrong);
         Some(latest)
     }
 }

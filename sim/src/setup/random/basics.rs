@@ -39,7 +39,7 @@ fn network(rng: &mut Stream) -> NetworkModel {
         duplicate_per_million: rate(rng, 2, 60_000),
         reorder_per_million: rate(rng, 2, 50_000),
         reorder_extra: rng.between(20_000, 400_000),
-        strangers_per_million: 0,
+        foreign_per_million: 0,
     }
 }
 
@@ -51,7 +51,7 @@ fn disk(rng: &mut Stream) -> DiskModel {
         keep_per_million: 0,
         tear_per_million: 0,
         reorder_per_million: 0,
-        lies: 0,
+        volatile_syncs: 0,
     }
 }
 
@@ -73,10 +73,10 @@ fn faults(rng: &mut Stream, nodes: u64) -> FaultPlan {
     FaultPlan {
         pause_min,
         pause_max: pause_min + rng.between(50_000, 1_500_000),
-        lasts_min,
-        lasts_max: lasts_min + rng.between(100_000, 1_500_000),
+        duration_min: lasts_min,
+        duration_max: lasts_min + rng.between(100_000, 1_500_000),
         max_down: rng.between(1, nodes + 1),
-        aim_per_million: rng.between(0, 800_001) as u32,
+        target_leader_per_million: rng.between(0, 800_001) as u32,
         crash,
         freeze,
         cut_one_way,

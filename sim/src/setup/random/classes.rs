@@ -40,8 +40,8 @@ pub(super) fn clogs(rng: &mut Stream) -> Clogs {
     let clogs = Clogs {
         pause_min,
         pause_max: 3 * pause_min,
-        lasts_min,
-        lasts_max: lasts_min + [50_000, 600_000, 4_000_000][rng.below(3) as usize],
+        duration_min: lasts_min,
+        duration_max: lasts_min + [50_000, 600_000, 4_000_000][rng.below(3) as usize],
     };
     if is_enabled { clogs } else { Clogs::default() }
 }
@@ -61,7 +61,7 @@ pub(super) fn corruption(rng: &mut Stream, other_rng: &mut Stream, faults: &mut 
         faults.corruption = CorruptionPlan {
             pause_min,
             pause_max: 3 * pause_min,
-            rot,
+            bit_rot: rot,
             misdirected,
             lost,
             vote,
@@ -87,7 +87,7 @@ pub(super) fn bursts(rng: &mut Stream, faults: &mut FaultPlan) {
         pause_min,
         pause_max: pause_min + rng.between(100_000, 3_000_000),
         gap_max: [5_000, 30_000, 150_000][rng.below(3) as usize],
-        most: rng.between(5, 60),
+        max_faults: rng.between(5, 60),
         restart: weights.0,
         transfer: weights.1,
     };

@@ -19,7 +19,7 @@ pub(super) fn requests(rng: &mut Stream, setup: &mut Setup) {
         setup.faults.fail_pause_max = 3 * fail_pause_min;
     }
     if rng.below(3) == 0 {
-        setup.network.strangers_per_million = foreign_rate as u32;
+        setup.network.foreign_per_million = foreign_rate as u32;
     }
 }
 
@@ -33,8 +33,8 @@ fn churn(rng: &mut Stream) -> Churn {
         pause_min,
         pause_max: pause_min + rng.between(20_000, 2_000_000),
         transfer,
-        one,
-        many: rng.between(1, 10) as u32,
+        change_one: one,
+        change_many: rng.between(1, 10) as u32,
     }
 }
 
@@ -51,8 +51,8 @@ pub(super) fn autopilot(rng: &mut Stream, setup: &mut Setup) {
     let gone = rng.between(1, nodes);
     let gone_at = rng.between(100_000, 4_000_000);
     if is_enabled && rng.below(2) == 0 {
-        setup.faults.gone = gone;
-        setup.faults.gone_at = gone_at;
+        setup.faults.permanent_failure = gone;
+        setup.faults.permanent_failure_at = gone_at;
     }
 }
 
@@ -76,6 +76,6 @@ fn policy(rng: &mut Stream, nodes: u64) -> Policy {
 pub(super) fn spares(setup: &mut Setup) {
     let wiped = setup.faults.wiped > 0;
     let corrupts_votes = setup.faults.corruption.vote > 0;
-    setup.newcomers = u64::from(wiped) + u64::from(corrupts_votes);
-    setup.nodes += setup.newcomers;
+    setup.spares = u64::from(wiped) + u64::from(corrupts_votes);
+    setup.nodes += setup.spares;
 }

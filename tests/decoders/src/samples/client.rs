@@ -8,7 +8,7 @@ use raftwerk_wire::client::{
     TransferTo, Transferred, WriteResult,
 };
 use raftwerk_wire::lease::NewLease;
-use raftwerk_wire::observe::{Chaos, FromSupervisor, ProcessView, Report, ReportKind};
+use raftwerk_wire::observe::{Chaos, ProcessView, Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::transaction::{Condition, Relation, Step, StepResult, Txn, TxnResult};
 use raftwerk_wire::view::{EventView, LogView, NodeCondition, NodeView, ReadView, VoteView};
 
@@ -62,7 +62,7 @@ pub fn reports() -> Samples {
             },
         },
     };
-    let processes = FromSupervisor::Processes {
+    let processes = SupervisorEvent::Processes {
         nodes: vec![ProcessView {
             node: 1,
             condition: NodeCondition::Frozen,
@@ -81,11 +81,11 @@ pub fn reports() -> Samples {
         ),
         (
             "gap",
-            json(&FromSupervisor::Node(Box::new(report(0, gap.clone())))),
+            json(&SupervisorEvent::Node(Box::new(report(0, gap.clone())))),
         ),
         (
             "kept",
-            json(&FromSupervisor::Kept {
+            json(&SupervisorEvent::Kept {
                 age_ms: 9,
                 report: Box::new(report(0, gap)),
             }),

@@ -1,21 +1,21 @@
 //! Samples of the files in a data directory.
 
 use super::{Samples, command, entries, entry, joint, json, snapshot, store, url};
-use crate::log::{Memory, OPENING, SIZES};
+use crate::log::{MemoryDir, OPENING, SIZES};
 use raftwerk_core::*;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
-use raftwerk_disk::older_versions::note::Note;
+use raftwerk_disk::older_versions::suspect_file::SuspectRecord;
 use raftwerk_disk::wal::{MAIN, Wal};
 use raftwerk_node::admission::UsedIds;
-use raftwerk_wire::record::{self, Change, Kind, Record, Replica, Start};
-use raftwerk_wire::snapshot::{Head, sign};
+use raftwerk_wire::record::{self, Change, FileStart, Record, RecordKind, Replica};
+use raftwerk_wire::snapshot::{SnapshotHeader, set_length_and_hash};
 use std::sync::OnceLock;
 
 /// WAL records.
 pub fn records() -> Samples {
     let record = |record: Record| {
         let mut out = Vec::new();
-        record::push(&mut out, Kind::Record, 300, 299, &record);
+        record::push(&mut out, RecordKind::Record, 300, 299, &record);
         out
     };
     let mut open = Vec::new();
@@ -30,20 +30,20 @@ pub fn records() -> Samples {
         since: Term(2),
     });
     let heads = vec![
-        record::Head::default(),
-        record::Head {
+        record::GroupState::default(),
+        record::GroupState {
             group,
             replica,
             suspicion,
-            ..record::Head::default()
+            ..record::GroupState::default()
         },
     ];
-    let start = Start {
+    let start = FileStart {
         opening: OPENING,
         replaces: false,
         heads: heads.clone(),
     };
-    record::push(&mut open, Kind::Open, 1, 0, &start);
+    record::push(&mut open, RecordKind::Open, 1, 0, &start);
     let change = Change {
         hard_state: Some(HardState {
             term: Term(7),
@@ -84,7 +84,7 @@ pub fn logs() -> Samples {
 
 /// An intact WAL.
 #[must_use]
-pub fn whole_log() -> Vec<u8> {
+pub fn intact_log() -> Vec<u8> {
     static LOG: OnceLock<Vec<u8>> = OnceLock::new();
     LOG.get_or_init(|| {
         let [_, one, _] = build_logs();
@@ -107,7 +107,7 @@ fn build_logs() -> [Vec<u8>; 3] {
         must_sync: true,
     };
     let build = |writes: &[Write]| {
-        let files = Memory::default();
+        let files = MemoryDir::default();
         let (mut log, _) = Wal::open(files.clone(), OPENING, SIZES).expect("a new log");
         for write in writes {
             log.append(&[(MAIN, write.clone())])
@@ -128,7 +128,7 @@ fn build_logs() -> [Vec<u8>; 3] {
 
 /// A suspect node's marker files: before and after its log was truncated.
 pub fn notes() -> Samples {
-    let note = |to: Option<u64>, cut| Note {
+    let note = |to: Option<u64>, cut| SuspectRecord {
         suspicion: Suspicion {
             from: Index(2),
             to: to.map(Index),
@@ -138,9 +138,9 @@ pub fn notes() -> Samples {
             term: Term(3),
             vote: to.map(|_| NodeId(2)),
         },
-        cut,
+        is_truncated: cut,
     };
-    let bytes = |note: Note| note.bytes().to_vec();
+    let bytes = |note: SuspectRecord| note.encode().to_vec();
     vec![
         ("found", bytes(note(None, false))),
         ("cut", bytes(note(Some(9), true))),
@@ -151,8 +151,8 @@ pub fn notes() -> Samples {
 pub fn snapshots() -> Samples {
     let file = |(name, state): (&'static str, Vec<u8>)| {
         let mut meta = snapshot();
-        sign(&mut meta, &state);
-        let head = Head::new(ClusterId(77), meta).encode();
+        set_length_and_hash(&mut meta, &state);
+        let head = SnapshotHeader::new(ClusterId(77), meta).encode();
         (name, [head.expect("the header should fit"), state].concat())
     };
     store::stores().into_iter().map(file).collect()
@@ -165,7 +165,7 @@ pub fn files() -> Samples {
         cluster: "17".to_string(),
         node: 3,
         disk: "00000000000000ff".to_string(),
-        founders: vec![1, 2, 3],
+        initial_members: vec![1, 2, 3],
     };
     let members = Membership {
         id: LogId::new(5, 150),

@@ -2,7 +2,7 @@
 
 use super::{LANE, Samples, entries, snapshot};
 use raftwerk_core::*;
-use raftwerk_wire::frame::{self, Chunk, Got, PeerHello};
+use raftwerk_wire::frame::{self, Chunk, ChunkAck, PeerHello};
 
 /// One Raft message of each kind.
 fn messages() -> Vec<(&'static str, Body)> {
@@ -129,7 +129,7 @@ pub fn frames() -> Samples {
         offset: 300,
         bytes: b"some of the state".to_vec(),
     };
-    let got = Got {
+    let got = ChunkAck {
         group: 0,
         lane: LANE,
         last: LogId::new(6, 190),

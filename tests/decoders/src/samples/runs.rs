@@ -15,7 +15,7 @@ pub fn runs() -> Samples {
     let key = || "x".to_string();
     let value = key;
     let get = |mode| Op::Get { key: key(), mode };
-    let ask = |op| Action::Ask {
+    let ask = |op| Action::Request {
         client: 1,
         node: 2,
         op,
@@ -59,7 +59,7 @@ pub fn runs() -> Samples {
     ];
     let actions = (0u64..)
         .zip(all_actions)
-        .map(|(at, what)| TimedAction { at, what });
+        .map(|(at, what)| TimedAction { at, action: what });
     let manual = Run {
         setup: Setup::playground(5, 1),
         actions: actions.collect(),
@@ -67,12 +67,12 @@ pub fn runs() -> Samples {
         claim: None,
     };
     let mut setup = Setup::random(1);
-    setup.disk.lies = 3;
+    setup.disk.volatile_syncs = 3;
     let random = Run {
         setup,
         actions: vec![TimedAction {
             at: 7,
-            what: Action::Heal,
+            action: Action::Heal,
         }],
         until: 50_000,
         claim: Some(Claim {

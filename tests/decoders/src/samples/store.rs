@@ -2,9 +2,9 @@
 
 use super::Samples;
 use raftwerk_api::etcd::snapshot::Snapshot;
-use raftwerk_disk::backup::{Copy, Head, Preamble};
+use raftwerk_disk::backup::{BackupHeader, Preamble, StoreBackup};
 use raftwerk_kv::{
-    Command, Compare, Expect, HandOverStep, ImportStep, Keys, MIGRATED_VERSION, Operation, Order,
+    Command, Compare, Expect, ImportStep, Keys, MIGRATED_VERSION, MigrationStep, Operation, Order,
     Put, Range, Relation, Request, Store, Target, Transaction,
 };
 
@@ -49,7 +49,7 @@ pub fn requests() -> Samples {
         ),
         (
             "raised",
-            Request::raised(&plain(Command::delete("key")), 4).expect("it is older"),
+            Request::upgrade_format(&plain(Command::delete("key")), 4).expect("it is older"),
         ),
         ("import", plain(import(import_chunk()))),
         ("seal", plain(seal())),
@@ -64,12 +64,12 @@ fn import(step: ImportStep) -> Command {
 fn seal() -> Command {
     let parts = vec![Keys::prefix(b"a")];
     let whole = false;
-    let step = HandOverStep::Seal {
+    let step = MigrationStep::Seal {
         parts,
         whole,
         home: b"a"[..].into(),
     };
-    Command::HandOver { id: 3, step }
+    Command::Migration { id: 3, step }
 }
 
 fn expire() -> Command {
@@ -89,10 +89,10 @@ fn with_lease_log() -> Store {
 /// A store that has kept the history of its other keys through an aborted migration.
 fn migrated() -> Store {
     let mut store = versions(Store::new());
-    let step = HandOverStep::Keep { revision: 20 };
-    let abort = Command::HandOver { id: 3, step };
+    let step = MigrationStep::Keep { revision: 20 };
+    let abort = Command::Migration { id: 3, step };
     for command in [seal(), abort, Command::put("a", "4")] {
-        let entry = Request::raised(&Request::from(command).encode(), MIGRATED_VERSION);
+        let entry = Request::upgrade_format(&Request::from(command).encode(), MIGRATED_VERSION);
         store.apply(store.applied() + 1, 0, &entry.expect("its format is older"));
     }
     store
@@ -258,9 +258,9 @@ pub fn backups() -> Samples {
     let items = store.range(b"", None, 9).items;
     let mut preamble = Preamble::default();
     (
-        preamble.head.cluster,
-        preamble.head.node,
-        preamble.head.revision,
+        preamble.header.cluster,
+        preamble.header.node,
+        preamble.header.revision,
     ) = ("feed".into(), 1, 4);
     let mut whole = Vec::new();
     whole_backup()
@@ -277,12 +277,12 @@ pub fn backups() -> Samples {
 /// to mutate.
 pub fn etcd_snapshots() -> Samples {
     let mut bytes = Vec::new();
-    let written = Snapshot::of(&whole_backup(), 512).write(&mut bytes);
+    let written = Snapshot::from_backup(&whole_backup(), 512).write(&mut bytes);
     written.expect("in-memory writes cannot fail");
     vec![("whole", bytes)]
 }
 
-fn whole_backup() -> Copy {
+fn whole_backup() -> StoreBackup {
     let mut store = versions(Store::new());
     let puts = (0..6)
         .map(|position| Command::put([b'k', position], vec![position; 90 * usize::from(position)]));
@@ -291,5 +291,5 @@ fn whole_backup() -> Copy {
     }
     let users = r#"{"enabled":true,"users":{"root":{"roles":["root"],"password":"$2a$","since":1}},
         "roles":{"staff":[{"key":[97],"end":[],"right":"read"}]}}"#;
-    Copy::new(store, [].into(), Head::default(), users.into())
+    StoreBackup::new(store, [].into(), BackupHeader::default(), users.into())
 }

@@ -3,7 +3,7 @@
 use super::{
     fill, open_row, open_single_node, send, wait_for_keys, wait_for_query, wait_for_texts,
 };
-use crate::late::cli;
+use crate::history::cli;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
@@ -107,7 +107,7 @@ async fn versions_can_be_compared_and_restored() -> Result<()> {
     browser.click("[data-choice='Keys']").await?;
     open_row(&browser, "config").await?;
     browser.find("[data-version='4']").await?;
-    browser.must_be_quiet().await?;
+    browser.ensure_no_console_errors().await?;
     send(&browser, "POST", "v3/kv/compaction", r#"'{"revision":5}'"#).await?;
     browser
         .wait_for_text("#data-versions", "Versions 1 to 2 are no longer kept")

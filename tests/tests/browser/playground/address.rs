@@ -1,7 +1,9 @@
 //! The URL always links to the current state. Reloading, browser history, a shared link and a saved
 //! file all restore the same run at the same position.
 
-use super::visit::{faster, hash, leader, opened, opened_with, position, text};
+use super::helpers::{
+    hash, leader, open_playground, open_playground_with, position, script_text, speed_up,
+};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until, until_true};
 
@@ -14,14 +16,14 @@ async fn run_state(browser: &Browser) -> Result<RunState> {
     Ok((
         position(browser).await?,
         hash(browser).await?,
-        text(browser, branch).await?,
+        script_text(browser, branch).await?,
     ))
 }
 
 /// The selected node, which links also store.
 async fn selected(browser: &Browser) -> Result<String> {
     let script = "return document.querySelector('.node.selected')?.dataset.node ?? 'none'";
-    text(browser, script).await
+    script_text(browser, script).await
 }
 
 async fn wait_for_state(browser: &Browser, expected: &RunState) -> Result<()> {
@@ -36,13 +38,13 @@ async fn wait_for_state(browser: &Browser, expected: &RunState) -> Result<()> {
 /// The URL, once it has stopped changing.
 async fn settled_url(browser: &Browser) -> Result<String> {
     let read = "return location.href";
-    let mut before = text(browser, read).await?;
+    let mut before = script_text(browser, read).await?;
     until("the URL settles", async || {
         // Wait with the browser's timer. On a busy machine it is delayed as much as the URL update.
         browser
             .script("return new Promise(done => setTimeout(done, 600))")
             .await?;
-        let now = text(browser, read).await?;
+        let now = script_text(browser, read).await?;
         let is_stable = now == before;
         before.clone_from(&now);
         Ok(is_stable.then_some(now))
@@ -53,7 +55,7 @@ async fn settled_url(browser: &Browser) -> Result<String> {
 /// Crashes the leader, steps back, and crashes a different node there, which creates a second
 /// branch.
 async fn create_two_branches(browser: &Browser) -> Result<RunState> {
-    faster(browser).await?;
+    speed_up(browser).await?;
     let leader = leader(browser).await?;
     browser.press("Space").await?;
     browser.press(&leader.to_string()).await?;
@@ -71,7 +73,7 @@ async fn create_two_branches(browser: &Browser) -> Result<RunState> {
 
 #[tokio::test]
 async fn reload_keeps_branches_and_position() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     let original = create_two_branches(&browser).await?;
     let (link, node) = (settled_url(&browser).await?, selected(&browser).await?);
     ensure!(link.len() < 300 && node != "none", "{node}, {link}");
@@ -89,12 +91,12 @@ async fn reload_keeps_branches_and_position() -> Result<()> {
         selected(&browser).await? == node,
         "S{node} is selected there"
     );
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn browser_history_restores_each_run() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     let original = create_two_branches(&browser).await?;
     browser.click("#settings-open").await?;
     browser.click("#rule-pre-vote").await?;
@@ -113,12 +115,12 @@ async fn browser_history_restores_each_run() -> Result<()> {
     wait_for_state(&browser, &other).await?;
     browser.click("#settings-open").await?;
     browser.find("#rule-pre-vote:not(:checked)").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn shared_link_includes_the_remark() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     let original = create_two_branches(&browser).await?;
     browser.click("#share-open").await?;
     set_text(&browser, "share-remark", "Two of five are gone.").await?;
@@ -126,7 +128,7 @@ async fn shared_link_includes_the_remark() -> Result<()> {
     browser
         .screenshot(&artifact("playground-share.png"))
         .await?;
-    let link = text(
+    let link = script_text(
         &browser,
         "return document.getElementById('share-link').value",
     )
@@ -144,7 +146,7 @@ async fn shared_link_includes_the_remark() -> Result<()> {
     recipient.wait_for(gone).await?;
     recipient.press("Space").await?;
     wait_for_state(&recipient, &original).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// Saves the run from the Share panel and returns the downloaded text.
@@ -160,7 +162,7 @@ pub async fn save_run(browser: &Browser) -> Result<String> {
 
 #[tokio::test]
 async fn saved_run_can_be_reopened() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     let original = create_two_branches(&browser).await?;
     let saved = save_run(&browser).await?;
     let read = raftwerk_sim::Recording::from_file(saved.as_bytes());
@@ -189,26 +191,30 @@ async fn saved_run_can_be_reopened() -> Result<()> {
     browser.script(other).await?;
     browser.wait_for_text(".toast", "This is not a run").await?;
     wait_for_state(&browser, &original).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn reload_keeps_the_lesson_step() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=leader-crash").await?;
-    faster(&browser).await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=leader-crash").await?;
+    speed_up(&browser).await?;
     let caption =
         "const said = document.querySelector('#lesson .said'); return said && said.textContent";
-    let first = text(&browser, caption).await?;
+    let first = script_text(&browser, caption).await?;
     until_true("the next caption", async || {
         let go = "document.querySelector('#lesson-do, #lesson-on')?.click()";
         browser.script(go).await?;
-        let now = text(&browser, caption).await?;
+        let now = script_text(&browser, caption).await?;
         Ok(now != first && now != "null")
     })
     .await?;
     let next_button = "#lesson-do, #lesson-on";
     browser.find(next_button).await?;
-    let (original, caption_text) = (run_state(&browser).await?, text(&browser, caption).await?);
+    let (original, caption_text) = (
+        run_state(&browser).await?,
+        script_text(&browser, caption).await?,
+    );
     settled_url(&browser).await?;
     browser.script("location.reload()").await?;
     wait_for_state(&browser, &original).await?;
@@ -221,7 +227,7 @@ async fn reload_keeps_the_lesson_step() -> Result<()> {
         Ok(position(&browser).await? > original.0)
     })
     .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// Sets an input's value and fires its `change` event.

@@ -1,7 +1,7 @@
 //! The autopilot in the playground. It is the code that servers run, and replaces a dead voter with
 //! a spare automatically.
 
-use super::visit::{faster, leader, opened, opened_with, set};
+use super::helpers::{leader, open_playground, open_playground_with, set_field, speed_up};
 use anyhow::Result;
 use raftwerk_tests::{Browser, Viewport, artifact};
 
@@ -13,15 +13,15 @@ const SPARES: &str = "return [4, 5].every(n => \
 async fn set_autopilot(browser: &Browser, wanted: &str) -> Result<()> {
     browser.click("#settings-open").await?;
     browser.find("#set-autopilot").await?;
-    set(browser, "set-autopilot", wanted).await?;
+    set_field(browser, "set-autopilot", wanted).await?;
     browser.click("#settings-open").await
 }
 
 #[tokio::test]
 async fn spare_replaces_a_dead_voter() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&autopilot=3").await?;
+    let (mut browser, _server) = open_playground_with(Viewport::DESKTOP, "&autopilot=3").await?;
     browser.wait_for(SPARES).await?;
-    faster(&browser).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     let dead = (1..=3).find(|node| *node != leader).expect("two others");
     browser.press(&dead.to_string()).await?;
@@ -39,16 +39,16 @@ async fn spare_replaces_a_dead_voter() -> Result<()> {
     browser
         .screenshot(&artifact("playground-autopilot.png"))
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn settings_toggle_the_autopilot() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     set_autopilot(&browser, "3").await?;
     browser.wait_for(SPARES).await?;
     set_autopilot(&browser, "off").await?;
     let voters = "return document.querySelectorAll('[data-role] circle.body').length === 5";
     browser.wait_for(voters).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -1,24 +1,24 @@
 //! Challenges: solving one with the visible buttons, sharing the solution, and getting help.
 
-use super::lessons::to_the_end;
-use super::visit::{faster, loaded, opened_at, text};
+use super::helpers::{open_stage, open_url, script_text, speed_up};
+use super::lessons::finish_lesson;
 use anyhow::Result;
 use raftwerk_tests::Viewport;
 
 #[tokio::test]
 async fn solved_challenge_can_be_shared() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::DESK, "?challenges").await?;
+    let (mut browser, _server) = open_url(Viewport::DESKTOP, "?challenges").await?;
     browser.click("[data-challenge=two-crowns]").await?;
     browser.click("[data-action=partition]").await?;
     browser.click("[data-action=cut-off]").await?;
-    faster(&browser).await?;
+    speed_up(&browser).await?;
     browser.find(".challenge[data-standing=solved]").await?;
     browser
         .script("navigator.clipboard.writeText = async link => { window.copied = link }")
         .await?;
     browser.click("#challenge-link").await?;
     browser.wait_for("return !!window.copied").await?;
-    let link = text(&browser, "localStorage.clear(); return copied").await?;
+    let link = script_text(&browser, "localStorage.clear(); return copied").await?;
     browser.goto("about:blank").await?;
     browser.goto(&link).await?;
     browser.find(".challenge[data-standing=solved]").await?;
@@ -34,23 +34,23 @@ async fn solved_challenge_can_be_shared() -> Result<()> {
     browser
         .find("[data-challenge=two-crowns][data-done=true]")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn hints_lead_to_a_solution_and_back_to_the_challenge() -> Result<()> {
-    let (mut browser, _server) = opened_at(Viewport::PHONE, "?lesson=first-bug").await?;
+    let (mut browser, _server) = open_stage(Viewport::PHONE, "?lesson=first-bug").await?;
     for hint in ["how many nodes", "two pairs"] {
         browser.click("#challenge-hint").await?;
         browser.wait_for_text(".clue", hint).await?;
     }
     browser.click("#challenge-solution").await?;
     browser.find("#lesson-do").await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     browser
         .wait_for_text("#lesson .said", "exactly half")
         .await?;
     browser.click("#lesson-try").await?;
     browser.find(".challenge[data-standing=going]").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

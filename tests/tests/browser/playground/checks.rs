@@ -1,7 +1,9 @@
 //! A real safety violation: with disks that ignore fsync, a power failure loses an acknowledged
 //! write. The UI names the violated check and links to the event.
 
-use super::visit::{answered, faster, leader, opened_with, position, put, tab};
+use super::helpers::{
+    leader, open_playground_with, open_tab, position, put, speed_up, wait_for_outcome,
+};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
@@ -19,10 +21,10 @@ async fn toggle_all_nodes(browser: &Browser, to: &str) -> Result<()> {
 
 /// Completes a write, and then crashes and restarts every node.
 async fn power_cut(browser: &Browser) -> Result<()> {
-    faster(browser).await?;
+    speed_up(browser).await?;
     let leader = leader(browser).await?;
     put(browser, 1, leader, "x", "1").await?;
-    answered(browser, "put x=1", "ok").await?;
+    wait_for_outcome(browser, "put x=1", "ok").await?;
     // Pause first, so that no election can intervene on a slow machine.
     browser.press("Space").await?;
     toggle_all_nodes(browser, "crashed").await?;
@@ -32,7 +34,7 @@ async fn power_cut(browser: &Browser) -> Result<()> {
 
 #[tokio::test]
 async fn banner_names_the_violation_and_seeks_to_it() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lies=2").await?;
+    let (mut browser, _server) = open_playground_with(Viewport::DESKTOP, "&lies=2").await?;
     let has_no_banner = "return document.getElementById('banner-violation') === null";
     ensure!(
         browser.script(has_no_banner).await? == json!(true),
@@ -68,17 +70,17 @@ async fn banner_names_the_violation_and_seeks_to_it() -> Result<()> {
     browser.find("[data-holds='false']").await?;
     ensure!(browser.script(broken).await? == json!(["Leader completeness"]));
     browser.find("#tab-checks.violated").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn power_cut_is_safe_with_working_fsync() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "").await?;
+    let (mut browser, _server) = open_playground_with(Viewport::DESKTOP, "").await?;
     power_cut(&browser).await?;
     let term = "const all = [...document.querySelectorAll('[data-role=\"leader\"]')]; \
         return all.some(n => n.dataset.term > 1)";
     browser.wait_for(term).await?;
-    tab(&browser, "checks").await?;
+    open_tab(&browser, "checks").await?;
     browser.find("[data-holds='true']").await?;
     let violated = "return document.querySelectorAll('[data-holds=false], .violated').length";
     ensure!(browser.script(violated).await? == 0);
@@ -88,5 +90,5 @@ async fn power_cut_is_safe_with_working_fsync() -> Result<()> {
             .await?
             == json!(true)
     );
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

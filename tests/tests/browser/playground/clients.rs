@@ -1,6 +1,6 @@
 //! Clients on the stage: animated requests and responses, and each client's cached leader.
 
-use super::visit::{answered, faster, leader, opened, put, tab};
+use super::helpers::{leader, open_playground, open_tab, put, speed_up, wait_for_outcome};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until};
 use serde_json::{Value, json};
@@ -36,8 +36,8 @@ async fn step_until_in_flight(browser: &Browser, kind: &str) -> Result<(u64, f64
 
 #[tokio::test]
 async fn request_and_response_are_animated() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     put(&browser, 1, leader, "x", "1").await?;
@@ -86,13 +86,13 @@ async fn request_and_response_are_animated() -> Result<()> {
     step_until_in_flight(&browser, "Answer").await?;
     let hollow = "return document.querySelector('[data-kind=\"Answer\"] .hollow') !== null";
     ensure!(browser.script(hollow).await? == json!(true));
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn client_shows_cached_leader() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     let cached_leaders = "return [...document.querySelectorAll('.client')] \
         .flatMap(client => client.title.match(/Client (\\d) .* S(\\d) /)?.slice(1).join('-') ?? [])";
@@ -102,7 +102,7 @@ async fn client_shows_cached_leader() -> Result<()> {
     );
     // A follower redirects the client to the leader.
     put(&browser, 1, leader % 5 + 1, "x", "1").await?;
-    answered(&browser, "put x=1", "ok").await?;
+    wait_for_outcome(&browser, "put x=1", "ok").await?;
     ensure!(browser.script(cached_leaders).await? == json!([format!("1-{leader}")]));
     // After a crash, the client keeps its cached leader until a request times out.
     browser
@@ -116,16 +116,16 @@ async fn client_shows_cached_leader() -> Result<()> {
         .await?;
     ensure!(browser.script(cached_leaders).await? == json!([format!("1-{leader}")]));
     put(&browser, 1, leader, "y", "2").await?;
-    answered(&browser, "put y=2", "ok").await?;
+    wait_for_outcome(&browser, "put y=2", "ok").await?;
     let now: Vec<String> = serde_json::from_value(browser.script(cached_leaders).await?)?;
     ensure!(now.len() == 1 && now[0] != format!("1-{leader}"), "{now:?}");
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn request_can_be_inspected_and_dropped() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     put(&browser, 2, leader, "k", "v").await?;
@@ -133,7 +133,7 @@ async fn request_can_be_inspected_and_dropped() -> Result<()> {
     // The J shortcut selects client messages first.
     browser.script("document.activeElement.blur()").await?;
     browser.press("j").await?;
-    tab(&browser, "node").await?;
+    open_tab(&browser, "node").await?;
     browser.wait_for_text("#inspector", "open session").await?;
     browser.wait_for_text("#inspector", "Client 2").await?;
     browser.press("d").await?;
@@ -142,8 +142,8 @@ async fn request_can_be_inspected_and_dropped() -> Result<()> {
     // The client times out and retries, and the write completes exactly once.
     browser.press("Escape").await?;
     browser.press("Space").await?;
-    answered(&browser, "put k=v", "ok").await?;
+    wait_for_outcome(&browser, "put k=v", "ok").await?;
     let count = "return document.querySelectorAll('#kv-answers li').length";
     ensure!(browser.script(count).await? == Value::from(1));
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -1,6 +1,6 @@
 //! Manual controls: cutting links, node shortcuts, and each client operation and read mode.
 
-use super::visit::{faster, leader, opened, set};
+use super::helpers::{leader, open_playground, set_field, speed_up};
 use anyhow::{Context, Result};
 use raftwerk_tests::{Browser, Viewport, until_true};
 
@@ -27,8 +27,8 @@ async fn point_on_link(browser: &Browser, link: &str) -> Result<(f64, f64)> {
 
 #[tokio::test]
 async fn link_can_be_cut_per_direction_and_healed() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     until_true("the link is selected", async || {
@@ -53,13 +53,13 @@ async fn link_can_be_cut_per_direction_and_healed() -> Result<()> {
     browser
         .wait_for("return document.querySelector('.link.cut') === null")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn shortcuts_freeze_time_out_and_isolate_a_node() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     let node = leader % 5 + 1;
@@ -83,13 +83,13 @@ async fn shortcuts_freeze_time_out_and_isolate_a_node() -> Result<()> {
     browser
         .wait_for("return document.querySelector('.link.cut') === null")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn client_form_sends_each_operation() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     let steps: [&[(&str, &str)]; 6] = [
         &[("kv-op", "put"), ("kv-key", "x"), ("kv-value", "1")],
@@ -106,7 +106,7 @@ async fn client_form_sends_each_operation() -> Result<()> {
     ];
     for (done, step) in steps.iter().enumerate() {
         for (id, value) in *step {
-            set(&browser, id, value).await?;
+            set_field(&browser, id, value).await?;
         }
         browser.click("#kv-send").await?;
         let answers = format!(
@@ -114,5 +114,5 @@ async fn client_form_sends_each_operation() -> Result<()> {
         );
         browser.wait_for(&answers).await?;
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

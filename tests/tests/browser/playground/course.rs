@@ -1,24 +1,24 @@
 //! The Learn and Challenges pages, and the story's sliders.
 
-use super::lessons::to_the_end;
-use super::visit::{loaded, set};
+use super::helpers::{open_url, set_field};
+use super::lessons::finish_lesson;
 use anyhow::Result;
 use raftwerk_tests::Viewport;
 
 #[tokio::test]
 async fn search_finds_a_lesson_and_completion_is_tracked() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::PHONE, "?lessons").await?;
+    let (mut browser, _server) = open_url(Viewport::PHONE, "?lessons").await?;
     browser.find("[data-lesson=figure-7] svg .solid").await?;
-    set(&browser, "course-search", "<zzzz>").await?;
+    set_field(&browser, "course-search", "<zzzz>").await?;
     browser
         .wait_for_text("#course-found", "Nothing matches")
         .await?;
-    set(&browser, "course-search", "can a failed write commit").await?;
+    set_field(&browser, "course-search", "can a failed write commit").await?;
     browser
         .click(".cards li:first-child [data-lesson=no-op]")
         .await?;
     browser.find("#lesson").await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     browser.click("#lesson-leave").await?;
     browser.find("[data-lesson=no-op][data-done=true]").await?;
     browser
@@ -26,12 +26,12 @@ async fn search_finds_a_lesson_and_completion_is_tracked() -> Result<()> {
         .await?;
     browser.click("#lessons #rules-open").await?;
     browser.find("[data-rule]").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn a_challenge_reacts_to_a_commit_without_a_majority() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::DESK, "?challenges").await?;
+    let (mut browser, _server) = open_url(Viewport::DESKTOP, "?challenges").await?;
     browser.click("[data-challenge=first-bug]").await?;
     browser.find(".challenge").await?;
     for key in ["3", "x", "4", "x"] {
@@ -44,12 +44,12 @@ async fn a_challenge_reacts_to_a_commit_without_a_majority() -> Result<()> {
         .await?;
     browser.click("#lesson-leave").await?;
     browser.find("#challenges").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn the_story_figures_respond_to_their_sliders() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::DESK, "?story").await?;
+    let (mut browser, _server) = open_url(Viewport::DESKTOP, "?story").await?;
     browser.wait_for_text("#sizes", "of 5 is 3, so 2").await?;
     browser
         .script("document.querySelector('#sizes input').focus()")
@@ -65,5 +65,5 @@ async fn the_story_figures_respond_to_their_sliders() -> Result<()> {
     browser
         .wait_for("return document.querySelectorAll('#timeouts .dots .split').length < 15")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

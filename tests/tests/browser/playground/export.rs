@@ -1,6 +1,6 @@
 //! Exporting images and events, and printing.
 
-use super::visit::{faster, leader, opened, opened_with, share};
+use super::helpers::{leader, open_playground, open_playground_with, share, speed_up};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until};
 use serde_json::{Value, json};
@@ -29,8 +29,8 @@ async fn download(browser: &Browser, directory: &Path, id: &str, name: &str) -> 
 
 #[tokio::test]
 async fn image_export_is_standalone() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     browser.screenshot(&artifact("export-page.png")).await?;
@@ -57,13 +57,13 @@ async fn image_export_is_standalone() -> Result<()> {
         png.len()
     );
     std::fs::write(artifact("export.png"), &png)?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn image_caption_is_the_remark_or_last_fault() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let follower = leader(&browser).await? % 5 + 1;
     for key in ["Space", &follower.to_string(), "x"] {
         browser.press(key).await?;
@@ -85,13 +85,13 @@ async fn image_caption_is_the_remark_or_last_fault() -> Result<()> {
     browser.wait_for_text("#remark", "Four are enough.").await?;
     browser.press("Escape").await?;
     ensure!(saved(&browser).await?.contains("Four are enough."));
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn events_export_as_text_json_and_shiviz() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     let directory = download_dir(&browser).await?;
@@ -122,12 +122,13 @@ async fn events_export_as_text_json_and_shiviz() -> Result<()> {
         found == data.len() && caused > 0,
         "{found} events, {caused} after a message"
     );
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn print_layout_hides_the_controls() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=figure-7").await?;
     browser.find("#lesson .said").await?;
     let media =
         json!({"media": "print", "features": [{"name": "prefers-color-scheme", "value": "dark"}]});
@@ -144,5 +145,5 @@ async fn print_layout_hides_the_controls() -> Result<()> {
     let background = "return getComputedStyle(document.body).backgroundColor";
     ensure!(browser.script(background).await? == json!("rgb(255, 255, 255)"));
     browser.screenshot(&artifact("export-print.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

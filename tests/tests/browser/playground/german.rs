@@ -1,7 +1,7 @@
 //! With German selected, all panels, dialogs, notices and banners are translated.
 
-use super::lessons::GO_ON;
-use super::visit::{opened, tab};
+use super::helpers::{open_playground, open_tab};
+use super::lessons::ADVANCE_LESSON;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 use serde_json::json;
@@ -17,7 +17,7 @@ const COLLECT_ENGLISH: &str = "window.english ??= new Set(); \
             if (word.test(text ?? '') && !node.parentElement.closest('.source, cite, style')) english.add(text);";
 
 async fn open_in_german(query: &str) -> Result<(Browser, FileServer)> {
-    let (browser, server) = opened(Viewport::DESK).await?;
+    let (browser, server) = open_playground(Viewport::DESKTOP).await?;
     browser
         .script("localStorage.setItem('raftwerk-language', 'de')")
         .await?;
@@ -38,7 +38,7 @@ async fn assert_german(browser: &Browser) -> Result<()> {
 async fn the_panels_of_every_lesson_are_german() -> Result<()> {
     let (mut browser, _server) = open_in_german("?lesson=agreement").await?;
     browser.click("#workbench").await?;
-    tab(&browser, "events").await?;
+    open_tab(&browser, "events").await?;
     browser.click("#events-routine").await?;
     let mut lessons = 0;
     // Stop at the lessons about ranges, which come last and do not have these panels.
@@ -50,7 +50,7 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
         browser.find("#lesson[data-standing='going']").await?;
         browser.press(["1", "2"][lessons % 2]).await?;
         browser
-            .wait_for(&format!("{COLLECT_ENGLISH} {GO_ON}"))
+            .wait_for(&format!("{COLLECT_ENGLISH} {ADVANCE_LESSON}"))
             .await?;
         if lessons == 2 {
             browser.screenshot(&artifact("german-panels.png")).await?;
@@ -60,7 +60,7 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
     }
     ensure!(lessons >= 35, "only {lessons} lessons");
     assert_german(&browser).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -99,13 +99,13 @@ async fn dialogs_are_german_but_values_are_untranslated() -> Result<()> {
         .await?;
     browser.click("#kv-send").await?;
     browser.wait_for_text("#kv-answers", "x=yes, no").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn rule_banners_are_german() -> Result<()> {
     let (mut browser, _server) = open_in_german("?break=e5-no-check").await?;
-    browser.wait_for(GO_ON).await?;
+    browser.wait_for(ADVANCE_LESSON).await?;
     browser.press("3").await?;
     browser.press("x").await?;
     browser
@@ -113,5 +113,5 @@ async fn rule_banners_are_german() -> Result<()> {
         .await?;
     browser.screenshot(&artifact("german-banners.png")).await?;
     assert_german(&browser).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

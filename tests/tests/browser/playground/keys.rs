@@ -1,14 +1,16 @@
 //! Keyboard shortcuts: they work as documented, are ignored while typing, and can be disabled.
 
-use super::visit::{answered, faster, leader, opened, opened_with, tab};
+use super::helpers::{
+    leader, open_playground, open_playground_with, open_tab, speed_up, wait_for_outcome,
+};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
 
 /// Opens the playground and pauses it once a leader is elected. Also returns the leader's ID.
 async fn open_paused() -> Result<(Browser, raftwerk_tests::FileServer, u64)> {
-    let (browser, server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (browser, server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     Ok((browser, server, leader))
@@ -43,7 +45,7 @@ async fn tooltips_match_the_help_dialog() -> Result<()> {
         ensure!(listed_keys.contains(&key), "{key} is not in the list");
         ensure!(title.ends_with(&format!("({key})")), "{title} and {key}");
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -62,7 +64,7 @@ async fn shortcuts_transfer_leadership_and_split_a_vote() -> Result<()> {
     browser
         .wait_for("return document.querySelectorAll('[data-role=pre_candidate]').length === 2")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -82,7 +84,7 @@ async fn clogging_and_releasing_a_link_are_explained() -> Result<()> {
     browser
         .screenshot(&artifact("playground-clogged.png"))
         .await?;
-    tab(&browser, "events").await?;
+    open_tab(&browser, "events").await?;
     browser.wait_for_text(".events", "is clogged.").await?;
     browser
         .wait_for_text(".events", "messages wait instead")
@@ -92,7 +94,7 @@ async fn clogging_and_releasing_a_link_are_explained() -> Result<()> {
         .wait_for("return document.querySelector('.link.clogged') === null")
         .await?;
     browser.wait_for_text(".events", "oldest first").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -118,12 +120,13 @@ async fn message_can_be_held_released_and_dropped() -> Result<()> {
     browser
         .wait_for_text("#inspector", "no longer in flight")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn shortcuts_navigate_panels_and_lessons() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=cold-start").await?;
     browser
         .wait_for_text("#lesson .said", "five nodes have just")
         .await?;
@@ -134,7 +137,7 @@ async fn shortcuts_navigate_panels_and_lessons() -> Result<()> {
             .await?;
     }
     browser.find("#lesson-on:not([disabled])").await?;
-    faster(&browser).await?;
+    speed_up(&browser).await?;
     browser.press("PageDown").await?;
     let has_advanced = "return !document.querySelector('#lesson .said').textContent\
                    .includes('five nodes have just')";
@@ -145,7 +148,7 @@ async fn shortcuts_navigate_panels_and_lessons() -> Result<()> {
         Ok(caption.contains("five nodes have just"))
     })
     .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -180,13 +183,13 @@ async fn shortcuts_are_ignored_while_typing() -> Result<()> {
     browser.press("Enter").await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press("k").await?;
-    answered(&browser, "get", "ok").await?;
-    browser.must_be_quiet().await
+    wait_for_outcome(&browser, "get", "ok").await?;
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn disabled_shortcuts_persist_and_are_hidden() -> Result<()> {
-    let (mut browser, server) = opened(Viewport::DESK).await?;
+    let (mut browser, server) = open_playground(Viewport::DESKTOP).await?;
     browser.click("#settings-open").await?;
     browser.click("#letters").await?;
     browser.goto(&format!("{}?seed=7", server.url())).await?;
@@ -201,5 +204,5 @@ async fn disabled_shortcuts_persist_and_are_hidden() -> Result<()> {
     browser.wait_for(shortcuts_hidden).await?;
     browser.click("#settings-open").await?;
     browser.find("#help[title='Shortcuts and legend']").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -1,31 +1,33 @@
 //! Lessons: captions, questions, tasks and forks.
 
-use super::visit::{choose_language, opened, opened_at, opened_with, tab};
+use super::helpers::{
+    choose_language, open_playground, open_playground_with, open_stage, open_tab,
+};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
 /// Clicks the lesson's Continue, task or Skip button. Returns true once the lesson has finished.
-pub const GO_ON: &str = "const lesson = document.getElementById('lesson'); \
+pub const ADVANCE_LESSON: &str = "const lesson = document.getElementById('lesson'); \
     if (lesson.dataset.standing === 'over') return true; \
     if (lesson.dataset.standing !== 'going') throw new Error(lesson.textContent); \
     const next = document.querySelector('#lesson-do, #lesson-skip, #lesson-on'); \
     if (next) next.click(); \
     return false";
 
-pub async fn to_the_end(browser: &Browser) -> Result<()> {
-    browser.wait_for(GO_ON).await.map(drop)
+pub async fn finish_lesson(browser: &Browser) -> Result<()> {
+    browser.wait_for(ADVANCE_LESSON).await.map(drop)
 }
 
 /// Advances the lesson until its caption contains `text`.
-pub async fn to_text(browser: &Browser, text: &str) -> Result<()> {
+pub async fn advance_to_caption(browser: &Browser, text: &str) -> Result<()> {
     let caption = "document.querySelector('#lesson .said')?.textContent ?? ''";
-    let script = format!("if (({caption}).includes('{text}')) return true; {GO_ON}");
+    let script = format!("if (({caption}).includes('{text}')) return true; {ADVANCE_LESSON}");
     browser.wait_for(&script).await.map(drop)
 }
 
 #[tokio::test]
 async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     browser.click("#lessons-open").await?;
     browser
         .screenshot(&artifact("playground-lessons.png"))
@@ -41,7 +43,7 @@ async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
     browser
         .screenshot(&artifact("playground-lesson.png"))
         .await?;
-    to_text(&browser, "three of five votes").await?;
+    advance_to_caption(&browser, "three of five votes").await?;
     let wrong = "[data-right='false'][aria-pressed='true']";
     browser.find(&format!("#lesson .ask {wrong}")).await?;
     browser
@@ -50,7 +52,7 @@ async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
     browser
         .wait_for_text("#lesson .why", "With two votes each")
         .await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     // Seeking to the start hides the correct answer again.
     browser.press("Home").await?;
     browser
@@ -59,7 +61,7 @@ async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
     browser
         .wait_for("return document.querySelector('#lesson [data-right]') === null")
         .await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     browser.click("#lesson-next").await?;
     browser
         .wait_for_text("#lesson h2", "The leader dies")
@@ -68,13 +70,13 @@ async fn lesson_grades_an_answer_and_links_to_the_next() -> Result<()> {
     browser
         .find("[data-lesson='cold-start'][data-done='true']")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// Skip only speeds playback up and omits no event, so every lesson must reach its last caption.
 #[tokio::test]
 async fn every_lesson_finishes() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     browser.click("#lessons-open").await?;
     let ids = "return [...document.querySelectorAll('[data-lesson]')].map(b => b.dataset.lesson)";
     let ids: Vec<String> = serde_json::from_value(browser.script(ids).await?)?;
@@ -86,42 +88,45 @@ async fn every_lesson_finishes() -> Result<()> {
             _ => browser.click("#lesson-next").await?,
         }
         browser.find("#lesson[data-standing='going']").await?;
-        to_the_end(&browser).await?;
+        finish_lesson(&browser).await?;
         browser.wait_for_text("#lesson .said", "Remember: ").await?;
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn fork_replays_from_its_branch_point() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-8").await?;
-    to_text(&browser, "(c)").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=figure-8").await?;
+    advance_to_caption(&browser, "(c)").await?;
     browser.click("#lesson .way").await?;
     for stop in ["(e)", "only two of five votes", "has survived"] {
-        to_text(&browser, stop).await?;
+        advance_to_caption(&browser, stop).await?;
     }
     browser
         .wait_for_text("#lesson [data-right='true']", "No")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn logs_use_the_node_names_of_the_paper() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
-    to_text(&browser, "seven logs of the figure").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=figure-7").await?;
+    advance_to_caption(&browser, "seven logs of the figure").await?;
     browser.wait_for_text(".log-name:last-child", "(f)").await?;
     browser
         .screenshot(&artifact("playground-figure-7.png"))
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// The lesson asks for S1 to be crashed. Crashing S2 starts a side branch, from which the reader
 /// can return.
 #[tokio::test]
 async fn reader_can_deviate_and_return_on_a_phone() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::PHONE, "&lesson=leader-crash").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::PHONE, "&lesson=leader-crash").await?;
     browser.wait_for_text("#lesson .deed", "Crash S1").await?;
     browser
         .screenshot(&artifact("playground-lesson-phone.png"))
@@ -144,37 +149,39 @@ async fn reader_can_deviate_and_return_on_a_phone() -> Result<()> {
     browser
         .find("[data-node='1'][data-condition='crashed']")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn lessons_are_read_in_german() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=cold-start").await?;
     browser.click("#lessons-open").await?;
     choose_language(&browser, "de").await?;
     browser.wait_for_text("#lessons h2", "Grundlagen").await?;
     browser.click("[data-lesson='cold-start']").await?;
     browser.wait_for_text("#play", "Abspielen").await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     browser.wait_for_text("#lesson .said", "Merke: ").await?;
     browser.click("#workbench").await?;
     // The settings show this run's value, even though it is not one of their usual choices.
     browser.click("#settings-open").await?;
     let clients = "return document.getElementById('set-clients').value";
     ensure!(browser.script(clients).await? == "0", "expected no clients");
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn figure_2_highlights_the_rule_with_its_values() -> Result<()> {
-    let (mut browser, _server) = opened_at(Viewport::DESK, "?lesson=long-log-high-term").await?;
-    tab(&browser, "figure2").await?;
-    to_text(&browser, "S3 has denied").await?;
+    let (mut browser, _server) =
+        open_stage(Viewport::DESKTOP, "?lesson=long-log-high-term").await?;
+    open_tab(&browser, "figure2").await?;
+    advance_to_caption(&browser, "S3 has denied").await?;
     browser
         .find(".figure2 [data-name='RequestVote 2'][aria-current]")
         .await?;
     browser
         .wait_for_text(".figure2 .fired", "lastLogTerm 1 (S1) < 2 (S3)")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

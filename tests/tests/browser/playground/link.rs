@@ -1,7 +1,7 @@
 //! The links that failing simulations print. The UI opens one at the violation, with the
 //! simulator's state hash, and reports a corrupt link.
 
-use super::visit::opened_at;
+use super::helpers::open_stage;
 use anyhow::{Context, Result};
 use raftwerk_lab::runner::Script;
 use raftwerk_sim::{Claim, Run, Setup, URL_FRAGMENT, World};
@@ -10,15 +10,15 @@ use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 /// A shrunk run that fails because its disks ignore fsync.
 fn failing_run() -> Result<Run> {
     let mut setup = Setup::random(4);
-    setup.disk.lies = 8;
+    setup.disk.volatile_syncs = 8;
     let failed = Script::classic(setup).without("trace").generate(20_000);
     let shrunk = failed.shrink(300).context("the failure replays")?;
     shrunk.playground_run().context("the run has a link")
 }
 
 async fn open_token(token: &str) -> Result<(Browser, FileServer)> {
-    opened_at(
-        Viewport::DESK,
+    open_stage(
+        Viewport::DESKTOP,
         &format!("?mode=playground{URL_FRAGMENT}{token}"),
     )
     .await
@@ -38,7 +38,7 @@ async fn failing_run_opens_at_its_violation() -> Result<()> {
         .wait_for_text(".toast", &format!("At this event: {}", claim.check))
         .await?;
     browser.screenshot(&artifact("playground-link.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// A link from mutation testing replays with the same mutant, names it, and reaches the same state.
@@ -60,7 +60,7 @@ async fn mutant_run_replays_with_its_mutant() -> Result<()> {
     browser
         .wait_for_text("#banner-rule", "A rule is switched off on")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// A violation found by a whole-run check gets the usual banner, but only from its event onward.
@@ -86,12 +86,12 @@ async fn end_of_run_violation_shows_at_its_event() -> Result<()> {
     browser.wait_for(&has_no_banner).await?;
     browser.press(".").await?;
     browser.find(banner).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn corrupt_link_shows_an_error() -> Result<()> {
     let (mut browser, _server) = open_token("nonsense").await?;
     browser.wait_for_text(".toast", "This is not a run").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -1,6 +1,6 @@
 //! Nothing on the stage lies on anything else, for every cluster size, window size and partition.
 
-use super::visit::{faster, leader, opened_at};
+use super::helpers::{leader, open_stage, speed_up};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
@@ -88,12 +88,12 @@ pub async fn overlaps(
 }
 
 async fn nothing_overlaps(nodes: u64) -> Result<()> {
-    let (mut browser, _server) = opened_at(
-        Viewport::DESK,
+    let (mut browser, _server) = open_stage(
+        Viewport::DESKTOP,
         &format!("?mode=playground&nodes={nodes}&seed=7"),
     )
     .await?;
-    faster(&browser).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.click("[data-action=write]").await?;
     browser.find(".client[data-outcome=ok]").await?;
@@ -120,7 +120,7 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
         found.extend(overlaps(&browser, &format!("{nodes}-minority-{size}"), &WINDOWS).await?);
     }
     ensure!(found.is_empty(), "{}", found.join("\n"));
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Presentation mode: its text is legible from the back of a room, and a presentation remote
 //! controls it.
 
-use super::visit::{faster, opened, opened_with, share};
+use super::helpers::{open_playground, open_playground_with, share, speed_up};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
@@ -24,7 +24,7 @@ const MEASURE_ROWS: &str = "const all = [...document.querySelectorAll('.log-row'
         Math.min(...cells.map(cell => parseFloat(getComputedStyle(cell).fontSize)))]";
 
 /// Presses Page Down until the lesson's caption contains `text`.
-pub async fn turn_to(browser: &Browser, text: &str) -> Result<()> {
+pub async fn page_to_caption(browser: &Browser, text: &str) -> Result<()> {
     // Rendering can lag behind a playing lesson, so PageDown might pass the text unseen. The skip button cannot.
     let script = format!(
         "if (document.querySelector('#lesson .said')?.textContent.includes('{text}')) return true; \
@@ -37,29 +37,30 @@ pub async fn turn_to(browser: &Browser, text: &str) -> Result<()> {
 
 #[tokio::test]
 async fn presentation_supports_detours_forks_and_next_lesson() -> Result<()> {
-    let (mut browser, _server) = opened_with(PROJECTOR, "&lesson=figure-8&view=present").await?;
+    let (mut browser, _server) =
+        open_playground_with(PROJECTOR, "&lesson=figure-8&view=present").await?;
     browser.find(".wall #lesson .deed").await?;
     browser.press("2").await?;
     browser.press("x").await?;
     browser.find("#lesson-back").await?;
-    turn_to(&browser, "(c)").await?;
+    page_to_caption(&browser, "(c)").await?;
     browser.click(".way").await?;
-    turn_to(&browser, "has survived").await?;
+    page_to_caption(&browser, "has survived").await?;
     browser.find("#lesson-next").await?;
     browser.press("PageDown").await?;
     let other = "return !document.querySelector('#lesson h2').textContent.includes('Figure 8')";
     browser.wait_for(other).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn seven_logs_are_legible_on_a_projector() -> Result<()> {
-    let (mut browser, _server) = opened_with(PROJECTOR, "&lesson=figure-7").await?;
+    let (mut browser, _server) = open_playground_with(PROJECTOR, "&lesson=figure-7").await?;
     browser.find("#lesson").await?;
-    faster(&browser).await?;
+    speed_up(&browser).await?;
     browser.press("f").await?;
     browser.find(".wall").await?;
-    turn_to(&browser, "seven logs").await?;
+    page_to_caption(&browser, "seven logs").await?;
     let (rows, cell, font_size): (u64, f64, f64) =
         serde_json::from_value(browser.script(MEASURE_ROWS).await?)?;
     ensure!(rows == 7, "{rows} of 7 logs are seen");
@@ -85,12 +86,12 @@ async fn seven_logs_are_legible_on_a_projector() -> Result<()> {
         let name = format!("present-figure-7-{theme}.png");
         browser.screenshot(&artifact(&name)).await?;
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn remote_steps_and_blanks_the_screen() -> Result<()> {
-    let (mut browser, _server) = opened(PROJECTOR).await?;
+    let (mut browser, _server) = open_playground(PROJECTOR).await?;
     browser.press("Space").await?;
     share(&browser, "#present").await?;
     browser.find(".wall #told").await?;
@@ -123,5 +124,5 @@ async fn remote_steps_and_blanks_the_screen() -> Result<()> {
     browser
         .wait_for("return !location.search.includes('view=')")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -1,12 +1,14 @@
 //! The Ranges view with a simulated cluster.
 
-use super::visit::{choose_language, hash, loaded, opened, position, set, share, text};
+use super::helpers::{
+    choose_language, hash, open_playground, open_url, position, script_text, set_field, share,
+};
 use anyhow::{Result, ensure};
 use raftwerk_lab::runner::Script;
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact, until};
 
 async fn open_ranges(query: &str) -> Result<(Browser, FileServer)> {
-    let (browser, server) = loaded(Viewport::DESK, &format!("?{query}")).await?;
+    let (browser, server) = open_url(Viewport::DESKTOP, &format!("?{query}")).await?;
     browser.find("#ranges").await?;
     Ok((browser, server))
 }
@@ -37,9 +39,10 @@ async fn wait_for_hash(browser: &Browser, hash: &str) -> Result<()> {
 
 #[tokio::test]
 async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
-    let (mut browser, _server) = super::visit::loaded(Viewport::DESK, "?ranges=scaling").await?;
+    let (mut browser, _server) =
+        super::helpers::open_url(Viewport::DESKTOP, "?ranges=scaling").await?;
     browser.click("#lesson-do").await?;
-    super::lessons::to_text(&browser, "S4 stays a learner").await?;
+    super::lessons::advance_to_caption(&browser, "S4 stays a learner").await?;
     choose_language(&browser, "de").await?;
     browser.find("#lesson[lang=de]").await?;
     browser.click("#workbench").await?;
@@ -48,7 +51,7 @@ async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
     let timeline =
         format!("return document.querySelector('#app footer').innerHTML.includes('{german}')");
     browser.wait_for(&timeline).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -64,7 +67,7 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
         .await?;
     let moving = hash(&browser).await?;
     browser.click("#share-open").await?;
-    let link = text(
+    let link = script_text(
         &browser,
         "return document.getElementById('share-link').value",
     )
@@ -101,7 +104,7 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
         .wait_for_text(".toast", "This run is damaged")
         .await?;
     browser.find("[data-machine='3']").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -124,7 +127,7 @@ async fn a_saved_run_opens_from_another_view() -> Result<()> {
     browser.script(&drop_file).await?;
     browser.find("#ranges .move").await?;
     wait_for_hash(&browser, &moving).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -155,7 +158,7 @@ async fn version_1_link_warns_once_and_then_replays_exactly() -> Result<()> {
             .await?
             == true
     );
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -163,9 +166,9 @@ async fn write_is_routed_to_its_range_leader() -> Result<()> {
     let (mut browser, _server) = open_paused().await?;
     let letters =
         "return [...document.querySelectorAll('.letter')].map(l => l.textContent).join('')";
-    ensure!(text(&browser, letters).await? == "abcdefghijklmnopqrstuvwxyz");
+    ensure!(script_text(&browser, letters).await? == "abcdefghijklmnopqrstuvwxyz");
     browser.press("w").await?;
-    set(&browser, "range-key", "kiwi").await?;
+    set_field(&browser, "range-key", "kiwi").await?;
     browser.press("Enter").await?;
     browser
         .find(".trip[data-key='kiwi'][data-to='items']")
@@ -212,14 +215,14 @@ async fn write_is_routed_to_its_range_leader() -> Result<()> {
         browser.script(terms).await? == 0,
         "only replicas have the color of a term"
     );
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn split_migrates_keys_and_merge_undoes_it() -> Result<()> {
     let (mut browser, _server) = open_paused().await?;
     for key in ["kiwi", "kale", "lime", "lime"] {
-        set(&browser, "range-key", key).await?;
+        set_field(&browser, "range-key", key).await?;
         browser.click("#range-write").await?;
         let arrived = format!("document.querySelector('[data-key={key}] .copy')");
         press_until(&browser, ".", &arrived).await?;
@@ -243,7 +246,7 @@ async fn split_migrates_keys_and_merge_undoes_it() -> Result<()> {
     browser
         .wait_for_text("[data-row=items]", "g \u{2264} key < m")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -272,7 +275,7 @@ async fn playground_controls_work_in_the_ranges_view() -> Result<()> {
         .await?;
     browser.find(".article #ranges .trip").await?;
     browser.find("#whole-page").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -286,10 +289,10 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
     .await?;
     let holders = "return [...document.querySelectorAll('[data-row=orders] td:has(svg)')]\
         .map(cell => cell.dataset.on).join()";
-    let holders = text(&browser, holders).await?;
+    let holders = script_text(&browser, holders).await?;
     ensure!(holders.len() == 5 && !holders.contains('1'), "{holders}");
     let leader = "return document.querySelector('[data-row=orders] td:has(.is-leader)').dataset.on";
-    let leader = text(&browser, leader).await?;
+    let leader = script_text(&browser, leader).await?;
     browser.click("[data-range='orders']").await?;
     let shows_holders = format!(
         "return [...document.querySelectorAll('[data-role][data-node]')].map(n => n.dataset.node).join() \
@@ -308,14 +311,14 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
     // S1 held a replica once, so the log and the timeline may name it.
     let named = "return [...new Set(document.querySelector('main').innerText.match(/\\bS\\d/g))]\
         .map(name => name[1]).filter(id => id !== '1').sort().join()";
-    ensure!(text(&browser, named).await? == holders);
+    ensure!(script_text(&browser, named).await? == holders);
     browser.press("x").await?;
     browser
         .find(&format!("[data-node='{leader}'][data-condition='crashed']"))
         .await?;
     browser.click("#range-notice button").await?;
     browser.find("#ranges").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -339,7 +342,7 @@ async fn lesson_has_tasks_and_is_fully_translated() -> Result<()> {
         .map(e => `${e.ariaLabel} ${e.title}`).join(' '); \
         return (document.querySelector('.app').innerText + labels)\
         .match(/\\b(the|keys?|range|nodes?|learner|leaving|write|show)\\b/gi)?.join() ?? ''";
-    let english = text(&browser, english).await?;
+    let english = script_text(&browser, english).await?;
     ensure!(english.is_empty(), "{english}");
     browser.press("3").await?;
     browser.press("x").await?;
@@ -350,12 +353,12 @@ async fn lesson_has_tasks_and_is_fully_translated() -> Result<()> {
     browser.click("#workbench").await?;
     browser.find("#decisions").await?;
     browser.find("#lesson").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn lesson_crashes_a_leader_during_a_split() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::PHONE, "?lesson=partitioned-store").await?;
+    let (mut browser, _server) = open_url(Viewport::PHONE, "?lesson=partitioned-store").await?;
     browser.find(".lesson-view #lesson").await?;
     let asks_for_crash = "document.querySelector('#lesson-do')?.textContent.includes('Crash S')";
     press_until(&browser, "PageDown", asks_for_crash).await?;
@@ -371,22 +374,22 @@ async fn lesson_crashes_a_leader_during_a_split() -> Result<()> {
     browser
         .wait_for("return !document.querySelector('#hand-over')")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn phone_adds_a_range_and_rejects_an_overlap() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::PHONE).await?;
+    let (mut browser, _server) = open_playground(Viewport::PHONE).await?;
     browser.tap("#settings-open").await?;
     browser.tap("#ranges-open").await?;
     browser.find("#range-name").await?;
-    set(&browser, "range-name", "zoo").await?;
+    set_field(&browser, "range-name", "zoo").await?;
     let add = "document.getElementById('range-add').click()";
     browser.script(add).await?;
     browser
         .wait_for_text(".toast", "overlaps range carts")
         .await?;
-    set(&browser, "range-from", "z").await?;
+    set_field(&browser, "range-from", "z").await?;
     browser.script(add).await?;
     browser.find("[data-range='zoo']").await?;
     browser
@@ -396,7 +399,7 @@ async fn phone_adds_a_range_and_rejects_an_overlap() -> Result<()> {
         .script("document.getElementById('ranges-close').click()")
         .await?;
     browser.find(".stage").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -423,5 +426,5 @@ async fn a_failed_simulation_opens_as_a_recording() -> Result<()> {
     browser
         .find("[data-node='2'][data-condition='crashed']")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

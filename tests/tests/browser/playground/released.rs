@@ -1,7 +1,7 @@
 //! Links to lessons and rule scenarios that were made by released versions still open correctly.
 
-use super::lessons::to_the_end;
-use super::visit::loaded;
+use super::helpers::open_url;
+use super::lessons::finish_lesson;
 use anyhow::Result;
 use raftwerk_tests::Viewport;
 
@@ -29,27 +29,27 @@ const BROKEN_RULE: &str = "#run=2A72Sq7cDlwF7ImNsaWVudHMiOjEsIm5ldHdvcmsiOnsiZGV
 #[tokio::test]
 async fn old_links_open_in_changed_lessons() -> Result<()> {
     let chosen = "#lesson .ask [aria-pressed='true']";
-    let (mut browser, server) = loaded(Viewport::DESK, COLD_START).await?;
+    let (mut browser, server) = open_url(Viewport::DESKTOP, COLD_START).await?;
     browser.wait_for_text(chosen, "Two").await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     browser.goto(&format!("{}{FIGURE_8}", server.url())).await?;
     browser.wait_for_text("#lesson .said", "survived").await?;
     browser.wait_for_text(chosen, "No").await?;
     let link = format!("{}{TWO_LEADERS}", server.url());
     browser.goto(&link).await?;
     browser.wait_for_text("#lesson .said", "split vote").await?;
-    to_the_end(&browser).await?;
-    browser.must_be_quiet().await
+    finish_lesson(&browser).await?;
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn old_mutant_link_reaches_its_violation() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::DESK, BROKEN_RULE).await?;
+    let (mut browser, _server) = open_url(Viewport::DESKTOP, BROKEN_RULE).await?;
     browser.click("#rule-harm").await?;
     browser
         .wait_for_text("#banner-violation", "is violated")
         .await?;
     browser.click("#rule-replay").await?;
     browser.wait_for_text(".toast", "all checks hold").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -1,9 +1,11 @@
 //! Layout across window sizes: key elements are visible, nothing overlaps, and panels can be resized
 //! and closed.
 
+use super::helpers::{
+    leader, open_playground, open_playground_with, open_stage, open_tab, put, speed_up,
+};
 use super::overlap::{overlaps, overlaps_at};
-use super::present::turn_to;
-use super::visit::{faster, leader, opened, opened_at, opened_with, put, tab};
+use super::present::page_to_caption;
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
@@ -33,7 +35,8 @@ async fn is_visible(browser: &Browser, css: &str) -> Result<bool> {
 
 #[tokio::test]
 async fn seven_nodes_and_caption_fit_every_window() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=figure-7").await?;
     browser.find("#lesson .said").await?;
     let mut problems = Vec::new();
     for (width, height) in WINDOWS {
@@ -58,13 +61,14 @@ async fn seven_nodes_and_caption_fit_every_window() -> Result<()> {
         }
     }
     ensure!(problems.is_empty(), "{}", problems.join("\n"));
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn question_and_logs_are_visible() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
-    turn_to(&browser, "these are the seven logs").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=figure-7").await?;
+    page_to_caption(&browser, "these are the seven logs").await?;
     for (width, height, part) in [
         (1366, 768, "[data-row=\"7\"] .cell"),
         (720, 450, "#lesson .ask button:last-of-type"),
@@ -79,13 +83,13 @@ async fn question_and_logs_are_visible() -> Result<()> {
             .await?;
         until_true(part, async || is_visible(&browser, part).await).await?;
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn partition_with_election_has_no_overlap() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let old = leader(&browser).await?;
     browser.press(&old.to_string()).await?;
     browser.press("i").await?;
@@ -96,7 +100,7 @@ async fn partition_with_election_has_no_overlap() -> Result<()> {
     browser.press("Space").await?;
     let problems = overlaps(&browser, "election", &WINDOWS).await?;
     ensure!(problems.is_empty(), "{}", problems.join("\n"));
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 async fn width(browser: &Browser, css: &str) -> Result<f64> {
@@ -112,9 +116,9 @@ async fn width(browser: &Browser, css: &str) -> Result<f64> {
 
 #[tokio::test]
 async fn panel_layout_persists() -> Result<()> {
-    let (mut browser, server) = opened(Viewport::DESK).await?;
+    let (mut browser, server) = open_playground(Viewport::DESKTOP).await?;
     let initial_width = width(&browser, ".side-column").await?;
-    let (x, y) = browser.middle(".edge.right .grip").await?;
+    let (x, y) = browser.center(".edge.right .grip").await?;
     browser.drag((x, y - 200.0), (x - 80.0, y - 200.0)).await?;
     let is_wider =
         async || Ok((width(&browser, ".side-column").await? - initial_width - 80.0).abs() < 3.0);
@@ -153,7 +157,7 @@ async fn panel_layout_persists() -> Result<()> {
     browser
         .wait_for("return document.querySelector('.logs-card').checkVisibility()")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -163,7 +167,7 @@ async fn lesson_button_is_visible_on_short_phone() -> Result<()> {
         ..Viewport::PHONE
     };
     for lesson in ["figure-7", "figure-8", "two-leaders"] {
-        let (mut browser, _server) = opened_at(phone, &format!("?lesson={lesson}")).await?;
+        let (mut browser, _server) = open_stage(phone, &format!("?lesson={lesson}")).await?;
         until_true("the end of the lesson", async || {
             browser.find("#lesson > .row > button").await?;
             let step = "const button = document.querySelector('#lesson > .row > button'), \
@@ -176,7 +180,7 @@ async fn lesson_button_is_visible_on_short_phone() -> Result<()> {
             Ok(id == "lesson-next")
         })
         .await?;
-        browser.must_be_quiet().await?;
+        browser.ensure_no_console_errors().await?;
     }
     Ok(())
 }
@@ -188,7 +192,7 @@ async fn figure_seven_has_a_ring_and_no_clients() -> Result<()> {
         height: 768,
         mobile: false,
     };
-    let (mut browser, _server) = opened_at(laptop, "?lesson=figure-7").await?;
+    let (mut browser, _server) = open_stage(laptop, "?lesson=figure-7").await?;
     // The gap between any two nodes is at least half a node wide.
     let ring = "const discs = [...document.querySelectorAll('.node .body')].map(e => e.getBoundingClientRect()); \
         return !document.querySelector('.client') && discs.length === 7 && discs.every(a => a.width >= 40 \
@@ -198,13 +202,13 @@ async fn figure_seven_has_a_ring_and_no_clients() -> Result<()> {
     browser.find(".playground").await?;
     browser.wait_for(ring).await?;
     browser.screenshot(&artifact("room-figure-7.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn inspector_and_diagram_fit() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     browser.click(".edge.logs .fold").await?;
@@ -221,7 +225,7 @@ async fn inspector_and_diagram_fit() -> Result<()> {
     put(&browser, 1, leader, "x", "1").await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press(&follower).await?;
-    tab(&browser, "node").await?;
+    open_tab(&browser, "node").await?;
     let writes = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
         document.getElementById('forward').click()";
     browser.wait_for(writes).await?;
@@ -239,7 +243,7 @@ async fn inspector_and_diagram_fit() -> Result<()> {
     let large = "const r = document.querySelector('.spacetime .sheet')?.getBoundingClientRect(); \
         return r?.width > 470 && r?.height > 440";
     browser.wait_for(large).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -249,8 +253,8 @@ async fn ring_and_seven_logs_fit_on_laptop() -> Result<()> {
         height: 768,
         mobile: false,
     };
-    let (mut browser, _server) = opened_with(laptop, "&lesson=figure-7").await?;
-    turn_to(&browser, "these are the seven logs").await?;
+    let (mut browser, _server) = open_playground_with(laptop, "&lesson=figure-7").await?;
+    page_to_caption(&browser, "these are the seven logs").await?;
     let round = "const discs = [...document.querySelectorAll('.node .body')].map(e => e.getBoundingClientRect()), \
         spread = side => Math.max(...discs.map(d => d[side])) - Math.min(...discs.map(d => d[side])); \
         return spread('x') < 1.25 * spread('y')";
@@ -262,7 +266,7 @@ async fn ring_and_seven_logs_fit_on_laptop() -> Result<()> {
         ensure!(is_visible(&browser, cell).await?, "{cell} is not visible");
     }
     browser.screenshot(&artifact("room-figure-7.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -272,23 +276,23 @@ async fn short_window_shows_all_deleted_lines() -> Result<()> {
         height: 500,
         mobile: false,
     };
-    let (mut browser, _server) = opened_at(low, "?break=r13-old-term").await?;
+    let (mut browser, _server) = open_stage(low, "?break=r13-old-term").await?;
     let whole = "const bottom = css => document.querySelector(css).getBoundingClientRect().bottom; \
         return document.querySelectorAll('.source del').length === 3 && bottom('.source') <= bottom('main')";
     browser.wait_for(whole).await?;
     browser.screenshot(&artifact("room-rule.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn figure_eight_shows_logs_and_terms_on_phone() -> Result<()> {
-    let (mut browser, _server) = opened_at(Viewport::PHONE, "?lesson=figure-8").await?;
+    let (mut browser, _server) = open_stage(Viewport::PHONE, "?lesson=figure-8").await?;
     let whole = "const logs = document.querySelector('.log-scroll'), \
         cell = document.querySelector('.cell')?.getBoundingClientRect(); \
         return cell?.height >= 17 && logs.scrollHeight <= logs.clientHeight \
             && [...document.querySelectorAll('.node > g')].every(node => /term \\d|T\\d/.test(node.textContent))";
     browser.wait_for(whole).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
@@ -299,12 +303,12 @@ async fn lesson_layout_logs_no_error() -> Result<()> {
         mobile: false,
     };
     for query in ["?lesson=leader-crash", "?lesson=one-write"] {
-        let (mut browser, _server) = opened_at(wide, query).await?;
+        let (mut browser, _server) = open_stage(wide, query).await?;
         browser.find(".node .crown").await?;
         let frames =
             "return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
         browser.script(frames).await?;
-        browser.must_be_quiet().await?;
+        browser.ensure_no_console_errors().await?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The "Break a rule" page: its cards, the violation in each run, and the replay with the rule restored.
 
-use super::lessons::{to_text, to_the_end};
-use super::visit::{loaded, share, text};
+use super::helpers::{open_url, script_text, share};
+use super::lessons::{advance_to_caption, finish_lesson};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
@@ -23,7 +23,7 @@ async fn all_show(browser: &Browser, value: &str) -> Result<()> {
 
 #[tokio::test]
 async fn acknowledged_write_is_lost_without_rule() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::DESK, "?break").await?;
+    let (mut browser, _server) = open_url(Viewport::DESKTOP, "?break").await?;
     let heading = "Delete one line of Raft, and watch it lose your data.";
     browser.wait_for_text("#rules h1", heading).await?;
     browser.wait_for_text("#rules del", "theirs < mine").await?;
@@ -31,9 +31,9 @@ async fn acknowledged_write_is_lost_without_rule() -> Result<()> {
     browser.screenshot(&artifact("rules-cards.png")).await?;
     browser.click("[data-rule='e5-no-check']").await?;
     browser.wait_for_text("#lesson ins", "false").await?;
-    to_text(&browser, "confirmed the write").await?;
+    advance_to_caption(&browser, "confirmed the write").await?;
     browser.wait_for_text("[data-node='1']", "x=2").await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     all_show(&browser, "x=1").await?;
     browser.find("[data-check='Leader completeness']").await?;
     browser.screenshot(&artifact("rules-harm.png")).await?;
@@ -42,7 +42,7 @@ async fn acknowledged_write_is_lost_without_rule() -> Result<()> {
     browser.wait_for(url_matches).await?;
     browser.click("#rule-keep").await?;
     browser.wait_for_text("#lesson .said", "is back").await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     all_show(&browser, "x=2").await?;
     browser.find("#verdict[data-holds='true']").await?;
     browser.wait_for_text("#rule-next", "Treat half").await?;
@@ -54,12 +54,12 @@ async fn acknowledged_write_is_lost_without_rule() -> Result<()> {
         .wait_for_text("#banner-violation", "Leader completeness is violated")
         .await?;
     browser.find("#banner-rule").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn every_card_ends_in_violation() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::PHONE, "?break").await?;
+    let (mut browser, _server) = open_url(Viewport::PHONE, "?break").await?;
     browser.find("#rules").await?;
     let rules = "return [...document.querySelectorAll('#rules a[href^=\"?break=\"]')].map(link => link.search)";
     let rules: Vec<String> = serde_json::from_value(browser.script(rules).await?)?;
@@ -78,12 +78,12 @@ async fn every_card_ends_in_violation() -> Result<()> {
             .wait_for(FITS_WIDTH)
             .await
             .context(format!("{query} is too wide"))?;
-        to_the_end(&browser).await?;
+        finish_lesson(&browser).await?;
         // The verdict contains a sentence only if the UI has a description of the check.
         browser
             .wait_for_text("#verdict[data-holds='false'] q", ".")
             .await?;
-        let page_text = text(&browser, PAGE_TEXT).await?;
+        let page_text = script_text(&browser, PAGE_TEXT).await?;
         let name = query.trim_start_matches("?break=");
         ensure!(
             !page_text.contains(name),
@@ -93,12 +93,12 @@ async fn every_card_ends_in_violation() -> Result<()> {
             .script("return new Promise(done => { onpopstate = () => done(); history.back() })")
             .await?;
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn rule_link_opens_in_german() -> Result<()> {
-    let (mut browser, server) = loaded(Viewport::PHONE, "?break=no-such-rule").await?;
+    let (mut browser, server) = open_url(Viewport::PHONE, "?break=no-such-rule").await?;
     browser.find("#rules").await?;
     browser.wait_for_text(".toast", "No such rule").await?;
     let truncated_link = format!("{}?break=r14-half#run=2BA", server.url());
@@ -116,20 +116,20 @@ async fn rule_link_opens_in_german() -> Result<()> {
     browser.goto(&link).await?;
     browser.wait_for_text("#lesson .said", "Hälfte").await?;
     browser.screenshot(&artifact("rules-phone.png")).await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     browser.wait_for_text("#verdict", "verletzt").await?;
     browser.wait_for_text("#rule-keep", "mit der Regel").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// The two sides disagree about who the members are, so each has its own quorum.
 #[tokio::test]
 async fn each_side_uses_its_own_configuration() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::DESK, "?break").await?;
+    let (mut browser, _server) = open_url(Viewport::DESKTOP, "?break").await?;
     browser.click("[data-rule='m4-direct']").await?;
     let focused = "return document.activeElement.matches('#lesson h2')";
     browser.wait_for(focused).await?;
-    to_the_end(&browser).await?;
+    finish_lesson(&browser).await?;
     for (group, sum) in [("12", "2 of 2"), ("345", "3 of 5")] {
         let outline = format!("[data-group='{group}'][data-quorum='true']");
         browser.wait_for_text(&outline, sum).await?;
@@ -139,5 +139,5 @@ async fn each_side_uses_its_own_configuration() -> Result<()> {
     share(&browser, "#copy-link").await?;
     let copied = "return !!window.copied?.includes('?break=m4-direct#run=')";
     browser.wait_for(copied).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

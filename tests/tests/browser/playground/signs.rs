@@ -1,6 +1,8 @@
 //! Every node state has a visible indicator, and impossible actions are not offered.
 
-use super::visit::{answered, faster, leader, opened, opened_with, set, tab};
+use super::helpers::{
+    leader, open_playground, open_playground_with, open_tab, set_field, speed_up, wait_for_outcome,
+};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until};
 use serde_json::json;
@@ -19,8 +21,8 @@ async fn advance_until(browser: &Browser, css: &str) -> Result<()> {
 
 #[tokio::test]
 async fn removed_node_and_snapshot_are_in_the_legend() -> Result<()> {
-    let (mut browser, server) = opened_with(Viewport::DESK, "&lesson=removed").await?;
-    faster(&browser).await?;
+    let (mut browser, server) = open_playground_with(Viewport::DESKTOP, "&lesson=removed").await?;
+    speed_up(&browser).await?;
     advance_until(&browser, ".node.outside").await?;
     browser
         .wait_for_text(".node.outside", "not a member")
@@ -45,26 +47,26 @@ async fn removed_node_and_snapshot_are_in_the_legend() -> Result<()> {
         .goto(&format!("{}?lesson=conflicting-snapshot", server.url()))
         .await?;
     browser.find("#lesson").await?;
-    faster(&browser).await?;
+    speed_up(&browser).await?;
     advance_until(&browser, ".log-row .snapshot").await?;
     browser.screenshot(&artifact("signs-snapshot.png")).await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn long_value_expands_on_click() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     let value = "0123456789".repeat(8);
     for (id, value) in [("kv-op", "put"), ("kv-key", "long"), ("kv-value", &value)] {
-        set(&browser, id, value).await?;
+        set_field(&browser, id, value).await?;
     }
     browser.click("#kv-send").await?;
-    answered(&browser, "put long", "ok").await?;
-    set(&browser, "kv-op", "get").await?;
+    wait_for_outcome(&browser, "put long", "ok").await?;
+    set_field(&browser, "kv-op", "get").await?;
     browser.click("#kv-send").await?;
-    answered(&browser, "get long", "ok").await?;
+    wait_for_outcome(&browser, "get long", "ok").await?;
     browser.press("Space").await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press(&leader.to_string()).await?;
@@ -72,30 +74,30 @@ async fn long_value_expands_on_click() -> Result<()> {
         ("clients", "#kv-answers .answer"),
         ("node", "#inspector .store .value"),
     ] {
-        tab(&browser, name).await?;
+        open_tab(&browser, name).await?;
         let expand_button = format!("{selector} button[aria-expanded='false']");
         browser.find(&expand_button).await?;
         browser.click(&expand_button).await?;
         browser.wait_for_text(selector, &value).await?;
     }
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn oversized_key_is_rejected() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     let field = browser.find(".action-bar [name=key]").await?;
     field.send_keys(&"7".repeat(300)).await?;
     browser.click("[data-action=write]").await?;
     browser.wait_for_text(".toast", "accepts at most").await?;
     browser.find(".client[data-outcome=idle]").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn crashed_node_offers_only_valid_actions() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     browser.press(&(leader % 5 + 1).to_string()).await?;
@@ -115,18 +117,19 @@ async fn crashed_node_offers_only_valid_actions() -> Result<()> {
     browser
         .wait_for("return document.querySelector('.side-card .pane').scrollTop === 0")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn missing_clients_are_explained() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=cold-start").await?;
     browser.find("#lesson").await?;
     browser.press("w").await?;
     browser.wait_for_text(".toast", "has no clients").await?;
-    tab(&browser, "clients").await?;
+    open_tab(&browser, "clients").await?;
     browser.wait_for_text(".kv", "has no clients").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 /// The relative luminance of an `rgb(...)` color, as WCAG defines it.
@@ -152,8 +155,8 @@ fn luminance(color: &str) -> Result<f64> {
 
 #[tokio::test]
 async fn active_links_have_enough_contrast() -> Result<()> {
-    let (browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     for theme in ["light", "dark"] {
         browser.prefer(&[("prefers-color-scheme", theme)]).await?;
@@ -169,11 +172,12 @@ async fn active_links_have_enough_contrast() -> Result<()> {
 
 #[tokio::test]
 async fn log_cells_print_their_term() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
-    faster(&browser).await?;
+    let (mut browser, _server) =
+        open_playground_with(Viewport::DESKTOP, "&lesson=figure-7").await?;
+    speed_up(&browser).await?;
     advance_until(&browser, ".cell[data-term='7']").await?;
     let numbered = "return [...document.querySelectorAll('.cell[data-term]')] \
         .every(cell => cell.innerText.endsWith(cell.dataset.term))";
     ensure!(browser.script(numbered).await? == json!(true));
-    browser.must_be_quiet().await.context("quiet")
+    browser.ensure_no_console_errors().await.context("quiet")
 }

@@ -1,6 +1,6 @@
 //! The space-time diagram, and its links to the stage and the other panels.
 
-use super::visit::{faster, leader, opened, position, tab};
+use super::helpers::{leader, open_playground, open_tab, position, speed_up};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
@@ -22,8 +22,8 @@ async fn click_item(browser: &Browser, text: &str) -> Result<()> {
 
 #[tokio::test]
 async fn diagram_selects_messages_and_search_seeks() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     ensure!(
@@ -36,9 +36,9 @@ async fn diagram_selects_messages_and_search_seeks() -> Result<()> {
     click_item(&browser, "RequestVote: S").await?;
     // The selected message is in flight on the stage, and the inspector shows its fields.
     browser.find(".flight.chosen[data-flight]").await?;
-    tab(&browser, "node").await?;
+    open_tab(&browser, "node").await?;
     browser.wait_for_text("#inspector", "lastLogIndex").await?;
-    tab(&browser, "time").await?;
+    open_tab(&browser, "time").await?;
     browser.screenshot(&artifact("spacetime-desk.png")).await?;
     // Hovering over it on the stage describes it in the diagram.
     let hover = "document.querySelector('.flight.chosen')\
@@ -59,15 +59,15 @@ async fn diagram_selects_messages_and_search_seeks() -> Result<()> {
         .find(&format!(".node.selected[data-node='{leader}']"))
         .await?;
     // The event list is at the same position.
-    tab(&browser, "events").await?;
+    open_tab(&browser, "events").await?;
     browser.wait_for_text(".events", "wins term").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn diagram_shows_only_the_current_branch() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
     browser.press("s").await?;
@@ -89,13 +89,13 @@ async fn diagram_shows_only_the_current_branch() -> Result<()> {
     browser
         .screenshot(&artifact("spacetime-branch.png"))
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn diagram_fits_a_phone_in_both_themes() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::PHONE).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::PHONE).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     browser.tap("#tab-more").await?;
     browser.tap("#tab-time").await?;
@@ -115,12 +115,12 @@ async fn diagram_fits_a_phone_in_both_themes() -> Result<()> {
         .script("return document.documentElement.scrollWidth")
         .await?;
     ensure!(width == 390, "the page is {width} px wide");
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn playhead_spans_all_lanes() -> Result<()> {
-    let (browser, _server) = opened(Viewport::DESK).await?;
+    let (browser, _server) = open_playground(Viewport::DESKTOP).await?;
     browser.press("s").await?;
     let spans = "const line = document.querySelector('.spacetime .cover'); \
         return line?.offsetWidth > 400 && line.offsetWidth === line.parentElement.offsetWidth";

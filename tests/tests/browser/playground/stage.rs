@@ -1,6 +1,6 @@
 //! Stage gestures: moving nodes, resetting the layout, and how these interact with other input.
 
-use super::visit::{faster, leader, opened, opened_with};
+use super::helpers::{leader, open_playground, open_playground_with, speed_up};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::{Value, json};
@@ -28,8 +28,8 @@ fn near((x, y): (f64, f64), (to_x, to_y): (f64, f64)) -> bool {
 
 #[tokio::test]
 async fn links_follow_dragged_node() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     let origin = node_center(&browser, 2).await?;
@@ -76,13 +76,13 @@ async fn links_follow_dragged_node() -> Result<()> {
     })
     .await?;
     ensure!(link_path(&browser, "1-2").await? == original_path);
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    faster(&browser).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
+    speed_up(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
     let origin = node_center(&browser, 3).await?;
@@ -126,23 +126,23 @@ async fn alt_drag_and_arrow_keys_move_node() -> Result<()> {
             && near(node_center(&browser, 5).await?, s5_origin))
     })
     .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn url_restores_node_positions() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&at=1.250.500").await?;
+    let (mut browser, _server) = open_playground_with(Viewport::DESKTOP, "&at=1.250.500").await?;
     let board = "const r = document.querySelector('.board').getBoundingClientRect(); \
         return [r.left + 0.25 * r.width, r.top + 0.5 * r.height]";
     let expected: (f64, f64) = serde_json::from_value(browser.script(board).await?)?;
     ensure!(near(node_center(&browser, 1).await?, expected));
     browser.find("#ring").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn character_shortcuts_can_be_disabled() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     browser.press("?").await?;
     browser.find("[role='dialog'] .keys").await?;
     browser.press("Escape").await?;
@@ -159,12 +159,12 @@ async fn character_shortcuts_can_be_disabled() -> Result<()> {
     // Other keys still work.
     browser.press("ArrowRight").await?;
     browser.find(".node.selected").await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }
 
 #[tokio::test]
 async fn a_slow_tap_on_restart_restarts_the_node() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::PHONE).await?;
+    let (mut browser, _server) = open_playground(Viewport::PHONE).await?;
     browser.tap("[data-action=crash]:enabled").await?;
     browser.find(".node.crashed .restart").await?;
     // The second timer fires after the one that detects a long press.
@@ -176,5 +176,5 @@ async fn a_slow_tap_on_restart_restarts_the_node() -> Result<()> {
     browser
         .wait_for("return !document.querySelector('.node.crashed')")
         .await?;
-    browser.must_be_quiet().await
+    browser.ensure_no_console_errors().await
 }

@@ -4,8 +4,8 @@
 
 use super::workspace::Cards;
 use crate::app::{App, Tab};
+use crate::playback_controls::{self, Labels};
 use crate::text::t;
-use crate::transport::{self, Labels};
 use yew::prelude::*;
 
 impl App {
@@ -14,13 +14,13 @@ impl App {
         let Some(live) = live.filter(|_| !self.router.loading) else {
             return html! { <p class="notice" role="status">{ t!("app.loading") }</p> };
         };
-        let (act, labels) = (&self.wires.act, Labels::of_run(live.runs()));
+        let (act, labels) = (&self.callbacks.dispatch, Labels::of_run(live.is_playing()));
         let cards = Cards {
             stage: html! { <><p id="caption" role="status">{ live.caption() }</p>{ self.stage() }</> },
             lesson: None,
             logs: Some(self.pane(Tab::Logs)),
             side: live.check_details(),
-            footer: html! { <>{ transport::buttons(act, live.runs(), &labels) }{ transport::seek_buttons(act, &labels) }</> },
+            footer: html! { <>{ playback_controls::buttons(act, live.is_playing(), &labels) }{ playback_controls::seek_buttons(act, &labels) }</> },
         };
         self.workspace(
             ctx,

@@ -1,12 +1,12 @@
 //! The tabs of Live: Cluster, Data and Metrics. Ranges has a view of its own, which the playground shares.
 
 use super::workspace::Cards;
-use crate::action::{Faults, LivePage};
+use crate::action::{FaultSupport, LivePage};
 use crate::app::{App, Tab};
-use crate::console::drill::Drill;
-use crate::console::figures::{self, Access, Known};
+use crate::console::failover_test::FailoverTest;
+use crate::console::stats::{self, Access, CachedStats};
 use crate::console::{Console, health};
-use crate::data::{Data, Spot};
+use crate::data::{Data, DataLocation};
 use crate::live::Live;
 use crate::live::replay::Player;
 use crate::text::t;
@@ -22,7 +22,7 @@ pub struct ConsoleState {
     /// Whether the Metrics tab is open.
     pub metrics: bool,
     /// The folder and key that the Data tab shows, or showed last.
-    pub spot: Spot,
+    pub data_location: DataLocation,
 }
 
 impl App {
@@ -30,7 +30,7 @@ impl App {
     pub fn console_tabs(&self) -> &'static [Tab] {
         use Tab::{Clients, Events, Feed, Figure2, Inspect};
         match self.faults() {
-            Faults::None => &[Feed, Figure2, Inspect, Events],
+            FaultSupport::None => &[Feed, Figure2, Inspect, Events],
             _ => &[Feed, Figure2, Inspect, Events, Clients],
         }
     }
@@ -51,9 +51,9 @@ impl App {
     }
 
     /// The server's latest statistics. A recording has none.
-    pub(in crate::app) fn known(&self) -> Rc<Known> {
+    pub(in crate::app) fn known(&self) -> Rc<CachedStats> {
         match self.live() {
-            Some(live) if live.taken().is_none() => figures::poll(&live),
+            Some(live) if live.recorded_at().is_none() => stats::poll(&live),
             _ => Rc::default(),
         }
     }
@@ -64,7 +64,7 @@ impl App {
         let mut shared = self.shared.borrow_mut();
         if shared.replay.as_ref().is_some_and(Player::should_close) {
             shared.replay = None;
-            shared.touch();
+            shared.request_redraw();
             self.feed.invalidate();
         }
     }
@@ -83,24 +83,24 @@ impl App {
     }
 
     /// Opens another tab of Live.
-    pub fn turn_to(&mut self, ctx: &Context<Self>, page: LivePage) {
+    pub fn open_live_page(&mut self, ctx: &Context<Self>, page: LivePage) {
         self.close_replay();
         if self.router.ranges != (page == LivePage::Ranges) {
             self.show_ranges(ctx, !self.router.ranges);
         } else if self.live_page() != page {
-            self.leave(ctx);
+            self.before_run_change(ctx);
         }
         self.console.data = page == LivePage::Data && !self.is_recorded();
         self.console.metrics = page == LivePage::Metrics;
     }
 
     /// Goes to a folder or a key.
-    pub fn browse(&mut self, ctx: &Context<Self>, spot: Spot) {
-        if !self.console.data || self.console.spot != spot {
-            self.leave(ctx);
+    pub fn browse(&mut self, ctx: &Context<Self>, spot: DataLocation) {
+        if !self.console.data || self.console.data_location != spot {
+            self.before_run_change(ctx);
         }
         (self.console.data, self.console.metrics) = (true, false);
-        self.console.spot = spot;
+        self.console.data_location = spot;
     }
 
     fn cluster_page(&self, ctx: &Context<Self>) -> Html {
@@ -109,9 +109,12 @@ impl App {
             lesson: None,
             logs: Some(self.pane(Tab::Logs)),
             side: Some(self.tabs(ctx, self.console_tabs())),
-            footer: self.time(),
+            footer: self.footer(),
         };
-        let is_stale = self.live().is_some_and(|live| live.lost_for().is_some()) && !self.is_past();
+        let is_stale = self
+            .live()
+            .is_some_and(|live| live.disconnected_for().is_some())
+            && !self.is_past();
         let scope = classes!("is-live", is_stale.then_some("stale"));
         self.workspace(ctx, scope, self.notice(), cards)
     }
@@ -119,29 +122,29 @@ impl App {
     fn data_page(&self) -> Html {
         html! {
             <main class="data-page">
-                <Data spot={self.console.spot.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
-                    act={self.wires.act.clone()} />
+                <Data location={self.console.data_location.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
+                    dispatch={self.callbacks.dispatch.clone()} />
             </main>
         }
     }
 
     fn metrics_page(&self) -> Html {
         let status = self.live().as_ref().map(Live::status).unwrap_or_default();
-        let (act, past, known) = (&self.wires.act, self.is_past(), self.known());
-        let is_demo = self.faults() != Faults::None;
+        let (act, past, known) = (&self.callbacks.dispatch, self.is_past(), self.known());
+        let is_demo = self.faults() != FaultSupport::None;
         let has_spare = known.current().and_then(|it| it.spare_voters) > Some(0);
-        let signed_out = known.figures.as_ref().is_some_and(|figures| figures.hidden);
+        let signed_out = known.stats.as_ref().is_some_and(|figures| figures.hidden);
         let undoable = (is_demo && !past).then_some(&*self.feed.view);
         html! { <>
             <main class="console">
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
                 { health::summary(&known, undoable, act) }
                 if is_demo && status.total > 0 {
-                    <Drill can_kill={self.faults() == Faults::All} own={status.own} {past} {has_spare} {signed_out} {act} />
+                    <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} {signed_out} dispatch={act} />
                 }
-                <Console view={self.feed.view.clone()} reel={self.feed.reel.clone()} {known} {act} />
+                <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={known} dispatch={act} />
             </main>
-            <footer class="timebar">{ self.time() }</footer>
+            <footer class="timebar">{ self.footer() }</footer>
         </> }
     }
 }

@@ -2,21 +2,21 @@
 
 use crate::action::{Action, LivePage, Mode};
 use crate::app::App;
-use crate::console::figures::Access;
 use crate::console::identity::Identity;
-use crate::keys::{self, Does};
+use crate::console::stats::Access;
 use crate::live::Live;
-use crate::panel::{coarse, span};
+use crate::panel::{format_coarse, format_duration};
+use crate::playback_controls::{self, Labels};
+use crate::shortcuts::{self, Shortcut};
 use crate::text::{self, t};
 use crate::timeline::TimelineBar;
-use crate::transport::{self, Labels};
 use yew::prelude::*;
 
 impl App {
     /// The cluster's health, the tabs and the lock.
     pub(in crate::app) fn live_status(&self, live: &Live) -> Html {
-        let act = &self.wires.act;
-        if live.taken().is_some() {
+        let act = &self.callbacks.dispatch;
+        if live.recorded_at().is_some() {
             return html! { <>
                 <strong id="recorded">{ t!("recording.name") }</strong>
                 <button id="close-recording" onclick={act.reform(|_| Action::Mode(Mode::Playground))}>{ t!("common.close") }</button>
@@ -56,7 +56,9 @@ impl App {
         let (known, status) = (self.known(), live.status());
         let content = match (
             known.access,
-            status.own.filter(|_| live.lost_for().is_some()),
+            status
+                .serving_node
+                .filter(|_| live.disconnected_for().is_some()),
         ) {
             (Access::Expired, _) => {
                 // The server responds to a reload with its sign-in form.
@@ -84,17 +86,24 @@ impl App {
     /// Replaces the stage's headline, which describes the present.
     pub(in crate::app) fn live_caption(&self) -> Option<Html> {
         self.replay_caption().or_else(|| {
-            let age = self.live()?.lost_for().filter(|_| !self.is_past())?;
+            let age = self
+                .live()?
+                .disconnected_for()
+                .filter(|_| !self.is_past())?;
             Some(html! { <>
                 <h2>{ t!("live.last_known") }</h2>
-                <p>{ t!("live.last_update", time = coarse(age)) }</p>
+                <p>{ t!("live.last_update", time = format_coarse(age)) }</p>
             </> })
         })
     }
 
     /// The playback controls and the timeline, of the replay or else of the last minutes.
     pub(in crate::app) fn live_footer(&self) -> Html {
-        let (shared, act, reel) = (self.shared.borrow(), &self.wires.act, &self.feed.reel);
+        let (shared, act, reel) = (
+            self.shared.borrow(),
+            &self.callbacks.dispatch,
+            &self.feed.live_timeline,
+        );
         let (is_running, origin) = (shared.cluster().is_running(), shared.origin);
         let (is_replay, end) = (shared.replay.is_some(), self.feed.timeline.end_time);
         let seek = act.reform(move |action| match action {
@@ -105,21 +114,21 @@ impl App {
         });
         let is_present = !is_replay && reel.cursor.is_none();
         html! { <>
-            { transport::buttons(act, is_running, &Labels::of_run(is_running)) }
-            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.slow.view.now.saturating_sub(origin)} at_end={is_present}
-                is_real=true periods={self.feed.periods.clone()} marks_commits=false playhead={&shared.dials.playhead}
-                lang={text::language()} act={seek} />
+            { playback_controls::buttons(act, is_running, &Labels::of_run(is_running)) }
+            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(origin)} at_end={is_present}
+                is_live=true periods={self.feed.periods.clone()} marks_commits=false playhead={&shared.animated.playhead}
+                lang={text::language()} dispatch={seek} />
             if let Some(player) = &shared.replay {
                 <div id="replay-clock" class="moment" title={t!("replay.pace")}>
-                    <b>{ format!("+{}", span(player.elapsed())) }</b><small>{ player.replay().speed() }</small>
+                    <b>{ format!("+{}", format_duration(player.elapsed())) }</b><small>{ player.replay().speed() }</small>
                 </div>
             } else {
                 <div id="live-moment" class="moment" data-live={is_present.to_string()} data-fresh={reel.age.is_none().to_string()}>
-                    <b>{ reel.moment() }</b>
+                    <b>{ reel.time_label() }</b>
                     if let Some(caveat) = reel.caveat() { <small>{ caveat }</small> }
                 </div>
-                if !is_present && reel.taken.is_none() {
-                    <button id="to-now" class="primary" title={keys::tip(t!("live.back_to_now"), Does::End)}
+                if !is_present && reel.recorded_at.is_none() {
+                    <button id="to-now" class="primary" title={shortcuts::tooltip(t!("live.back_to_now"), Shortcut::End)}
                         onclick={act.reform(|_| Action::End)}>{ t!("live.back_to_now") }</button>
                 }
             }

@@ -1,7 +1,7 @@
 //! The Ranges view, for simulated and live clusters.
 
 use crate::app::App;
-use crate::ranges::{Portion, Ranges};
+use crate::ranges::{Ranges, Section};
 use crate::text;
 use yew::prelude::*;
 
@@ -9,14 +9,14 @@ impl App {
     pub(super) fn ranges_view(&self, ctx: &Context<Self>) -> Html {
         let content = html! { <>
             { self.lesson() }
-            { self.ranges_part(Portion::All) }
-            <footer class="timebar">{ self.time() }</footer>
+            { self.ranges_part(Section::All) }
+            <footer class="timebar">{ self.footer() }</footer>
         </> };
         self.frame(ctx, classes!("with-ranges"), content)
     }
 
     /// The screen itself, or what a figure needs of it.
-    pub(super) fn ranges_part(&self, portion: Portion) -> Html {
+    pub(super) fn ranges_part(&self, portion: Section) -> Html {
         let shared = self.shared.borrow();
         let scene = match &shared.live {
             Some(live) => shared.remote.scene(live),
@@ -27,8 +27,8 @@ impl App {
             .lock_reason(self.lock.unlocked, self.is_past())
             .is_none();
         html! {
-            <Ranges {scene} {portion} {is_open} calm={self.prefs.calm} selection={self.stage.selection}
-                lang={text::language()} act={self.wires.act.clone()} />
+            <Ranges {scene} section={portion} is_editable={is_open} reduced_motion={self.prefs.reduced_motion} selection={self.stage.selection}
+                lang={text::language()} dispatch={self.callbacks.dispatch.clone()} />
         }
     }
 }

@@ -10,18 +10,18 @@ use yew::prelude::*;
 impl App {
     /// Renders a page that has no simulation.
     pub(super) fn reading(&self, ctx: &Context<Self>) -> Html {
-        let act = &self.wires.act;
+        let act = &self.callbacks.dispatch;
         html! {
             <div class="app reading">
-                { self.top() }
+                { self.header() }
                 if self.router.page == Page::Lessons {
-                    <main key="lessons" class="sheet" tabindex="-1"><Learn lang={text::language()} act={act.clone()} /></main>
+                    <main key="lessons" class="sheet" tabindex="-1"><Learn lang={text::language()} dispatch={act.clone()} /></main>
                 } else if self.router.page == Page::Challenges {
                     <main key="challenges" class="sheet" tabindex="-1">{ course::challenges(act) }</main>
                 } else if self.router.page == Page::Rules {
                     <main key="rules" class="sheet" tabindex="-1">{ rules::cards(act) }</main>
                 } else {
-                    { story::figures(text::language(), self.prefs.calm) }
+                    { story::figures(text::language(), self.prefs.reduced_motion) }
                 }
                 { self.toast(ctx) }
             </div>

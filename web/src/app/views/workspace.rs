@@ -4,7 +4,7 @@ use super::View;
 use crate::action::Action;
 use crate::app::{App, Tab};
 use crate::panes::{Edge, Pane};
-use crate::ranges::Portion;
+use crate::ranges::Section;
 use crate::settings;
 use crate::text::t;
 use yew::prelude::*;
@@ -22,19 +22,19 @@ pub(super) struct Cards {
 impl App {
     /// The playground, a lesson or a challenge.
     pub(super) fn workspace_view(&self, ctx: &Context<Self>) -> Html {
-        let (lesson, footer) = (self.teaches().then(|| self.lesson()), self.time());
+        let (lesson, footer) = (self.has_lesson().then(|| self.lesson()), self.footer());
         let cards = if self.router.ranges {
             Cards {
-                stage: self.ranges_part(Portion::Ring),
+                stage: self.ranges_part(Section::Ring),
                 logs: None,
-                side: Some(self.ranges_part(Portion::Table)),
+                side: Some(self.ranges_part(Section::Table)),
                 lesson,
                 footer,
             }
         } else {
             Cards {
                 stage: self.stage(),
-                logs: self.look().logs.then(|| self.pane(Tab::Logs)),
+                logs: self.display_options().logs.then(|| self.pane(Tab::Logs)),
                 side: Some(self.side_tabs(ctx)),
                 lesson,
                 footer,
@@ -80,11 +80,11 @@ impl App {
 
     /// The choice of rules, and the way to Ranges. On a phone these are in Settings.
     pub(in crate::app) fn playground_controls(&self) -> Html {
-        let (shared, act) = (self.shared.borrow(), &self.wires.act);
+        let (shared, act) = (self.shared.borrow(), &self.callbacks.dispatch);
         let setup = shared.driver.history().setup();
         html! {
             <div class="row rule-sets">
-                if setup.disk.lies > 0 { <b class="lies">{ t!("bar.lying-disks") }</b> }
+                if setup.disk.volatile_syncs > 0 { <b class="lies">{ t!("bar.lying-disks") }</b> }
                 { settings::presets(setup.switches, act) }
                 <button id="ranges-open" title={t!("bar.ranges-hint")}
                     onclick={act.reform(|_| Action::Ranges(true))}>{ t!("bar.ranges") }</button>

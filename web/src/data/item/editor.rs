@@ -1,10 +1,10 @@
 //! Changing a key: the text field, the buttons, and what is said when a change was not done.
 
-use super::{Deed, Item, Msg, does};
+use super::{EditKind, KeyDetails, Msg, callback_for};
 use crate::action::Action;
-use crate::data::ask::Entry;
 use crate::data::change::{Conflict, Outcome};
-use crate::data::{button, bytes, json, lines, value};
+use crate::data::query::Entry;
+use crate::data::{button, bytes, json, line_endings, value};
 use crate::export::save;
 use crate::share::can_copy;
 use crate::text::t;
@@ -24,7 +24,7 @@ thread_local! {
 /// What was typed and not saved yet.
 pub struct Draft {
     /// The key as it was when editing began, if it existed.
-    pub read: Option<Rc<Entry>>,
+    pub original: Option<Rc<Entry>>,
     /// The name of a new key.
     pub name: String,
     /// The value with its own line ends, which the text field does not have.
@@ -35,7 +35,7 @@ pub struct Draft {
 impl Draft {
     pub fn of(read: Option<Rc<Entry>>, name: String) -> Draft {
         let mut draft = Draft {
-            read,
+            original: read,
             name,
             text: String::new(),
             was_json: false,
@@ -55,7 +55,7 @@ impl Draft {
     }
 
     /// Keeps it for later, if anything was typed.
-    pub fn keep(self, key: &[u8]) {
+    pub fn stash(self, key: &[u8]) {
         if self.text != self.original() {
             DRAFTS.with_borrow_mut(|all| {
                 if all.len() == KEPT {
@@ -67,16 +67,19 @@ impl Draft {
     }
 
     fn original(&self) -> &str {
-        self.read.as_deref().and_then(text_of).unwrap_or_default()
+        self.original
+            .as_deref()
+            .and_then(text_of)
+            .unwrap_or_default()
     }
 
     /// Follows the text field.
     pub fn edit(&mut self, field: &str) {
-        self.text = if lines::shown(self.original()) == field {
+        self.text = if line_endings::normalize(self.original()) == field {
             // All edits were undone, also those that removed a line with its end.
             self.original().to_string()
         } else {
-            lines::edited(&self.text, field)
+            line_endings::apply_edit(&self.text, field)
         };
     }
 }
@@ -86,15 +89,23 @@ fn text_of(entry: &Entry) -> Option<&str> {
     std::str::from_utf8(&entry.data).ok()
 }
 
-impl Item {
+impl KeyDetails {
     /// What a button that changes the cluster does, if it may now.
-    pub(super) fn may(&self, ctx: &Context<Item>, msg: Msg) -> Option<Callback<MouseEvent>> {
+    pub(super) fn change_handler(
+        &self,
+        ctx: &Context<KeyDetails>,
+        msg: Msg,
+    ) -> Option<Callback<MouseEvent>> {
         let props = ctx.props();
-        (props.unlocked && !props.past && !self.busy).then(|| does(ctx, msg))
+        (props.unlocked && !props.past && !self.busy).then(|| callback_for(ctx, msg))
     }
 
     /// These buttons, or what it takes to get them.
-    pub(super) fn guarded(ctx: &Context<Item>, id: &'static str, buttons: Html) -> Html {
+    pub(super) fn buttons_if_unlocked(
+        ctx: &Context<KeyDetails>,
+        id: &'static str,
+        buttons: Html,
+    ) -> Html {
         let props = ctx.props();
         let why = match (props.past, props.unlocked) {
             (true, _) => t!("data.history_read_only"),
@@ -103,35 +114,35 @@ impl Item {
         };
         html! { <>
             if !props.past {
-                { button(id, t!("lock.unlock"), Some(props.act.reform(|_| Action::Unlock(true)))) }
+                { button(id, t!("lock.unlock"), Some(props.dispatch.reform(|_| Action::Unlock(true)))) }
             }
             <span class="soft">{ why }</span>
         </> }
     }
 
     /// What can be done with the value that is shown.
-    pub(super) fn buttons(&self, ctx: &Context<Item>) -> Html {
-        let edit = self.may(ctx, Msg::Edit(self.now.clone()));
+    pub(super) fn buttons(&self, ctx: &Context<KeyDetails>) -> Html {
+        let edit = self.change_handler(ctx, Msg::Edit(self.current.clone()));
         let history = self.history.as_ref();
         let is_read =
             history.is_some_and(|page| page.entries.first().is_none_or(|last| last.deleted > 0));
-        let buttons = match (&self.now, self.doomed) {
+        let buttons = match (&self.current, self.pending_delete) {
             (Some(_), Some(revision)) => html! { <>
                 <b role="alert">{ t!("data.confirm_delete") }</b>
-                { button("data-delete-it", t!("data.delete_key"), self.may(ctx, Msg::Send(Deed::Delete, revision))) }
-                { button("data-keep", t!("common.cancel"), Some(does(ctx, Msg::Cancel))) }
+                { button("data-delete-it", t!("data.delete_key"), self.change_handler(ctx, Msg::Send(EditKind::Delete, revision))) }
+                { button("data-keep", t!("common.cancel"), Some(callback_for(ctx, Msg::Cancel))) }
             </> },
             (Some(now), None) => html! { <>
                 if text_of(now).is_some() { { button("data-edit", t!("data.edit"), edit) } }
-                { button("data-delete", t!("data.delete"), self.may(ctx, Msg::Delete)) }
+                { button("data-delete", t!("data.delete"), self.change_handler(ctx, Msg::Delete)) }
             </> },
             (None, _) if is_read => button("data-edit", t!("data.create"), edit),
             (None, _) => return html! {},
         };
-        html! { <div class="row">{ Item::guarded(ctx, "data-arm", buttons) }</div> }
+        html! { <div class="row">{ KeyDetails::buttons_if_unlocked(ctx, "data-arm", buttons) }</div> }
     }
 
-    pub(super) fn editor(&self, ctx: &Context<Item>, draft: &Draft) -> Html {
+    pub(super) fn editor(&self, ctx: &Context<KeyDetails>, draft: &Draft) -> Html {
         let link = ctx.link();
         let onname = link.callback(|event: InputEvent| {
             Msg::Name(event.target_unchecked_into::<HtmlInputElement>().value())
@@ -139,11 +150,11 @@ impl Item {
         let oninput = link.callback(|event: InputEvent| {
             Msg::Text(event.target_unchecked_into::<HtmlTextAreaElement>().value())
         });
-        let revision = draft.read.as_ref().map_or(0, |read| read.mod_revision);
-        let save = self.may(ctx, Msg::Send(Deed::Save, revision));
+        let revision = draft.original.as_ref().map_or(0, |read| read.mod_revision);
+        let save = self.change_handler(ctx, Msg::Send(EditKind::Save, revision));
         let save = save.filter(|_| !self.key.is_empty() || !draft.name.is_empty());
         let is_json = json::is_json(&draft.text);
-        let hint = match &draft.read {
+        let hint = match &draft.original {
             _ if draft.was_json && !is_json => t!("data.invalid_json"),
             Some(read) if read.lease.is_some() => t!("data.keeps_lease"),
             _ => "",
@@ -151,24 +162,25 @@ impl Item {
         html! { <>
             if self.key.is_empty() {
                 <input id="data-name" aria-label={t!("data.key")} placeholder={t!("data.key")} spellcheck="false" autocapitalize="off"
-                    readonly={draft.read.is_some()} value={draft.name.clone()} oninput={onname} />
+                    readonly={draft.original.is_some()} value={draft.name.clone()} oninput={onname} />
             }
             <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} rows="10" spellcheck="false"
-                readonly={self.busy} value={lines::shown(&draft.text)} {oninput} />
+                readonly={self.busy} value={line_endings::normalize(&draft.text)} {oninput} />
             <div class="row">
-                { Item::guarded(ctx, "data-arm", button("data-save", t!("data.save"), save)) }
-                { button("data-cancel", t!("common.cancel"), Some(does(ctx, Msg::Cancel))) }
+                { KeyDetails::buttons_if_unlocked(ctx, "data-arm", button("data-save", t!("data.save"), save)) }
+                { button("data-cancel", t!("common.cancel"), Some(callback_for(ctx, Msg::Cancel))) }
                 <span id="data-hint" class="soft grow" role="status">{ hint }</span>
-                if is_json { { button("data-indent", t!("data.format"), Some(does(ctx, Msg::Indent))) } }
+                if is_json { { button("data-indent", t!("data.format"), Some(callback_for(ctx, Msg::Indent))) } }
             </div>
         </> }
     }
 
     /// Why the last change was not done, and what can be done now. It stands beside the button that
     /// asked for it: that of a version, or one below the value.
-    pub(super) fn refusal(&self, ctx: &Context<Item>, at_version: bool) -> Html {
-        let refused = self.refused.as_ref();
-        let Some((deed, outcome)) = refused.filter(|one| (one.0 == Deed::PutBack) == at_version)
+    pub(super) fn failure_notice(&self, ctx: &Context<KeyDetails>, at_version: bool) -> Html {
+        let refused = self.failed_change.as_ref();
+        let Some((deed, outcome)) =
+            refused.filter(|one| (one.0 == EditKind::Restore) == at_version)
         else {
             return html! {};
         };
@@ -204,17 +216,17 @@ impl Item {
             }
         };
         let revision = there.map_or(0, |there| there.mod_revision);
-        let can_repeat = !again.is_empty() && (there.is_some() || *deed != Deed::Delete);
-        let theirs = there.filter(|there| *deed == Deed::Save && text_of(there).is_some());
+        let can_repeat = !again.is_empty() && (there.is_some() || *deed != EditKind::Delete);
+        let theirs = there.filter(|there| *deed == EditKind::Save && text_of(there).is_some());
         html! {
             <div id="data-conflict" role="alert" tabindex="-1">
                 <p><b>{ text }</b></p>
-                { for there.map(|there| value::view(&there.data, None, self.more(ctx))) }
+                { for there.map(|there| value::view(&there.data, None, self.expand_button(ctx))) }
                 if can_repeat {
                     <div class="row">
-                        { button("data-mine", again, self.may(ctx, Msg::Send(*deed, revision))) }
+                        { button("data-mine", again, self.change_handler(ctx, Msg::Send(*deed, revision))) }
                         if theirs.is_some() {
-                            { button("data-theirs", t!("data.use_value"), Some(does(ctx, Msg::Edit(theirs.cloned())))) }
+                            { button("data-theirs", t!("data.use_value"), Some(callback_for(ctx, Msg::Edit(theirs.cloned())))) }
                         }
                     </div>
                 }
@@ -224,7 +236,7 @@ impl Item {
 }
 
 /// Copies a value, or saves it as a file: as it is stored, however it is shown.
-pub fn out(entry: &Rc<Entry>, act: &Callback<Action>) -> Html {
+pub fn export_buttons(entry: &Rc<Entry>, act: &Callback<Action>) -> Html {
     let own = entry.clone();
     let copy = act.reform(move |_| {
         if let Some((window, text)) = web_sys::window().zip(text_of(&own)) {
@@ -234,7 +246,7 @@ pub fn out(entry: &Rc<Entry>, act: &Callback<Action>) -> Html {
     });
     let (own, act) = (entry.clone(), act.clone());
     let save = Callback::from(move |_| {
-        let name = bytes::text(&own.name).replace('/', "-");
+        let name = bytes::escape_key(&own.name).replace('/', "-");
         if let Err(why) = save::bytes(&name, "application/octet-stream", &own.data) {
             act.emit(Action::Toast(why));
         }

@@ -1,7 +1,7 @@
 //! The versions of a key, their differences, and putting one back.
 
-use super::{Deed, Item, Msg, does};
-use crate::data::ask::{Entry, Page};
+use super::{EditKind, KeyDetails, Msg, callback_for};
+use crate::data::query::{Entry, Page};
 use crate::data::{button, choice, diff, list, value};
 use crate::text::t;
 use crate::units::grouped;
@@ -12,7 +12,7 @@ use yew::prelude::*;
 const LISTED: [usize; 4] = [10, 50, 250, 999];
 
 /// A version that is open.
-pub struct Chosen {
+pub struct SelectedVersion {
     /// The list stands still meanwhile, or a busy key would push the version out of it.
     history: Rc<Page>,
     at: usize,
@@ -33,17 +33,17 @@ async fn values(
     before: Option<Rc<Entry>>,
 ) -> Result<(Rc<Entry>, Option<Rc<Entry>>), String> {
     let before = match before {
-        Some(before) => before.whole().await.ok(),
+        Some(before) => before.with_full_value().await.ok(),
         None => None,
     };
-    Ok((version.whole().await?, before))
+    Ok((version.with_full_value().await?, before))
 }
 
 /// What there is to say about the time before the last of these versions.
 fn beginning(history: &Page) -> String {
     let compacted = history.compacted;
     let lost = match history.entries.last() {
-        _ if history.is_plain => {
+        _ if history.is_legacy => {
             return t!("data.no_history").to_string();
         }
         None if compacted > 0 => t!("data.lost_if_any").to_string(),
@@ -55,9 +55,9 @@ fn beginning(history: &Page) -> String {
     t!("data.compacted", lost, compacted)
 }
 
-impl Item {
+impl KeyDetails {
     /// How many versions are listed at most.
-    pub(super) fn listed(&self) -> usize {
+    pub(super) fn version_limit(&self) -> usize {
         LISTED[self.depth.min(LISTED.len() - 1)]
     }
 
@@ -66,8 +66,9 @@ impl Item {
         frozen.or(self.history.as_ref())
     }
 
-    pub(super) fn choose(&mut self, ctx: &Context<Item>, at: usize) {
-        self.refused.take_if(|(deed, _)| *deed == Deed::PutBack);
+    pub(super) fn select_version(&mut self, ctx: &Context<KeyDetails>, at: usize) {
+        self.failed_change
+            .take_if(|(deed, _)| *deed == EditKind::Restore);
         if self.chosen.take_if(|chosen| chosen.at == at).is_some() {
             return;
         }
@@ -87,7 +88,7 @@ impl Item {
         let link = ctx.link().clone();
         wasm_bindgen_futures::spawn_local(async move {
             let values = values(version, before).await;
-            link.send_message(Msg::Chosen(Rc::new(Chosen {
+            link.send_message(Msg::Chosen(Rc::new(SelectedVersion {
                 history,
                 at,
                 values,
@@ -95,23 +96,29 @@ impl Item {
         });
     }
 
-    pub(super) fn draw_chosen(&self, ctx: &Context<Item>) -> Html {
+    pub(super) fn render_selected(&self, ctx: &Context<KeyDetails>) -> Html {
         let (version, before) = match self.chosen.as_ref().map(|chosen| &chosen.values) {
             None => return html! {},
             Some(Err(why)) => return html! { <p class="wrong" role="alert">{ why }</p> },
             Some(Ok(values)) => values,
         };
-        let now = self.now.as_ref();
+        let now = self.current.as_ref();
         let later = now.filter(|now| now.mod_revision != version.mod_revision);
         let shown = self.compare.unwrap_or(match before.as_ref().and(now) {
             Some(_) => Compare::Before,
             None => Compare::Nothing,
         });
-        let one = |text, compare| choice(text, compare == shown, does(ctx, Msg::Compare(compare)));
+        let one = |text, compare| {
+            choice(
+                text,
+                compare == shown,
+                callback_for(ctx, Msg::Compare(compare)),
+            )
+        };
         let body = match (shown, before, later) {
             (Compare::Before, Some(before), _) => diff::view(&before.data, &version.data),
             (Compare::Now, _, Some(now)) => diff::view(&version.data, &now.data),
-            _ => value::view(&version.data, None, self.more(ctx)),
+            _ => value::view(&version.data, None, self.expand_button(ctx)),
         };
         html! { <>
             <div class="choices" role="group" aria-label={t!("data.version_view")}>
@@ -123,7 +130,7 @@ impl Item {
         </> }
     }
 
-    fn version(&self, ctx: &Context<Item>, all: &[Rc<Entry>], at: usize) -> Html {
+    fn version(&self, ctx: &Context<KeyDetails>, all: &[Rc<Entry>], at: usize) -> Html {
         let entry = &all[at];
         let revision = entry.mod_revision.max(entry.deleted);
         let fact = html! { <span class="fact">{ t!("data.revision", revision) }</span> };
@@ -132,7 +139,7 @@ impl Item {
         }
         let chosen = self.chosen.as_ref().filter(|chosen| chosen.at == at);
         let is_current = revision == self.revision();
-        let back = self.may(ctx, Msg::Send(Deed::PutBack, self.revision()));
+        let back = self.change_handler(ctx, Msg::Send(EditKind::Restore, self.revision()));
         let back = html! { <>
             { button("data-put-back", t!("data.restore"), back) }
             <span class="soft">{ t!("data.restore_about") }</span>
@@ -141,7 +148,7 @@ impl Item {
             <li key={revision}>
                 <button class="version" data-version={entry.version.to_string()}
                     aria-expanded={if chosen.is_some() { "true" } else { "false" }}
-                    onclick={does(ctx, Msg::Choose(at))}>
+                    onclick={callback_for(ctx, Msg::Choose(at))}>
                     <b>
                         { format!("Version {}", entry.version) }
                         if is_current { <span class="badge">{ "now" }</span> }
@@ -151,31 +158,34 @@ impl Item {
                 </button>
                 if let Some(chosen) = chosen {
                     <div id="data-chosen" tabindex="-1">
-                        { self.drawn.1.clone() }
+                        { self.rendered_values.1.clone() }
                         if !is_current && chosen.values.is_ok() {
-                            <div class="row">{ Item::guarded(ctx, "data-arm-back", back) }</div>
+                            <div class="row">{ KeyDetails::buttons_if_unlocked(ctx, "data-arm-back", back) }</div>
                         }
-                        { self.refusal(ctx, true) }
+                        { self.failure_notice(ctx, true) }
                     </div>
                 }
             </li>
         }
     }
 
-    pub(super) fn versions(&self, ctx: &Context<Item>) -> Html {
+    pub(super) fn versions(&self, ctx: &Context<KeyDetails>) -> Html {
         let Some(history) = self.shown_history() else {
             return html! {};
         };
-        let has_more = history.more || history.entries.len() > self.listed();
+        let has_more = history.more || history.entries.len() > self.version_limit();
         let end = match has_more {
             false => beginning(history),
             true if self.depth + 1 < LISTED.len() => String::new(),
-            true => t!("data.showing_last", count = grouped(self.listed() as u64)),
+            true => t!(
+                "data.showing_last",
+                count = grouped(self.version_limit() as u64)
+            ),
         };
         if history.entries.is_empty() && end.is_empty() {
             return html! {};
         }
-        let rows = 0..history.entries.len().min(self.listed());
+        let rows = 0..history.entries.len().min(self.version_limit());
         html! {
             <section id="data-versions">
                 <h3>{ t!("data.versions") }</h3>
@@ -186,7 +196,7 @@ impl Item {
                 if !end.is_empty() {
                     <p class="soft">{ end }</p>
                 } else if has_more {
-                    <p>{ button("data-earlier", t!("data.earlier_versions"), Some(does(ctx, Msg::Earlier))) }</p>
+                    <p>{ button("data-earlier", t!("data.earlier_versions"), Some(callback_for(ctx, Msg::Earlier))) }</p>
                 }
             </section>
         }

@@ -18,7 +18,7 @@ fn sample_run() -> Driver<Sharded> {
 
 /// Round-trips the run through a link and a file, and checks that nothing changed.
 fn reopened(driver: &Driver<Sharded>) -> Driver<Sharded> {
-    let link = Link::read(&driver.link().word().unwrap()).unwrap();
+    let link = Link::from_token(&driver.link().to_token().unwrap()).unwrap();
     let file = driver.link().to_file();
     assert_eq!(Link::from_file(file.as_bytes()), Some(Ok(link.clone())));
     let opened = Driver::of_link(&link);
@@ -116,14 +116,21 @@ fn a_run_at_the_action_limit_still_has_a_link() {
 #[test]
 fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
     let mut driver = Driver::of_link(&Link::start("scaling"));
-    for command in [Course::On, Course::Skip, Course::Previous, Course::On] {
-        driver.teach(&command).unwrap();
+    for command in [
+        LessonCommand::Continue,
+        LessonCommand::Skip,
+        LessonCommand::Previous,
+        LessonCommand::Continue,
+    ] {
+        driver.handle_lesson_command(&command).unwrap();
     }
     assert_eq!((driver.history.position(), driver.history.branch()), (1, 0));
     driver.change(Event::Crash(2)).unwrap();
-    assert!(!driver.lesson_view().unwrap().here);
-    driver.teach(&Course::Return).unwrap();
-    driver.teach(&Course::Skip).unwrap();
+    assert!(!driver.lesson_view().unwrap().is_on_branch);
+    driver
+        .handle_lesson_command(&LessonCommand::Return)
+        .unwrap();
+    driver.handle_lesson_command(&LessonCommand::Skip).unwrap();
     let lesson = reopened(&driver).lesson_view().unwrap();
-    assert_eq!((lesson.here, lesson.place.0), (true, 2));
+    assert_eq!((lesson.is_on_branch, lesson.caption_number.0), (true, 2));
 }

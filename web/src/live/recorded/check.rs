@@ -2,14 +2,14 @@
 
 use super::{END, Playback, Recorded};
 use crate::action::Action;
-use crate::figure2::{Figure2, Mark};
+use crate::figure2::{Figure2, RuleHighlight};
 use crate::live::Live;
-use crate::live::flights::TRAVEL;
-use raftwerk_wire::past::{Caption, FailedCheck};
+use crate::live::flights::TRAVEL_TIME;
+use raftwerk_wire::recording::{Caption, FailedCheck};
 use yew::prelude::*;
 
 /// A step is displayed from this long before its timestamp, so that its message is seen in flight.
-const LEAD_TIME: u64 = TRAVEL + 40_000;
+const LEAD_TIME: u64 = TRAVEL_TIME + 40_000;
 
 impl Live {
     /// Describes the step that is shown. `None` unless `raftwerk check` made the recording.
@@ -36,7 +36,7 @@ impl Live {
     #[must_use]
     pub fn check_details(&self) -> Option<Html> {
         let (check, step) = self.check_step()?;
-        let marks = vec![Mark {
+        let marks = vec![RuleHighlight {
             rule: check.rule.clone(),
             detail: check.detail.clone(),
             broken: true,

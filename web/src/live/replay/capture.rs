@@ -1,11 +1,11 @@
 //! Gets the recording for a replay, from the cluster or from an open file.
 
 use super::{Replay, ReplayError};
-use crate::live::{Live, http, page_now};
+use crate::live::{Live, browser_now, http};
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::{Action as SimAction, Op};
-use raftwerk_wire::observe::{FromSupervisor, ReportKind};
-use raftwerk_wire::past::{ClusterPast, ReplaySubject, ReplayTarget, Window};
+use raftwerk_wire::observe::{ReportKind, SupervisorEvent};
+use raftwerk_wire::recording::{ClusterRecording, ReplaySubject, ReplayTarget, Window};
 use raftwerk_wire::view::{CommandView, EventView};
 use std::time::Duration;
 use yew::platform::time::sleep;
@@ -23,9 +23,9 @@ const REQUEST_DELAY: u64 = 400_000;
 
 /// Whether an action is followed by an automatic replay.
 pub fn is_replayed(action: &SimAction) -> bool {
-    use SimAction::{Ask, Crash, CutOff, Heal, Isolate, Partition};
+    use SimAction::{Crash, CutOff, Heal, Isolate, Partition, Request};
     match action {
-        Ask { op, .. } => matches!(op, Op::Put { .. } | Op::Get { .. }),
+        Request { op, .. } => matches!(op, Op::Put { .. } | Op::Get { .. }),
         _ => matches!(
             action,
             Crash(_) | Partition(_) | CutOff(_) | Isolate(_) | Heal
@@ -41,7 +41,7 @@ impl Live {
             .into_iter()
             .find(|win| [win.step, win.event.at.0].contains(&position));
         let win = win.ok_or(ReplayError::NotRecorded)?.event;
-        let age = self.newest().saturating_sub(win.at.0);
+        let age = self.latest_time().saturating_sub(win.at.0);
         let window = Window {
             max_age: age + BEFORE_ELECTION,
             min_age: age.saturating_sub(AFTER_ELECTION),
@@ -60,24 +60,24 @@ impl Live {
     /// Waits for the outcome of an action that has just been started, and replays it. `None` if it was a
     /// request that failed.
     pub async fn replay_action(&self, action: &SimAction) -> Option<Result<Replay, ReplayError>> {
-        let started = page_now();
+        let started = browser_now();
         match action {
-            SimAction::Ask { client, .. } => self.wait_for_success(*client).await?,
+            SimAction::Request { client, .. } => self.wait_for_success(*client).await?,
             _ => self.wait_for_election(started).await,
         }
         sleep(SETTLE_TIME).await;
         let window = Window {
-            max_age: page_now() - started + REQUEST_DELAY,
+            max_age: browser_now() - started + REQUEST_DELAY,
             min_age: 0,
         };
         Some(fetch(window).await.and_then(|recording| {
             let subject = match action {
-                SimAction::Ask {
+                SimAction::Request {
                     node,
                     op: Op::Get { .. },
                     ..
                 } => ReplaySubject::Read { node: *node },
-                SimAction::Ask { op, .. } => ReplaySubject::Write {
+                SimAction::Request { op, .. } => ReplaySubject::Write {
                     index: find_write(&recording, &op.label()).ok_or(ReplayError::NotRecorded)?,
                 },
                 _ => ReplaySubject::Fault,
@@ -102,31 +102,31 @@ impl Live {
 
     async fn wait_for_election(&self, since: u64) {
         let is_won = || self.wins().iter().any(|win| win.step >= since);
-        while page_now() < since + ELECTION_WAIT && !is_won() {
+        while browser_now() < since + ELECTION_WAIT && !is_won() {
             sleep(POLL_INTERVAL).await;
         }
     }
 
     /// The events in which a node became leader.
     fn wins(&self) -> Vec<EventView> {
-        let fold = self.0.fold.borrow();
+        let fold = self.0.aggregator.borrow();
         let records = fold
-            .past()
-            .tracks()
-            .flat_map(|(_, it)| it.events().matters());
+            .history()
+            .nodes()
+            .flat_map(|(_, it)| it.events().notable());
         let wins = records.filter(|it| matches!(it.event.event.kind, Kind::BecameLeader { .. }));
         wins.map(|record| EventView::clone(&record.event)).collect()
     }
 }
 
-async fn fetch(window: Window) -> Result<ClusterPast, ReplayError> {
-    http::past(Some(window))
+async fn fetch(window: Window) -> Result<ClusterRecording, ReplayError> {
+    http::fetch_history(Some(window))
         .await
         .ok_or(ReplayError::Unavailable)
 }
 
 fn prepare(
-    mut recording: ClusterPast,
+    mut recording: ClusterRecording,
     subject: ReplaySubject,
     window: Window,
 ) -> Result<Replay, ReplayError> {
@@ -136,9 +136,9 @@ fn prepare(
 }
 
 /// The index of the last entry with this label, in any recorded log.
-fn find_write(recording: &ClusterPast, label: &str) -> Option<u64> {
+fn find_write(recording: &ClusterRecording, label: &str) -> Option<u64> {
     let logs = recording.items.iter().filter_map(|item| match &item.item {
-        FromSupervisor::Node(report) => match &report.kind {
+        SupervisorEvent::Node(report) => match &report.kind {
             ReportKind::View(view) => Some(&view.log.entries),
             _ => None,
         },

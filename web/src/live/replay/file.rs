@@ -1,8 +1,8 @@
 //! Saves a replay as a file: a recording that is cut to the replay, and names its subject.
 
 use super::Replay;
-use raftwerk_wire::observe::{FromSupervisor, ReportKind};
-use raftwerk_wire::past::{ClusterPast, ReplayTarget, Window};
+use raftwerk_wire::observe::{ReportKind, SupervisorEvent};
+use raftwerk_wire::recording::{ClusterRecording, ReplayTarget, Window};
 use raftwerk_wire::view::{CommandView, NodeView};
 
 /// How much is kept on both sides of the replay, in microseconds. Those messages help to align the clocks.
@@ -17,7 +17,7 @@ pub enum Contents {
 }
 
 impl Replay {
-    pub fn to_recording(&self, contents: Contents) -> ClusterPast {
+    pub fn to_recording(&self, contents: Contents) -> ClusterRecording {
         let mut recording = self.recording.clone();
         // The start can be a last heartbeat, which precedes the first step.
         let ages = self.steps.iter();
@@ -46,17 +46,17 @@ impl Replay {
 }
 
 /// Removes addresses, process IDs and, if requested, data. Returns false for an item that no replay needs.
-fn scrub(item: &mut FromSupervisor, contents: Contents) -> bool {
+fn scrub(item: &mut SupervisorEvent, contents: Contents) -> bool {
     let report = match item {
-        FromSupervisor::Node(report) => report,
-        FromSupervisor::Processes { nodes, .. } => {
+        SupervisorEvent::Node(report) => report,
+        SupervisorEvent::Processes { nodes, .. } => {
             for process in nodes {
                 process.pid = None;
                 process.url.clear();
             }
             return true;
         }
-        FromSupervisor::Kept { .. } | FromSupervisor::Stream { .. } => return false,
+        SupervisorEvent::Kept { .. } | SupervisorEvent::Stream { .. } => return false,
     };
     match &mut report.kind {
         ReportKind::View(view) if contents == Contents::Redacted => redact(view),

@@ -3,8 +3,8 @@
 use super::ReplayError;
 use super::clocks::{self, Process, Transits};
 use raftwerk_core::trace::{Event, Kind};
-use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
-use raftwerk_wire::past::PastItem;
+use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
+use raftwerk_wire::recording::RecordingItem;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -131,10 +131,10 @@ pub fn signed(micros: u64) -> i64 {
 
 /// The steps of a recording. Times never decrease, each process keeps its own order, and no message
 /// arrives before it is sent.
-pub fn causal_order(items: &[PastItem]) -> Result<Vec<Step>, ReplayError> {
+pub fn causal_order(items: &[RecordingItem]) -> Result<Vec<Step>, ReplayError> {
     let mut reports: BTreeMap<Process, Vec<(u64, &Report)>> = BTreeMap::new();
     for item in items {
-        if let FromSupervisor::Node(report) = &item.item {
+        if let SupervisorEvent::Node(report) = &item.item {
             let process = reports.entry((report.node, report.boot)).or_default();
             process.push((item.age, report));
         }
@@ -185,10 +185,10 @@ fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<Step> {
 }
 
 /// The changes that the supervisor recorded.
-fn conditions(items: &[PastItem]) -> VecDeque<Step> {
+fn conditions(items: &[RecordingItem]) -> VecDeque<Step> {
     let (mut known, mut steps) = (BTreeMap::new(), VecDeque::new());
     for item in items {
-        let FromSupervisor::Processes { nodes, .. } = &item.item else {
+        let SupervisorEvent::Processes { nodes, .. } = &item.item else {
             continue;
         };
         for process in nodes {

@@ -3,7 +3,7 @@
 use super::order::{self, Step};
 use super::scope::Scope;
 use raftwerk_wire::observe::ReportKind;
-use raftwerk_wire::past::{ReplaySubject, is_heartbeat};
+use raftwerk_wire::recording::{ReplaySubject, is_heartbeat};
 use std::collections::BTreeMap;
 
 /// The still pictures before the first step and after the last.

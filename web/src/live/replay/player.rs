@@ -1,10 +1,10 @@
 //! Plays a [`Replay`]. To the rest of the UI, it is a cluster that cannot be changed.
 
 use super::Replay;
-use crate::action::{Action, Faults, ONLY_NOW};
+use crate::action::{Action, FaultSupport, READ_ONLY_IN_PAST};
 use crate::cluster::{Capabilities, Cluster};
 use crate::driver::Undo;
-use crate::live::Arrival;
+use crate::live::SeekOutcome;
 use crate::narration::is_narrated;
 use crate::text::t;
 use raftwerk_core::trace::Kind;
@@ -98,8 +98,8 @@ impl Cluster for Player {
         Capabilities::SLOW_MOTION
     }
 
-    fn supported_faults(&self) -> Faults {
-        Faults::None
+    fn supported_faults(&self) -> FaultSupport {
+        FaultSupport::None
     }
 
     fn time(&self) -> f64 {
@@ -122,8 +122,8 @@ impl Cluster for Player {
         None
     }
 
-    fn seek_link_time(&self, _: u64) -> Arrival {
-        Arrival::Nowhere(t!("live.nothing_older"))
+    fn seek_link_time(&self, _: u64) -> SeekOutcome {
+        SeekOutcome::Failed(t!("live.nothing_older"))
     }
 
     fn stage_view(&self) -> Rc<ClusterView> {
@@ -167,10 +167,10 @@ impl Cluster for Player {
     }
 
     fn intervene(&mut self, _: &SimAction) -> Result<Option<Undo>, String> {
-        Err(ONLY_NOW.to_string())
+        Err(READ_ONLY_IN_PAST.to_string())
     }
 
-    fn navigate(&mut self, action: &Action) -> Arrival {
+    fn navigate(&mut self, action: &Action) -> SeekOutcome {
         let (here, length) = (self.position, self.replay.length());
         let steps = self.replay.positions.iter().copied();
         let plays =
@@ -187,11 +187,11 @@ impl Cluster for Player {
             Action::Start => 0,
             Action::End => length,
             Action::Seek(position) | Action::SeekTime(position) => *position,
-            _ => return Arrival::NotTime,
+            _ => return SeekOutcome::NotHandled,
         };
         self.position = position.min(length);
         self.is_playing = plays;
         self.at_end = AtEnd::Pause;
-        Arrival::Elsewhere
+        SeekOutcome::Moved
     }
 }

@@ -1,10 +1,10 @@
 //! Finds a replay's subject among the steps, and measures its phases.
 
 use super::order::{Step, StepKind, signed};
-use crate::live::strip::SAME_PARTITION;
+use crate::live::overview::PARTITION_MERGE_WINDOW;
 use raftwerk_core::trace::{CommitReason, Event, Kind};
 use raftwerk_wire::observe::ReportKind;
-use raftwerk_wire::past::{ReplaySubject, ReplayTarget, Worth, worth};
+use raftwerk_wire::recording::{EventPriority, ReplaySubject, ReplayTarget, priority};
 use raftwerk_wire::view::NodeCondition;
 use std::ops::Range;
 
@@ -227,8 +227,9 @@ impl Search<'_> {
             }
         });
         let last = faults.next()?;
-        let earlier =
-            faults.take_while(|index| self.time(last).abs_diff(self.time(*index)) < SAME_PARTITION);
+        let earlier = faults.take_while(|index| {
+            self.time(last).abs_diff(self.time(*index)) < PARTITION_MERGE_WINDOW
+        });
         Some(earlier.last().unwrap_or(last))
     }
 
@@ -271,7 +272,7 @@ impl Search<'_> {
         let elapsed = |index: &usize| self.time(*index) - self.time(fault);
         let is_shown = |index: &usize| {
             let kind = self.steps[*index].event().map(|event| &event.kind);
-            let is_consequence = kind.is_some_and(|kind| worth(kind) != Worth::Routine);
+            let is_consequence = kind.is_some_and(|kind| priority(kind) != EventPriority::Routine);
             elapsed(index) < FAULT_TIME.start || is_fault(index) || is_consequence
         };
         let later = (fault..self.steps.len()).take_while(|index| elapsed(index) < FAULT_TIME.end);

@@ -3,9 +3,9 @@
 use super::order::{Step, StepKind};
 use raftwerk_core::LogId;
 use raftwerk_core::trace::{Event, Kind, Pace};
-use raftwerk_wire::groups::groups;
 use raftwerk_wire::observe::ReportKind;
-use raftwerk_wire::past::update;
+use raftwerk_wire::partitions::find_partitions;
+use raftwerk_wire::recording::update;
 use raftwerk_wire::view::{
     ClusterView, EntryView, LogView, NodeCard, NodeCondition, NodeView, PeerView, SHOWN_ENTRIES,
     StoreView, VoteView,
@@ -166,7 +166,7 @@ impl ClusterState {
         let running = Vec::from_iter(running.copied());
         let views = || self.nodes.values().filter_map(|node| node.view.as_ref());
         let newest = views().max_by_key(|view| (!view.voters.is_empty(), view.term, view.commit));
-        let groups = groups(&ids, &cuts, newest.map_or(&[], |it| &it.voters), &running);
+        let groups = find_partitions(&ids, &cuts, newest.map_or(&[], |it| &it.voters), &running);
         let committed = views().map(|view| view.commit).max().unwrap_or(0);
         let card = |(id, node): (u64, NodeState)| NodeCard {
             id,

@@ -5,17 +5,17 @@ use super::gaps::GapKind;
 use super::order::{Step, StepKind};
 use super::scope::PhaseKind;
 use crate::narration::node_list;
-use crate::panel::span;
+use crate::panel::format_duration;
 use crate::text::t;
 use crate::timeline::{Period, Phase};
 use crate::units::grouped;
 use raftwerk_sim::{Landmark, LandmarkKind, Timeline};
-use raftwerk_wire::past::ReplaySubject;
+use raftwerk_wire::recording::ReplaySubject;
 use raftwerk_wire::view::NodeCondition;
 
 impl Replay {
     pub fn title(&self) -> String {
-        let time = span(self.scope.duration());
+        let time = format_duration(self.scope.duration());
         let has_phase = |kind| self.scope.phases.iter().any(|phase| phase.kind == kind);
         match self.scope.subject {
             ReplaySubject::Election { .. }
@@ -82,7 +82,7 @@ impl Replay {
             position,
             kind: LandmarkKind::Fault,
             text,
-            what: None,
+            action: None,
         };
         let faults = self.faults();
         let faults = faults.map(|(at, step)| landmark(at, self.elapsed(step), fault_text(step)));

@@ -2,27 +2,28 @@ use super::file::Contents;
 use super::gaps::GapKind;
 use super::*;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::observe::{FromSupervisor, Report};
-use raftwerk_wire::past::{PastItem, ReplaySubject, ReplayTarget};
+use raftwerk_wire::observe::{Report, SupervisorEvent};
+use raftwerk_wire::recording::{RecordingItem, ReplaySubject, ReplayTarget};
 use raftwerk_wire::view::{CommandView, ItemView};
 
 /// The crash of the leader among five real processes.
-fn failover() -> ClusterPast {
+fn failover() -> ClusterRecording {
     serde_json::from_str(include_str!("../../../../static/failover.json")).unwrap()
 }
 
-fn reports(recording: &mut ClusterPast) -> impl Iterator<Item = &mut Report> {
+fn reports(recording: &mut ClusterRecording) -> impl Iterator<Item = &mut Report> {
     recording
         .items
         .iter_mut()
         .filter_map(|item| match &mut item.item {
-            FromSupervisor::Node(report) => Some(&mut **report),
+            SupervisorEvent::Node(report) => Some(&mut **report),
             _ => None,
         })
 }
 
-fn remove(recording: &mut ClusterPast, is_lost: impl Fn(&Report) -> bool) {
-    let is_lost = |item: &PastItem| matches!(&item.item, FromSupervisor::Node(it) if is_lost(it));
+fn remove(recording: &mut ClusterRecording, is_lost: impl Fn(&Report) -> bool) {
+    let is_lost =
+        |item: &RecordingItem| matches!(&item.item, SupervisorEvent::Node(it) if is_lost(it));
     recording.items.retain(|item| !is_lost(item));
 }
 
@@ -38,7 +39,7 @@ fn leaders(replay: &Replay) -> (u64, u64) {
     (scope.old_leader.unwrap().0, scope.new_leader.unwrap().0)
 }
 
-fn gaps(recording: ClusterPast) -> Vec<(u64, GapKind)> {
+fn gaps(recording: ClusterRecording) -> Vec<(u64, GapKind)> {
     let gaps = Replay::new(recording).unwrap().gaps;
     gaps.iter().map(|gap| (gap.node, gap.kind)).collect()
 }
@@ -84,7 +85,7 @@ fn clock_skew_changes_neither_the_causal_order_nor_the_outcome() {
     let mut skewed = failover();
     for item in &mut skewed.items {
         // Each host has its own clock, and responds to the collecting node a little later.
-        if let FromSupervisor::Node(report) = &mut item.item {
+        if let SupervisorEvent::Node(report) = &mut item.item {
             report.clock += report.node * 3_600_000_000;
             item.age += (report.node - 1) * 700;
         }
@@ -103,7 +104,7 @@ fn votes_follow_their_campaign_even_without_messages() {
     remove(&mut recording, is_message);
     for item in &mut recording.items {
         // By their ages, the voters acted long before the winner.
-        if let FromSupervisor::Node(report) = &mut item.item
+        if let SupervisorEvent::Node(report) = &mut item.item
             && report.node != winner
         {
             report.clock += 3_600_000_000;

@@ -51,9 +51,9 @@ impl Geometry {
 
     /// The nearest x coordinate at height `y` that has a clear path to a node.
     fn dock_below(&self, node: u64, y: f64) -> Option<f64> {
-        let x = self.place(node)?.x;
+        let x = self.node_center(node)?.x;
         let (left, right) = self.between_cuts(node)?;
         let ends = outward(x, left + 2.0 * GAP, right - 2.0 * GAP).map(|x| (x, y).into());
-        Some(self.clearest(node, ends)?.end.x)
+        Some(self.clearest_path(node, ends)?.end.x)
     }
 }

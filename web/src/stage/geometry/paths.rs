@@ -1,6 +1,6 @@
 //! The straight paths that messages take, and where a partition ends them.
 
-use super::{Geometry, Point, Segment, Slot, Way};
+use super::{Endpoints, Geometry, Point, Segment, Slot};
 
 /// The number of points at which a path is tested for obstacles.
 const SAMPLES: u32 = 24;
@@ -18,7 +18,7 @@ impl Geometry {
 
     /// The nearest cuts, or edges of the stage, to the left and right of a node.
     pub(super) fn between_cuts(&self, node: u64) -> Option<(f64, f64)> {
-        let x = self.place(node)?.x;
+        let x = self.node_center(node)?.x;
         let left = self.cuts().filter(|cut| *cut < x).fold(0.0, f64::max);
         let right = self
             .cuts()
@@ -40,27 +40,29 @@ impl Geometry {
 
     /// The path of a message, from the edge of its sender to the edge of its receiver.
     #[must_use]
-    pub fn segment(&self, way: Way) -> Option<Segment> {
+    pub fn segment(&self, way: Endpoints) -> Option<Segment> {
         match way {
-            Way::None => None,
-            Way::Link(from, to) => {
-                let from = self.place(from)?;
-                let to = self.place(to)?;
+            Endpoints::None => None,
+            Endpoints::Link(from, to) => {
+                let from = self.node_center(from)?;
+                let to = self.node_center(to)?;
                 Some(Segment {
                     start: self.leaving(from, to).start,
                     end: self.leaving(to, from).start,
                 })
             }
-            Way::Request(client, node) => Some(self.segment(Way::Answer(client, node))?.reversed()),
-            Way::Answer(client, node) => {
+            Endpoints::Request(client, node) => {
+                Some(self.segment(Endpoints::Response(client, node))?.reversed())
+            }
+            Endpoints::Response(client, node) => {
                 let (_, rect) = self.clients.iter().find(|(id, _)| *id == client)?;
                 let (left, right) = self.between_cuts(node)?;
                 let min = rect.x.max(left) + STEP;
                 let max = (rect.x + rect.width).min(right) - STEP;
                 // Other clients may have pushed it away from its island.
-                let xs = outward(self.place(node)?.x, min, max)
+                let xs = outward(self.node_center(node)?.x, min, max)
                     .map(|x| x.clamp(rect.x, rect.x + rect.width));
-                self.clearest(node, xs.map(|x| (x, rect.y).into()))
+                self.clearest_path(node, xs.map(|x| (x, rect.y).into()))
             }
         }
     }
@@ -70,18 +72,22 @@ impl Geometry {
     /// It depends only on the cut, so everything that a node sends across it shares one path.
     #[must_use]
     pub fn to_cut(&self, from: u64, to: u64) -> Option<Segment> {
-        let start = self.place(from)?;
-        let end = self.place(to)?;
+        let start = self.node_center(from)?;
+        let end = self.node_center(to)?;
         let direct = Segment { start, end };
         let x = direct.at(self.crossing(direct)?).x.round();
         let (_, island) = self.islands.first()?;
         let ys = outward(start.y, self.heading() + STEP, island.height - STEP);
-        self.clearest(from, ys.map(|y| (x, y).into()))
+        self.clearest_path(from, ys.map(|y| (x, y).into()))
     }
 
     /// The first clear path from a node to one of `ends`, or else the least obstructed one.
-    pub(super) fn clearest(&self, node: u64, ends: impl Iterator<Item = Point>) -> Option<Segment> {
-        let center = self.place(node)?;
+    pub(super) fn clearest_path(
+        &self,
+        node: u64,
+        ends: impl Iterator<Item = Point>,
+    ) -> Option<Segment> {
+        let center = self.node_center(node)?;
         let mut best: Option<(f64, Segment)> = None;
         for path in ends.map(|end| self.leaving(center, end)) {
             let obstruction = self.obstruction(node, path);

@@ -55,7 +55,7 @@ impl Geometry {
             Vec::from_iter(ring.iter().zip(ids).map(|(slot, id)| Slot { id, ..*slot }))
         };
         let travel = |slots: &Vec<Slot>| {
-            let distance = |slot: &Slot| Some(self.place(slot.id)?.distance(slot.at).powi(2));
+            let distance = |slot: &Slot| Some(self.node_center(slot.id)?.distance(slot.at).powi(2));
             slots.iter().filter_map(distance).sum::<f64>() as u64
         };
         (0..ring.len())

@@ -120,7 +120,7 @@ impl Segment {
 
 /// Whether a point lies inside a polygon (ray casting).
 #[must_use]
-pub fn inside(outline: &[Point], point: Point) -> bool {
+pub fn polygon_contains(outline: &[Point], point: Point) -> bool {
     let edges = outline.iter().zip(outline.iter().cycle().skip(1));
     let crossed = edges.filter(|(a, b)| {
         (a.y > point.y) != (b.y > point.y)
@@ -136,8 +136,8 @@ mod tests {
     #[test]
     fn a_lasso_contains_what_is_inside() {
         let square = [(0.0, 0.0), (10.0, 0.0), (10.0, 10.0), (0.0, 10.0)].map(Point::from);
-        assert!(inside(&square, (5.0, 5.0).into()));
-        assert!(!inside(&square, (15.0, 5.0).into()));
-        assert!(!inside(&[], (5.0, 5.0).into()));
+        assert!(polygon_contains(&square, (5.0, 5.0).into()));
+        assert!(!polygon_contains(&square, (15.0, 5.0).into()));
+        assert!(!polygon_contains(&[], (5.0, 5.0).into()));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Situation, Suggestion, Tried};
 use crate::logs::entry;
-use crate::stage::offers;
+use crate::stage::menus;
 use crate::text::t;
 use raftwerk_wire::view::OperationView;
 
@@ -17,7 +17,7 @@ impl<'a> Situation<'a> {
     /// Returns the advice text and the button to highlight. Repairing a fault comes first, then
     /// whatever the user has not tried yet.
     pub(super) fn next_step(self, tried: Tried) -> (String, Option<Suggestion>) {
-        let leaders = offers::leaders(self.view);
+        let leaders = menus::leaders(self.view);
         let latest = self.latest_operation();
         let is_down = !self.down().is_empty();
         let has_majority = self.running().any(|node| self.has_quorum(node));

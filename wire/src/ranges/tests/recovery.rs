@@ -12,24 +12,24 @@ fn view_after(changes: &[&str]) -> RangesView {
     view.leader = Some(1);
     add(&mut view, "b", "x");
     for change in changes {
-        if view.map.hand_over.is_some() {
+        if view.map.migration.is_some() {
             switch(&mut view);
-            record(&mut view, Progress::End);
+            record(&mut view, MigrationEvent::End);
         }
-        ask(&mut view, &serde_json::from_str(change).unwrap());
+        apply_request(&mut view, &serde_json::from_str(change).unwrap());
     }
     view
 }
 
-fn record(view: &mut RangesView, progress: Progress) {
-    let decision = view.map.record(progress).unwrap();
+fn record(view: &mut RangesView, progress: MigrationEvent) {
+    let decision = view.map.migration_decision(progress).unwrap();
     view.map.apply(&decision);
 }
 
 fn switch(view: &mut RangesView) {
     let keys = 1;
     let revision = 9;
-    record(view, Progress::Switch { keys, revision });
+    record(view, MigrationEvent::Switch { keys, revision });
 }
 
 fn range(view: &RangesView, name: &str) -> KeyRange {
@@ -50,26 +50,32 @@ fn advice(view: &RangesView, name: &str) -> Option<String> {
 fn phase_after_recovery(
     view: &RangesView,
     name: &str,
-) -> Result<Phase, crate::ranges::RangeChangeError> {
-    Ok(view.recover(&range(view, name))?.hand_over.unwrap().phase)
+) -> Result<MigrationPhase, crate::ranges::RangeChangeError> {
+    Ok(view.recover(&range(view, name))?.migration.unwrap().phase)
 }
 
 #[test]
 fn before_the_switch_the_keys_stay_with_the_source() {
     let split = view_after(&[SPLIT]);
-    assert_eq!(phase_after_recovery(&split, "r0"), Ok(Phase::Aborting));
+    assert_eq!(
+        phase_after_recovery(&split, "r0"),
+        Ok(MigrationPhase::Aborting)
+    );
     assert!(advice(&split, "top").unwrap().ends_with("range abort`"));
 
     let mut merge = view_after(&[SPLIT, MERGE]);
     for _ in ["copying", "aborting"] {
         for name in ["r0", "top"] {
-            assert_eq!(phase_after_recovery(&merge, name), Ok(Phase::Aborting));
+            assert_eq!(
+                phase_after_recovery(&merge, name),
+                Ok(MigrationPhase::Aborting)
+            );
             let remedy = format!("`raftwerk range recover {name}`");
             assert!(advice(&merge, name).unwrap().ends_with(&remedy));
         }
-        record(&mut merge, Progress::Abort(String::new().into()));
+        record(&mut merge, MigrationEvent::Abort(String::new().into()));
     }
-    record(&mut merge, Progress::End);
+    record(&mut merge, MigrationEvent::End);
     assert_eq!(range(&merge, "r0").received, 0);
 }
 
@@ -90,7 +96,7 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
             ..LeaderReport::default()
         }];
         match phase_after_recovery(&view, "r0") {
-            Ok(phase) => assert!(is_possible && phase == Phase::Switched),
+            Ok(phase) => assert!(is_possible && phase == MigrationPhase::Switched),
             Err(err) => assert!(!is_possible && err.to_string().contains("range recover top")),
         }
     }
@@ -98,7 +104,10 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
     let mut merge = view_after(&[SPLIT, MERGE]);
     switch(&mut merge);
     assert_eq!(advice(&merge, "top"), None);
-    assert_eq!(phase_after_recovery(&merge, "r0"), Ok(Phase::Switched));
+    assert_eq!(
+        phase_after_recovery(&merge, "r0"),
+        Ok(MigrationPhase::Switched)
+    );
 }
 
 #[test]
@@ -110,13 +119,16 @@ fn map_tracks_fenced_and_missing_keys() {
     for (count, to) in (1..).zip(["m", "g", "m", "x"]) {
         let mut view = view_after(&changes[..count]);
         switch(&mut view);
-        record(&mut view, Progress::End);
+        record(&mut view, MigrationEvent::End);
         let recovered = view.recover(&range(&view, "r0")).unwrap();
-        assert_eq!(recovered.named("r0").unwrap().fence(), range_keys(to, "x"));
+        assert_eq!(
+            recovered.named("r0").unwrap().fenced_keys(),
+            range_keys(to, "x")
+        );
     }
     let mut view = view_after(&changes);
     switch(&mut view);
-    let complete = |ended| view.map.complete_in(&range(&view, "r0"), ended);
+    let complete = |ended| view.map.complete_bounds(&range(&view, "r0"), ended);
     assert_eq!(
         [2, 3, 4].map(complete),
         [None, bounds("b", "m"), bounds("b", "x")]

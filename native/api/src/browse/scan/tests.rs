@@ -64,7 +64,7 @@ proptest! {
         loop {
             let mut merged = BrowsePage::default();
             for store in &stores {
-                merged.join(String::new(), page(store, &readable, &listing), limit);
+                merged.merge(String::new(), page(store, &readable, &listing), limit);
             }
             prop_assert_eq!(merged.keys, seen.clone().count() as u64);
             prop_assert!(merged.items.len() <= limit && (!merged.more || merged.items.len() == limit));

@@ -1,36 +1,36 @@
 //! Authenticates etcd calls by the rules in `crate::checks`. Methods not listed in [`need`] require root.
 
-use crate::checks::Need;
-use crate::etcd::Call;
-use crate::service::Client;
+use crate::checks::RequiredAccess;
+use crate::etcd::EtcdCall;
+use crate::service::Requester;
 use raftwerk_net::grpc::Status;
 
 /// The call's service and method names.
-fn service_and_method(call: &Call) -> (&str, &str) {
+fn service_and_method(call: &EtcdCall) -> (&str, &str) {
     let path = str::from_utf8(&call.head.path).unwrap_or_default();
     let names = path.rsplit('.').next().unwrap_or_default();
     names.split_once('/').unwrap_or_default()
 }
 
-fn need(call: &Call) -> Need {
+fn need(call: &EtcdCall) -> RequiredAccess {
     match service_and_method(call) {
         // Clients call these before they log in.
         ("Health", _) | (_, "Authenticate" | "AuthStatus" | "MemberList" | "Status") => {
-            Need::Anybody
+            RequiredAccess::Public
         }
-        (_, "LeaseLeases") => Need::Root,
+        (_, "LeaseLeases") => RequiredAccess::Root,
         // `etcdctl endpoint health` lists alarms. The handler requires root to change them.
-        (_, "Alarm") => Need::User,
+        (_, "Alarm") => RequiredAccess::User,
         ("KV" | "Watch" | "Lease" | "Lock" | "Election", _) | (_, "UserGet" | "RoleGet") => {
-            Need::User
+            RequiredAccess::User
         }
-        _ => Need::Root,
+        _ => RequiredAccess::Root,
     }
 }
 
 /// The fast path: identifies the caller from the local settings, for methods that revalidate those
 /// settings as they execute. Returns false if the call needs [`admit`].
-pub fn recognize(call: &mut Call) -> bool {
+pub fn recognize(call: &mut EtcdCall) -> bool {
     let confirms = match service_and_method(call).1 {
         "Range" | "Put" | "Txn" | "DeleteRange" => true,
         // In a range, each further page would authenticate the caller again.
@@ -48,14 +48,14 @@ pub fn recognize(call: &mut Call) -> bool {
 }
 
 /// Authenticates a call against up-to-date settings, and sets its caller.
-pub async fn admit(mut call: Call) -> Result<Call, Status> {
+pub async fn admit(mut call: EtcdCall) -> Result<EtcdCall, Status> {
     let need = need(&call);
-    if need == Need::Anybody {
+    if need == RequiredAccess::Public {
         return Ok(call);
     }
     // The forwarding node has already identified the caller, using settings no newer than ours.
     if !call.caller.is_anonymous() {
-        if need == Need::Root {
+        if need == RequiredAccess::Root {
             call.group
                 .node
                 .authorize(&call.caller, |permissions| permissions.root())?;
@@ -75,9 +75,9 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     Ok(call)
 }
 
-impl Call {
+impl EtcdCall {
     /// Whether its method needs no authentication.
     pub(in crate::etcd) fn is_public(&self) -> bool {
-        need(self) == Need::Anybody
+        need(self) == RequiredAccess::Public
     }
 }

@@ -11,8 +11,8 @@ use raftwerk_net::grpc::{Code, Messages, Status};
 use raftwerk_net::limits::BODY_TIMEOUT;
 use tokio::time::timeout;
 
-const TOO_LARGE: Status = Code::ResourceExhausted.says("a streamed request exceeds 64 KiB");
-const INCOMPLETE: Status = Code::Unavailable.says("the request body was interrupted");
+const TOO_LARGE: Status = Code::ResourceExhausted.with_static("a streamed request exceeds 64 KiB");
+const INCOMPLETE: Status = Code::Unavailable.with_static("the request body was interrupted");
 
 /// Yields each message as soon as it has arrived.
 pub fn messages(method: MethodDescriptor, body: Body) -> Messages {
@@ -64,9 +64,9 @@ impl Reader {
             if text.len() > GATEWAY_FRAME_BYTES {
                 return Err(TOO_LARGE);
             }
-            let reservation = INBOUND.take(text.len()).await.ok_or(BUSY)?;
+            let reservation = INBOUND.wait_with_timeout(text.len()).await.ok_or(BUSY)?;
             if end.is_some() || !self.receive().await? {
-                return Ok(reservation.hold(text));
+                return Ok(reservation.attach_to(text));
             }
         }
     }

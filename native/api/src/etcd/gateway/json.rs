@@ -11,7 +11,7 @@ use raftwerk_net::limits::BUDGET_SMALL;
 const BASE64_BYTES: usize = BUDGET_SMALL / 4 * 3;
 
 /// An iterator over the chunks of a message's JSON text.
-pub struct Json {
+pub struct JsonEncoder {
     input: Input,
     /// The top-level message's descriptor, until the first chunk is produced.
     root: Option<MessageDescriptor>,
@@ -29,9 +29,9 @@ struct Object {
     last: Option<FieldDescriptor>,
 }
 
-impl Json {
-    pub fn new(chunks: Outgoing, message: MessageDescriptor) -> Json {
-        Json {
+impl JsonEncoder {
+    pub fn new(chunks: Outgoing, message: MessageDescriptor) -> JsonEncoder {
+        JsonEncoder {
             input: Input {
                 chunks,
                 chunk: Bytes::new(),
@@ -113,7 +113,7 @@ impl Json {
     }
 }
 
-impl Iterator for Json {
+impl Iterator for JsonEncoder {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
@@ -173,7 +173,7 @@ impl Input {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::etcd::encode::{tests::large_transaction, whole};
+    use crate::etcd::encode::{encode_to_bytes, tests::large_transaction};
     use crate::etcd::{gateway::find, pb};
 
     #[test]
@@ -183,8 +183,8 @@ mod tests {
             users: vec!["a \"name\"".repeat(100); 30],
         };
         for (path, encoded) in [
-            ("/v3/kv/txn", whole(&large_transaction())),
-            ("/v3/auth/user/list", whole(&users)),
+            ("/v3/kv/txn", encode_to_bytes(&large_transaction())),
+            ("/v3/auth/user/list", encode_to_bytes(&users)),
         ] {
             let message = find(path).unwrap().1.output();
             let expected = to_json(encoded.clone(), message.clone());
@@ -193,8 +193,8 @@ mod tests {
                     .chunks(chunk_size)
                     .map(Bytes::copy_from_slice)
                     .collect();
-                let outgoing = Outgoing::in_pieces(encoded.len(), Box::new(chunks.into_iter()));
-                let parts: Vec<Bytes> = Json::new(outgoing, message.clone()).collect();
+                let outgoing = Outgoing::from_chunks(encoded.len(), Box::new(chunks.into_iter()));
+                let parts: Vec<Bytes> = JsonEncoder::new(outgoing, message.clone()).collect();
                 assert!(parts.iter().all(|part| part.len() < 2 * BUDGET_SMALL));
                 assert!(parts.concat() == expected, "{path}, {chunk_size}");
             }

@@ -4,9 +4,9 @@
 use super::unknown;
 use crate::etcd::errors::{BUSY, RequestError, STOPPED, is_timeout};
 use crate::etcd::proto::v3electionpb::{CampaignRequest, LeaderKey};
-use crate::etcd::{Call, lease, pb};
+use crate::etcd::{EtcdCall, lease, pb};
 use bytes::Bytes;
-use raftwerk_channels::node::{Caller, LockCaller, NodeHandle, NodeInput};
+use raftwerk_channels::node::{LockCaller, NodeHandle, NodeInput, ReplyChannel};
 use raftwerk_kv::Command;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 const DEFAULT_TTL: i64 = 60;
 
 const REPLACED: Status =
-    Code::Unknown.says("election: another call with this lease has replaced the value");
+    Code::Unknown.with_static("election: another call with this lease has replaced the value");
 
 /// Removes a lock call from the node when dropped, including on cancellation.
 struct QueueGuard {
@@ -37,7 +37,10 @@ impl Drop for QueueGuard {
 }
 
 /// Waits until the client is first in the lock's queue. Returns the store revision and its key.
-pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, LeaderKey), Status> {
+pub async fn acquire(
+    call: &EtcdCall,
+    request: CampaignRequest,
+) -> Result<(u64, LeaderKey), Status> {
     let permit = Arc::clone(&call.etcd.lock_calls).try_acquire_owned();
     let _permit = permit.map_err(|_| BUSY)?;
     let mut lease = request.lease;
@@ -53,14 +56,14 @@ pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, Lead
     let waiter = Waiter::new(&request.name, lease, &request.value, owns_lease);
     let name = Bytes::copy_from_slice(&request.name);
     let key = waiter.key().to_vec().into();
-    let node = &call.group.node.machine;
+    let node = &call.group.node.handle;
     let (steps, mut next) = mpsc::unbounded_channel();
     let number = call.etcd.last_lock_call.fetch_add(1, Relaxed);
     node.send(NodeInput::WaitForLock {
         number,
         replica: (call.group.number(), call.group.local().id),
         waiter: waiter.into(),
-        caller: Caller::Lock(LockCaller { steps, _permit }),
+        caller: ReplyChannel::Lock(LockCaller { steps, _permit }),
     });
     let mut guard = QueueGuard {
         node: Arc::clone(node),
@@ -72,7 +75,7 @@ pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, Lead
         match next.recv().await.ok_or(STOPPED)? {
             LockStep::Read(range) => match call.range(range, true).await {
                 Ok((revision, found)) => {
-                    node.send(NodeInput::LockRead(number, revision, found.items))
+                    node.send(NodeInput::LockReadDone(number, revision, found.items))
                 }
                 Err(status) if guard.is_queued => return Err(status),
                 Err(status) => return Err(unknown(status)),
@@ -84,11 +87,11 @@ pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, Lead
             }
             // The store no longer has this large value, so waiting would pin its memory
             // indefinitely.
-            LockStep::Sleeps {
+            LockStep::Waiting {
                 is_overwritten: true,
             } if is_large => return Err(REPLACED),
             // The store has the value now, so release the request's memory.
-            LockStep::Sleeps { .. } => drop(request.take()),
+            LockStep::Waiting { .. } => drop(request.take()),
             LockStep::Granted { revision, created } => {
                 let rev = created.cast_signed();
                 return Ok((
@@ -101,12 +104,16 @@ pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, Lead
                     },
                 ));
             }
-            LockStep::Expired => return Err(Code::Unknown.says("mutex: session is expired")),
+            LockStep::Expired => return Err(Code::Unknown.with_static("mutex: session is expired")),
         }
     }
 }
 
-async fn write(call: Call, mut guard: QueueGuard, command: Command) -> Result<QueueGuard, Status> {
+async fn write(
+    call: EtcdCall,
+    mut guard: QueueGuard,
+    command: Command,
+) -> Result<QueueGuard, Status> {
     let revision = match call.write(command).await {
         Ok(answer) => revision_of(&answer),
         Err(RequestError::Node(error)) if is_timeout(error.kind()) => None,
@@ -115,6 +122,6 @@ async fn write(call: Call, mut guard: QueueGuard, command: Command) -> Result<Qu
     guard.is_queued |= revision.is_some();
     guard
         .node
-        .send(NodeInput::LockWrote(guard.number, revision));
+        .send(NodeInput::LockWriteDone(guard.number, revision));
     Ok(guard)
 }

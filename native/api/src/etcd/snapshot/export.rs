@@ -2,14 +2,14 @@
 //! its latest revision.
 
 use super::{
-    AUTH, AUTH_ENABLED, AUTH_REVISION, CHECKSUM, COMPACTIONS, KEYS, LEASES, META, OURS, ROLES,
-    StoredLease, StoredRole, StoredUser, TOMBSTONE, USERS,
+    AUTH, AUTH_ENABLED, AUTH_REVISION, CHECKSUM_BYTES, COMPACTIONS, KEYS, LEASES, META,
+    RAFTWERK_BUCKET, ROLES, StoredLease, StoredRole, StoredUser, TOMBSTONE, USERS,
 };
 use crate::etcd::proto::authpb::UserAddOptions;
 use crate::etcd::{auth, responses};
 use crate::users_of;
 use prost::Message;
-use raftwerk_disk::backup::Copy;
+use raftwerk_disk::backup::StoreBackup;
 use raftwerk_disk::backup::bolt::{Bucket, Layout, Value};
 use raftwerk_kv::Change;
 use raftwerk_node::access::{Access, Password};
@@ -52,7 +52,7 @@ impl Snapshot {
 
     /// Computes the file layout for a full backup. This is slow with millions of keys.
     #[must_use]
-    pub fn of(backup: &Copy, page_size: usize) -> Snapshot {
+    pub fn from_backup(backup: &StoreBackup, page_size: usize) -> Snapshot {
         let preamble = backup.preamble();
         let leases = preamble.leases.iter().map(|lease| {
             let id = lease.id;
@@ -62,13 +62,13 @@ impl Snapshot {
                 StoredLease { id, seconds }.encode_to_vec(),
             )
         });
-        let head = serde_json::to_vec(&preamble.head).expect("a backup header always serializes");
+        let head = serde_json::to_vec(&preamble.header).expect("a backup header always serializes");
         let access = users_of(preamble).expect("this node serialized the users");
         let mut buckets = vec![
             (KEYS, keys(backup)),
-            (META, meta(preamble.head.revision)),
+            (META, meta(preamble.header.revision)),
             (LEASES, leases.collect()),
-            (OURS, vec![entry(b"head", head)]),
+            (RAFTWERK_BUCKET, vec![entry(b"head", head)]),
         ];
         buckets.extend(users_and_roles(access.unwrap_or_default()));
         buckets.extend(EMPTY.map(|name| (name, Vec::new())));
@@ -78,7 +78,7 @@ impl Snapshot {
     /// The file size in bytes.
     #[must_use]
     pub fn length(&self) -> u64 {
-        self.0.length() + CHECKSUM
+        self.0.length() + CHECKSUM_BYTES
     }
 
     /// Writes the snapshot. `to` is flushed before the checksum, which etcd sends as a separate
@@ -110,7 +110,7 @@ fn revision_key(revision: u64, sub_revision: u64) -> Vec<u8> {
 }
 
 /// All keys, and the deletions of the newest revision, since a watch may still begin there.
-fn keys(backup: &Copy) -> Entries {
+fn keys(backup: &StoreBackup) -> Entries {
     let store = backup.store();
     let newest = store.changes_after(store.revision() - 1, usize::MAX);
     let newest = newest.map(|changes| changes.items).unwrap_or_default();
@@ -172,7 +172,10 @@ fn users_and_roles(access: Access) -> [Bucket<Stored>; 3] {
         entry(user.name.as_bytes(), user.encode_to_vec())
     });
     let roles = access.roles.into_iter().map(|(name, permissions)| {
-        let permissions = permissions.into_iter().map(auth::message).collect();
+        let permissions = permissions
+            .into_iter()
+            .map(auth::permission_to_proto)
+            .collect();
         let role = StoredRole { name, permissions };
         entry(role.name.as_bytes(), role.encode_to_vec())
     });

@@ -5,19 +5,19 @@
 //! and a second pass copies them. Keys are held in memory, but values are not.
 
 use super::{
-    AUTH, AUTH_ENABLED, AUTH_REVISION, CHECKSUM, COMPACTIONS, KEYS, LEASES, META, OURS, ROLES,
-    StoredLease, StoredRole, StoredUser, TOMBSTONE, USERS,
+    AUTH, AUTH_ENABLED, AUTH_REVISION, CHECKSUM_BYTES, COMPACTIONS, KEYS, LEASES, META,
+    RAFTWERK_BUCKET, ROLES, StoredLease, StoredRole, StoredUser, TOMBSTONE, USERS,
 };
 use crate::etcd::auth;
 use crate::etcd::proto::mvccpb;
 use prost::Message;
 use raftwerk_disk::backup::bolt::Database;
-use raftwerk_disk::backup::{Bad, Head, Preamble, Writer};
+use raftwerk_disk::backup::{BackupError, BackupHeader, Preamble, Writer};
 use raftwerk_kv::{
-    KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
+    KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, MAX_LEASE_SECONDS,
 };
 use raftwerk_node::access::{Access, Password, Permission, User};
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 use ring::digest::{Context, SHA256};
 use std::collections::BTreeMap;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -28,7 +28,7 @@ const SECTOR: u64 = 512;
 /// Space reserved in the settings for everything except users and roles.
 const OTHER_SETTINGS_BYTES: usize = 64 << 10;
 
-const UNREADABLE: Bad = Bad::Damaged("cannot decode an etcd record");
+const UNREADABLE: BackupError = BackupError::Corrupt("cannot decode an etcd record");
 
 /// The file offset and length of each key's latest version.
 type Locations = BTreeMap<Box<[u8]>, (u64, usize)>;
@@ -42,21 +42,21 @@ pub fn to_backup(
     mut snapshot: impl Read + Seek,
     to: impl Write,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<bool, Bad> {
+) -> Result<bool, BackupError> {
     let has_checksum = verify_checksum(&mut snapshot)?;
     let mut database = Database::open(snapshot)?;
     let (locations, newest) = locate_keys(&mut database)?;
     let revision = newest.max(compaction(&mut database)?).max(1);
     let keys = locations.len() as u64;
     let preamble = Preamble {
-        head: Head {
+        header: BackupHeader {
             keys,
             ..head(&mut database, revision)?
         },
         users: users(&mut database)?,
         leases: leases(&mut database)?,
     };
-    let mut writer = Writer::begin(to, &preamble)?;
+    let mut writer = Writer::new(to, &preamble)?;
     for (done, (offset, length)) in (1..).zip(locations.into_values()) {
         let mut item = item(decode(&database.bytes_at(offset, length)?)?)?;
         // The key's lease is missing. etcd also keeps such a key permanently.
@@ -71,18 +71,18 @@ pub fn to_backup(
 }
 
 /// Verifies the trailing SHA-256. Returns false if the file has none.
-fn verify_checksum(snapshot: &mut (impl Read + Seek)) -> Result<bool, Bad> {
+fn verify_checksum(snapshot: &mut (impl Read + Seek)) -> Result<bool, BackupError> {
     let length = snapshot.seek(SeekFrom::End(0))?;
     match length % SECTOR {
         0 => return Ok(false),
-        CHECKSUM => snapshot.rewind()?,
+        CHECKSUM_BYTES => snapshot.rewind()?,
         _ => {
-            return Err(Bad::Damaged(
+            return Err(BackupError::Corrupt(
                 "invalid size for an etcd snapshot; the file may be incomplete",
             ));
         }
     }
-    let mut left = length - CHECKSUM;
+    let mut left = length - CHECKSUM_BYTES;
     let (mut sum, mut buffer) = (Context::new(&SHA256), vec![0; left.min(64 << 10) as usize]);
     while left > 0 {
         buffer.truncate(left.min(64 << 10) as usize);
@@ -90,21 +90,21 @@ fn verify_checksum(snapshot: &mut (impl Read + Seek)) -> Result<bool, Bad> {
         sum.update(&buffer);
         left -= buffer.len() as u64;
     }
-    let mut written = [0; CHECKSUM as usize];
+    let mut written = [0; CHECKSUM_BYTES as usize];
     snapshot.read_exact(&mut written)?;
     if sum.finish().as_ref() != written {
-        return Err(Bad::Damaged("the checksum does not match"));
+        return Err(BackupError::Corrupt("the checksum does not match"));
     }
     Ok(true)
 }
 
 /// Locates each key's latest version. Also returns the revision of the last change.
-fn locate_keys(database: &mut Database<impl Read + Seek>) -> Result<(Locations, u64), Bad> {
+fn locate_keys(database: &mut Database<impl Read + Seek>) -> Result<(Locations, u64), BackupError> {
     let mut locations = Locations::new();
     let mut last = Vec::new();
-    let exists = database.each(KEYS, &mut |entry| {
+    let exists = database.scan_bucket(KEYS, &mut |entry| {
         if *entry.key <= *last {
-            return Err(Bad::Damaged("the revisions are out of order"));
+            return Err(BackupError::Corrupt("the revisions are out of order"));
         }
         entry.key.clone_into(&mut last);
         let key: Box<[u8]> = decode::<mvccpb::KeyValue>(entry.value)?.key[..].into();
@@ -120,15 +120,15 @@ fn locate_keys(database: &mut Database<impl Read + Seek>) -> Result<(Locations, 
     })?;
     if !exists {
         let message = "it is a bbolt database, but not an etcd snapshot";
-        return Err(Bad::Unfit(message.to_string()));
+        return Err(BackupError::Incompatible(message.to_string()));
     }
     Ok((locations, number(&last).unwrap_or(0)))
 }
 
 /// The revision of the last compaction, which may have removed the last change.
-fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, Bad> {
+fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, BackupError> {
     let mut revision = 0;
-    database.each(META, &mut |entry| {
+    database.scan_bucket(META, &mut |entry| {
         if COMPACTIONS.contains(&entry.key) {
             revision = number(entry.value)?.max(revision);
         }
@@ -139,33 +139,36 @@ fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, Bad> {
 
 /// Recovers the Raftwerk header, which says whether the snapshot was stale. It is ignored if etcd
 /// has changed the file since.
-fn head(database: &mut Database<impl Read + Seek>, revision: u64) -> Result<Head, Bad> {
+fn head(
+    database: &mut Database<impl Read + Seek>,
+    revision: u64,
+) -> Result<BackupHeader, BackupError> {
     let mut ours = None;
-    database.each(OURS, &mut |entry| {
-        ours = serde_json::from_slice::<Head>(entry.value).ok();
+    database.scan_bucket(RAFTWERK_BUCKET, &mut |entry| {
+        ours = serde_json::from_slice::<BackupHeader>(entry.value).ok();
         Ok(())
     })?;
     let ours = ours.filter(|head| head.revision == revision);
-    Ok(Head {
+    Ok(BackupHeader {
         revision,
         ..ours.unwrap_or_default()
     })
 }
 
-fn leases(database: &mut Database<impl Read + Seek>) -> Result<Vec<Lease>, Bad> {
+fn leases(database: &mut Database<impl Read + Seek>) -> Result<Vec<Lease>, BackupError> {
     let mut leases = BTreeMap::new();
-    database.each(LEASES, &mut |entry| {
+    database.scan_bucket(LEASES, &mut |entry| {
         let StoredLease { id, seconds } = decode(entry.value)?;
         let seconds = seconds.max(1).cast_unsigned().min(MAX_LEASE_SECONDS);
         leases.insert(id, Lease::new(id, seconds));
         Ok(())
     })?;
-    Ok(leases.into_values().filter(Lease::is_possible).collect())
+    Ok(leases.into_values().filter(Lease::is_valid).collect())
 }
 
-fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
+fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, BackupError> {
     let mut access = Access::default();
-    database.each(AUTH, &mut |entry| {
+    database.scan_bucket(AUTH, &mut |entry| {
         match entry.key {
             AUTH_ENABLED => access.enabled = entry.value == [1],
             // Leave room for further increments.
@@ -174,7 +177,7 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
         }
         Ok(())
     })?;
-    database.each(USERS, &mut |entry| {
+    database.scan_bucket(USERS, &mut |entry| {
         let stored: StoredUser = decode(entry.value)?;
         let no_password = stored.options.is_some_and(|options| options.no_password);
         let user = User {
@@ -186,17 +189,18 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
         access.users.insert(stored.name, user);
         Ok(())
     })?;
-    database.each(ROLES, &mut |entry| {
+    database.scan_bucket(ROLES, &mut |entry| {
         let stored: StoredRole = decode(entry.value)?;
         let mut permissions = BTreeMap::new();
         for permission in stored.permissions {
-            let right: Right = auth::right(permission.perm_type).ok_or(UNREADABLE)?;
+            let right: PermissionType =
+                auth::access_level(permission.perm_type).ok_or(UNREADABLE)?;
             // etcd can hold several grants for one interval, and all of them apply.
             let granted = permissions
                 .entry((permission.key.to_vec(), permission.range_end.to_vec()))
                 .or_insert(right);
             if *granted != right {
-                *granted = Right::ReadWrite;
+                *granted = PermissionType::ReadWrite;
             }
         }
         let permissions = permissions.into_iter();
@@ -205,10 +209,10 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
         Ok(())
     })?;
     let users = crate::backup::users(access);
-    if users.len() > MAX_LONG_VALUE_BYTES - OTHER_SETTINGS_BYTES {
+    if users.len() > MAX_LARGE_VALUE_BYTES - OTHER_SETTINGS_BYTES {
         let message = "its users and roles exceed the limit of 1.5 MiB: delete some in etcd and \
              take a new snapshot";
-        return Err(Bad::Unfit(message.to_string()));
+        return Err(BackupError::Incompatible(message.to_string()));
     }
     Ok(users)
 }
@@ -221,13 +225,13 @@ fn password(stored: &[u8]) -> Option<Password> {
     }
 }
 
-fn item(stored: mvccpb::KeyValue) -> Result<KeyValue, Bad> {
+fn item(stored: mvccpb::KeyValue) -> Result<KeyValue, BackupError> {
     let key = stored.key.len();
     let value = stored.value.len();
-    let max_value_bytes = Limits::HIGHEST.value_bytes;
+    let max_value_bytes = Limits::MAX.value_bytes;
     if key > MAX_KEY_BYTES || value > max_value_bytes {
         let start = stored.key[..key.min(200)].escape_ascii();
-        return Err(Bad::Unfit(format!(
+        return Err(BackupError::Incompatible(format!(
             "the key starting with \"{start}\" has {key} bytes and a value of {value} bytes, but \
              the limits are {MAX_KEY_BYTES} and {max_value_bytes}: delete it in etcd and take a \
              new snapshot"
@@ -243,10 +247,10 @@ fn item(stored: mvccpb::KeyValue) -> Result<KeyValue, Bad> {
     })
 }
 
-fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M, Bad> {
+fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M, BackupError> {
     M::decode(bytes).map_err(|_| UNREADABLE)
 }
 
-fn number(bytes: &[u8]) -> Result<u64, Bad> {
+fn number(bytes: &[u8]) -> Result<u64, BackupError> {
     Ok(u64::from_be_bytes(*bytes.first_chunk().ok_or(UNREADABLE)?))
 }

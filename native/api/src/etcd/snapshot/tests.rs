@@ -3,16 +3,16 @@
 
 use super::*;
 use crate::login::secrets::{matches, random_secret};
-use raftwerk_disk::backup::{Bad, Copy, Head, Reader, bolt::Layout};
+use raftwerk_disk::backup::{BackupError, BackupHeader, Reader, StoreBackup, bolt::Layout};
 use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
 use raftwerk_node::access::{self, Access, Change, Password, ROOT};
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::PermissionType;
 use std::io::Cursor;
 
 /// The crypt(3) hash of the password `U*U`.
 const BCRYPT: &str = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
 
-fn backup() -> Copy {
+fn backup() -> StoreBackup {
     let leased = Put {
         lease: Some(-5),
         ..Put::new("lock", "")
@@ -32,11 +32,11 @@ fn backup() -> Copy {
     for command in commands {
         store.apply(store.applied() + 1, 0, &Request::from(command).encode());
     }
-    let head = Head {
+    let head = BackupHeader {
         omitted_entries: 2,
-        ..Head::default()
+        ..BackupHeader::default()
     };
-    Copy::new(store, [].into(), head, crate::backup::users(users()))
+    StoreBackup::new(store, [].into(), head, crate::backup::users(users()))
 }
 
 fn users() -> Access {
@@ -47,14 +47,14 @@ fn users() -> Access {
     };
     let key = b"a".to_vec();
     let end = b"b".to_vec();
-    let right = Right::Write;
+    let right = PermissionType::Write;
     let mut access = Access::default();
     for change in [
         Change::AddUser(ROOT.into(), Some(Password::Bcrypt(BCRYPT.into()))),
         Change::AddUser("ada".into(), Some(ours)),
         Change::AddUser("robot".into(), None),
         Change::AddRole("staff".into()),
-        Change::Permit("staff".into(), access::Permission { key, end, right }),
+        Change::GrantPermission("staff".into(), access::Permission { key, end, right }),
         Change::GrantRole(ROOT.into(), ROOT.into()),
         Change::Enable(random_secret()),
     ] {
@@ -67,7 +67,7 @@ fn users() -> Access {
     access
 }
 
-fn converted(snapshot: &[u8]) -> Result<(bool, Vec<u8>), Bad> {
+fn converted(snapshot: &[u8]) -> Result<(bool, Vec<u8>), BackupError> {
     let mut backup = Vec::new();
     let has_checksum = to_backup(Cursor::new(snapshot), &mut backup, &mut |_, _| ())?;
     Ok((has_checksum, backup))
@@ -79,18 +79,18 @@ fn snapshot_round_trips_and_detects_corruption() {
     let mut expected = Vec::new();
     let mut bytes = Vec::new();
     backup.write(&mut expected).unwrap();
-    let snapshot = Snapshot::of(&backup, Snapshot::PAGE_SIZE);
+    let snapshot = Snapshot::from_backup(&backup, Snapshot::PAGE_SIZE);
     snapshot.write(&mut bytes).unwrap();
     assert_eq!(bytes.len() as u64, snapshot.length());
     assert!(converted(&bytes).unwrap() == (true, expected.clone()));
     assert!(bytes.windows(9).any(|name| name == b"confState"));
-    let database = bytes.len() - CHECKSUM as usize;
+    let database = bytes.len() - CHECKSUM_BYTES as usize;
     assert!(converted(&bytes[..database]).unwrap() == (false, expected));
     for length in [100, 4_096, database - 4_096, database + 1] {
         assert!(converted(&bytes[..length]).is_err(), "{length}");
     }
     bytes[database / 2] ^= 1;
-    assert!(matches!(converted(&bytes), Err(Bad::Damaged(_))));
+    assert!(matches!(converted(&bytes), Err(BackupError::Corrupt(_))));
 }
 
 #[test]
@@ -109,9 +109,9 @@ fn imports_bumped_revision_and_overlapping_grants() {
     };
     let role = StoredRole {
         name: "app".into(),
-        permissions: [Right::Read, Right::Write]
+        permissions: [PermissionType::Read, PermissionType::Write]
             .map(grant)
-            .map(crate::etcd::auth::message)
+            .map(crate::etcd::auth::permission_to_proto)
             .into(),
     };
     let bump = [&1_000_u64.to_be_bytes()[..], b"_", &[0; 8]].concat();
@@ -126,7 +126,7 @@ fn imports_bumped_revision_and_overlapping_grants() {
     let (_, backup) = converted(&snapshot).unwrap();
     let reader = Reader::open(&backup[..]).unwrap();
     let preamble = &reader.preamble;
-    assert_eq!((preamble.head.revision, preamble.head.keys), (1_000, 0));
+    assert_eq!((preamble.header.revision, preamble.header.keys), (1_000, 0));
     let access = crate::users_of(preamble).unwrap().unwrap();
-    assert!(access.roles["app"] == [grant(Right::ReadWrite)]);
+    assert!(access.roles["app"] == [grant(PermissionType::ReadWrite)]);
 }

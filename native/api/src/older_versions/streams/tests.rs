@@ -27,7 +27,7 @@ impl Handlers for Echo {
             produced.fetch_add(1_000, Relaxed);
             Ok(Outgoing::from(Bytes::from(vec![7; 1_000])))
         };
-        let error = StreamError::Status(Code::NotFound.says("why"));
+        let error = StreamError::Status(Code::NotFound.with_static("why"));
         Opened {
             source: match &request.head[..] {
                 b"fail" => echo.take(1).chain(stream::iter([Err(error)])).boxed(),
@@ -53,7 +53,7 @@ async fn messages_of_any_size_return_in_bounded_chunks() {
         0,
         BUDGET_SMALL,
         BUDGET_SMALL + 1,
-        STREAM_PIECE_BYTES,
+        STREAM_CHUNK_BYTES,
         3 << 20,
     ] {
         let message = Bytes::from_iter((0..length).map(|index| (index % 251) as u8));
@@ -63,7 +63,7 @@ async fn messages_of_any_size_return_in_bounded_chunks() {
                 id: step as u64,
                 step: Some(step.into()),
                 stream: 1,
-                most_bytes: STREAM_PIECE_BYTES as u32,
+                max_bytes: STREAM_CHUNK_BYTES as u32,
                 head: head.into(),
                 payload: message.clone(),
                 ..ForwardedRequest::default()
@@ -79,8 +79,8 @@ async fn messages_of_any_size_return_in_bounded_chunks() {
         let mut received = Vec::new();
         loop {
             let chunk = chunks.next().await.unwrap();
-            assert!(chunk.problem.is_none() && chunk.answer.len() <= STREAM_PIECE_BYTES);
-            received.extend_from_slice(&chunk.answer);
+            assert!(chunk.problem.is_none() && chunk.result.len() <= STREAM_CHUNK_BYTES);
+            received.extend_from_slice(&chunk.result);
             if !chunk.more {
                 break;
             }
@@ -94,7 +94,7 @@ async fn messages_of_any_size_return_in_bounded_chunks() {
 /// The sending node's end of a connection.
 struct Peer<'a> {
     steps: mpsc::UnboundedSender<ForwardedRequest>,
-    replies: stream::LocalBoxStream<'a, Reply>,
+    replies: stream::LocalBoxStream<'a, ForwardedResponse>,
 }
 
 impl Peer<'_> {
@@ -105,11 +105,16 @@ impl Peer<'_> {
         Peer { steps, replies }
     }
 
-    async fn step(&mut self, stream: u64, step: StreamStep, head: &'static str) -> Reply {
+    async fn step(
+        &mut self,
+        stream: u64,
+        step: StreamStep,
+        head: &'static str,
+    ) -> ForwardedResponse {
         let request = ForwardedRequest {
             step: Some(step.into()),
             stream,
-            most_bytes: STREAM_PIECE_BYTES as u32,
+            max_bytes: STREAM_CHUNK_BYTES as u32,
             head: head.into(),
             payload: "hi".into(),
             ..ForwardedRequest::default()
@@ -118,10 +123,10 @@ impl Peer<'_> {
         self.replies.next().await.unwrap()
     }
 
-    async fn echo(&mut self, stream: u64, head: &'static str) -> Reply {
+    async fn echo(&mut self, stream: u64, head: &'static str) -> ForwardedResponse {
         self.step(stream, StreamStep::Send, head).await;
         let reply = self.step(stream, StreamStep::Next, "").await;
-        assert_eq!(reply.answer, "\0\0\0\x02hi");
+        assert_eq!(reply.result, "\0\0\0\x02hi");
         reply
     }
 }
@@ -145,7 +150,7 @@ async fn unread_stream_blocks_no_other_and_can_be_closed() {
     for _ in 0..100 {
         peer.echo(2, "").await;
     }
-    assert!(node.produced.load(Relaxed) <= STREAM_PIECE_BYTES + BUDGET_SMALL + 2_000);
+    assert!(node.produced.load(Relaxed) <= STREAM_CHUNK_BYTES + BUDGET_SMALL + 2_000);
     peer.step(1, StreamStep::Close, "").await;
     node.running.closed().await;
 }
@@ -156,7 +161,10 @@ async fn stopping_node_drains_streams_and_rejects_new_ones() {
     let mut peer = Peer::of(&node);
     peer.echo(1, "echo").await;
     node.is_closed.send_replace(true);
-    assert_eq!(peer.replies.next().await.unwrap().id, Reply::STOPPING);
+    assert_eq!(
+        peer.replies.next().await.unwrap().id,
+        ForwardedResponse::STOPPING
+    );
     let rejected = peer.step(2, StreamStep::Next, "echo").await;
     assert_eq!(rejected.problem, Some(ApiError::stopping().json()));
     peer.echo(1, "").await;

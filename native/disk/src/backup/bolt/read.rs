@@ -4,7 +4,7 @@
 //! memory.
 
 use super::{BRANCH, HEADER, LEAF, MAGIC, META, VERSION, fnv};
-use crate::backup::Bad;
+use crate::backup::BackupError;
 use std::io::{Read, Seek, SeekFrom};
 
 /// The maximum tree depth. Each branch has at least two children.
@@ -13,7 +13,7 @@ const MAX_DEPTH: usize = 32;
 /// The maximum node size. bbolt keeps up to four values in one node, however large they are.
 const MAX_NODE_BYTES: u64 = 256 << 20;
 
-const INVALID_PAGE: Bad = Bad::Damaged("a database page is invalid");
+const INVALID_PAGE: BackupError = BackupError::Corrupt("a database page is invalid");
 
 /// An open bbolt database.
 pub struct Database<R> {
@@ -41,20 +41,20 @@ pub struct Entry<'a> {
     pub offset: u64,
 }
 
-type Visit<'a> = &'a mut dyn FnMut(Entry) -> Result<(), Bad>;
+type Visit<'a> = &'a mut dyn FnMut(Entry) -> Result<(), BackupError>;
 
 impl<R: Read + Seek> Database<R> {
     /// Reads the meta pages and selects the current one.
-    pub fn open(mut file: R) -> Result<Database<R>, Bad> {
+    pub fn open(mut file: R) -> Result<Database<R>, BackupError> {
         let length = file.seek(SeekFrom::End(0))?;
-        let invalid = Bad::Damaged("the database header is invalid");
+        let invalid = BackupError::Corrupt("the database header is invalid");
         let first = meta(&mut file, 0)?.ok_or(invalid)?;
         let second = meta(&mut file, first.page_size)?;
         let meta = second
             .filter(|second| second.transaction > first.transaction)
             .unwrap_or(first);
         if meta.pages > length / meta.page_size {
-            return Err(Bad::Short);
+            return Err(BackupError::Truncated);
         }
         let pages_left = 0;
         Ok(Database {
@@ -65,7 +65,7 @@ impl<R: Read + Seek> Database<R> {
     }
 
     /// Visits a bucket's entries in file order. Returns whether the bucket exists.
-    pub fn each(&mut self, name: &str, visit: Visit) -> Result<bool, Bad> {
+    pub fn scan_bucket(&mut self, name: &str, visit: Visit) -> Result<bool, BackupError> {
         let mut found = None;
         self.pages_left = self.meta.pages;
         self.walk_page(self.meta.root, 0, &mut |entry| {
@@ -87,12 +87,12 @@ impl<R: Read + Seek> Database<R> {
     }
 
     /// Reads `length` bytes at a file offset.
-    pub fn bytes_at(&mut self, offset: u64, length: usize) -> Result<Vec<u8>, Bad> {
+    pub fn bytes_at(&mut self, offset: u64, length: usize) -> Result<Vec<u8>, BackupError> {
         read(&mut self.file, offset, length)
     }
 
     /// Validates the node that starts at page `id`, and visits the entries below it.
-    fn walk_page(&mut self, id: u64, depth: usize, visit: Visit) -> Result<(), Bad> {
+    fn walk_page(&mut self, id: u64, depth: usize, visit: Visit) -> Result<(), BackupError> {
         let page_size = self.meta.page_size;
         let page_count = self.meta.pages;
         if id >= page_count || depth > MAX_DEPTH {
@@ -111,7 +111,13 @@ impl<R: Read + Seek> Database<R> {
     }
 
     /// Visits the entries below a branch or leaf node, which is at `offset` in the file.
-    fn walk(&mut self, node: &[u8], offset: u64, depth: usize, visit: Visit) -> Result<(), Bad> {
+    fn walk(
+        &mut self,
+        node: &[u8],
+        offset: u64,
+        depth: usize,
+        visit: Visit,
+    ) -> Result<(), BackupError> {
         let kind = uint::<2>(node, 8)?;
         let count = uint::<2>(node, 10)? as usize;
         let elements = (1..=count).map(|index| index * HEADER);
@@ -145,7 +151,7 @@ impl<R: Read + Seek> Database<R> {
 }
 
 /// Reads the meta page at `offset`. Returns `None` if it is invalid.
-fn meta(file: &mut (impl Read + Seek), offset: u64) -> Result<Option<Meta>, Bad> {
+fn meta(file: &mut (impl Read + Seek), offset: u64) -> Result<Option<Meta>, BackupError> {
     let bytes = read(file, offset + HEADER as u64, META + 8)?;
     let meta = Meta {
         page_size: uint::<4>(&bytes, 8)?,
@@ -160,7 +166,7 @@ fn meta(file: &mut (impl Read + Seek), offset: u64) -> Result<Option<Meta>, Bad>
     Ok(is_valid.then_some(meta))
 }
 
-fn read(file: &mut (impl Read + Seek), offset: u64, length: usize) -> Result<Vec<u8>, Bad> {
+fn read(file: &mut (impl Read + Seek), offset: u64, length: usize) -> Result<Vec<u8>, BackupError> {
     let mut bytes = vec![0; length];
     file.seek(SeekFrom::Start(offset))?;
     file.read_exact(&mut bytes)?;
@@ -168,7 +174,7 @@ fn read(file: &mut (impl Read + Seek), offset: u64, length: usize) -> Result<Vec
 }
 
 /// Decodes an `N`-byte little-endian integer at `position`.
-fn uint<const N: usize>(bytes: &[u8], position: usize) -> Result<u64, Bad> {
+fn uint<const N: usize>(bytes: &[u8], position: usize) -> Result<u64, BackupError> {
     let mut buffer = [0; 8];
     buffer[..N].copy_from_slice(bytes.get(position..position + N).ok_or(INVALID_PAGE)?);
     Ok(u64::from_le_bytes(buffer))

@@ -1,7 +1,7 @@
 //! Round trips of bbolt files, and rejection of a cyclic tree.
 
 use super::*;
-use crate::backup::Bad;
+use crate::backup::BackupError;
 use proptest::prelude::*;
 use std::io::Cursor;
 
@@ -17,9 +17,9 @@ fn file(entries: &Entries) -> Vec<u8> {
     bytes
 }
 
-fn read(bytes: &[u8], bucket: &str) -> Result<Option<Entries>, Bad> {
+fn read(bytes: &[u8], bucket: &str) -> Result<Option<Entries>, BackupError> {
     let mut found = Vec::new();
-    let exists = Database::open(Cursor::new(bytes))?.each(bucket, &mut |entry| {
+    let exists = Database::open(Cursor::new(bytes))?.scan_bucket(bucket, &mut |entry| {
         assert!(bytes[entry.offset as usize..].starts_with(entry.value));
         found.push((entry.key.to_vec(), entry.value.to_vec()));
         Ok(())
@@ -35,11 +35,11 @@ proptest! {
         let entry = |(index, (key, value)): (u8, _)| (vec![index; key + 1], vec![!index; value]);
         let entries: Entries = (0..).zip(sizes).map(entry).collect();
         let bytes = file(&entries);
-        prop_assert!(is_start(&bytes));
+        prop_assert!(has_magic(&bytes));
         prop_assert_eq!(read(&bytes, "full").unwrap(), Some(entries));
         prop_assert_eq!(read(&bytes, "empty").unwrap(), Some(Vec::new()));
         prop_assert_eq!(read(&bytes, "other").unwrap(), None);
-        prop_assert!(matches!(read(&bytes[..bytes.len() - 1], "full"), Err(Bad::Short)));
+        prop_assert!(matches!(read(&bytes[..bytes.len() - 1], "full"), Err(BackupError::Truncated)));
     }
 }
 
@@ -50,5 +50,5 @@ fn cyclic_branch_is_rejected() {
     let branch = bytes.len() - 2 * PAGE;
     assert_eq!(bytes[branch + 8], BRANCH as u8);
     bytes.copy_within(branch..branch + 8, branch + HEADER + 8);
-    assert!(matches!(read(&bytes, "full"), Err(Bad::Damaged(_))));
+    assert!(matches!(read(&bytes, "full"), Err(BackupError::Corrupt(_))));
 }

@@ -5,9 +5,9 @@ use crate::older_versions::records;
 use crate::wal::LogFile;
 use crate::wal::faulty::{Crash, MemFiles};
 use raftwerk_core::{ClusterId, Entry, NodeId, Term, Write, WriteSeq};
-use raftwerk_wire::record::{HEADER_BYTES, Header, Kind};
+use raftwerk_wire::record::{HEADER_BYTES, Header, RecordKind};
 
-const OPENING: Opening = Opening {
+const OPENING: FileIdentity = FileIdentity {
     format: record::FORMAT,
     cluster: ClusterId(77),
     node: NodeId(1),
@@ -94,7 +94,7 @@ fn directory(has_moved: bool) -> ([MemFiles; 3], Groups) {
     ];
     let entry = |(index, item): (u64, Item)| {
         let mut bytes = Vec::new();
-        record::push(&mut bytes, Kind::Change, 1, 0, &item);
+        record::push(&mut bytes, RecordKind::Change, 1, 0, &item);
         let length = Header::read(&bytes).unwrap().length as usize;
         Entry {
             id: LogId::new(0, index),
@@ -212,7 +212,7 @@ fn released_nested_log_is_converted_once() {
     let before = inspect(data).unwrap().log.groups;
     let ends: Vec<_> = before
         .iter()
-        .map(|(group, log)| (*group, log.end().0))
+        .map(|(group, log)| (*group, log.last_index().0))
         .collect();
     assert_eq!(ends, [(MAIN, 4), (1, 3)]);
     assert!(

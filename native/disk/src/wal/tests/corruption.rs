@@ -4,7 +4,7 @@ use super::*;
 use crate::wal::Repair;
 use raftwerk_core::Suspicion;
 use raftwerk_wire::entries;
-use raftwerk_wire::record::{self, Head, Kind, Record};
+use raftwerk_wire::record::{self, GroupState, Record, RecordKind};
 
 fn written(sizes: Sizes, writes: &[Write]) -> MemFiles {
     let files = MemFiles::default();
@@ -77,7 +77,7 @@ fn corruption_is_reported_until_cleared() {
                 let (mut wal, mut reopened) = open(&copy, sizes).unwrap();
                 assert_eq!(reopened.state.suspicion.take(), found.state.suspicion);
                 assert_eq!(reopened.state.entries.len() as u64, next);
-                wal.forget_suspicion(MAIN).unwrap();
+                wal.clear_suspicion(MAIN).unwrap();
                 drop(wal);
                 assert_eq!(open(&copy, sizes).unwrap().1, reopened);
             }
@@ -191,18 +191,18 @@ fn second_corruption_widens_suspicion() {
 fn forged_records_in_values_are_ignored() {
     let mut forged = Vec::new();
     for number in 5..9 {
-        let head = Head {
+        let head = GroupState {
             hard_state: HardState {
                 term: Term(99),
                 vote: Some(NodeId(3)),
             },
             record: number,
-            ..Head::default()
+            ..GroupState::default()
         };
         let from = 0;
         let heads = vec![head];
         let seal = Record::Seal { from, heads };
-        record::push(&mut forged, Kind::Record, number, number - 1, &seal);
+        record::push(&mut forged, RecordKind::Record, number, number - 1, &seal);
     }
     // Try every alignment of the forged records within the value.
     for pad in 0..8 {
@@ -246,8 +246,8 @@ fn discarding_entries_is_crash_safe() {
         let files = written(sizes, &writes);
         let discard = |files: &MemFiles| {
             let (mut wal, found) = open(files, sizes)?;
-            let has_entry = found.state.end() >= from;
-            let lost = has_entry.then(|| wal.repair(MAIN, Repair::LoseFrom(from)));
+            let has_entry = found.state.last_index() >= from;
+            let lost = has_entry.then(|| wal.repair(MAIN, Repair::DiscardFrom(from)));
             lost.transpose().map(|_| has_entry)
         };
         let fault_free = files.crash(Crash::Process);
@@ -268,7 +268,7 @@ fn discarding_entries_is_crash_safe() {
         };
         assert_eq!(assert_truncated(&expected), Some(Index(end)));
         let corrupt_command =
-            entries::damaged_bytes(&last.entries[end as usize / 2 - 1..]).unwrap();
+            entries::first_corrupt_with_bytes(&last.entries[end as usize / 2 - 1..]).unwrap();
         assert_eq!(
             fault_free.bytes(&format!("damaged-1-entry-{}", from.0)),
             corrupt_command.1
@@ -288,7 +288,7 @@ fn discarding_entries_is_crash_safe() {
                 let after = copy.crash(mode);
                 let (wal, found) = open(&after, sizes).unwrap();
                 drop(wal);
-                let cut = found.state.end() < from;
+                let cut = found.state.last_index() < from;
                 assert!(
                     !cut || found.state.suspicion.is_some(),
                     "call {call}, {mode:?}"

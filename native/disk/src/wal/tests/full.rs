@@ -10,8 +10,8 @@ fn nearly_full_wal(sizes: Sizes, free_bytes: u64) -> (MemFiles, Wal<MemFiles>) {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, sizes).unwrap();
     files.set_space(Some(files.used() + 2 * RESERVE_SIZE));
-    wal.keep_reserve(RESERVE_SIZE);
-    assert!(!wal.is_low());
+    wal.ensure_reserve(RESERVE_SIZE);
+    assert!(!wal.is_low_on_space());
     files.set_space(Some(files.used() + free_bytes));
     (files, wal)
 }
@@ -26,7 +26,7 @@ fn append_all(wal: &mut Wal<MemFiles>, writes: &[Write]) -> (usize, usize) {
             Ok(()) => acknowledged += 1,
             Err(_) => break,
         }
-        while_low += usize::from(wal.is_low());
+        while_low += usize::from(wal.is_low_on_space());
     }
     (acknowledged, while_low)
 }
@@ -47,7 +47,7 @@ fn d7_full_disk_uses_reserve_then_closes_wal() {
             assert!(is_freed, "the reserve should have been freed");
             assert!(matches!(
                 append(&mut wal, &writes[..1]),
-                Err(WalError::Ended)
+                Err(WalError::Closed)
             ));
             drop(wal);
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(free_bytes + 7)] {
@@ -68,19 +68,19 @@ fn d7_reserve_is_restored_when_space_returns() {
     let writes = script(20);
     let (files, mut wal) = nearly_full_wal(ONE_FILE, 10);
     let (acknowledged, _) = append_all(&mut wal, &writes[..6]);
-    assert!(acknowledged == 6 && wal.is_low());
-    wal.keep_reserve(RESERVE_SIZE);
-    assert!(wal.is_low(), "still no space");
+    assert!(acknowledged == 6 && wal.is_low_on_space());
+    wal.ensure_reserve(RESERVE_SIZE);
+    assert!(wal.is_low_on_space(), "still no space");
     files.set_space(Some(files.used() + 2 * RESERVE_SIZE - 1));
-    wal.keep_reserve(RESERVE_SIZE);
-    assert!(wal.is_low());
+    wal.ensure_reserve(RESERVE_SIZE);
+    assert!(wal.is_low_on_space());
     files.set_space(Some(files.used() + 2 * RESERVE_SIZE));
-    wal.keep_reserve(RESERVE_SIZE);
-    assert!(!wal.is_low());
+    wal.ensure_reserve(RESERVE_SIZE);
+    assert!(!wal.is_low_on_space());
     assert_eq!(files.bytes(RESERVE).len() as u64, RESERVE_SIZE);
     // An incomplete reserve file is recreated.
     files.set_bytes(RESERVE, vec![1; 7]);
-    wal.keep_reserve(RESERVE_SIZE);
+    wal.ensure_reserve(RESERVE_SIZE);
     assert_eq!(files.bytes(RESERVE).len() as u64, RESERVE_SIZE);
     append(&mut wal, &writes[6..]).unwrap();
     drop(wal);
@@ -88,9 +88,9 @@ fn d7_reserve_is_restored_when_space_returns() {
     assert_eq!(Some(&found.state), states(&writes).last());
     // With a size of 0 there is no reserve.
     let (mut wal, _) = open(&files, ONE_FILE).unwrap();
-    wal.keep_reserve(0);
+    wal.ensure_reserve(0);
     let names = files.names().unwrap();
-    assert!(!wal.is_low() && !names.contains(&RESERVE.to_string()));
+    assert!(!wal.is_low_on_space() && !names.contains(&RESERVE.to_string()));
 }
 
 /// Fails each operation of the write that frees the reserve, then crashes. Acknowledged writes
@@ -130,5 +130,8 @@ fn d2_failed_sync_is_not_retried_with_reserve() {
     files.fail_after(1);
     assert!(append(&mut wal, &script(3)).is_err());
     assert!(files.names().unwrap().contains(&RESERVE.to_string()));
-    assert!(matches!(append(&mut wal, &script(1)), Err(WalError::Ended)));
+    assert!(matches!(
+        append(&mut wal, &script(1)),
+        Err(WalError::Closed)
+    ));
 }

@@ -132,7 +132,7 @@ impl Workload {
 /// Generates a valid next write: either a new term that may replace the last entry, or two appends.
 fn next_write(state: &State, rng: &mut Rng, may_trim: bool) -> Write {
     let term = state.hard_state.term.0;
-    let end = state.end().0;
+    let end = state.last_index().0;
     let starts_term = term == 0 || rng.below(3) == 0;
     let term = term + u64::from(starts_term);
     let truncates = starts_term && end > 2;
@@ -188,7 +188,7 @@ fn assert_repaired(
             "{case}"
         );
         assert!(
-            lost.from <= state.end().next() && lost.to >= Some(last.end()),
+            lost.from <= state.last_index().next() && lost.to >= Some(last.last_index()),
             "{case}"
         );
         // The remaining entries must match some earlier state of the same replica.
@@ -275,7 +275,7 @@ fn d3_lost_vote_prevents_startup() {
     files.set_bytes(&name, bytes.clone());
     assert!(matches!(
         groups(&files, ONE_FILE),
-        Err(WalError::Suspect { .. })
+        Err(WalError::Unrecoverable { .. })
     ));
     assert_eq!(files.bytes(&name), bytes, "nothing was changed");
 }
@@ -319,13 +319,13 @@ fn is_loss_reported(
         None if state.base > expected.base => {
             let mut rest = expected.clone();
             rest.compact_to(state.base);
-            *state == rest && state.end() == expected.end()
+            *state == rest && state.last_index() == expected.last_index()
         }
         None => state == expected,
         Some(lost) => {
             (state.replica, state.hard_state) == (expected.replica, expected.hard_state)
-                && lost.from <= state.end().next()
-                && lost.to >= Some(expected.end())
+                && lost.from <= state.last_index().next()
+                && lost.to >= Some(expected.last_index())
         }
     };
     workload.history[positions].iter().any(|expected| {
@@ -389,7 +389,7 @@ fn d3_corruption_with_torn_block_hides_no_loss() {
                 );
                 suspect += usize::from(found.values().any(|state| state.suspicion.is_some()));
             }
-            Err(WalError::Suspect { .. }) => rejected += 1,
+            Err(WalError::Unrecoverable { .. }) => rejected += 1,
             Err(other) => panic!("{seed}: {other}"),
         }
     }

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::wal::inspect::inspect_log;
-use raftwerk_wire::record::{self, Kind, Start, checksum};
+use raftwerk_wire::record::{self, FileStart, RecordKind, checksum};
 use serde::Serialize;
 
 /// Writes three batches to one segment. Returns the files, the segment's name and the next record
@@ -50,7 +50,7 @@ fn change<T>(append: Vec<(LogId, Body)>, extra: T) -> Change<T> {
 /// An intact record of an unknown kind.
 fn unknown_kind(number: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
-    record::push(&mut bytes, Kind::Change, number, number - 1, &0u8);
+    record::push(&mut bytes, RecordKind::Change, number, number - 1, &0u8);
     // Change the kind byte, and recompute the header checksum.
     bytes[4] = 9;
     let sum = checksum(&bytes[..36]);
@@ -75,7 +75,7 @@ fn unknown_records_are_not_treated_as_corruption() {
         record(&|out| {
             record::push(
                 out,
-                Kind::Record,
+                RecordKind::Record,
                 next,
                 next - 1,
                 &(0u8, MAIN, &unknown_entry),
@@ -84,13 +84,13 @@ fn unknown_records_are_not_treated_as_corruption() {
         record(&|out| {
             record::push(
                 out,
-                Kind::Record,
+                RecordKind::Record,
                 next,
                 next - 1,
                 &(0u8, MAIN, &more_fields),
             )
         }),
-        record(&|out| record::push(out, Kind::Record, next, next - 1, &9u8)),
+        record(&|out| record::push(out, RecordKind::Record, next, next - 1, &9u8)),
     ];
     for record in records {
         let (files, name, _) = written();
@@ -103,17 +103,23 @@ fn unknown_records_are_not_treated_as_corruption() {
 #[test]
 fn wal_with_newer_segment_is_not_repaired() {
     let (files, name, next) = written();
-    let opening = Opening {
+    let opening = FileIdentity {
         format: FORMAT + 1,
         ..OPENING
     };
-    let start = Start {
+    let start = FileStart {
         opening,
         replaces: false,
         heads: Vec::new(),
     };
     let mut file = Vec::new();
-    record::push(&mut file, Kind::Open, next, next - 1, &(start, "more"));
+    record::push(
+        &mut file,
+        RecordKind::Open,
+        next,
+        next - 1,
+        &(start, "more"),
+    );
     let newer = super::super::segment_name(next);
     drop(files.create(&newer).unwrap());
     files.set_bytes(&newer, file);

@@ -1,11 +1,11 @@
 //! Logs in older formats are read and repaired like any other.
 
 use super::*;
-use crate::older_versions::note::{NOTE, Note};
+use crate::older_versions::suspect_file::{SUSPECT_FILE, SuspectRecord};
 use crate::wal::inspect::{Ending, inspect_log};
 use crate::wal::segment_name;
 use raftwerk_core::Suspicion;
-use raftwerk_wire::record::{self, Header, Kind};
+use raftwerk_wire::record::{self, Header, RecordKind};
 
 fn written(writes: &[Write]) -> MemFiles {
     crate::older_versions::records::fixture(OPENING, writes)
@@ -69,15 +69,15 @@ fn d3_format_2_bit_flip_is_repaired_except_in_last_record() {
 }
 
 /// An older version's `suspect` file. `cut` says whether that version finished truncating the log.
-fn note(term: u64, cut: bool) -> Note {
-    Note {
+fn note(term: u64, cut: bool) -> SuspectRecord {
+    SuspectRecord {
         suspicion: Suspicion {
             from: Index(1),
             to: Some(Index(9)),
             since: Term(term),
         },
         hard_state: write(Some(term), None, vec![]).hard_state.unwrap(),
-        cut,
+        is_truncated: cut,
     }
 }
 
@@ -94,7 +94,7 @@ fn d3_suspect_file_is_merged_crash_safely() {
         other => panic!("{other:?}"),
     };
     assert!(!is_repairable(&files) && open(&files, SMALL).is_err());
-    write_file(&files, NOTE, &note(6, false).bytes());
+    write_file(&files, SUSPECT_FILE, &note(6, false).encode());
     assert!(is_repairable(&files));
     let expected = inspect_log(&files).unwrap().main().clone();
     assert_eq!(expected.hard_state, note(6, false).hard_state);
@@ -107,7 +107,7 @@ fn d3_suspect_file_is_merged_crash_safely() {
             let after = copy.crash(mode);
             let (_, found) = open(&after, SMALL).unwrap();
             assert_eq!(found.state, expected, "call {call}, {mode:?}");
-            assert!(!after.names().unwrap().contains(&NOTE.to_string()));
+            assert!(!after.names().unwrap().contains(&SUSPECT_FILE.to_string()));
         }
     }
 }
@@ -116,19 +116,19 @@ fn d3_suspect_file_is_merged_crash_safely() {
 fn d3_suspect_file_is_used_unless_corrupt_or_foreign() {
     let open_with_suspect_file = |bytes: &[u8]| {
         let files = written(&[write(Some(5), None, vec![])]);
-        write_file(&files, NOTE, bytes);
+        write_file(&files, SUSPECT_FILE, bytes);
         let inspect_reports_error = inspect_log(&files).unwrap().suspect_file_error.is_some();
         let opened = open(&files, SMALL).map(|(_, found)| found.state.suspicion.unwrap());
         assert_eq!(inspect_reports_error, opened.is_err());
         opened
     };
     assert_eq!(
-        open_with_suspect_file(&note(4, true).bytes()).ok(),
+        open_with_suspect_file(&note(4, true).encode()).ok(),
         Some(note(4, true).suspicion)
     );
-    assert!(open_with_suspect_file(&note(5, false).bytes()).is_ok());
-    let foreign = open_with_suspect_file(&note(4, false).bytes());
-    assert!(matches!(foreign, Err(WalError::ForeignNote { .. })));
+    assert!(open_with_suspect_file(&note(5, false).encode()).is_ok());
+    let foreign = open_with_suspect_file(&note(4, false).encode());
+    assert!(matches!(foreign, Err(WalError::ForeignSuspectFile { .. })));
     let unknown = open_with_suspect_file(b"damaged").unwrap();
     assert_eq!((unknown.to, unknown.since), (None, Term(5)));
 }
@@ -138,14 +138,14 @@ fn format_1_continues_in_current_format() {
     let all = script(20);
     let files = MemFiles::default();
     let mut bytes = Vec::new();
-    let opening = Opening {
+    let opening = FileIdentity {
         format: 1,
         ..OPENING
     };
-    record::push(&mut bytes, Kind::Open, 1, 0, &opening);
+    record::push(&mut bytes, RecordKind::Open, 1, 0, &opening);
     for (number, write) in (2..).zip(&all[..10]) {
         let body = (write.hard_state, write.cut_from, write.append.to_vec());
-        record::push(&mut bytes, Kind::Change, number, number - 1, &body);
+        record::push(&mut bytes, RecordKind::Change, number, number - 1, &body);
     }
     let first = "log-0000000000000001.rwl";
     files.create(first).unwrap();
@@ -163,7 +163,7 @@ fn format_1_continues_in_current_format() {
     let (mut wal, found) = open(&files, SMALL).unwrap();
     assert_eq!(Some(&found.state), expected.last());
     // Once compacted, the old segment is deleted.
-    let end = found.state.end();
+    let end = found.state.last_index();
     let trim = Write {
         trim_to: Some(end),
         ..write(None, None, Vec::new())
@@ -175,9 +175,9 @@ fn format_1_continues_in_current_format() {
     let second = "log-0000000000000007.rwl";
     lost.create(second).unwrap();
     let mut bytes = Vec::new();
-    record::push(&mut bytes, Kind::Open, 7, 6, &opening);
+    record::push(&mut bytes, RecordKind::Open, 7, 6, &opening);
     let term = (all[0].hard_state, Some(Index(1)), Vec::<Entry>::new());
-    record::push(&mut bytes, Kind::Change, 8, 7, &term);
+    record::push(&mut bytes, RecordKind::Change, 8, 7, &term);
     lost.set_bytes(second, bytes);
     let (_, found) = open(&lost, SMALL).unwrap();
     assert!(found.state.suspicion.is_some());

@@ -69,7 +69,8 @@ fn is_suffix(found: &State, expected: &State, covered: Index) -> bool {
     let is_after_base = |entry: &&Entry| entry.id.index > found.base;
     let remaining = expected.entries.iter().filter(is_after_base);
     let same = found.entries.iter().eq(remaining);
-    let ends = (found.hard_state, found.end()) == (expected.hard_state, expected.end());
+    let ends =
+        (found.hard_state, found.last_index()) == (expected.hard_state, expected.last_index());
     same && ends && found.base >= expected.base && found.base <= covered.max(expected.base)
 }
 
@@ -119,7 +120,7 @@ fn s3_install_and_compaction_are_crash_safe() {
         if let Some(next) = script.get(kept) {
             append(&mut wal, std::slice::from_ref(next)).unwrap();
             let (_, found) = open(after, SMALL).unwrap();
-            assert_eq!(found.state.end(), expected[kept + 1].end());
+            assert_eq!(found.state.last_index(), expected[kept + 1].last_index());
         }
     });
 }
@@ -152,7 +153,7 @@ fn d3_corrupt_start_of_compacted_log_is_detected() {
             panic!("{offset}: {found:?}");
         };
         assert_eq!(suspicion.from, Index(1));
-        assert_eq!(suspicion.to, Some(last.end()));
+        assert_eq!(suspicion.to, Some(last.last_index()));
         assert_eq!(found.state.hard_state, last.hard_state);
         assert_eq!((found.state.base, found.state.entries.len()), (Index(0), 0));
         let term = last.hard_state.term.0;
@@ -164,7 +165,7 @@ fn d3_corrupt_start_of_compacted_log_is_detected() {
         drop(wal);
         let (_, reopened) = open(&files, SMALL).unwrap();
         assert_eq!(reopened.state.suspicion, found.state.suspicion);
-        assert_eq!(reopened.state.end(), Index(401));
+        assert_eq!(reopened.state.last_index(), Index(401));
         assert_eq!(reopened.state.installed, Some(LogId::new(term, 400)));
     }
 }
@@ -176,7 +177,7 @@ fn d3_log_without_snapshot_is_emptied_and_suspect() {
     let last = states(&script).pop().unwrap();
     let discard_all = |files: &MemFiles| -> Result<(), WalError> {
         let (mut wal, _) = open(files, SMALL)?;
-        wal.repair(MAIN, crate::wal::Repair::LoseAll).map(drop)
+        wal.repair(MAIN, crate::wal::Repair::DiscardAll).map(drop)
     };
     let start = MemFiles::default();
     assert_eq!(run(&start, SMALL, &script, 2), script.len());
@@ -197,8 +198,11 @@ fn d3_log_without_snapshot_is_emptied_and_suspect() {
                 panic!("call {call}, {mode:?}: {found:?}");
             };
             assert_eq!(found.state.hard_state, last.hard_state);
-            assert_eq!((found.state.end(), suspicion.from), (Index(0), Index(1)));
-            assert_eq!(suspicion.to, Some(last.end()));
+            assert_eq!(
+                (found.state.last_index(), suspicion.from),
+                (Index(0), Index(1))
+            );
+            assert_eq!(suspicion.to, Some(last.last_index()));
         }
     }
 }

@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use tokio::net::TcpListener;
 
-const TIMEOUTS: Patience = Patience {
-    name: Duration::from_secs(60),
+const TIMEOUTS: ConnectTimeouts = ConnectTimeouts {
+    dns: Duration::from_secs(60),
     connect: Duration::from_secs(60),
 };
 
@@ -32,8 +32,8 @@ async fn slow_lookup_continues_for_next_attempt() {
         Ok(vec![loopback(1)])
     });
     let (_listener, port) = server().await;
-    let short_dns_timeout = Patience {
-        name: Duration::from_millis(1),
+    let short_dns_timeout = ConnectTimeouts {
+        dns: Duration::from_millis(1),
         ..TIMEOUTS
     };
     let authority = format!("n1:{port}");

@@ -21,7 +21,7 @@ enum State {
 struct Replica(watch::Sender<usize>);
 
 impl Service for Replica {
-    fn call(&self, head: Head, requests: Messages) -> Responses {
+    fn call(&self, head: CallHeaders, requests: Messages) -> Responses {
         let echo = requests.map(|message| message.map(Into::into));
         let running = self.0.subscribe();
         let produced = self.0.clone();
@@ -33,14 +33,14 @@ impl Service for Replica {
         match &head.path[..] {
             b"/fail" => echo
                 .take(1)
-                .chain(stream::iter([Err(Code::NotFound.says("missing"))]))
+                .chain(stream::iter([Err(Code::NotFound.with_static("missing"))]))
                 .boxed(),
             b"/endless" => stream::repeat_with(produce).boxed(),
             _ => echo.boxed(),
         }
     }
 
-    fn answer(&self, _: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+    fn handle(&self, _: Request<Body>) -> BoxFuture<'_, Response<Body>> {
         pending().boxed()
     }
 
@@ -112,7 +112,7 @@ async fn error_follows_earlier_responses() {
     let mut call = proxy.open("/fail").await.unwrap();
     echo(&mut call).await;
     assert!(
-        matches!(call.1.next().await, Err(CallError::Refused(status)) if status == Code::NotFound.says("missing"))
+        matches!(call.1.next().await, Err(CallError::Status(status)) if status == Code::NotFound.with_static("missing"))
     );
 }
 

@@ -1,12 +1,12 @@
 //! Tests a full disk, a failing disk, and restarting from a snapshot.
 
-use super::rig::{start, view};
+use super::harness::{start, view};
 use super::*;
 use raftwerk_core::{ClusterId, EntryBody};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::boot::{self, Lookup};
 use raftwerk_disk::wal::{MAIN, Sizes, Wal};
-use raftwerk_wire::record::{FORMAT, Opening};
+use raftwerk_wire::record::{FORMAT, FileIdentity};
 
 /// A node with a full disk rejects client writes, serves reads and takes a snapshot. It accepts
 /// writes again once there is space.
@@ -14,7 +14,8 @@ use raftwerk_wire::record::{FORMAT, Opening};
 fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
     let rig = start();
     rig.put("1");
-    rig.inbox.urgent(Urgent::Disk(DiskReport::Low(true)));
+    rig.inbox
+        .push_event(PriorityEvent::Disk(DiskReport::LowSpace(true)));
     assert!(matches!(rig.put("2"), WriteOutcome::NoSpace));
     assert_eq!(rig.get().revision, 2);
     let deadline = std::time::Instant::now() + Duration::from_secs(20);
@@ -22,9 +23,10 @@ fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
         assert!(std::time::Instant::now() < deadline, "no snapshot");
         std::thread::sleep(Duration::from_millis(5));
     }
-    rig.inbox.urgent(Urgent::Disk(DiskReport::Low(false)));
+    rig.inbox
+        .push_event(PriorityEvent::Disk(DiskReport::LowSpace(false)));
     assert!(matches!(rig.put("3"), WriteOutcome::Applied { .. }));
-    rig.inbox.urgent(Urgent::Stop);
+    rig.inbox.push_event(PriorityEvent::Stop);
     rig.end().expect("a clean shutdown");
 }
 
@@ -64,9 +66,9 @@ fn restart_from_snapshot_restores_the_store() {
     }
     let files = rig.files.clone();
     let folder = rig.folder.clone();
-    rig.inbox.urgent(Urgent::Stop);
+    rig.inbox.push_event(PriorityEvent::Stop);
     rig.end().expect("a clean shutdown");
-    let opening = Opening {
+    let opening = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(1),
         node: NodeId(1),

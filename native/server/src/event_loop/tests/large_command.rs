@@ -1,8 +1,8 @@
 //! Commands that are deferred to a later iteration or another thread.
 
-use super::rig::Rig;
+use super::harness::Harness;
 use super::*;
-use crate::limits::KEYS_ON_THE_LOOP;
+use crate::limits::KEYS_PER_ITERATION;
 use raftwerk_kv::{Command, Keys, Operation, Put, Range, Transaction};
 
 fn transaction(success: Vec<Operation>) -> Command {
@@ -14,7 +14,7 @@ fn transaction(success: Vec<Operation>) -> Command {
 }
 
 /// Writes batches of 128 keys.
-fn fill(rig: &Rig, batches: u64) {
+fn fill(rig: &Harness, batches: u64) {
     let put = |key: u64| {
         Operation::Put(Put {
             key: key.to_be_bytes().into(),
@@ -31,13 +31,13 @@ fn fill(rig: &Rig, batches: u64) {
 }
 
 /// Sends the commands together, and waits for their results.
-fn execute<const N: usize>(rig: &Rig, commands: [Command; N]) -> [Answer; N] {
+fn execute<const N: usize>(rig: &Harness, commands: [Command; N]) -> [CommandResult; N] {
     let answers = commands.map(|command| {
         let command = raftwerk_kv::Request::from(command).encode().into();
         rig.propose(command)
     });
     answers.map(|answer| match answer() {
-        WriteOutcome::Applied(write) => write.answer,
+        WriteOutcome::Applied(write) => write.result,
         other => panic!("{other:?}"),
     })
 }
@@ -45,21 +45,21 @@ fn execute<const N: usize>(rig: &Rig, commands: [Command; N]) -> [Answer; N] {
 #[test]
 fn commands_near_the_iteration_budget_all_execute() {
     let rig = start();
-    let batches = KEYS_ON_THE_LOOP / 128 - 1;
+    let batches = KEYS_PER_ITERATION / 128 - 1;
     fill(&rig, batches);
     let read = || transaction(vec![Operation::Range(Range::of(Keys::all()))]);
     let [.., last] = execute(&rig, [read(), read(), read(), Command::put("x", "after")]);
     let revision = batches + 2;
     let previous = None;
-    assert_eq!(last, Answer::Put { revision, previous });
-    rig.inbox.urgent(Urgent::Stop);
+    assert_eq!(last, CommandResult::Put { revision, previous });
+    rig.inbox.push_event(PriorityEvent::Stop);
     rig.end().expect("a clean shutdown");
 }
 
 #[test]
 fn large_commands_execute_once_and_in_order() {
     let rig = start();
-    let batches = KEYS_ON_THE_LOOP / 128 + 1;
+    let batches = KEYS_PER_ITERATION / 128 + 1;
     fill(&rig, batches);
     let keys = Keys::all();
     let previous = false;
@@ -73,21 +73,23 @@ fn large_commands_execute_once_and_in_order() {
         Command::put("x", "after"),
     ];
     let answers = execute(&rig, commands);
-    let deleted = raftwerk_kv::OperationAnswer::Deleted {
+    let deleted = raftwerk_kv::OperationResult::Deleted {
         revision: filled + 2,
         count: 128 * batches + 1,
         previous: Vec::new(),
     };
-    assert!(matches!(&answers[1], Answer::Transaction { answers, .. } if *answers == [deleted]));
+    assert!(
+        matches!(&answers[1], CommandResult::Transaction { answers, .. } if *answers == [deleted])
+    );
     assert_eq!(
         answers[2],
-        Answer::Compacted {
+        CommandResult::Compacted {
             revision: filled + 2
         }
     );
     let revision = filled + 3;
     let previous = None;
-    assert_eq!(answers[3], Answer::Put { revision, previous });
-    rig.inbox.urgent(Urgent::Stop);
+    assert_eq!(answers[3], CommandResult::Put { revision, previous });
+    rig.inbox.push_event(PriorityEvent::Stop);
     rig.end().expect("a clean shutdown");
 }

@@ -1,37 +1,37 @@
 //! How each flag of etcd 3.4 to 3.6 is handled. A test keeps docs/reference/etcd-flags.md in sync.
 
-use Meaning::{Flag, Read, Refused, Unneeded};
+use Handling::{Flag, Ignored, Rejected, Translated};
 use std::fmt::{self, Display, Formatter};
 
 /// How an etcd flag is handled. The lists hold values that match Raftwerk's behavior and are
 /// accepted silently.
 #[derive(Clone, Copy, Debug)]
-pub enum Meaning {
+pub enum Handling {
     /// Passed unchanged to this Raftwerk flag.
     Flag(&'static str),
     /// Translated by custom code, as this text describes.
-    Read(&'static str),
+    Translated(&'static str),
     /// Ignored, with a warning that gives this reason.
-    Unneeded(&'static [&'static str], &'static str),
+    Ignored(&'static [&'static str], &'static str),
     /// Rejected at startup, because ignoring it would be unsafe or change the requested behavior.
-    Refused(&'static [&'static str], &'static str),
+    Rejected(&'static [&'static str], &'static str),
 }
 
 /// The names in a row are separated by spaces, and lack the prefix `experimental-`.
 #[rustfmt::skip]
-const TABLE: &[(&str, Meaning)] = &[
+const TABLE: &[(&str, Handling)] = &[
     ("name", Flag("name")),
     ("data-dir", Flag("data")),
-    ("listen-peer-urls", Read("`--listen`, which also serves clients; if you list several URLs, only the advertised one is used")),
-    ("initial-advertise-peer-urls", Read("`--advertise`, which takes one URL")),
+    ("listen-peer-urls", Translated("`--listen`, which also serves clients; if you list several URLs, only the advertised one is used")),
+    ("initial-advertise-peer-urls", Translated("`--advertise`, which takes one URL")),
     ("listen-client-urls", Flag("etcd-listen")),
-    ("listen-client-http-urls", Read("added to `--etcd-listen`, whose URLs serve both gRPC and HTTP")),
+    ("listen-client-http-urls", Translated("added to `--etcd-listen`, whose URLs serve both gRPC and HTTP")),
     ("advertise-client-urls", Flag("etcd-advertise")),
     ("listen-metrics-urls", Flag("listen-metrics-urls")),
     ("initial-cluster initial-cluster-token",
-     Read("`--initial-cluster`, `--id` and `--cluster`, with ids derived as in etcd")),
-    ("initial-cluster-state", Read("`existing` joins through the other members of `--initial-cluster`")),
-    ("config-file", Read("`--config`, which takes TOML")),
+     Translated("`--initial-cluster`, `--id` and `--cluster`, with ids derived as in etcd")),
+    ("initial-cluster-state", Translated("`existing` joins through the other members of `--initial-cluster`")),
+    ("config-file", Translated("`--config`, which takes TOML")),
     ("heartbeat-interval", Flag("heartbeat-ms")),
     ("election-timeout", Flag("election-ms-min")),
     ("snapshot-count", Flag("snapshot-entries")),
@@ -40,104 +40,104 @@ const TABLE: &[(&str, Meaning)] = &[
     ("max-concurrent-streams", Flag("max-concurrent-streams")),
     ("max-txn-ops", Flag("max-txn-ops")),
     ("max-request-bytes", Flag("max-request-bytes")),
-    ("auto-compaction-retention", Read("`--history-seconds`; as in etcd, a bare number means hours")),
+    ("auto-compaction-retention", Translated("`--history-seconds`; as in etcd, a bare number means hours")),
     ("watch-progress-notify-interval", Flag("watch-progress-notify-interval")),
     ("auth-token-ttl", Flag("token-seconds")),
     ("log-level", Flag("log-level")),
     ("log-format", Flag("log-format")),
     ("cert-file", Flag("tls-cert")),
     ("key-file", Flag("tls-key")),
-    ("trusted-ca-file", Read("`--client-ca` with `--require-client-cert`")),
-    ("client-cert-auth", Read("`--require-client-cert`")),
+    ("trusted-ca-file", Translated("`--client-ca` with `--require-client-cert`")),
+    ("client-cert-auth", Translated("`--require-client-cert`")),
     ("client-crl-file", Flag("client-crl")),
     ("peer-cert-file", Flag("peer-cert")),
     ("peer-key-file", Flag("peer-key")),
-    ("peer-trusted-ca-file", Read("`--peer-ca` with `--require-peer-cert`")),
-    ("peer-client-cert-auth", Read("`--require-peer-cert`")),
+    ("peer-trusted-ca-file", Translated("`--peer-ca` with `--require-peer-cert`")),
+    ("peer-client-cert-auth", Translated("`--require-peer-cert`")),
     ("cipher-suites", Flag("cipher-suites")),
     ("tls-min-version", Flag("tls-min-version")),
     ("tls-max-version", Flag("tls-max-version")),
     ("auto-tls",
-     Unneeded(&["false"], "a node without a certificate generates one, signed by the CA in \
+     Ignored(&["false"], "a node without a certificate generates one, signed by the CA in \
                            `--tls-dir`")),
     ("peer-auto-tls self-signed-cert-validity",
-     Unneeded(&["false"], "nodes with generated certificates must share the CA in `--tls-dir`, \
+     Ignored(&["false"], "nodes with generated certificates must share the CA in `--tls-dir`, \
                            which does not expire")),
     ("pre-vote strict-reconfig-check enable-grpc-gateway socket-reuse-address",
-     Unneeded(&["true"], "always enabled")),
+     Ignored(&["true"], "always enabled")),
     ("initial-corrupt-check corrupt-check-time compact-hash-check-enabled compact-hash-check-time",
-     Unneeded(&[], "file checksums are verified at every start, and leaders always compare \
+     Ignored(&[], "file checksums are verified at every start, and leaders always compare \
                     their replicas")),
     ("auto-compaction-mode",
-     Unneeded(&["periodic"], "history retention is time-based; revision-based retention is not \
+     Ignored(&["periodic"], "history retention is time-based; revision-based retention is not \
                               supported")),
     ("compaction-batch-limit compaction-sleep-interval",
-     Unneeded(&[], "compaction is always incremental")),
+     Ignored(&[], "compaction is always incremental")),
     ("enable-lease-checkpoint enable-lease-checkpoint-persist",
-     Unneeded(&["true"], "a new leader always continues the remaining TTL")),
+     Ignored(&["true"], "a new leader always continues the remaining TTL")),
     ("max-snapshots max-wals backend-batch-interval backend-batch-limit \
       backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes stop-grpc-service-on-defrag \
       txn-mode-write-with-shared-buffer memory-mlock unsafe-no-fsync",
-     Unneeded(&[], "not applicable to Raftwerk's storage engine")),
+     Ignored(&[], "not applicable to Raftwerk's storage engine")),
     ("grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout raft-read-timeout \
       raft-write-timeout socket-reuse-port initial-election-tick-advance max-learners \
       downgrade-check-time feature-gates bcrypt-cost v2-deprecation",
-     Unneeded(&[], "not configurable in Raftwerk")),
+     Ignored(&[], "not configurable in Raftwerk")),
     ("logger log-outputs log-package-levels debug enable-log-rotation log-rotation-config-json \
       warning-apply-duration warning-unary-request-duration",
-     Unneeded(&[], "a node logs to standard error; see `--log-level` and `--log-format`")),
+     Ignored(&[], "a node logs to standard error; see `--log-level` and `--log-format`")),
     ("metrics enable-pprof enable-distributed-tracing distributed-tracing-address \
       distributed-tracing-service-name distributed-tracing-instance-id \
       distributed-tracing-sampling-rate",
-     Unneeded(&["false"], "`/metrics` is always complete, and there is no profiling or tracing")),
-    ("cors", Unneeded(&[], "cross-origin requests are always rejected")),
+     Ignored(&["false"], "`/metrics` is always complete, and there is no profiling or tracing")),
+    ("cors", Ignored(&[], "cross-origin requests are always rejected")),
     ("proxy-failure-wait proxy-refresh-interval proxy-dial-timeout proxy-write-timeout \
       proxy-read-timeout discovery-fallback",
-     Unneeded(&[], "there is no proxy mode")),
+     Ignored(&[], "there is no proxy mode")),
     ("discovery-dial-timeout discovery-request-timeout discovery-keepalive-time \
       discovery-keepalive-timeout discovery-insecure-transport discovery-insecure-skip-tls-verify \
       discovery-cert discovery-key discovery-cacert discovery-user discovery-password",
-     Unneeded(&[], "there is no discovery service")),
-    ("wal-dir", Refused(&[], "the WAL is stored in `--data`; put that directory on the fast disk")),
+     Ignored(&[], "there is no discovery service")),
+    ("wal-dir", Rejected(&[], "the WAL is stored in `--data`; put that directory on the fast disk")),
     ("discovery discovery-proxy discovery-srv discovery-srv-name discovery-token \
       discovery-endpoints",
-     Refused(&[], "use `--join NAME:PORT` or `--join srv://DOMAIN`, with `--expect`")),
-    ("force-new-cluster", Refused(&["false"], "use `raftwerk recover`")),
+     Rejected(&[], "use `--join NAME:PORT` or `--join srv://DOMAIN`, with `--expect`")),
+    ("force-new-cluster", Rejected(&["false"], "use `raftwerk recover`")),
     ("enable-v2 enable-v2v3 proxy",
-     Refused(&["false", "off"], "there is no v2 API; every node forwards requests")),
+     Rejected(&["false", "off"], "there is no v2 API; every node forwards requests")),
     ("auth-token",
-     Refused(&["simple"], "JWT is not supported; signed tokens are valid on all nodes \
+     Rejected(&["simple"], "JWT is not supported; signed tokens are valid on all nodes \
                            (`--token-seconds`)")),
-    ("host-whitelist", Refused(&["*"], "`--allowed-hosts` restricts only browsers")),
-    ("peer-crl-file", Refused(&[], "`--client-crl` also applies to nodes")),
+    ("host-whitelist", Rejected(&["*"], "`--allowed-hosts` restricts only browsers")),
+    ("peer-crl-file", Rejected(&[], "`--client-crl` also applies to nodes")),
     ("client-cert-file client-key-file peer-client-cert-file peer-client-key-file",
-     Refused(&[], "`--peer-cert` must be valid for both server and client authentication")),
+     Rejected(&[], "`--peer-cert` must be valid for both server and client authentication")),
     ("peer-cert-allowed-cn peer-cert-allowed-hostname",
-     Refused(&[], "any server certificate signed by `--peer-ca` is accepted as a peer; use a \
+     Rejected(&[], "any server certificate signed by `--peer-ca` is accepted as a peer; use a \
                    dedicated peer CA")),
     ("client-cert-allowed-cn client-cert-allowed-hostname",
-     Refused(&[], "enable authentication instead; a certificate's common name is its user name (`raftwerk \
+     Rejected(&[], "enable authentication instead; a certificate's common name is its user name (`raftwerk \
                    help access`)")),
     ("peer-skip-client-san-verification",
-     Unneeded(&["true"], "names in a connecting peer's certificate are never checked")),
+     Ignored(&["true"], "names in a connecting peer's certificate are never checked")),
 ];
 
 /// Looks up an etcd flag. Returns `None` if etcd has no such flag.
-pub fn meaning(name: &str) -> Option<Meaning> {
+pub fn handling_of(name: &str) -> Option<Handling> {
     let row = TABLE
         .iter()
         .find(|(names, _)| names.split(' ').any(|candidate| candidate == name));
-    row.map(|(_, meaning)| *meaning)
+    row.map(|(_, handling)| *handling)
 }
 
-impl Display for Meaning {
+impl Display for Handling {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Flag(flag) => write!(f, "`--{flag}`"),
-            Read(description) => f.write_str(description),
-            Unneeded(_, reason) => write!(f, "no effect: {reason}"),
-            Refused([], reason) => write!(f, "rejected: {reason}"),
-            Refused(values, reason) => {
+            Translated(description) => f.write_str(description),
+            Ignored(_, reason) => write!(f, "no effect: {reason}"),
+            Rejected([], reason) => write!(f, "rejected: {reason}"),
+            Rejected(values, reason) => {
                 write!(f, "rejected unless `{}`: {reason}", values.join("` or `"))
             }
         }
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn docs_match_the_table() {
-        let row = |(names, meaning): &(&str, Meaning)| {
+        let row = |(names, meaning): &(&str, Handling)| {
             format!("| `--{}` | {meaning} |\n", names.replace(' ', "`, `--"))
         };
         let table = format!("|---|---|\n{}\n", TABLE.iter().map(row).collect::<String>());
@@ -164,11 +164,11 @@ mod tests {
 
     #[test]
     fn table_is_consistent_with_node_flags() {
-        for (names, meaning) in TABLE {
-            match meaning {
+        for (names, handling) in TABLE {
+            match handling {
                 Flag(flag) => assert!(is_flag(flag), "{flag}"),
-                Read(_) => {}
-                Unneeded(..) | Refused(..) => assert!(!names.split(' ').any(is_flag), "{names}"),
+                Translated(_) => {}
+                Ignored(..) | Rejected(..) => assert!(!names.split(' ').any(is_flag), "{names}"),
             }
         }
     }

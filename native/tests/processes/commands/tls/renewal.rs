@@ -1,6 +1,6 @@
 //! Certificates that expire, are revoked or are renewed while a node runs.
 
-use super::{ALONE, Authority, DONE};
+use super::{Authority, SINGLE_NODE, SUCCESS};
 use crate::common::{Cluster, TIMEOUT};
 use raftwerk_net::tls::{ClientTlsOptions, client_config};
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, date_time_ymd};
@@ -63,9 +63,16 @@ fn revocation_and_expiry_close_only_affected_connections() {
         authority.sign(name);
     }
     authority.revoke("nobody");
-    let _node = cluster.launch_node(1, &format!("{ALONE} {FILES} --client-crl revoked.pem"));
-    let put =
-        |value| cluster.expect_cli(&format!("put k {value} {CA} --endpoint https://@1"), DONE);
+    let _node = cluster.launch_node(
+        1,
+        &format!("{SINGLE_NODE} {FILES} --client-crl revoked.pem"),
+    );
+    let put = |value| {
+        cluster.expect_cli(
+            &format!("put k {value} {CA} --endpoint https://@1"),
+            SUCCESS,
+        )
+    };
     put("before");
     let [mut ada, bob] = ["ada", "bob"].map(|name| watch(&cluster, name).unwrap());
     // On a slow machine, a certificate may expire before its handshake.
@@ -87,7 +94,7 @@ fn expiry_warning_lasts_until_valid_renewal() {
     let cluster = Cluster::new(4, &[]);
     let authority = Authority::new(cluster.directory(), "ca");
     authority.sign_with("node", expires_in(36 * 3_600));
-    let node = cluster.launch_node(1, &format!("{ALONE} {FILES}"));
+    let node = cluster.launch_node(1, &format!("{SINGLE_NODE} {FILES}"));
     let warning = "the certificate in node.pem expires within 2 days";
     let metrics = format!("{CA} https://@1/metrics");
     cluster.expect_log(1, warning);
@@ -121,7 +128,7 @@ fn expiry_warning_lasts_until_valid_renewal() {
 #[test]
 fn generated_keys_use_p256() {
     let cluster = Cluster::new(4, &[]);
-    let _node = cluster.launch_node(1, ALONE);
+    let _node = cluster.launch_node(1, SINGLE_NODE);
     let key = std::fs::read_to_string(cluster.directory().join("n1/tls/ca.key")).unwrap();
     let key = rcgen::KeyPair::from_pem(&key).unwrap();
     assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);

@@ -1,0 +1,122 @@
+//! The binary encoding of migration steps, and of the migration state in a snapshot.
+
+use super::import::{read_chunk, read_staged, write_chunk};
+use super::transaction::{read_keys, write_keys};
+use crate::codec::{DecodeError, Reader, Sink};
+use crate::migration::{ActiveMigration, MigrationState, MigrationStep, RevisionSkip};
+use crate::range::Keys;
+
+pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
+    match step {
+        MigrationStep::Seal { parts, whole, home } => {
+            out.byte(0);
+            write_parts(out, parts);
+            out.flag(*whole);
+            out.string(home);
+        }
+        MigrationStep::Receive { parts } => {
+            out.byte(1);
+            write_parts(out, parts);
+        }
+        MigrationStep::Add { leases, items } => {
+            out.byte(2);
+            write_chunk(out, &mut leases.iter().cloned(), &mut items.iter().cloned());
+        }
+        MigrationStep::Keep { revision } => {
+            out.byte(3);
+            out.number(*revision);
+        }
+        MigrationStep::Drop { fence } => {
+            out.byte(4);
+            out.flag(*fence);
+        }
+        MigrationStep::Recover { gone } => {
+            out.byte(5);
+            write_parts(out, gone);
+        }
+    }
+}
+
+pub(super) fn read_step(from: &mut Reader) -> Result<MigrationStep, DecodeError> {
+    Ok(match from.byte()? {
+        0 => MigrationStep::Seal {
+            parts: read_parts(from)?,
+            whole: from.flag("seal flag")?,
+            home: from.string()?.into(),
+        },
+        1 => MigrationStep::Receive {
+            parts: read_parts(from)?,
+        },
+        2 => {
+            let (leases, items) = read_chunk(from)?;
+            MigrationStep::Add { leases, items }
+        }
+        3 => MigrationStep::Keep {
+            revision: from.number()?,
+        },
+        4 => MigrationStep::Drop {
+            fence: from.flag("fence flag")?,
+        },
+        5 => MigrationStep::Recover {
+            gone: read_parts(from)?,
+        },
+        found => return Err(DecodeError::InvalidTag { of: "step", found }),
+    })
+}
+
+pub(crate) fn write_migrations(out: &mut impl Sink, state: &MigrationState) {
+    for number in [state.id, state.received, state.skip.from, state.skip.to] {
+        out.number(number);
+    }
+    write_parts(out, &state.skip.parts);
+    write_parts(out, &state.gone);
+    out.flag(state.open.is_some());
+    if let Some(ActiveMigration {
+        is_target,
+        intervals: parts,
+        staged,
+    }) = &state.open
+    {
+        out.flag(*is_target);
+        write_parts(out, parts);
+        write_chunk(out, &mut staged.leases.iter(), &mut staged.items());
+    }
+}
+
+pub(crate) fn read_migrations(from: &mut Reader) -> Result<MigrationState, DecodeError> {
+    let mut state = MigrationState {
+        id: from.number()?,
+        received: from.number()?,
+        skip: RevisionSkip {
+            from: from.number()?,
+            to: from.number()?,
+            parts: read_parts(from)?,
+        },
+        gone: read_parts(from)?,
+        open: None,
+    };
+    if state.id == 0 {
+        return Err(DecodeError::Inconsistent("id of a hand-over"));
+    }
+    if from.flag("hand-over flag")? {
+        state.open = Some(ActiveMigration {
+            is_target: from.flag("target flag")?,
+            intervals: read_parts(from)?,
+            staged: read_staged(from)?,
+        });
+    }
+    Ok(state)
+}
+
+fn write_parts(out: &mut impl Sink, parts: &[Keys]) {
+    out.number(parts.len() as u64);
+    parts.iter().for_each(|part| write_keys(out, part));
+}
+
+fn read_parts(from: &mut Reader) -> Result<Vec<Keys>, DecodeError> {
+    let mut parts = Vec::new();
+    for _ in 0..from.number()? {
+        parts.push(read_keys(from)?);
+    }
+    Ok(parts)
+}

@@ -1,0 +1,212 @@
+//! The sorted rows or children of one B+ tree node.
+//!
+//! Key bytes are on the heap, so a plain binary search would take a cache miss per step. The node
+//! therefore stores the keys' shared prefix, and a *hint* for each key: its next four bytes. Hints
+//! sort like their keys and usually leave one candidate, so a search rarely reads a key before the
+//! leaf.
+
+use super::Row;
+use crate::command::Payload;
+use std::borrow::Borrow;
+use std::ops::{Deref, DerefMut, Range};
+
+/// The maximum number of rows or children in a node.
+pub(super) const WIDTH: usize = 32;
+
+/// How much of the shared prefix a node stores inline. With this, a node fills a 224-byte allocation.
+const INLINE_PREFIX_BYTES: usize = 40;
+
+/// A table key.
+pub(crate) trait Key: Ord {
+    /// The key's bytes, if this type sorts bytewise.
+    fn bytes(&self) -> Option<&[u8]> {
+        None
+    }
+
+    /// A copy for an inner node, which can outlive the row and must not keep its value alive.
+    fn separator(&self) -> Self
+    where
+        Self: Clone,
+    {
+        self.clone()
+    }
+}
+
+impl Key for u64 {}
+impl Key for i64 {}
+impl Key for crate::SharedLease {}
+
+impl<A: Key + Clone, B: Key + Clone> Key for (A, B) {
+    fn separator(&self) -> Self {
+        (self.0.separator(), self.1.separator())
+    }
+}
+
+impl Key for [u8] {
+    fn bytes(&self) -> Option<&[u8]> {
+        Some(self)
+    }
+}
+
+impl Key for Payload {
+    fn separator(&self) -> Self {
+        self.detached()
+    }
+
+    fn bytes(&self) -> Option<&[u8]> {
+        Some(self)
+    }
+}
+
+/// Slots in ascending key order. Mutating a slot must not change its key.
+#[derive(Clone)]
+pub(super) struct Slots<T> {
+    parts: Vec<T>,
+    /// A lower bound on the length of the keys' shared prefix.
+    shared: usize,
+    /// The start of those bytes.
+    prefix: [u8; INLINE_PREFIX_BYTES],
+    hints: [u32; WIDTH],
+}
+
+impl<T: Row> Slots<T> {
+    pub fn new(parts: Vec<T>) -> Self {
+        let mut new = Self {
+            parts,
+            shared: 0,
+            prefix: [0; INLINE_PREFIX_BYTES],
+            hints: [0; WIDTH],
+        };
+        new.rebuild_hints();
+        new
+    }
+
+    /// The index of a key, or where it would be inserted.
+    pub fn search<Q: Key + ?Sized>(&self, key: &Q) -> Result<usize, usize>
+    where
+        T::Key: Borrow<Q>,
+    {
+        // Fast path: the history tables have no hints, and mostly append.
+        let is_last = |last: &T| key.bytes().is_none() && last.key().borrow() < key;
+        if self.last().is_some_and(is_last) {
+            return Err(self.len());
+        }
+        let hinted = key.bytes().and_then(|key| self.candidates(key));
+        let Range { start, end } = hinted.unwrap_or(0..self.len());
+        let found = self[start..end].binary_search_by(|part| part.key().borrow().cmp(key));
+        found.map(|at| start + at).map_err(|at| start + at)
+    }
+
+    /// The indexes whose hint matches the key, or `None` if the key lacks the shared prefix.
+    fn candidates(&self, key: &[u8]) -> Option<Range<usize>> {
+        let hints = &self.hints[..self.len()];
+        let key_hint = hint(key, self.shared);
+        let start = hints.partition_point(|other| *other < key_hint);
+        let equal = hints[start..]
+            .iter()
+            .take_while(|other| **other == key_hint);
+        let end = start + equal.count();
+        let prefix = match self.prefix.get(..self.shared) {
+            Some(inline) => inline,
+            // Every key has the prefix. This one is the most likely to be needed next.
+            None => &self.get(end.saturating_sub(1))?.key().bytes()?[..self.shared],
+        };
+        (!self.is_empty() && key.starts_with(prefix)).then_some(start..end)
+    }
+
+    /// Inserts a slot. If the node is full, splits it and returns the upper half. Ascending inserts
+    /// fill each node completely.
+    pub fn add(&mut self, place: usize, part: T) -> Option<Self> {
+        if self.len() < WIDTH {
+            self.insert(place, part);
+            return None;
+        }
+        let middle = if place == WIDTH { WIDTH } else { WIDTH / 2 };
+        let parts = self.parts.split_off(middle);
+        let mut upper = Self { parts, ..*self };
+        upper.hints.copy_within(middle.., 0);
+        self.extend_prefix();
+        upper.extend_prefix();
+        match place.checked_sub(middle) {
+            Some(place) => upper.insert(place, part),
+            None => self.insert(place, part),
+        }
+        self.parts.shrink_to_fit();
+        Some(upper)
+    }
+
+    /// Inserts a slot into a node that is not full.
+    pub fn insert(&mut self, place: usize, part: T) {
+        let length = self.len();
+        // Doubling would leave a third of a large table empty.
+        if length == self.parts.capacity() && place < length {
+            self.parts.reserve_exact(4);
+        }
+        let key = part.key().bytes();
+        let prefixed_key = key.filter(|key| self.candidates(key).is_some());
+        let key_hint = prefixed_key.map(|key| hint(key, self.shared));
+        self.parts.insert(place, part);
+        let Some(key_hint) = key_hint else {
+            return self.rebuild_hints();
+        };
+        self.hints.copy_within(place..length, place + 1);
+        self.hints[place] = key_hint;
+    }
+
+    pub fn remove(&mut self, place: usize) -> T {
+        self.hints.copy_within(place + 1.., place);
+        self.parts.remove(place)
+    }
+
+    /// Appends slots with higher keys. They must fit.
+    pub fn append(&mut self, more: Self) {
+        self.parts.extend(more.parts);
+        self.rebuild_hints();
+    }
+
+    /// Rebuilding the hints reads every key, so a split does it only if the shared prefix may have
+    /// grown.
+    fn extend_prefix(&mut self) {
+        if let [first, .., last] = self.hints[..self.len()]
+            && first >> 24 == last >> 24
+        {
+            self.rebuild_hints();
+        }
+    }
+
+    fn rebuild_hints(&mut self) {
+        let mut keys = self.parts.iter().map(|part| part.key().bytes());
+        let Some(first) = keys.clone().next().flatten() else {
+            return;
+        };
+        let last = keys.clone().next_back().flatten().unwrap_or(first);
+        self.shared = first.iter().zip(last).take_while(|(a, b)| a == b).count();
+        let inline = self.shared.min(INLINE_PREFIX_BYTES);
+        self.prefix[..inline].copy_from_slice(&first[..inline]);
+        for key_hint in &mut self.hints {
+            *key_hint = keys
+                .next()
+                .flatten()
+                .map_or(0, |key| hint(key, self.shared));
+        }
+    }
+}
+
+/// The four bytes from `shared` on, with zeros after the end of the key.
+fn hint(key: &[u8], shared: usize) -> u32 {
+    let byte = |at| key.get(shared + at).copied().unwrap_or(0);
+    u32::from_be_bytes([byte(0), byte(1), byte(2), byte(3)])
+}
+
+impl<T> Deref for Slots<T> {
+    type Target = [T];
+    fn deref(&self) -> &[T] {
+        &self.parts
+    }
+}
+
+impl<T> DerefMut for Slots<T> {
+    fn deref_mut(&mut self) -> &mut [T] {
+        &mut self.parts
+    }
+}

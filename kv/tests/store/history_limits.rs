@@ -1,0 +1,122 @@
+//! Limits on the size of the MVCC history.
+
+use raftwerk_kv::{
+    Command, Keys, MAX_KEPT_BYTES, MAX_KEPT_CHANGES, MAX_VALUE_BYTES, Operation, Put, Range,
+    Request, Store, Transaction,
+};
+
+use crate::{Log, bytes};
+
+fn log() -> Log {
+    let mut log = Log::default();
+    log.submit(Command::Compact { revision: 0 });
+    log
+}
+
+#[test]
+fn the_store_compacts_itself_after_many_changes() {
+    let mut log = log();
+    for count in 0..MAX_KEPT_CHANGES {
+        log.put("x", &count.to_string());
+    }
+    assert_eq!(log.store.oldest_revision(), 0);
+    log.put("x", "more");
+    log.put("x", "even more");
+    // The changes at the oldest revision count, too.
+    let oldest = log.store.revision() + 1 - MAX_KEPT_CHANGES as u64;
+    assert_eq!(log.store.oldest_revision(), oldest);
+    let at = |revision| Range {
+        revision,
+        ..Range::of(Keys::One(bytes("x")))
+    };
+    let value = log.store.read(&at(oldest)).unwrap().items[0].value.clone();
+    assert_eq!(*value, *(oldest - 2).to_string().as_bytes());
+    assert!(log.store.read(&at(oldest - 1)).is_err());
+    assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));
+}
+
+#[test]
+fn replaced_values_are_bounded_and_current_ones_do_not_count() {
+    let mut log = log();
+    let value = vec![b'v'; MAX_VALUE_BYTES];
+    let max_values = MAX_KEPT_BYTES / (MAX_VALUE_BYTES as u64 + 1);
+    for _ in 0..=max_values {
+        log.submit(Command::put("x", &value));
+    }
+    assert_eq!(log.store.oldest_revision(), 0);
+    log.submit(Command::put("x", ""));
+    assert_eq!(log.store.oldest_revision(), 3);
+    log.put("y", "small");
+    assert_eq!(log.store.oldest_revision(), 3);
+}
+
+/// The changes of the latest entry can always be watched, even if they exceed the limit.
+#[test]
+fn only_the_newest_revision_may_be_larger() {
+    let mut log = log();
+    let many = MAX_KEPT_CHANGES + 10;
+    for part in 0..many.div_ceil(100) {
+        let put = |key: usize| Operation::Put(Put::new(format!("{:06}", 100 * part + key), ""));
+        log.submit(Command::Transaction(Transaction {
+            success: (0..100).map(put).collect(),
+            ..Transaction::default()
+        }));
+    }
+    let keys = log.store.keys();
+    let delete = Operation::Delete {
+        keys: Keys::all(),
+        previous: false,
+    };
+    log.submit(Command::Transaction(Transaction {
+        success: vec![delete],
+        ..Transaction::default()
+    }));
+    let newest = log.store.revision();
+    assert_eq!(log.store.oldest_revision(), newest);
+    let events = log.store.changes_after(newest - 1, 1).unwrap();
+    assert_eq!((events.items.len(), events.more), (keys, false));
+    assert_eq!(Store::decode(&log.store.encode()).as_ref(), Ok(&log.store));
+    log.put("x", "1");
+    assert_eq!(log.store.oldest_revision(), newest + 1);
+}
+
+/// A store in format 6 that has written one key at revisions 2 to 11, with 1,000 bytes each.
+fn without_fixed_limits() -> Log {
+    let mut log = Log::default();
+    let first = Request::from(Command::Compact { revision: 0 }).encode();
+    log.append(Request::upgrade_format(&first, 6).expect("it is older"));
+    (0..10).for_each(|_| drop(log.put("x", &"v".repeat(999))));
+    log
+}
+
+#[test]
+fn format_6_lifts_the_fixed_limits_also_after_a_snapshot() {
+    let mut log = without_fixed_limits();
+    log.store = Store::decode(&log.store.encode()).unwrap();
+    assert!(!log.store.compacts_itself());
+    let success = (0..128).map(|key| Operation::Put(Put::new([key], "")));
+    let many = Command::Transaction(Transaction {
+        success: success.collect(),
+        ..Transaction::default()
+    });
+    (0..=MAX_KEPT_CHANGES / 128).for_each(|_| drop(log.submit(many.clone())));
+    assert_eq!(log.store.oldest_revision(), 0);
+    assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));
+}
+
+#[test]
+fn compaction_step_stops_at_first_limit() {
+    let mut log = without_fixed_limits();
+    let step = |revisions, bytes, changes| log.store.compaction_step(revisions, bytes, changes);
+    assert_eq!(step(0..99, u64::MAX, 99), 11);
+    assert_eq!(step(0..7, u64::MAX, 99), 7);
+    assert_eq!(step(3..11, u64::MAX, 2), 5);
+    assert_eq!(step(3..11, u64::MAX, 0), 4, "a revision is never divided");
+    assert_eq!((step(3..11, 1_200, 99), step(3..11, 1_201, 99)), (4, 5));
+    assert_eq!((step(0..1, 1, 99), step(11..11, 1, 99)), (0, 11));
+    assert_eq!(log.store.history_bytes(), 200 + 9 * 1_200);
+    for (revision, remaining) in [(5, 6 * 1_200), (11, 0)] {
+        log.submit(Command::Compact { revision });
+        assert_eq!(log.store.history_bytes(), remaining);
+    }
+}

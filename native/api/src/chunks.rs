@@ -1,0 +1,77 @@
+//! Produces large responses chunk by chunk, so that a slow client holds little memory.
+
+use axum::body::Body;
+use bytes::{Bytes, BytesMut};
+use futures_util::{StreamExt, stream};
+use raftwerk_net::background;
+use raftwerk_net::budget::Reservation;
+use raftwerk_net::budget::delivery::Delivery;
+use raftwerk_net::grpc::Chunks;
+use raftwerk_net::limits::BUDGET_SMALL;
+use std::io::ErrorKind::TimedOut;
+use std::iter::from_fn;
+use tokio::task::yield_now;
+use tokio::time::Instant;
+
+/// Coalesces small chunks. Large ones are not copied.
+pub fn coalesce(parts: impl Iterator<Item = Bytes> + Send + 'static) -> Chunks {
+    let mut parts = parts.filter(|part| !part.is_empty()).peekable();
+    Box::new(from_fn(move || {
+        if parts.peek()?.len() >= BUDGET_SMALL {
+            return parts.next();
+        }
+        let mut chunk = BytesMut::with_capacity(BUDGET_SMALL);
+        while let Some(part) = parts.next_if(|part| chunk.len() + part.len() <= BUDGET_SMALL) {
+            chunk.extend_from_slice(&part);
+        }
+        Some(chunk.freeze())
+    }))
+}
+
+/// An HTTP body that holds `reservation` until it has been sent.
+pub fn body(chunks: Chunks, reservation: Reservation) -> Body {
+    body_for(chunks, Delivery::new(reservation, Instant::now()))
+}
+
+/// Yields after each chunk, so that other tasks run and the connection can move to the background.
+fn body_for(chunks: Chunks, mut delivery: Delivery) -> Body {
+    let mut sent = 0;
+    Body::from_stream(stream::iter(chunks).then(move |chunk| {
+        sent += chunk.len();
+        background::report_message_size(sent);
+        delivery.advance(chunk.len());
+        let is_overdue = delivery.is_overdue();
+        async move {
+            yield_now().await;
+            if is_overdue {
+                Err(std::io::Error::from(TimedOut))
+            } else {
+                Ok(chunk)
+            }
+        }
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use raftwerk_net::budget::Budget;
+    use raftwerk_net::limits::SLOW_TIME;
+    use std::pin::pin;
+
+    #[tokio::test]
+    async fn slow_reader_fails_when_its_memory_is_needed() {
+        let budget = Budget::new(8 << 20);
+        let huge = 3 << 20;
+        let delivery = Delivery::new(budget.wait(huge).await, Instant::now() - 2 * SLOW_TIME);
+        let chunks = Box::new(std::iter::repeat(Bytes::from("piece")));
+        let mut body = body_for(chunks, delivery).into_data_stream();
+        assert!(body.next().await.unwrap().is_ok());
+        let mut other = pin!(budget.wait(huge));
+        assert!(other.as_mut().now_or_never().is_none());
+        assert!(body.next().await.unwrap().is_err());
+        drop(body);
+        assert!(other.now_or_never().is_some());
+    }
+}

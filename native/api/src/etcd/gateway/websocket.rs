@@ -1,0 +1,264 @@
+//! Serves a gateway call over a WebSocket.
+//!
+//! The library never shrinks its frame buffers. So responses are fragmented, which axum's socket cannot
+//! do, and only short-lived calls accept large messages.
+
+use super::{EtcdCall, lines, requests};
+use crate::limits::{GATEWAY_FRAME_BYTES, GATEWAY_LARGE_SOCKETS, HEALTH_TIMEOUT, PEER_READ_BYTES};
+use crate::websocket::TRY_AGAIN;
+use axum::body::{Body, Bytes};
+use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use axum::response::IntoResponse;
+use futures_util::{Sink, SinkExt, StreamExt, stream};
+use hyper::upgrade::{OnUpgrade, Upgraded};
+use hyper_util::rt::TokioIo;
+use prost_reflect::MethodDescriptor;
+use raftwerk_net::budget::{INBOUND, Reservation};
+use raftwerk_net::limits::{BODY_TIMEOUT, QUEUE_WAIT};
+use std::io::Cursor;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::frame::{Frame, FrameHeader};
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+type Socket = WebSocketStream<TokioIo<Upgraded>>;
+
+/// Methods whose request may be as large as an HTTP body.
+const WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
+
+/// A fragmented message has no known length, so each one reserves the maximum.
+static LARGE_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LARGE_SOCKETS);
+
+/// The close code and reason.
+type CloseReason = (CloseCode, &'static str);
+
+const READ_TIMED_OUT: CloseReason = (
+    CloseCode::Policy,
+    "timed out reading the request. Nothing was done",
+);
+
+/// If the request is a WebSocket handshake, returns the response and the pending upgrade (RFC 6455,
+/// 4.2).
+pub fn accept(request: &mut Request<Body>) -> Option<(Response<Body>, OnUpgrade)> {
+    let has = |name, token: &str| {
+        let lists = request.headers().get_all(name).iter();
+        let mut tokens = lists.flat_map(|list| list.to_str().unwrap_or_default().split(','));
+        tokens.any(|candidate| candidate.trim().eq_ignore_ascii_case(token))
+    };
+    let is_handshake = request.method() == Method::GET
+        && has(header::CONNECTION, "upgrade")
+        && has(header::UPGRADE, "websocket")
+        && has(header::SEC_WEBSOCKET_VERSION, "13");
+    let key = request.headers().get(header::SEC_WEBSOCKET_KEY);
+    let accepted = derive_accept_key(key.filter(|_| is_handshake)?.as_bytes());
+    let headers = [
+        (header::CONNECTION, "upgrade"),
+        (header::UPGRADE, "websocket"),
+        (header::SEC_WEBSOCKET_ACCEPT, &accepted),
+    ];
+    let mut response = (StatusCode::SWITCHING_PROTOCOLS, headers).into_response();
+    if has(header::SEC_WEBSOCKET_PROTOCOL, "Bearer") {
+        let name = header::SEC_WEBSOCKET_PROTOCOL;
+        let value = HeaderValue::from_static("Bearer");
+        response.headers_mut().insert(name, value);
+    }
+    Some((response, request.extensions_mut().remove()?))
+}
+
+/// Serves one call. `body_bytes` limits requests that carry values.
+pub async fn serve(
+    call: EtcdCall,
+    method: MethodDescriptor,
+    upgrade: OnUpgrade,
+    body_bytes: usize,
+) {
+    let Ok(connection) = upgrade.await else {
+        return;
+    };
+    let mut connection = TokioIo::new(connection);
+    let mut first = Vec::new();
+    let memory = match WITH_VALUES.contains(&method.name()) {
+        true => admit(&mut connection, &mut first, body_bytes).await,
+        false => Ok(None),
+    };
+    let max_message_bytes = match memory {
+        Ok(Some(_)) => body_bytes,
+        _ => GATEWAY_FRAME_BYTES,
+    };
+    let config = WebSocketConfig::default()
+        .read_buffer_size(PEER_READ_BYTES)
+        .write_buffer_size(0)
+        .max_write_buffer_size(2 * GATEWAY_FRAME_BYTES)
+        .max_frame_size(Some(max_message_bytes))
+        .max_message_size(Some(max_message_bytes));
+    let mut socket =
+        Socket::from_partially_read(connection, first, Role::Server, Some(config)).await;
+    let (code, reason) = match &memory {
+        Err(close_reason) => *close_reason,
+        Ok(memory) => run_call(call, method, &mut socket, memory.is_some()).await,
+    };
+    let reason = reason.into();
+    let close = async {
+        let _ = socket.close(Some(CloseFrame { code, reason })).await;
+        while let Some(Ok(_)) = socket.next().await {}
+    };
+    let _ = timeout(HEALTH_TIMEOUT, close).await;
+}
+
+/// Reads the start of a request into `first`, then reserves memory if the request is large.
+async fn admit(
+    connection: &mut (impl AsyncRead + Unpin),
+    first: &mut Vec<u8>,
+    body_bytes: usize,
+) -> Result<Option<(SemaphorePermit<'static>, Reservation)>, CloseReason> {
+    let is_large = timeout(BODY_TIMEOUT, is_large_message(connection, first)).await;
+    if !is_large.ok().flatten().ok_or(READ_TIMED_OUT)? {
+        return Ok(None);
+    }
+    let reserve = async {
+        let permit = LARGE_SOCKETS
+            .acquire()
+            .await
+            .expect("the semaphore is never closed");
+        Some((permit, INBOUND.wait(body_bytes).await))
+    };
+    let busy = "too many large requests are in progress. Nothing was done";
+    timeout(QUEUE_WAIT, reserve)
+        .await
+        .or(Err((TRY_AGAIN.into(), busy)))
+}
+
+/// Buffers input in `first` until it holds a complete message or exceeds the small message limit.
+/// Returns whether it exceeds the limit, or `None` if the connection closed.
+async fn is_large_message(
+    connection: &mut (impl AsyncRead + Unpin),
+    first: &mut Vec<u8>,
+) -> Option<bool> {
+    let mut parsed_bytes = 0;
+    while first.len() <= GATEWAY_FRAME_BYTES {
+        let mut rest = Cursor::new(&first[parsed_bytes..]);
+        match FrameHeader::parse(&mut rest) {
+            Ok(Some((head, length))) if length <= rest.get_ref().len() as u64 - rest.position() => {
+                parsed_bytes += (rest.position() + length) as usize;
+                let is_ping = matches!(head.opcode, OpCode::Control(Control::Ping | Control::Pong));
+                if head.is_final && !is_ping {
+                    return Some(false);
+                }
+            }
+            Ok(_) => {
+                _ = connection
+                    .read_buf(first)
+                    .await
+                    .ok()
+                    .filter(|read| *read > 0)?
+            }
+            // The WebSocket library will report the error.
+            Err(_) => return Some(false),
+        }
+    }
+    Some(true)
+}
+
+/// Runs the call, and returns why it ended. If it `holds_memory`, the request must arrive soon.
+async fn run_call(
+    call: EtcdCall,
+    method: MethodDescriptor,
+    socket: &mut Socket,
+    holds_memory: bool,
+) -> CloseReason {
+    let (mut sink, mut source) = socket.split();
+    let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
+    let texts = stream::poll_fn(move |context| receiver.poll_recv(context));
+    let mut lines = lines(call, method.clone(), texts.flatten().boxed(), None).boxed();
+    let has_request = tokio::sync::Notify::new();
+    let read = async {
+        // Discard extra messages, so that they cannot block this loop from seeing the socket close.
+        let mut expects_request = true;
+        loop {
+            match source.next().await {
+                Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) if expects_request => {
+                    expects_request = method.is_client_streaming();
+                    has_request.notify_one();
+                    let _ = sender.send(requests(&method, message.into_data())).await;
+                }
+                Some(Ok(_)) => {}
+                Some(Err(Error::Capacity(_))) => {
+                    return (
+                        CloseCode::Size,
+                        "the message is too large for a WebSocket; send it with POST",
+                    );
+                }
+                Some(Err(_)) | None => return (CloseCode::Normal, ""),
+            }
+        }
+    };
+    let write = async {
+        while let Some((_, line)) = lines.next().await
+            && send(&mut sink, line.slice_ref(line.trim_ascii_end())).await
+        {}
+    };
+    tokio::select! {
+        biased;
+        close_reason = read => close_reason,
+        () = write => (CloseCode::Normal, ""),
+        Err(_) = timeout(BODY_TIMEOUT, has_request.notified()), if holds_memory => READ_TIMED_OUT,
+    }
+}
+
+/// Sends `text` as one fragmented message. Returns false if the connection closed.
+async fn send(sink: &mut (impl Sink<Message> + Unpin), mut text: Bytes) -> bool {
+    let mut kind = Data::Text;
+    while !text.is_empty() {
+        let fragment = text.split_to(text.len().min(GATEWAY_FRAME_BYTES));
+        let frame = Frame::message(fragment, OpCode::Data(kind), text.is_empty());
+        if sink.send(Message::Frame(frame)).await.is_err() {
+            return false;
+        }
+        kind = Data::Continue;
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::GATEWAY_BODY_BYTES;
+    use futures_util::FutureExt;
+    use tokio::task::unconstrained;
+
+    #[tokio::test]
+    async fn only_large_messages_reserve_memory_up_to_a_limit() {
+        let try_admit = |sent: &[u8]| {
+            let (_client, idle) = tokio::io::duplex(1);
+            let mut connection = sent.chain(idle);
+            let mut first = Vec::new();
+            unconstrained(admit(&mut connection, &mut first, GATEWAY_BODY_BYTES)).now_or_never()
+        };
+        let frame = |bytes, kind, is_final| {
+            let (frame, mut sent) = (
+                Frame::message(vec![7; bytes], OpCode::Data(kind), is_final),
+                Vec::new(),
+            );
+            frame.format(&mut sent).unwrap();
+            sent
+        };
+        let large = frame(GATEWAY_BODY_BYTES, Data::Text, true);
+        assert!(try_admit(&[]).is_none() && try_admit(&large[..GATEWAY_FRAME_BYTES]).is_none());
+        let admitted: Vec<_> = (0..12)
+            .filter_map(|_| try_admit(&large[..=GATEWAY_FRAME_BYTES])?.ok()?)
+            .collect();
+        let small = [
+            frame(9, Data::Text, false),
+            frame(60_000, Data::Continue, true),
+        ];
+        assert!(try_admit(&small[0]).is_none());
+        assert!(matches!(try_admit(&small.concat()), Some(Ok(None))));
+        assert_eq!(admitted.len(), GATEWAY_LARGE_SOCKETS);
+        assert!(INBOUND.wait(GATEWAY_BODY_BYTES).now_or_never().is_some());
+    }
+}

@@ -1,0 +1,122 @@
+//! Tests that the event history is bounded, and that frequent events never evict leader changes.
+
+use super::*;
+use raftwerk_core::trace::{Cause, Event, Kind};
+use raftwerk_core::{NodeId, Span, Term, Time};
+use raftwerk_wire::view::EntryView;
+
+const SECOND: u64 = 1_000_000;
+
+fn report(kind: ReportKind) -> Report {
+    Report {
+        node: 1,
+        boot: 7,
+        number: 0,
+        clock: 0,
+        kind,
+    }
+}
+
+fn event(term: u64, kind: Kind) -> Report {
+    let event = Event {
+        node: NodeId(1),
+        at: Time(0),
+        term: Term(term),
+        cause: Cause::Boot,
+        kind,
+    };
+    report(ReportKind::Event(Box::new(EventView {
+        id: term,
+        step: 0,
+        cause: None,
+        event,
+    })))
+}
+
+fn state(now: u64) -> Report {
+    let mut view = NodeView::default();
+    let entry = |index| EntryView {
+        index,
+        term: 1,
+        kind: "command".into(),
+        text: format!("put key-{index}=a value of some length"),
+        command: None,
+    };
+    view.log.entries = (now..now + 64).map(entry).collect();
+    report(ReportKind::View(Box::new(view)))
+}
+
+/// The terms in which the node became leader, according to the retained history.
+fn leader_terms(past: &EventHistory, now: u64) -> Vec<u64> {
+    let items = sort_by_time(past.items(now));
+    let event = |item: &RecordingItem| match &item.item {
+        SupervisorEvent::Node(report) => match &report.kind {
+            ReportKind::Event(event) => Some(event.event.clone()),
+            _ => None,
+        },
+        _ => None,
+    };
+    let led = items.iter().filter_map(event);
+    led.filter(|event| matches!(event.kind, Kind::BecameLeader { .. }))
+        .map(|event| event.term.0)
+        .collect()
+}
+
+#[test]
+fn busy_node_stays_in_budget_and_keeps_recent_elections() {
+    let mut past = EventHistory::default();
+    for tick in 0..20 * 3_600 {
+        let now = tick * SECOND / 20;
+        past.report(now, &state(now));
+        // A partitioned node's election timer fires constantly.
+        let last = Kind::ElectionTimedOut {
+            waited: Span(1),
+            leader: None,
+        };
+        past.report(now, &event(1, last));
+        // The node wins an election every 30 seconds.
+        if tick % 600 == 0 {
+            let votes = Vec::new();
+            past.report(now, &event(tick / 600, Kind::BecameLeader { votes }));
+        }
+    }
+    let now = 3_600 * SECOND;
+    assert_eq!(leader_terms(&past, now), (99..120).collect::<Vec<u64>>());
+    let rings = [&past.turns, &past.details, &past.fresh, &past.old];
+    let bytes: usize = rings.iter().map(|ring| ring.bytes).sum();
+    assert!(bytes <= EVENT_HISTORY_BYTES, "{bytes}");
+    for ring in rings {
+        let counted: usize = ring.items.iter().map(|kept| kept.bytes).sum();
+        assert_eq!(counted, ring.bytes);
+    }
+    // State samples cover the whole window without large gaps.
+    let mut states: Vec<u64> = past.old.items.iter().map(|kept| kept.at).collect();
+    states.extend(past.fresh.items.iter().map(|kept| kept.at));
+    assert!(states[0] <= now - HISTORY_WINDOW + 2 * MAX_STATE_INTERVAL);
+    let far = |pair: &[u64]| pair[1] - pair[0] > MAX_STATE_INTERVAL + PAUSE;
+    assert!(!states.windows(2).any(far), "{states:?}");
+}
+
+#[test]
+fn state_is_sampled_sooner_after_a_change() {
+    let mut past = EventHistory::default();
+    past.report(0, &state(0));
+    assert!(!past.wants_state(SECOND));
+    past.report(SECOND, &event(1, Kind::BecameLeader { votes: Vec::new() }));
+    assert!(past.wants_state(SECOND));
+    past.report(SECOND, &state(1));
+    assert!(!past.wants_state(2 * SECOND) && past.wants_state(3 * SECOND));
+}
+
+#[test]
+fn keeps_last_item_before_the_window() {
+    let mut past = EventHistory::default();
+    let stream = |connected| SupervisorEvent::Stream { node: 1, connected };
+    past.record(0, stream(true));
+    past.record(SECOND, stream(false));
+    past.record(HISTORY_WINDOW + 9 * SECOND, stream(true));
+    let kept = sort_by_time(past.items(HISTORY_WINDOW + 9 * SECOND));
+    let ages: Vec<u64> = kept.iter().map(|item| item.age).collect();
+    assert_eq!(ages, [HISTORY_WINDOW + 8 * SECOND, 0]);
+    assert_eq!(kept[0].item, stream(false));
+}

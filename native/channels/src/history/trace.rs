@@ -1,0 +1,92 @@
+//! Messages and routine events, for replays.
+//!
+//! They are far more frequent than anything else, so they pass through a ring that lasts for seconds.
+//! Those around an election go to a second ring, which other traffic cannot overwrite.
+
+use super::{EVENT_BYTES, Record, Ring};
+use crate::limits::{ELECTION_ITEMS, TRACE_BYTES};
+use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
+use std::sync::Arc;
+
+/// How much of the time before an election is kept with it, in microseconds.
+const LEAD_IN: u64 = 1_500_000;
+
+#[derive(Default)]
+pub(super) struct Trace {
+    recent: Ring,
+    elections: Ring,
+    /// How many more items belong to the last election.
+    election_items: usize,
+}
+
+impl Trace {
+    pub fn is_in_election(&self) -> bool {
+        self.election_items > 0
+    }
+
+    /// Keeps the latest items, and the next [`ELECTION_ITEMS`], with the elections.
+    pub fn note_election(&mut self, now: u64) {
+        self.election_items = ELECTION_ITEMS;
+        let recent = &mut self.recent;
+        let too_old = recent
+            .items
+            .partition_point(|record| record.at + LEAD_IN < now);
+        let first = too_old.max(recent.items.len().saturating_sub(ELECTION_ITEMS));
+        for record in recent.items.drain(first..) {
+            recent.bytes -= record.bytes;
+            self.elections.push(record.at, record.bytes, record.item);
+        }
+        self.elections.forget(now, TRACE_BYTES / 2);
+    }
+
+    pub fn record(&mut self, now: u64, report: &Report) {
+        let mut report = Box::new(report.clone());
+        // The fields quote keys and values, and their size varies.
+        if let ReportKind::Sent { content, .. } = &mut report.kind {
+            content.fields = Vec::new();
+        }
+        let ring = if self.election_items > 0 {
+            self.election_items -= 1;
+            &mut self.elections
+        } else {
+            &mut self.recent
+        };
+        ring.push(now, EVENT_BYTES, Arc::new(SupervisorEvent::Node(report)));
+        ring.forget(now, TRACE_BYTES / 2);
+    }
+
+    pub fn records(&self) -> impl Iterator<Item = &Record> {
+        self.elections.items.iter().chain(&self.recent.items)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn traffic_is_bounded_and_does_not_evict_an_election() {
+        let report = Report {
+            node: 1,
+            boot: 1,
+            number: 0,
+            clock: 0,
+            kind: ReportKind::Received {
+                serial: 1,
+                from: 2,
+                boot: 1,
+            },
+        };
+        let (mut trace, election) = (Trace::default(), 50_000);
+        for now in 0..100_000 {
+            if now == election {
+                trace.note_election(now);
+            }
+            trace.record(now, &report);
+        }
+        assert!(trace.recent.bytes + trace.elections.bytes <= TRACE_BYTES);
+        let around = election - ELECTION_ITEMS as u64..election + ELECTION_ITEMS as u64;
+        let kept = trace.elections.items.iter().map(|record| record.at);
+        assert!(kept.eq(around));
+    }
+}

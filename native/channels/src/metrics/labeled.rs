@@ -1,0 +1,57 @@
+//! Lock-free labeled counters for the request path.
+//!
+//! The `Family` of `prometheus-client` locks on every increment. This is an append-only linked
+//! list, which allocates when a label first occurs. Labels must come from a small fixed set.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// A counter or histogram `V` for each label.
+#[derive(Debug)]
+pub struct Labeled<L, V = AtomicU64>(OnceLock<Box<Link<L, V>>>);
+
+/// A label, its value, and the rest of the list.
+type Link<L, V> = (L, V, Labeled<L, V>);
+
+impl<L, V> Default for Labeled<L, V> {
+    fn default() -> Labeled<L, V> {
+        Labeled(OnceLock::new())
+    }
+}
+
+impl<L: Copy + Ord, V: Default> Labeled<L, V> {
+    /// The value for a label, created on first use.
+    pub fn get_or_create(&self, label: L) -> &V {
+        let mut rest = self;
+        loop {
+            let new = || Box::new((label, V::default(), Labeled::default()));
+            let (found, value, next) = &**rest.0.get_or_init(new);
+            if *found == label {
+                return value;
+            }
+            rest = next;
+        }
+    }
+
+    /// The labels that have occurred, in order, with their values.
+    pub fn all(&self) -> Vec<(L, &V)> {
+        let links = std::iter::successors(self.0.get(), |link| link.2.0.get());
+        let mut all = Vec::from_iter(links.map(|link| (link.0, &link.1)));
+        all.sort_unstable_by_key(|(label, _)| *label);
+        all
+    }
+}
+
+impl<L: Copy + Ord> Labeled<L> {
+    /// Increments a label's counter.
+    pub fn count(&self, label: L) {
+        self.get_or_create(label).fetch_add(1, Relaxed);
+    }
+
+    /// The labels that have occurred, in order, with their counts.
+    pub fn counts(&self) -> Vec<(L, u64)> {
+        let all = self.all().into_iter();
+        all.map(|(label, count)| (label, count.load(Relaxed)))
+            .collect()
+    }
+}

@@ -1,0 +1,281 @@
+//! Per-second statistics for the console's charts.
+//!
+//! Each node keeps its own samples for ten minutes. [`seconds`] sums the samples of all nodes.
+
+mod histogram;
+pub mod usage;
+
+pub use histogram::Buckets;
+
+use histogram::Histogram;
+use raftwerk_wire::metrics::{HISTORY_SECONDS, MetricsSample};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+/// What a node has done since its last [`Sample`], which resets it.
+#[derive(Debug, Default)]
+pub struct Activity {
+    /// Requests of clients that were answered.
+    pub requests: Timer,
+    /// Those that failed.
+    pub failed: AtomicU64,
+    /// Syncs of the log.
+    pub syncs: Timer,
+}
+
+impl Activity {
+    /// Counts one request of a client about keys or leases.
+    pub fn record_request(&self, took: Duration, failed: bool) {
+        if failed {
+            self.failed.fetch_add(1, Relaxed);
+        } else {
+            self.requests.add(took);
+        }
+    }
+}
+
+/// Counts and times something until it is taken.
+#[derive(Debug, Default)]
+pub struct Timer {
+    count: AtomicU64,
+    micros: AtomicU64,
+    longest: AtomicU64,
+    histogram: Histogram,
+}
+
+/// What a [`Timer`] has counted; times are microseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Times {
+    /// How many.
+    pub count: u64,
+    /// Their sum.
+    pub micros: u64,
+    /// The longest.
+    pub longest: u64,
+    /// Their distribution. Releases up to 0.4.0 omit it.
+    #[serde(default)]
+    pub buckets: Buckets,
+}
+
+impl Timer {
+    /// Counts one.
+    pub fn add(&self, took: Duration) {
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        self.count.fetch_add(1, Relaxed);
+        self.micros.fetch_add(micros, Relaxed);
+        self.longest.fetch_max(micros, Relaxed);
+        self.histogram.add(micros);
+    }
+
+    /// What was counted since the last call.
+    pub fn take(&self) -> Times {
+        Times {
+            count: self.count.swap(0, Relaxed),
+            micros: self.micros.swap(0, Relaxed),
+            longest: self.longest.swap(0, Relaxed),
+            buckets: self.histogram.take(),
+        }
+    }
+}
+
+impl Times {
+    fn plus(self, other: &Times) -> Times {
+        Times {
+            count: self.count.saturating_add(other.count),
+            micros: self.micros.saturating_add(other.micros),
+            longest: self.longest.max(other.longest),
+            buckets: self.buckets.plus(&other.buckets),
+        }
+    }
+
+    /// The median and the 99th percentile.
+    fn percentiles(&self) -> (u64, u64) {
+        let percentile = |percent| self.buckets.percentile(percent).min(self.longest);
+        (percentile(50), percentile(99))
+    }
+
+    fn mean_and_longest(&self) -> (u64, u64) {
+        let mean = self.micros.checked_div(self.count).unwrap_or(0);
+        (mean, self.longest)
+    }
+}
+
+/// One second of one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sample {
+    /// The node.
+    pub node: u64,
+    /// When it began, in seconds since 1970 by the clock of whoever keeps it.
+    pub at: u64,
+    /// Requests of clients that were answered.
+    pub requests: Times,
+    /// Those that failed.
+    pub failed: u64,
+    /// Syncs of the log.
+    pub syncs: Times,
+    /// `main`, and the replicas on the node.
+    pub groups: Vec<GroupSample>,
+}
+
+/// One second of one replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupSample {
+    /// Its group; 0 is `main`.
+    pub group: u32,
+    /// Keys in its store.
+    pub keys: u64,
+    /// Size of its store.
+    pub bytes: u64,
+    /// Revisions that it has applied.
+    pub writes: u64,
+    /// Reads that it has served.
+    pub reads: u64,
+}
+
+/// The samples that a node keeps, oldest first.
+#[derive(Debug, Default)]
+pub struct History(VecDeque<Sample>);
+
+impl History {
+    /// Keeps a sample. It replaces those that are not older: a clock may have been set back.
+    pub fn push(&mut self, sample: Sample) {
+        let (kept, oldest) = (&mut self.0, sample.at.saturating_sub(HISTORY_SECONDS));
+        while kept.pop_back_if(|last| last.at >= sample.at).is_some() {}
+        while kept.pop_front_if(|first| first.at < oldest).is_some() {}
+        kept.push_back(sample);
+    }
+
+    /// The samples from this second on.
+    #[must_use]
+    pub fn since(&self, first: u64) -> Vec<Sample> {
+        let newer = self.0.iter().rev().take_while(|one| one.at >= first);
+        newer.cloned().collect()
+    }
+}
+
+/// Groups samples by second. Drops duplicates, because d4c2f89d also reports its peers' samples.
+#[must_use]
+pub fn by_second(samples: Vec<Sample>) -> BTreeMap<u64, Vec<Sample>> {
+    let mut all: BTreeMap<u64, Vec<Sample>> = BTreeMap::new();
+    for sample in samples {
+        let second = all.entry(sample.at).or_default();
+        if second.iter().all(|other| other.node != sample.node) {
+            second.push(sample);
+        }
+    }
+    all
+}
+
+/// One second of each group, from that of its replicas. The median leaves out a replica that is catching up.
+#[must_use]
+pub fn groups(second: &[Sample]) -> Vec<GroupSample> {
+    let mut all: Vec<&GroupSample> = second.iter().flat_map(|one| &one.groups).collect();
+    all.sort_by_key(|replica| replica.group);
+    let group = |replicas: &[&GroupSample]| {
+        let numbers = |of: fn(&GroupSample) -> u64| replicas.iter().map(move |one| of(one));
+        let mut writes: Vec<u64> = numbers(|one| one.writes).collect();
+        writes.sort_unstable();
+        GroupSample {
+            group: replicas[0].group,
+            keys: numbers(|one| one.keys).max().unwrap_or(0),
+            bytes: numbers(|one| one.bytes).max().unwrap_or(0),
+            writes: writes[(writes.len() - 1) / 2],
+            reads: total(numbers(|one| one.reads)),
+        }
+    };
+    all.chunk_by(|a, b| a.group == b.group).map(group).collect()
+}
+
+/// The seconds of the whole cluster.
+#[must_use]
+pub fn seconds(samples: &BTreeMap<u64, Vec<Sample>>) -> Vec<MetricsSample> {
+    let second = |(at, all): (&u64, &Vec<Sample>)| {
+        let times =
+            |of: fn(&Sample) -> &Times| all.iter().map(of).fold(Times::default(), Times::plus);
+        let (requests, syncs) = (times(|one| &one.requests), times(|one| &one.syncs));
+        let groups = groups(all);
+        MetricsSample {
+            at: *at,
+            requests: requests.count,
+            failed: total(all.iter().map(|one| one.failed)),
+            latency: requests.mean_and_longest(),
+            sync: syncs.mean_and_longest(),
+            latency_percentiles: requests.percentiles(),
+            sync_percentiles: syncs.percentiles(),
+            bytes: total(groups.iter().map(|group| group.bytes)),
+        }
+    };
+    samples.iter().map(second).collect()
+}
+
+/// A sum of numbers that other nodes have sent.
+pub fn total(numbers: impl Iterator<Item = u64>) -> u64 {
+    numbers.fold(0, u64::saturating_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sample(node: u64, at: u64, (count, micros): (u64, u64), writes: u64) -> Sample {
+        let main = GroupSample {
+            bytes: 1_000 + node,
+            writes,
+            ..GroupSample::default()
+        };
+        Sample {
+            node,
+            at,
+            requests: Times {
+                count,
+                micros,
+                longest: micros / 2,
+                ..Times::default()
+            },
+            groups: vec![main],
+            ..Sample::default()
+        }
+    }
+
+    #[test]
+    fn a_copy_counts_once_and_means_are_weighted() {
+        let leader = sample(1, 7, (30, 3_000), 50);
+        let catching_up = sample(3, 7, (0, 0), 9_000);
+        let all = vec![
+            leader.clone(),
+            sample(2, 7, (10, 5_000), 50),
+            leader,
+            catching_up,
+        ];
+        let all = by_second(all);
+        let expected = MetricsSample {
+            at: 7,
+            requests: 40,
+            latency: (200, 2_500),
+            bytes: 1_003,
+            ..MetricsSample::default()
+        };
+        assert_eq!(seconds(&all), [expected]);
+        assert_eq!(groups(&all[&7])[0].writes, 50);
+    }
+
+    #[test]
+    fn the_history_has_limits_and_follows_a_clock_that_is_set_back() {
+        let mut history = History::default();
+        for at in 0..2 * HISTORY_SECONDS {
+            history.push(sample(1, at, (0, 0), 0));
+        }
+        assert_eq!(history.since(0).len(), HISTORY_SECONDS as usize + 1);
+        history.push(sample(1, 3 * HISTORY_SECONDS, (0, 0), 0));
+        assert_eq!(history.since(0).len(), 1);
+        for at in [5, 6, 7, 6] {
+            history.push(sample(1, at, (0, 0), 0));
+        }
+        let kept: Vec<u64> = history.since(0).iter().map(|one| one.at).collect();
+        assert_eq!(kept, [6, 5]);
+    }
+}

@@ -1,0 +1,245 @@
+//! A group's snapshot directory.
+//!
+//! | Name                | Meaning                                                       |
+//! |---------------------|---------------------------------------------------------------|
+//! | `INDEX-TERM.snap`   | Active. The newest valid one is used.                         |
+//! | `INDEX-TERM.staged` | Received and verified. Active once the WAL records that.      |
+//! | `NAME.new`          | Being written.                                                |
+//! | `damaged-NAME`      | Found corrupt at startup, and never read again.               |
+//!
+//! A file gets one of the first two names only once its content is durable, and the rename is
+//! synced too.
+
+use super::load::load;
+use crate::Progress;
+use crate::wal::{Files, LogFile};
+use raftwerk_core::{ClusterId, LogId, SnapshotMeta};
+use raftwerk_kv::Store;
+use raftwerk_wire::newer::NewerVersionError;
+use raftwerk_wire::snapshot::SnapshotHeader;
+use std::io;
+
+/// Snapshots are written and synced in chunks of this size, because WAL fsyncs on the same disk
+/// wait for each one.
+pub const SYNC_BYTES: usize = 1 << 20;
+
+/// The snapshot files of one group.
+#[derive(Clone, Debug)]
+pub struct SnapshotDir<F> {
+    files: F,
+    cluster: ClusterId,
+    progress: Progress,
+}
+
+/// Why a snapshot file cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SnapshotError {
+    /// The file is corrupt.
+    #[error("{0}")]
+    Corrupt(String),
+    /// It is intact, but belongs to another cluster.
+    #[error("{0}")]
+    Foreign(String),
+    /// It is intact, but a newer version wrote it. Treating it as corrupt would discard data that
+    /// the newer version can read.
+    #[error("{0}")]
+    Newer(NewerVersionError),
+}
+
+/// The file name of the active snapshot that ends with the entry `last`.
+pub fn active_name(last: LogId) -> String {
+    format!("{}-{}.snap", last.index.0, last.term.0)
+}
+
+/// The file name of a received snapshot that is not installed yet.
+pub fn staged_name(last: LogId) -> String {
+    format!("{}-{}.staged", last.index.0, last.term.0)
+}
+
+/// The name of a file while it is being written.
+pub fn temp_name(name: &str) -> String {
+    format!("{name}.new")
+}
+
+/// Parses a file name with the extension `kind` into the snapshot's last entry.
+#[must_use]
+pub fn parse(name: &str, kind: &str) -> Option<LogId> {
+    let (index, term) = name.strip_suffix(kind)?.split_once('-')?;
+    let last = LogId::new(term.parse().ok()?, index.parse().ok()?);
+    // Accept only the canonical spelling of the numbers.
+    [active_name(last), staged_name(last)]
+        .contains(&name.to_string())
+        .then_some(last)
+}
+
+impl<F: Files> SnapshotDir<F> {
+    /// Uses `files` for snapshots with this cluster ID.
+    pub fn new(files: F, cluster: ClusterId) -> SnapshotDir<F> {
+        SnapshotDir {
+            files,
+            cluster,
+            progress: Progress::default(),
+        }
+    }
+
+    /// Makes [`load`](Self::load) report how many bytes it has read.
+    #[must_use]
+    pub fn with_progress(self, progress: Progress) -> Self {
+        SnapshotDir { progress, ..self }
+    }
+
+    /// The last entries of the active snapshots, newest first.
+    pub fn active(&self) -> io::Result<Vec<LogId>> {
+        let names = self.files.names()?;
+        let mut found: Vec<LogId> = names
+            .iter()
+            .filter_map(|name| parse(name, ".snap"))
+            .collect();
+        found.sort_by_key(|last| std::cmp::Reverse((last.index, last.term)));
+        Ok(found)
+    }
+
+    /// The names and last entries of the snapshots that a node could start from, newest first.
+    /// `installed` is the last installation that the WAL records.
+    pub fn candidates(&self, installed: Option<LogId>) -> io::Result<Vec<(String, LogId)>> {
+        let mut names = Vec::new();
+        if let Some(last) = installed
+            && self.has(&staged_name(last))?
+        {
+            names.push((staged_name(last), last));
+        }
+        let in_force = self.active()?.into_iter();
+        names.extend(in_force.map(|last| (active_name(last), last)));
+        Ok(names)
+    }
+
+    /// Writes an active snapshot atomically.
+    pub fn write(&self, meta: &SnapshotMeta, state: &[u8]) -> io::Result<()> {
+        self.write_chunks(meta, |write_chunk| {
+            state.chunks(SYNC_BYTES).for_each(write_chunk)
+        })
+    }
+
+    /// Like [`SnapshotDir::write`], but `state` produces the data in chunks of at most [`SYNC_BYTES`].
+    pub fn write_chunks(
+        &self,
+        meta: &SnapshotMeta,
+        state: impl FnOnce(&mut dyn FnMut(&[u8])),
+    ) -> io::Result<()> {
+        let name = active_name(meta.last);
+        let head = self.head(meta)?;
+        let mut file = self.create(&temp_name(&name))?;
+        file.write_at(0, &head)?;
+        let mut offset = head.len() as u64;
+        let mut written = Ok(());
+        state(&mut |chunk| {
+            if written.is_ok() {
+                written = file.write_at(offset, chunk).and_then(|()| file.sync());
+                offset += chunk.len() as u64;
+            }
+        });
+        written?;
+        self.rename(&temp_name(&name), &name)
+    }
+
+    /// Creates the temporary file for an incoming snapshot. Returns it with the offset at which the
+    /// state starts.
+    pub fn create_incoming(&self, meta: &SnapshotMeta) -> io::Result<(F::File, u64)> {
+        let head = self.head(meta)?;
+        let mut file = self.create(&temp_name(&staged_name(meta.last)))?;
+        file.write_at(0, &head)?;
+        Ok((file, head.len() as u64))
+    }
+
+    /// Stages a received snapshot, which is complete, synced and verified.
+    pub fn stage(&self, last: LogId) -> io::Result<()> {
+        self.rename(&temp_name(&staged_name(last)), &staged_name(last))
+    }
+
+    /// Activates a staged snapshot after the WAL has recorded its installation. It succeeds if the
+    /// rename already happened, and fails if the file is missing.
+    pub fn install(&self, last: LogId) -> io::Result<()> {
+        if self.has(&staged_name(last))? {
+            return self.rename(&staged_name(last), &active_name(last));
+        }
+        if self.has(&active_name(last))? {
+            return Ok(());
+        }
+        let message = format!("the received snapshot up to {last} is missing from its directory");
+        Err(io::Error::new(io::ErrorKind::NotFound, message))
+    }
+
+    /// Verifies and decodes a snapshot. The new store shares unchanged data with `older`.
+    pub fn load(
+        &self,
+        name: &str,
+        older: &Store,
+    ) -> io::Result<Result<(SnapshotMeta, Store), SnapshotError>> {
+        load(
+            self.files.open(name)?,
+            name,
+            self.cluster,
+            older,
+            &self.progress,
+        )
+    }
+
+    /// Renames a corrupt file to `damaged-NAME`, replacing any earlier one.
+    pub fn quarantine(&self, name: &str) -> io::Result<()> {
+        self.rename(name, &format!("damaged-{name}"))
+    }
+
+    /// Deletes the active snapshots that end before `than`.
+    pub fn remove_older(&self, than: LogId) -> io::Result<()> {
+        for old in self.active()? {
+            if old.index < than.index {
+                self.files.remove(&active_name(old))?;
+            }
+        }
+        self.files.sync_dir()
+    }
+
+    /// Removes unfinished files and staged snapshots.
+    pub fn remove_unfinished(&self) -> io::Result<()> {
+        for name in self.files.names()? {
+            if name.ends_with(".new") || parse(&name, ".staged").is_some() {
+                self.files.remove(&name)?;
+            }
+        }
+        self.files.sync_dir()
+    }
+
+    /// Removes a file if it exists.
+    pub fn remove(&self, name: &str) -> io::Result<()> {
+        if self.has(name)? {
+            self.files.remove(name)?;
+        }
+        Ok(())
+    }
+
+    /// The free disk space in bytes, if known.
+    pub fn free_space(&self) -> Option<u64> {
+        self.files.free_space()
+    }
+
+    /// Whether there is a file of this name.
+    pub fn has(&self, name: &str) -> io::Result<bool> {
+        Ok(self.files.names()?.iter().any(|found| found == name))
+    }
+
+    /// Creates a file, replacing any leftover from an earlier attempt.
+    fn create(&self, name: &str) -> io::Result<F::File> {
+        self.remove(name)?;
+        self.files.create(name)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.files.rename(from, to)?;
+        self.files.sync_dir()
+    }
+
+    fn head(&self, meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
+        let head = SnapshotHeader::new(self.cluster, meta.clone()).encode();
+        head.map_err(|_| io::Error::other("a snapshot with too many members"))
+    }
+}

@@ -1,0 +1,48 @@
+//! Commands that the node must not execute: corrupt ones, and those in a newer format.
+
+use super::harness::{start, start_with, view};
+use super::*;
+use raftwerk_core::Payload;
+use raftwerk_kv::Command;
+
+/// An encoded command with one bit flipped.
+fn corrupt_command() -> Payload {
+    let mut command = raftwerk_kv::Request::from(Command::put("x", "2")).encode();
+    command[5] ^= 1;
+    assert!(!raftwerk_kv::Request::is_intact(&command));
+    command.into()
+}
+
+#[test]
+fn corrupt_write_is_rejected() {
+    let rig = start();
+    rig.put("1");
+    assert_eq!(rig.propose(corrupt_command())(), WriteOutcome::Corrupt);
+    // The write never reached the log, and the node keeps working.
+    assert!(matches!(rig.put("3"), WriteOutcome::Applied { .. }));
+    let after = view(&rig);
+    assert_eq!((after.commit, after.store.revision), (4, 3));
+    rig.inbox.push_event(PriorityEvent::Stop);
+    rig.end().expect("a clean shutdown");
+}
+
+#[test]
+fn corrupt_log_entry_stops_the_node() {
+    let error = start_with(Some(corrupt_command()))
+        .end()
+        .expect_err("the node must stop");
+    assert!(
+        error.to_string().contains("damaged in this host's memory"),
+        "{error}"
+    );
+}
+
+#[test]
+fn entry_in_newer_format_stops_the_node() {
+    let command = raftwerk_kv::Request::with_checksum(vec![9, 0, 6]).into();
+    let error = start_with(Some(command))
+        .end()
+        .expect_err("the node must stop");
+    assert!(matches!(error, NodeError::Newer(_)), "{error}");
+    assert!(error.to_string().contains("request format 9"), "{error}");
+}

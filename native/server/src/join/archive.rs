@@ -1,0 +1,112 @@
+//! Archives a removed node's data, so that a new node can start in its directory.
+//!
+//! Only the latest archive is kept. While the directory [`STAGING_DIR`] exists, archiving is
+//! incomplete, and the next start resumes it.
+
+use super::record;
+use raftwerk_channels::error::NodeError;
+use raftwerk_disk::identity::{DataDir, check_layout, read_json};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The archived data.
+const ARCHIVE_DIR: &str = "before-removal";
+
+const STAGING_DIR: &str = "before-removal.new";
+
+/// Entries that are not tied to a node ID, and so are not archived.
+const PRESERVED: [&str; 4] = [STAGING_DIR, "lock", "tls", "lost+found"];
+
+/// Makes the next start archive the data.
+pub fn schedule(data: &Path) -> Result<(), NodeError> {
+    let created = fs::create_dir_all(data.join(STAGING_DIR)).and_then(|()| sync(data));
+    created.map_err(|err| archive_error(data, &err))
+}
+
+/// Archives the data if the node was removed, and returns the archive's path. The files in `needed`
+/// stay, because flags refer to them.
+///
+/// # Errors
+/// The directory is in use, or cannot be changed.
+pub fn archive_if_removed(data: &Path, needed: &[&PathBuf]) -> Result<Option<PathBuf>, NodeError> {
+    if !data.join(STAGING_DIR).exists()
+        && !matches!(read_json(&data.join("removed.json")), Ok(Some(true)))
+    {
+        return Ok(None);
+    }
+    let _locked = DataDir::lock(data)?;
+    check_layout(data).map_err(NodeError::Newer)?;
+    schedule(data)?;
+    move_all(data, needed).map_err(|err| archive_error(data, &err))?;
+    record::write(&record::new(true)?, data)?;
+    let finished =
+        fs::rename(data.join(STAGING_DIR), data.join(ARCHIVE_DIR)).and_then(|()| sync(data));
+    finished.map_err(|err| archive_error(data, &err))?;
+    Ok(Some(data.join(ARCHIVE_DIR)))
+}
+
+fn move_all(data: &Path, needed: &[&PathBuf]) -> io::Result<()> {
+    if data.join(ARCHIVE_DIR).exists() {
+        fs::remove_dir_all(data.join(ARCHIVE_DIR))?;
+    }
+    let needed: Vec<PathBuf> = needed.iter().flat_map(|path| path.canonicalize()).collect();
+    for entry in fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()? {
+        let name = entry.file_name();
+        let path = entry.path();
+        let is_needed = path
+            .canonicalize()
+            .is_ok_and(|real| needed.iter().any(|file| file.starts_with(&real)));
+        if !is_needed && !PRESERVED.iter().any(|preserved| name == *preserved) {
+            fs::rename(path, data.join(STAGING_DIR).join(name))?;
+        }
+    }
+    sync(&data.join(STAGING_DIR))
+}
+
+fn sync(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+fn archive_error(data: &Path, err: &io::Error) -> NodeError {
+    NodeError::Data(format!(
+        "this node was removed from its cluster and cannot archive the data in {}: {err}. Empty \
+         the directory and restart the node",
+        data.display()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_one_archive_and_resumes_an_interrupted_move() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let data = temp_dir.path();
+        let config = data.join("node.toml");
+        let write = |name: &str| {
+            fs::create_dir_all(data.join(name).parent().unwrap()).unwrap();
+            fs::write(data.join(name), "true").unwrap();
+        };
+        let run = || archive_if_removed(data, &[&config]).unwrap();
+        ["ranges/1", "tls/ca.pem", "node.toml"]
+            .into_iter()
+            .for_each(write);
+        assert_eq!(run(), None);
+        write("removed.json");
+        assert!(run().unwrap().join("ranges/1").exists() && !data.join("ranges").exists());
+        assert_eq!(run(), None);
+        ["before-removal.new/removed.json", "log/1"]
+            .into_iter()
+            .for_each(write);
+        let old = run().unwrap();
+        assert!(
+            old.join("log/1").exists()
+                && !old.join("ranges").exists()
+                && !old.join(ARCHIVE_DIR).exists()
+        );
+        assert!(config.exists() && data.join("tls/ca.pem").exists());
+        assert!(record::read(data).unwrap().unwrap().was_member);
+    }
+}

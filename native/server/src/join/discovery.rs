@@ -1,0 +1,154 @@
+//! Discovery among nodes that have no ID yet: the temporary server they run, and how they poll
+//! others.
+//!
+//! Such a node responds with 503 and its state in a header, so one request distinguishes it from a
+//! member.
+
+use crate::options::NodeOptions;
+use axum::Router;
+use axum::http::Method;
+use axum::routing::get;
+use futures_util::future::join_all;
+use raftwerk_net::client::Client;
+use raftwerk_net::listener;
+use raftwerk_net::listener::{Listener, ListenerPolicy};
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::shutdown::ShutdownPhase;
+use raftwerk_net::tls::Tls;
+use raftwerk_node::admission::UnassignedNode;
+use raftwerk_node::admission::joining::DiscoveryRound;
+use raftwerk_peers::seeds::{self, Seed, read_status};
+use raftwerk_wire::problem::ErrorKind;
+use std::io;
+use std::net::TcpListener;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+const HEADER: &str = "raftwerk-newcomer";
+
+/// How long open connections may delay the node's start.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Serves until `search` completes, and returns its result. The socket stays open for the node, and
+/// the probe listeners are closed.
+pub async fn serve<T>(
+    socket: &TcpListener,
+    tls: Option<Arc<Tls>>,
+    probes: Vec<Listener>,
+    state: watch::Receiver<UnassignedNode>,
+    search: impl Future<Output = T>,
+) -> io::Result<T> {
+    socket.set_nonblocking(true)?;
+    let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
+    let respond = move || {
+        let state = serde_json::json!(*state.borrow()).to_string();
+        let message = "this node has not joined a cluster yet; see its log for the reason";
+        std::future::ready((
+            [(HEADER, state)],
+            ApiError::new(ErrorKind::Starting, message),
+        ))
+    };
+    // Liveness probes must not restart a node that is merely waiting for others.
+    let alive = get(|| async { "ok\n" });
+    let routes = Router::new()
+        .route("/healthz", alive.clone())
+        .route("/livez", alive)
+        .fallback(respond);
+    let policy = ListenerPolicy {
+        plain: tls.is_none(),
+        tls,
+        ..ListenerPolicy::OPEN
+    };
+    let (phase, phases) = watch::channel(ShutdownPhase::Serving);
+    let mut listeners = vec![(socket, policy)];
+    listeners.extend(probes);
+    let mut server = pin!(listener::serve(listeners, routes, None, phases));
+    let result = tokio::select! {
+        result = search => result,
+        () = &mut server => unreachable!("a listener runs until it is closed"),
+    };
+    // A client can retry after a 503, but a dropped connection leaves its write's outcome unknown.
+    phase.send_replace(ShutdownPhase::Closing);
+    let _ = timeout(DRAIN_TIMEOUT, server).await;
+    Ok(result)
+}
+
+/// Queries all `--join` addresses concurrently. Also returns the addresses at which members
+/// responded.
+pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, Vec<Seed>) {
+    let (seeds, silent) = seeds::resolve(&options.seeds(), options.listen_tls).await;
+    let mut survey = DiscoveryRound {
+        unreachable: silent,
+        ..DiscoveryRound::default()
+    };
+    let mut members = Vec::new();
+    let requests = seeds
+        .iter()
+        .map(|seed| seed.request(client, Method::GET, "/v1/cluster", &[]));
+    let is_same_family = |seed: &Seed| seed.address.is_ipv4() == options.listen.is_ipv4();
+    for (seed, response) in seeds.iter().zip(join_all(requests).await) {
+        let header = response
+            .as_ref()
+            .ok()
+            .and_then(|response| response.headers.get(HEADER));
+        if let Some(newcomer) = header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
+        {
+            survey.newcomers.push(newcomer);
+            continue;
+        }
+        // A name may list each node with IPv4 and IPv6, although nodes listen on only one.
+        let is_duplicate = !is_same_family(seed)
+            && seeds
+                .iter()
+                .any(|other| other.url == seed.url && is_same_family(other));
+        match response.and_then(|response| read_status(&response)) {
+            Ok(status) => {
+                survey.members.push(status);
+                members.push(seed.clone());
+            }
+            Err(_) if is_duplicate => {}
+            Err(err) => survey.unreachable.push(format!("{seed}: {err}")),
+        }
+    }
+    (survey, members)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpStream;
+
+    #[tokio::test]
+    async fn request_during_id_assignment_gets_a_response() {
+        let socket = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (_sender, state) = watch::channel(UnassignedNode::default());
+        let search = async {
+            let stream = TcpStream::connect(socket.local_addr().unwrap()).await;
+            let mut stream = BufReader::new(stream.unwrap());
+            // The first response proves that the temporary server owns the connection.
+            stream
+                .write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                .await
+                .unwrap();
+            let mut response = String::new();
+            while !response.ends_with("ok\n") {
+                assert_ne!(stream.read_line(&mut response).await.unwrap(), 0);
+            }
+            stream
+                .write_all(b"DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                .await
+                .unwrap();
+            stream
+        };
+        let mut stream = serve(&socket, None, Vec::new(), state, search)
+            .await
+            .unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+    }
+}

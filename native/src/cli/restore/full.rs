@@ -1,0 +1,348 @@
+//! A full restore to an empty cluster, through the steps of `POST /v1/restore`.
+//!
+//! Each step is idempotent, and no data is visible before the last one. A rerun starts from the
+//! beginning and discards what was sent before. The exception is when some ranges have already
+//! activated their keys: the rerun then repeats all steps under the earlier ID, and those ranges
+//! skip them.
+
+use crate::cli::backup::BackupFile;
+use crate::cli::endpoints::{Endpoints, invalid_response, parse_json};
+use crate::cli::output::{Failure, Output};
+use crate::cli::progress::Progress;
+use crate::cli::{older_versions, range};
+use hyper::body::Bytes;
+use hyper::http::Method;
+use raftwerk_api::{BackupSchedule, HEADER_REVISION_LEAD};
+use raftwerk_disk::backup::{
+    BackupError, BackupHeader, Preamble, RevisionClock, SavedRange, import_chunks,
+};
+use raftwerk_disk::identity::generate_id;
+use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage, Status};
+use raftwerk_wire::metrics::pluralize;
+use raftwerk_wire::problem::ErrorKind;
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// The target size of one chunk of keys or leases. A node applies each chunk atomically.
+const CHUNK_BYTES: u64 = 512 << 10;
+
+/// What to do after an interruption.
+const RERUN_ADVICE: &str =
+    "To complete it, run the command again; to cancel it, run `raftwerk restore --abort`";
+
+const LONG_REVISIONS: &str = "warning: revisions continue above 10^14, because an older version may \
+    already have restored this data at such a revision. Lua clients round these numbers; see \
+    --revision in `raftwerk restore --help`";
+
+const AHEAD_OF_CLOCK: &str = "warning: the revisions are ahead of this host's clock, so a later restore \
+    from an existing backup could reuse them. Take a new backup now";
+
+/// Where the revisions of a restored store continue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum NextRevision {
+    /// Above any revision that the lost cluster can have reached.
+    Clock,
+    /// Directly after the backup.
+    Seamless,
+    /// At `--revision`.
+    Chosen(u64),
+}
+
+/// A full restore in progress.
+pub struct Restore {
+    to: Endpoints,
+    id: u64,
+    /// How far the target cluster is ahead of the clock.
+    lead: u64,
+}
+
+/// Why a cluster cannot accept a full restore. Nothing was changed.
+pub enum FullRestoreBlocker {
+    /// It has keys, or ranges that the backup lacks.
+    NotEmpty,
+    /// A member runs an older version, as this message says.
+    TooOld(String),
+}
+
+impl Restore {
+    /// Starts a full restore if the cluster can accept one, and creates the ranges that it lacks.
+    /// `hand_over` is the ID of a migration in progress whose keys the file includes.
+    pub async fn begin(
+        to: &Endpoints,
+        file: &BackupFile,
+        hand_over: Option<u64>,
+    ) -> Result<Result<Restore, FullRestoreBlocker>, Failure> {
+        let random = generate_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
+        let to = to.idempotent();
+        let head = &file.preamble.header;
+        let id = head.restore_id(random);
+        let mut restore = Restore { to, id, lead: 0 };
+        let ranges = metadata_chunk(head.ranges.clone(), Vec::new(), 0);
+        let begin = hand_over.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
+        let Err(failure) = restore.step(&begin, ranges).await else {
+            return Ok(Ok(restore));
+        };
+        let message = match failure.server_error {
+            Some(ErrorKind::NotEmpty) => return Ok(Err(FullRestoreBlocker::NotEmpty)),
+            Some(ErrorKind::NotPossible) => {
+                let earlier = unfinished(&restore.to).await?;
+                let same_backup = earlier.filter(|id| *id == head.restore_id(*id));
+                restore.id = same_backup.ok_or(failure)?;
+                return Ok(Ok(restore));
+            }
+            Some(ErrorKind::NoSuchPath) if has_keys(&restore.to).await? => {
+                return Ok(Err(FullRestoreBlocker::NotEmpty));
+            }
+            Some(ErrorKind::NoSuchPath) => {
+                "the node's version does not support a full restore. Nothing was done: upgrade it \
+                 first"
+            }
+            Some(ErrorKind::TooOld) => &failure.detail,
+            // This step creates the backup's ranges one by one.
+            Some(kind) if kind.status() >= 500 && !head.ranges.is_empty() => {
+                return Err(interrupted(
+                    failure,
+                    "Some ranges may have been created",
+                    RERUN_ADVICE,
+                ));
+            }
+            _ => return Err(failure),
+        };
+        Ok(Err(FullRestoreBlocker::TooOld(message.to_string())))
+    }
+
+    /// Uploads the backup and activates it.
+    pub async fn complete(
+        mut self,
+        file: &BackupFile,
+        start: NextRevision,
+    ) -> Result<Output, Failure> {
+        let prepared = async {
+            self.add_all(file).await?;
+            self.highest_known(file).await
+        };
+        let highest = prepared.await.map_err(|failure| {
+            interrupted(
+                failure,
+                "The cluster appears empty and rejects writes",
+                RERUN_ADVICE,
+            )
+        })?;
+        let head = &BackupHeader {
+            lead: file.preamble.header.lead.max(self.lead),
+            ..file.preamble.header.clone()
+        };
+        let clock = RevisionClock::for_backup(head).max(RevisionClock::covering(highest));
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let by_clock = clock.after_restore(head, highest, now);
+        let next = |revision: u64| match start {
+            NextRevision::Clock => by_clock,
+            NextRevision::Seamless => revision.saturating_add(1),
+            NextRevision::Chosen(chosen) => chosen,
+        };
+        let wanted = next(head.revision);
+        let mut ranges = head.ranges.clone();
+        for range in &mut ranges {
+            range.revision = next(range.revision);
+        }
+        let last = metadata_chunk(ranges, file.preamble.users.clone(), clock.lead_of(head));
+        let finish = format!("finish&keys={}&revision={wanted}", head.keys);
+        let finished = self.step(&finish, last).await;
+        let revision = finished.map_err(|failure| {
+            let state = "It may have completed anyway; check whether the cluster has keys. You \
+                         may need credentials from the backup";
+            interrupted(failure, state, RERUN_ADVICE)
+        })?;
+        let users = file.users.as_ref().map_or(0, |access| access.users.len());
+        let leases = count_leases(file);
+        let keys = head.total_keys();
+        let subject = match head.ranges.len() {
+            0 if head.range.is_empty() => "the cluster".to_string(),
+            0 => "the store".to_string(),
+            ranges => format!("ranges: {ranges}; main"),
+        };
+        let output = Output::line(
+            json!({ "written": keys, "kept": 0, "replaced": 0, "whole": true, "leases": leases,
+                "users": users, "ranges": head.ranges.len(), "new_revision": revision }),
+            format!(
+                "wrote {keys} of {keys} keys (revision {}) with {} and {}; \
+                 {subject} goes on at revision {revision}",
+                head.revision,
+                pluralize(leases, "lease"),
+                pluralize(users, "user")
+            ),
+        );
+        let warning = match start {
+            NextRevision::Clock if by_clock > clock.after_loss(0, head.lead) => {
+                Some(AHEAD_OF_CLOCK)
+            }
+            NextRevision::Clock if clock > RevisionClock::covering(head.revision) => {
+                Some(LONG_REVISIONS)
+            }
+            _ => None,
+        };
+        let notes = Vec::from_iter(note(file).into_iter().chain(warning));
+        let note = (!notes.is_empty()).then(|| notes.join("\n"));
+        Ok(Output { note, ..output })
+    }
+
+    /// The highest revision in the backup, in the scheduled backups next to it, or in the other groups of a
+    /// single range's cluster. A key migration may have carried it into any group.
+    async fn highest_known(&self, file: &BackupFile) -> Result<u64, Failure> {
+        let head = &file.preamble.header;
+        let path = Path::new(&file.name).canonicalize().ok();
+        let dir = path.as_deref().and_then(Path::parent);
+        let saved = dir
+            .map_or(0, BackupSchedule::highest_revision_in)
+            .max(head.highest_revision());
+        if head.range.is_empty() {
+            return Ok(saved);
+        }
+        let main = self.to.in_range(None);
+        let status: Status = parse_json(
+            &main
+                .request(Method::GET, "/v1/cluster", Bytes::new())
+                .await?
+                .1,
+        )?;
+        let reports = range::fetch_ranges(&main).await?.reports;
+        let ranges = reports.iter().map(|report| report.revision);
+        Ok(ranges.fold(saved.max(status.revision), u64::max))
+    }
+
+    /// Uploads all stores. Every range is made to reject writes before the first key is sent.
+    async fn add_all(&mut self, file: &BackupFile) -> Result<(), Failure> {
+        let mut ranges = Vec::new();
+        for store in &file.ranges {
+            let to = range::with_range(&self.to, &store.preamble.header.range)?;
+            let mut restore = Restore { to, ..*self };
+            restore.step("begin", Vec::new()).await?;
+            ranges.push((restore, store));
+        }
+        for (mut restore, store) in ranges {
+            restore.add(store).await?;
+        }
+        self.add(file).await
+    }
+
+    /// Uploads the leases and keys. Each chunk is encoded as a small backup.
+    async fn add(&mut self, file: &BackupFile) -> Result<(), Failure> {
+        let read_error =
+            |message: BackupError| Failure::new("backup", format!("{}: {message}", file.name));
+        let mut progress = Progress::new("restore", "keys", file.preamble.header.keys);
+        let mut reader = file.read().map_err(read_error)?;
+        let mut sent = 0;
+        let items = std::iter::from_fn(|| reader.next_key().transpose());
+        for chunk in import_chunks(&file.preamble.leases, items, CHUNK_BYTES) {
+            let (leases, items) = chunk.map_err(read_error)?;
+            let preamble = Preamble {
+                leases,
+                ..Preamble::default()
+            };
+            self.step("add", preamble.with_keys(&items)).await?;
+            sent += items.len() as u64;
+            progress.update(sent);
+        }
+        Ok(())
+    }
+
+    /// Executes one step and returns the cluster's revision.
+    async fn step(&mut self, step: &str, body: Vec<u8>) -> Result<u64, Failure> {
+        let path = format!("/v1/restore?id={}&do={step}", self.id);
+        let (url, response) = self.to.request(Method::POST, &path, body.into()).await?;
+        self.to = self.to.preferring(url);
+        let number = |name: &str| {
+            response
+                .headers
+                .get(name)?
+                .to_str()
+                .ok()?
+                .parse::<u64>()
+                .ok()
+        };
+        self.lead = self.lead.max(number(HEADER_REVISION_LEAD).unwrap_or(0));
+        number(HEADER_REVISION).ok_or_else(|| invalid_response("it has no revision"))
+    }
+}
+
+/// The copies of a shared lease count as one lease.
+fn count_leases(file: &BackupFile) -> usize {
+    let leases = || file.stores().flat_map(|store| &store.preamble.leases);
+    let shared = leases().filter_map(|lease| Some((lease.id, lease.mark()?)));
+    BTreeSet::from_iter(shared).len() + leases().filter(|lease| lease.copies.is_none()).count()
+}
+
+/// Encodes a chunk that has only metadata.
+fn metadata_chunk(ranges: Vec<SavedRange>, users: Vec<u8>, lead: u64) -> Vec<u8> {
+    let head = BackupHeader {
+        lead,
+        ranges,
+        ..BackupHeader::default()
+    };
+    let preamble = Preamble {
+        header: head,
+        users,
+        leases: Vec::new(),
+    };
+    preamble.with_keys(&[])
+}
+
+/// `restore --abort`.
+pub async fn abort(endpoints: &Endpoints) -> Result<Output, Failure> {
+    let endpoints = endpoints.idempotent();
+    let path = "/v1/restore?do=abort";
+    if let Err(mut failure) = endpoints.request(Method::POST, path, Bytes::new()).await {
+        // Ranges are aborted one by one, so some may have been.
+        if failure
+            .server_error
+            .is_some_and(|kind| kind.status() >= 500)
+        {
+            failure.unknown |= !range::fetch_ranges(&endpoints)
+                .await
+                .is_ok_and(|view| view.map.ranges.is_empty());
+        }
+        return Err(failure);
+    }
+    let line = "no restore is in progress any more".to_string();
+    Ok(Output::line(json!({ "restoring": false }), line))
+}
+
+/// The id of the restore that was interrupted, if there is one.
+pub async fn unfinished(endpoints: &Endpoints) -> Result<Option<u64>, Failure> {
+    let (_, response) = endpoints
+        .request(Method::POST, "/v1/restore?do=find", Bytes::new())
+        .await?;
+    let id = response.headers.get(HEADER_RESTORE);
+    Ok(id.and_then(|text| text.to_str().ok()?.parse().ok()))
+}
+
+/// Whether a list returns any key.
+pub async fn has_keys(endpoints: &Endpoints) -> Result<bool, Failure> {
+    let (_, response) = endpoints
+        .request(Method::GET, "/v1/kv?limit=1", Bytes::new())
+        .await?;
+    Ok(!parse_json::<ListPage>(&response)?.items.is_empty())
+}
+
+fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
+    let message = format!(
+        "{}\nThe restore was interrupted. {state}. {remedy}",
+        failure.detail
+    );
+    Failure {
+        unknown: true,
+        ..Failure::new("partly_restored", message)
+    }
+}
+
+fn note(file: &BackupFile) -> Option<&'static str> {
+    match &file.users {
+        Some(users) if users.enabled => Some(
+            "authentication is now enabled, with the users from \
+                                              the backup",
+        ),
+        _ if older_versions::has_only_keys(file) => Some(older_versions::RESTORED_ONLY_KEYS),
+        _ => None,
+    }
+}

@@ -1,0 +1,276 @@
+//! Keeps the latest state of all nodes, and broadcasts their events to the web UI's clients.
+//!
+//! A new client first receives the state of all processes and each node's latest reports with their
+//! age, then every later event in order. Both are taken under one lock, so there is no gap. A slow
+//! client's backlog is bounded. Recent history is kept here too, because a node may have exited
+//! (`GET /v1/past`).
+
+use super::fleet::Fleet;
+use axum::body::Body;
+use axum::extract::ws::Utf8Bytes;
+use axum::extract::{RawQuery, State};
+use axum::http::Response;
+use raftwerk_api::history::{encode, parse_window, respond};
+use raftwerk_api::subscriber::Class;
+use raftwerk_channels::clock;
+use raftwerk_channels::history::{EventHistory, Timestamp, sort_by_time};
+use raftwerk_channels::leadership::{Leadership, LeadershipReceiver};
+use raftwerk_core::trace::Role;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::recording::Window;
+use raftwerk_wire::view::NodeCondition;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::{broadcast, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
+
+/// The backlog at which a client counts as too slow.
+const MAX_BACKLOG: usize = 4_096;
+
+/// An event's class and timestamp, and its JSON.
+pub type Item = ((Class, u64), Utf8Bytes);
+
+/// Collects the event streams of all nodes and broadcasts them.
+pub struct EventHub {
+    fleet: Arc<Fleet>,
+    records: Mutex<BTreeMap<u64, NodeRecord>>,
+    /// The history of process state changes.
+    past: Mutex<EventHistory>,
+    subscribers: broadcast::Sender<Item>,
+    leader: watch::Sender<Leadership>,
+}
+
+/// A node's latest reports.
+#[derive(Default)]
+struct NodeRecord {
+    connected: bool,
+    boot: u64,
+    number: u64,
+    hello: Option<(Instant, Report)>,
+    view: Option<(Instant, Report)>,
+    cuts: Option<(Instant, Report)>,
+    past: EventHistory,
+}
+
+impl EventHub {
+    /// Creates a hub with no reports.
+    #[must_use]
+    pub fn new(fleet: Arc<Fleet>) -> Arc<EventHub> {
+        let (subscribers, _) = broadcast::channel(MAX_BACKLOG);
+        Arc::new(EventHub {
+            fleet,
+            records: Mutex::default(),
+            past: Mutex::default(),
+            subscribers,
+            leader: watch::Sender::default(),
+        })
+    }
+
+    /// The processes of the cluster.
+    #[must_use]
+    pub fn fleet(&self) -> &Arc<Fleet> {
+        &self.fleet
+    }
+
+    /// Returns the current state for a new client, and a receiver for later events.
+    #[must_use]
+    pub fn subscribe(&self) -> (Vec<Item>, broadcast::Receiver<Item>) {
+        let records = self.lock();
+        let next = self.subscribers.subscribe();
+        let mut first = vec![text(&self.processes())];
+        for (&node, records) in records.iter() {
+            let connected = records.connected;
+            first.push(text(&SupervisorEvent::Stream { node, connected }));
+            for (since, report) in [&records.hello, &records.view, &records.cuts]
+                .into_iter()
+                .flatten()
+            {
+                let age_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
+                let report = Box::new(report.clone());
+                first.push(text(&SupervisorEvent::Kept { age_ms, report }));
+            }
+        }
+        (first, next)
+    }
+
+    /// Broadcasts the state of the processes, and adds it to the history with each node's last
+    /// view.
+    pub fn publish_processes(&self) {
+        let mut records = self.lock();
+        for record in records.values_mut() {
+            if let Some((since, view)) = &record.view {
+                let age = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+                record
+                    .past
+                    .before_fault(clock::now().0.saturating_sub(age), view);
+            }
+        }
+        let processes = self.processes();
+        self.publish(&processes);
+        let changed_at = self.fleet.take_kill_time().unwrap_or(clock::now().0);
+        self.lock_past().record(changed_at, processes);
+    }
+
+    /// Records that a node's stream has connected or disconnected.
+    pub fn stream(&self, node: u64, connected: bool) {
+        let mut records = self.lock();
+        let record = records.entry(node).or_default();
+        if record.connected != connected {
+            record.connected = connected;
+            let change = SupervisorEvent::Stream { node, connected };
+            self.publish(&change);
+            record.past.record(clock::now().0, change);
+        }
+    }
+
+    /// Records a node's report and broadcasts it unchanged.
+    pub fn relay(&self, report: Report) {
+        let mut records = self.lock();
+        let record = records.entry(report.node).or_default();
+        if record.boot != report.boot {
+            *record = NodeRecord {
+                connected: record.connected,
+                boot: report.boot,
+                past: std::mem::take(&mut record.past),
+                ..NodeRecord::default()
+            };
+        }
+        record.number = record.number.max(report.number);
+        // The nodes share this machine's clock, so a report keeps its exact time however late it arrives.
+        record.past.report(report.clock, &report);
+        let slot = match &report.kind {
+            ReportKind::Hello { .. } => Some(&mut record.hello),
+            ReportKind::View(_) => Some(&mut record.view),
+            ReportKind::Cuts { .. } => Some(&mut record.cuts),
+            _ => None,
+        };
+        if let Some(slot) = slot {
+            *slot = Some((Instant::now(), report.clone()));
+        }
+        if matches!(report.kind, ReportKind::View(_)) {
+            let newest = self.newest(&records);
+            self.leader
+                .send_if_modified(|known| std::mem::replace(known, newest) != newest);
+        }
+        self.publish(&SupervisorEvent::Node(Box::new(report)));
+    }
+
+    /// The boot ID and last sequence number received from a node, from which its stream resumes.
+    #[must_use]
+    pub fn position(&self, node: u64) -> Option<(u64, u64)> {
+        let records = self.lock();
+        let record = records.get(&node)?;
+        record.hello.as_ref().map(|_| (record.boot, record.number))
+    }
+
+    /// The best known leader, according to the running node with the highest term.
+    #[must_use]
+    pub fn leadership(&self) -> Leadership {
+        self.newest(&self.lock())
+    }
+
+    /// Subscribes to changes of [`Self::leadership`].
+    #[must_use]
+    pub fn leaderships(&self) -> LeadershipReceiver {
+        self.leader.subscribe()
+    }
+
+    fn newest(&self, records: &BTreeMap<u64, NodeRecord>) -> Leadership {
+        let running = |node: u64| {
+            let condition = self.fleet.condition(node);
+            condition.is_some_and(|(condition, _)| condition == NodeCondition::Up)
+        };
+        let views = records.iter().filter(|(node, _)| running(**node));
+        let views = views.filter_map(|(_, record)| match &record.view.as_ref()?.1.kind {
+            ReportKind::View(view) => Some(view),
+            _ => None,
+        });
+        let newest = views.max_by_key(|view| (view.term, view.role == Role::Leader));
+        let Some(newest) = newest else {
+            return Leadership::default();
+        };
+        let leader = match newest.role {
+            Role::Leader => Some(newest.id),
+            _ => newest.leader,
+        };
+        Leadership {
+            term: newest.term,
+            leader: leader.filter(|&node| running(node)),
+        }
+    }
+
+    /// The cluster ID and the recent history of all nodes.
+    fn recent_history(
+        &self,
+        now: u64,
+        window: Option<Window>,
+    ) -> (String, Vec<(u64, Arc<SupervisorEvent>)>) {
+        let records = self.lock();
+        let mut cluster = String::new();
+        let mut items = self.lock_past().select(now, None);
+        for record in records.values() {
+            items.extend(record.past.select(now, window));
+            // End each node's history with its latest state.
+            for (since, report) in [&record.hello, &record.view].into_iter().flatten() {
+                if let ReportKind::Hello { cluster: id, .. } = &report.kind {
+                    cluster.clone_from(id);
+                }
+                let age = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+                let report = SupervisorEvent::Node(Box::new(report.clone()));
+                items.push((age, Arc::new(report)));
+            }
+        }
+        (cluster, items)
+    }
+
+    fn processes(&self) -> SupervisorEvent {
+        SupervisorEvent::Processes {
+            nodes: self.fleet.processes(),
+            chaos: true,
+        }
+    }
+
+    fn publish(&self, item: &SupervisorEvent) {
+        if self.subscribers.receiver_count() > 0 {
+            // An error means that the last client has just disconnected.
+            let _ = self.subscribers.send(text(item));
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, NodeRecord>> {
+        // Records are replaced as a whole, so the map is usable after a panic elsewhere.
+        self.records.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lock_past(&self) -> MutexGuard<'_, EventHistory> {
+        self.past.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// `GET /v1/past`.
+pub async fn past(
+    State(board): State<Arc<EventHub>>,
+    RawQuery(query): RawQuery,
+) -> Result<Response<Body>, ApiError> {
+    let window = parse_window(query.as_deref().unwrap_or_default())?;
+    let end = Timestamp::now();
+    let (cluster, items) = board.recent_history(end.clock, window);
+    let text = spawn_blocking(move || encode(cluster, end, window, sort_by_time(items))).await;
+    let text =
+        text.map_err(|_| ApiError::new(ErrorKind::Stopping, "the supervisor is stopping"))?;
+    respond(text).await
+}
+
+fn text(item: &SupervisorEvent) -> Item {
+    let text = serde_json::to_string(item);
+    let text = text.expect("the items of the stream have text keys only");
+    let label = match item {
+        // The nodes run on this machine and share its clock.
+        SupervisorEvent::Node(report) => (Class::of(report), report.clock),
+        _ => (Class::Essential, clock::now().0),
+    };
+    (label, text.into())
+}

@@ -1,0 +1,105 @@
+//! The supervisor's `GET /v1/observe`: a WebSocket that streams [`SupervisorEvent`] items to the web
+//! UI as JSON.
+//!
+//! A client that falls behind is notified and disconnected. It never blocks a node, the supervisor
+//! or another client.
+//!
+//! [`SupervisorEvent`]: raftwerk_wire::observe::SupervisorEvent
+
+use super::event_hub::EventHub;
+use axum::extract::State;
+use axum::extract::ws::WebSocket;
+use axum::response::{IntoResponse, Response};
+use raftwerk_api::subscriber::{CloseReason, Subscriber, close_reason};
+use raftwerk_api::websocket::{self, TRY_AGAIN, Upgrade, close_socket};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use std::sync::Arc;
+use tokio::sync::{Semaphore, broadcast::error::RecvError};
+use tokio::task::unconstrained;
+
+/// The maximum number of concurrent web UI connections.
+const MAX_CONNECTIONS: usize = 64;
+/// The maximum size of a client message. Clients only send requests for batching.
+const MAX_INCOMING_BYTES: usize = 4_096;
+
+/// Handler state: the event source and the connection limit.
+#[derive(Clone)]
+pub struct ObserveState {
+    board: Arc<EventHub>,
+    permits: Arc<Semaphore>,
+}
+
+impl ObserveState {
+    /// Creates the state for serving `board`.
+    #[must_use]
+    pub fn new(board: Arc<EventHub>) -> ObserveState {
+        ObserveState {
+            board,
+            permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+        }
+    }
+}
+
+/// `GET /v1/observe`.
+pub async fn observe(
+    State(pages): State<ObserveState>,
+    axum::extract::RawQuery(query): axum::extract::RawQuery,
+    upgrade: Upgrade,
+) -> Response {
+    let upgrade = match websocket::open(upgrade) {
+        Ok(upgrade) => upgrade,
+        Err(error) => return error.into_response(),
+    };
+    let Ok(permit) = Arc::clone(&pages.permits).try_acquire_owned() else {
+        let detail = format!(
+            "the limit of {MAX_CONNECTIONS} web UI connections is reached; close a tab and \
+                              reload"
+        );
+        return ApiError::new(ErrorKind::TooManyPages, detail).into_response();
+    };
+    let upgrade = upgrade
+        .max_message_size(MAX_INCOMING_BYTES)
+        .max_frame_size(MAX_INCOMING_BYTES);
+    upgrade.on_upgrade(async move |mut socket| {
+        let end = match query.filter(|query| query.contains("range=")) {
+            None => serve(&pages.board, &mut socket).await.err().flatten(),
+            Some(query) => serve_range(&pages.board, &query, &mut socket).await,
+        };
+        close_socket(&mut socket, end).await;
+        drop(permit);
+    })
+}
+
+/// Relays the event stream of a range's replica.
+async fn serve_range(board: &EventHub, query: &str, socket: &mut WebSocket) -> CloseReason {
+    let Some(mut upstream) = super::relay::dial_range(board, query).await else {
+        return close_reason(TRY_AGAIN, "that replica cannot be reached");
+    };
+    raftwerk_api::relay::relay_messages(&mut upstream, socket).await
+}
+
+/// Sends items until the stream ends.
+async fn serve(board: &EventHub, socket: &mut WebSocket) -> Result<(), CloseReason> {
+    let mut subscriber = Subscriber::new(socket);
+    let (backlog, mut receiver) = board.subscribe();
+    for (label, text) in backlog {
+        subscriber.feed(|| label, || text).await?;
+    }
+    loop {
+        subscriber.flush().await?;
+        tokio::select! {
+            // Tokio's cooperative budget yields after 128 items, which would make this task lag
+            // among hundreds of clients.
+            item = unconstrained(receiver.recv()) => match item {
+                Ok((label, text)) => subscriber.feed(|| label, || text).await?,
+                Err(RecvError::Lagged(missed)) => {
+                    let message = format!("too slow: {missed} items missed; connect again");
+                    return Err(Some((TRY_AGAIN, message.into())));
+                }
+                Err(RecvError::Closed) => return Err(None),
+            },
+            incoming = subscriber.listen() => incoming?,
+        }
+    }
+}

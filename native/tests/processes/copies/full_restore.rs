@@ -1,0 +1,406 @@
+//! A full restore into an empty cluster, and how clients detect that the cluster was replaced.
+
+use super::{PROGRAM, items, raftwerk, run_captured, run_ok, text, wait_until_writable};
+use crate::common::{Cluster, problem, wait_blocking, wait_for};
+use raftwerk_disk::backup::{Preamble, Reader};
+use raftwerk_kv::MAX_KEY_BYTES;
+use serde_json::Value;
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Command, Output, Stdio};
+
+const ROOT: [&str; 2] = ["--user", "root:secret"];
+
+fn json(args: &[&str]) -> Value {
+    let output = raftwerk(&[args, &["--json"]].concat());
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn piped(args: &[&str], input: &[u8]) -> Output {
+    let mut command = Command::new(PROGRAM);
+    command.args(args).stdin(Stdio::piped());
+    let mut child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    // The command may reject invalid input and close the pipe early.
+    let _ = child.stdin.take().unwrap().write_all(input);
+    child.wait_with_output().unwrap()
+}
+
+async fn post(cluster: &Cluster, path: &str, body: &str) {
+    let response = cluster.client(1).post(path, body).await;
+    assert!(response.status.is_success(), "{path}: {response:?}");
+}
+
+/// Starts a node with key versions, a maximum-length key, several chunks' worth of values, a lease
+/// and users.
+async fn original() -> Cluster {
+    let cluster = Cluster::start(1, &[]);
+    let url = cluster.url(1);
+    wait_until_writable(&url);
+    wait_until_writable(&url);
+    run_ok(&[
+        "put",
+        &"é".repeat(MAX_KEY_BYTES / 2),
+        "long",
+        "--endpoint",
+        &url,
+    ]);
+    for key in ["/v1/kv/a", "/v1/kv/b", "/v1/kv/c"] {
+        let value = "v".repeat(300_000);
+        let put = cluster.client(1).put(key, &value).await;
+        assert_eq!(put.status, 200);
+    }
+    post(&cluster, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
+    run_ok(&["put", "lock", "held", "--lease", "7", "--endpoint", &url]);
+    for change in [
+        r#"{"do":"add_user","user":"root","password":"secret"}"#,
+        r#"{"do":"grant","user":"root","role":"root"}"#,
+        r#"{"do":"enable"}"#,
+    ] {
+        post(&cluster, "/v1/access", change).await;
+    }
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn interrupted_full_restore_can_be_rerun() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let before = temp_dir.path().join("before");
+    let after = temp_dir.path().join("after");
+    let old = original().await;
+    run_ok(
+        &[
+            &["backup", text(&before), "--endpoint", &old.url(1)],
+            &ROOT[..],
+        ]
+        .concat(),
+    );
+    let found = json(&["inspect", text(&before)]);
+    assert_eq!(
+        [&found["keys"], &found["leases"], &found["users"]],
+        [6, 1, 1]
+    );
+
+    let mut new = Cluster::start(3, &["--snapshot-entries", "4"]);
+    let leader = new.leader_of(&[1, 2, 3]).await;
+    let url = new.url(leader % 3 + 1);
+    let begin = async || {
+        let response = new.client(1).try_post("/v1/restore?do=begin&id=5", "");
+        response.await.is_ok_and(|response| response.status == 204)
+    };
+    wait_for("a restore begins", begin).await;
+    for id in new.ids() {
+        let rejected = async || {
+            let response = new.client(id).put("/v1/kv/a", "mine").await;
+            problem(&response).kind == "restoring"
+        };
+        wait_for("writes are refused", rejected).await;
+    }
+    let bytes = std::fs::read(&before).unwrap();
+    let restore = ["restore", "-", "--endpoint", &url, "--timeout", "60"];
+    let truncated = piped(&restore, &bytes[..bytes.len() - 1]);
+    assert_eq!(truncated.status.code(), Some(1), "{truncated:?}");
+    let restored = piped(&restore, &bytes);
+    assert!(restored.status.success(), "{restored:?}");
+
+    new.kill(leader);
+    let client_flags = [&["--endpoint", &url, "--timeout", "60"], &ROOT[..]].concat();
+    let again = json(&[&["backup", text(&after)], &client_flags[..]].concat());
+    assert!(items(&after) == items(&before));
+    assert!(again["revision"].as_u64() > Some(1_000_000_000));
+    assert!(again["revision"].as_u64() < Some(10_u64.pow(14)));
+    let anonymous = new.client(leader % 3 + 1).get("/v1/kv/a?read=stale");
+    assert_eq!(anonymous.await.status, 401);
+    let (status, reason) =
+        run_captured(&[&["watch", "a", "--from", "9"], &client_flags[..]].concat());
+    assert!(status == 1 && reason.contains("compacted"), "{reason}");
+    run_ok(&[&["lease", "revoke", "7"], &client_flags[..]].concat());
+    assert_eq!(
+        run_captured(&[&["get", "lock"], &client_flags[..]].concat()).0,
+        1
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restored_lease_expires_and_revisions_can_continue() {
+    use raftwerk_kv::{KeyValue, Lease};
+    let mut backup = Preamble::default();
+    backup.header.revision = 50;
+    backup.leases.push(Lease::new(7, 1));
+    let backup = backup.with_keys(&[KeyValue {
+        key: b"lock"[..].into(),
+        value: [].into(),
+        create_revision: 9,
+        mod_revision: 9,
+        version: 1,
+        lease: 7,
+    }]);
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    let url = cluster.url(1);
+    post(&cluster, "/v1/restore?do=begin&id=5", "").await;
+    let empty = cluster.client(1).get("/v1/backup").await;
+    assert_eq!(problem(&empty).kind, "restoring");
+    let (status, reason) = run_captured(&["range", "add", "users", "u..v", "--endpoint", &url]);
+    assert!(status == 1 && reason.contains("being restored"), "{reason}");
+    run_ok(&["restore", "--abort", "--endpoint", &url]);
+    wait_until_writable(&url);
+    let restore = ["restore", "-", "--continue-revisions", "--endpoint", &url];
+    assert_eq!(
+        piped(&restore, &backup).status.code(),
+        Some(1),
+        "it has keys"
+    );
+    run_ok(&["del", "ready", "--endpoint", &url]);
+    assert!(piped(&restore, &backup).status.success());
+    let seen = run_ok(&[
+        "watch",
+        "lock",
+        "--from",
+        "51",
+        "--count",
+        "1",
+        "--endpoint",
+        &url,
+    ]);
+    assert_eq!(seen, "52\tdelete\tlock\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_format_is_negotiated_by_accept_header() {
+    use raftwerk_disk::backup::{MEDIA_TYPE, Reader};
+    let cluster = Cluster::start(1, &[]);
+    wait_until_writable(&cluster.url(1));
+    post(&cluster, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
+    let accept = |types: &str| vec![("accept", types.to_string())];
+    for (headers, format, leases) in [
+        (Vec::new(), 1, 0),
+        (accept("*/*"), 1, 0),
+        (accept(&format!("*/*;q=0.1, {MEDIA_TYPE}")), 2, 1),
+    ] {
+        let response = cluster.client(1).with_headers(&headers).get("/v1/backup");
+        let body = response.await.body;
+        let mut backup = Reader::open(&body[..]).unwrap();
+        assert_eq!(
+            (backup.format, backup.preamble.leases.len()),
+            (format, leases)
+        );
+        assert_eq!(*backup.next_key().unwrap().unwrap().key, *b"ready");
+        assert!(backup.next_key().unwrap().is_none());
+    }
+}
+
+#[test]
+fn watch_and_lease_end_when_cluster_is_replaced() {
+    let mut cluster = Cluster::start(1, &[]);
+    let url = cluster.url(1);
+    wait_until_writable(&url);
+    let client_flags = ["--endpoint", &url, "--timeout", "60"];
+    let start = |args: &[&str]| {
+        let mut command = Command::new(PROGRAM);
+        command.args(args).args(client_flags).stdout(Stdio::piped());
+        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+        let mut output = BufReader::new(child.stdout.take().unwrap());
+        output.read_line(&mut String::new()).unwrap();
+        (child, output)
+    };
+    let watch = start(&["watch", "ready", "--from", "1"]);
+    // The TTL must be long enough for `lease keep` to start on a busy machine.
+    let lease = json(&[&["lease", "grant", "15"], &client_flags[..]].concat())["lease"].to_string();
+    let clients = [watch, start(&["lease", "keep", &lease])];
+    cluster.kill(1);
+    std::fs::remove_dir_all(cluster.data(1)).unwrap();
+    cluster.cluster = "abc2".to_string();
+    cluster.restart(1);
+    for (mut client, _output) in clients {
+        wait_blocking("the client ends", || client.try_wait().unwrap());
+        let message = String::from_utf8(client.wait_with_output().unwrap().stderr).unwrap();
+        assert!(message.contains("the cluster was replaced"), "{message}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let flags = [
+        "--backup-dir",
+        text(temp_dir.path()),
+        "--backup-interval",
+        "1",
+        "--backup-keep",
+        "1",
+    ];
+    let mut cluster = Cluster::new(1, &flags);
+    let file = |rest: &str| {
+        temp_dir
+            .path()
+            .join(format!("{}-node1-{rest}", cluster.cluster))
+    };
+    let kept = [
+        file("1-r2.backup"),
+        file("3-r99.backup"),
+        temp_dir.path().join("monday.backup"),
+    ];
+    for path in &kept {
+        std::fs::write(path, "").unwrap();
+    }
+    let unrestored = temp_dir
+        .path()
+        .join(format!("unrestored-{}", cluster.cluster));
+    let written = || {
+        let files = std::fs::read_dir(&unrestored).into_iter().flatten();
+        Vec::from_iter(files.map(|file| file.unwrap().path()))
+    };
+    cluster.restart(1);
+    // Each scheduled attempt reads the store once.
+    wait_for("two attempts", async || {
+        cluster.try_metric(1, "reads_total").await >= Some(2)
+    })
+    .await;
+    assert!(written().is_empty(), "an unused cluster is not backed up");
+    for revision in [2, 3] {
+        run_ok(&["put", "a", "1", "--endpoint", &cluster.url(1)]);
+        let ending = format!("-r{revision}.backup");
+        wait_blocking("only the newest backup is kept", || {
+            matches!(&written()[..], [only] if text(only).ends_with(&ending)).then_some(())
+        });
+    }
+    assert!(cluster.metric(1, "backup_age_seconds").await < 3_600);
+    cluster.kill(1);
+    assert!(kept.iter().all(|path| path.exists()));
+    assert_eq!(temp_dir.path().read_dir().unwrap().count(), kept.len() + 1);
+    let new = written()
+        .into_iter()
+        .find(|path| text(path).ends_with(".backup"));
+    assert_eq!(json(&["inspect", text(&new.unwrap())])["revision"], 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_revision_is_explicit_or_above_later_backups() {
+    let old = Cluster::start(1, &[]);
+    let new = Cluster::start(1, &[]);
+    old.leader_of(&[1]).await;
+    new.leader_of(&[1]).await;
+    let file = old.data(1).with_extension("backup");
+    let url = new.url(1);
+    run_ok(&["put", "a", "1", "--endpoint", &old.url(1)]);
+    run_ok(&["backup", text(&file), "--endpoint", &old.url(1)]);
+    let restore = |revision| {
+        [
+            "restore",
+            text(&file),
+            "--endpoint",
+            &url,
+            "--revision",
+            revision,
+        ]
+    };
+    let too_low = std::process::Command::new(new.program(1))
+        .args(restore("2"))
+        .output();
+    assert_eq!(too_low.unwrap().status.code(), Some(1));
+    assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
+
+    for (seen, warning) in [
+        (5 * 10_u64.pow(13), "ahead of this host's clock"),
+        (10_u64.pow(15), "above 10^14"),
+    ] {
+        std::fs::write(file.with_file_name(format!("c-node1-1-r{seen}.backup")), "").unwrap();
+        let (_, revision, warnings) = restored(&[text(&file)]).await;
+        assert!(
+            revision > seen && warnings.contains(warning),
+            "{revision}: {warnings}"
+        );
+    }
+}
+
+/// Restores into a new cluster with these arguments. Returns the cluster, its revision and the
+/// command's warnings.
+async fn restored(args: &[&str]) -> (Cluster, u64, String) {
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    let url = cluster.url(1);
+    let output = raftwerk(&[&["restore", "--endpoint", &url], args].concat());
+    assert!(output.status.success(), "{output:?}");
+    let revision = json(&["put", "b", "1", "--endpoint", &url])["revision"].as_u64();
+    (
+        cluster,
+        revision.unwrap(),
+        String::from_utf8(output.stderr).unwrap(),
+    )
+}
+
+/// A backup's `lead` records how far its cluster's revisions are ahead of the clock-derived ones.
+#[tokio::test(flavor = "multi_thread")]
+async fn revision_lead_is_inherited_by_later_backups() {
+    let dir = tempfile::tempdir().unwrap();
+    let original = Cluster::start(1, &[]);
+    let [first, second, third] = ["1", "2", "3"].map(|name| dir.path().join(name));
+    let save = |cluster: &Cluster, file: &std::path::Path| {
+        run_ok(&["backup", text(file), "--endpoint", &cluster.url(1)]);
+        Reader::open(std::fs::File::open(file).unwrap())
+            .unwrap()
+            .preamble
+            .header
+            .lead
+    };
+    original.leader_of(&[1]).await;
+    assert_eq!(save(&original, &first), 0);
+    let (ahead, mut last, _) = restored(&[text(&first), "--revision", "90000000000000"]).await;
+    let lead = save(&ahead, &second);
+    assert!(lead > 0);
+    for file in [&second, &third, &second] {
+        let (cluster, revision, warnings) = restored(&[text(file)]).await;
+        assert!(
+            revision > last && !warnings.contains("warning"),
+            "{revision}: {warnings}"
+        );
+        let _ = std::fs::remove_file(&third);
+        assert_eq!(save(&cluster, &third), lead);
+        last = revision;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revision_lead_applies_only_to_clock_derived_revisions() {
+    const LEAD: u64 = 50_000_000_000_000;
+    let dir = tempfile::tempdir().unwrap();
+    let save = |name: &str, range: &str, lead| {
+        let mut backup = Preamble::default();
+        let file = dir.path().join(name);
+        let head = &mut backup.header;
+        (head.revision, head.range, head.lead) = (50, range.into(), lead);
+        std::fs::write(&file, backup.with_keys(&[])).unwrap();
+        file
+    };
+    let ahead = save("ahead", "", LEAD);
+    let older = save("older", "high", 0);
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    let url = cluster.url(1);
+    let restore = |args: &[&str]| {
+        let output = json(&[&["restore", "--endpoint", &url], args].concat());
+        output["new_revision"].as_u64().unwrap()
+    };
+    assert_eq!(restore(&[text(&ahead), "--continue-revisions"]), 51);
+    assert_eq!(restore(&[text(&older), "--revision", "5000"]), 5_000);
+
+    run_ok(&["range", "add", "high", "m..", "--endpoint", &url]);
+    let client = cluster
+        .client(1)
+        .with_headers(&[("raftwerk-range", "high")]);
+    assert_eq!(
+        client.post("/v1/restore?id=5&do=begin", "").await.status,
+        204
+    );
+    let finish = "/v1/restore?id=5&do=finish&keys=0&revision=9000";
+    let finished = client
+        .post(finish, &Preamble::default().with_keys(&[]))
+        .await;
+    assert_eq!(finished.headers["raftwerk-revision"], "9000");
+
+    assert!(restore(&[text(&older), "--range", "high"]) > LEAD);
+}

@@ -1,0 +1,196 @@
+//! Key migration when ranges are added, split, merged and removed.
+
+use crate::common::{Cluster, problem, wait_for};
+use axum::http::Method;
+use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
+use raftwerk_wire::ranges::RangesView;
+use serde_json::json;
+
+impl Cluster {
+    /// Starts a range change without waiting for it to complete.
+    async fn begin(&self, node: u64, change: &str) -> RangesView {
+        let response = self.client(node).post("/v1/ranges", change).await;
+        serde_json::from_slice(&response.body)
+            .unwrap_or_else(|_| panic!("{:?}", problem(&response)))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn migration_preserves_revisions_and_leases() {
+    let cluster = Cluster::start(1, &["--snapshot-entries=4"]);
+    cluster.leader_of(&[1]).await;
+    let run = |line: &str| cluster.run(1, line).unwrap();
+    let run_failing = |line: &str| cluster.run(1, line).unwrap_err();
+    let lease = run("lease grant 3600").trim().to_string();
+    for key in ["a", "m"] {
+        run(&format!("put {key} leased --lease {lease}"));
+    }
+    run("put /skydns/local/web {}");
+    let opened = cluster.client(1).post("/v1/sessions", "").await;
+    let opened: SessionOpened = serde_json::from_slice(&opened.body).unwrap();
+    let session = [
+        (HEADER_SESSION, opened.session.to_string()),
+        (HEADER_SEQUENCE, "1".to_string()),
+    ];
+    let put_in_session = async || {
+        cluster
+            .client(1)
+            .with_headers(&session)
+            .put("/v1/kv/n", "1")
+            .await
+    };
+    assert_eq!(put_in_session().await.status, 200);
+    let before = cluster.all_keys(1).await;
+
+    assert!(run("range add all .. --dry-run").contains("Watches on these keys end"));
+    let empty = run("range add none x..y --dry-run");
+    assert!(empty.contains("no keys move") && empty.contains("new boundary"));
+    assert!(empty.contains("snapshot save"));
+    assert!(run("range add all ..").ends_with("keys 3\n"));
+    let split = r#"{"do":"split","name":"all","at":"m","new":"all-2"}"#;
+    cluster.begin(1, split).await;
+    let file = cluster.data(9);
+    let backup = format!("backup {} --force", file.display());
+    cluster
+        .wait_for_ranges(1, |view| view.map.migration.is_none())
+        .await;
+    run(&backup);
+    let saved = crate::common::backup::stores(&file);
+    assert!(saved.iter().map(|(_, keys)| keys.len()).eq([1, 1, 2]));
+    assert_eq!(cluster.all_keys(1).await, before);
+    assert_eq!(problem(&put_in_session().await).kind, "stale_sequence");
+    let next = [session[0].clone(), (HEADER_SEQUENCE, "2".to_string())];
+    let next = cluster
+        .client(1)
+        .with_headers(&next)
+        .put("/v1/kv/n", "2")
+        .await;
+    assert_eq!(problem(&next).range.unwrap(), "all-2");
+    assert!(run_failing("put m 2 --range all").contains("handed over"));
+    assert!(run_failing("get m --range main").contains("are in range all-2"));
+    assert!(run_failing("watch m --from 2").contains("compacted"));
+    for (range, expected) in [("all", "handed over"), ("main", "are in range all-2")] {
+        let path = format!("/ranges/{range}/v3/kv/range");
+        let etcd = cluster.client(1).post(&path, r#"{"key":"bQ=="}"#);
+        assert!(String::from_utf8_lossy(&etcd.await.body).contains(expected));
+    }
+
+    for (line, expected) in [
+        ("add more x..y", "overlaps"),
+        ("split all x --new more", "must be inside"),
+        ("merge all all", "must be adjacent"),
+    ] {
+        assert!(run_failing(&format!("range {line} --dry-run")).contains(expected));
+    }
+    assert!(run("range add all ..m --dry-run").contains("nothing changes"));
+    assert!(!run("range split all-2 --dry-run").contains("snapshot save"));
+
+    assert!(run_failing("put b outside --range all-2").contains("are in range all,"));
+    run("put /skydns/b outside --range all-2");
+    assert!(run_failing("range merge all-2 all").contains("/skydns/b"));
+    run("del /skydns/b --range all-2");
+    let snapshots = || std::fs::read_dir(cluster.data(1).join("ranges")).map_or(0, Iterator::count);
+    wait_for("both ranges have snapshots", async || snapshots() == 2).await;
+    run("range merge all all-2");
+    run("range remove all-2");
+    wait_for("their snapshots are deleted", async || snapshots() == 0).await;
+    assert_eq!(cluster.all_keys(1).await, before);
+    run(&format!("lease revoke {lease}"));
+    assert_eq!(cluster.all_keys(1).await.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_aborts_a_migration_whose_source_is_lost() {
+    let mut cluster = Cluster::start(5, &["--ranges=low=b..f", "--autopilot-dead-ms=600000"]);
+    let view = cluster
+        .wait_for_ranges(1, |view| view.reports.len() == 1)
+        .await;
+    cluster.run(1, "put c 1").unwrap();
+    let replicas = &view.map.ranges[0].replicas;
+    let lost = [replicas[0].node, replicas[1].node];
+    let node = replicas[2].node;
+    cluster.run(node, "get c --read follower").unwrap();
+    lost.into_iter().for_each(|id| cluster.kill(id));
+    let left = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
+    cluster.leader_of(&left).await;
+
+    cluster.begin(node, r#"{"do":"remove","name":"low"}"#).await;
+    let error = cluster.run(node, "range add high m..").unwrap_err();
+    assert!(error.contains("migrat"), "{error}");
+    cluster
+        .wait_for_ranges(node, |view| view.advice(&view.map.ranges[0]).is_some())
+        .await;
+    cluster.recover(node, "low").unwrap();
+    let view = cluster
+        .wait_for_ranges(node, |view| view.map.migration.is_none())
+        .await;
+    let mut reasons = view.map.decisions.iter();
+    let message = reasons.rfind(|reason| reason.contains("aborted")).unwrap();
+    assert!(message.contains("recovered"), "{message}");
+    assert_eq!(cluster.run(node, "get c --range low").unwrap(), "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn etcd_requests_wait_while_source_is_sealed() {
+    let leases = [
+        "lease grant 3600 --id 7",
+        "lease grant 3600 --id 7 --range all",
+    ];
+    let cluster = Cluster::with_commands(&["range add all ..", leases[0], leases[1]]).await;
+    // Starts a change, then writes and reads the key `m` until the migration ends. Returns the
+    // error messages and the final range count.
+    let errors = async |change: &str| {
+        let send_request = async |method_name| {
+            let path = format!("/v3/kv/{method_name}");
+            let key = json!({"key": "bQ=="});
+            cluster.json_in("all", Method::POST, &path, key).await
+        };
+        assert!(send_request("put").await["header"].is_object());
+        let mut view = cluster.begin(1, change).await;
+        let mut errors = Vec::new();
+        loop {
+            let replies: [_; 2] = tokio::join!(send_request("put"), send_request("range")).into();
+            errors.extend(
+                replies
+                    .iter()
+                    .filter_map(|reply| reply["message"].as_str().map(String::from)),
+            );
+            assert!(replies[1]["count"] == "1" || replies[1]["message"].is_string());
+            if view.map.migration.is_none() {
+                return (errors, view.map.ranges.len());
+            }
+            view = cluster.wait_for_ranges(1, |_| true).await;
+        }
+    };
+    // Both groups have a lease with ID 7, which aborts the migration after the source is sealed.
+    assert_eq!(
+        errors(r#"{"do":"remove","name":"all"}"#).await,
+        (Vec::new(), 1)
+    );
+    let (rejected, ranges) = errors(r#"{"do":"split","name":"all","at":"m","new":"top"}"#).await;
+    assert!(ranges == 2 && rejected.len() >= 2);
+    assert!(
+        rejected.iter().all(|reason| reason.contains("handed over")),
+        "{rejected:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiter_leaves_queue_when_its_key_migrates() {
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    let lock = async || {
+        let lease = cluster.run(1, "lease grant 3600").unwrap();
+        let body = format!(r#"{{"name":"bQ==","lease":{}}}"#, lease.trim());
+        let response = cluster.client(1).try_post("/v3/lock/lock", &body);
+        response.await.is_ok_and(|response| response.status == 200)
+    };
+    let has_keys = async |count| cluster.all_keys(1).await.len() == count;
+    assert!(lock().await);
+    let split = async {
+        wait_for("the second one waits", async || has_keys(2).await).await;
+        cluster.run(1, "range add all ..").unwrap();
+    };
+    assert!(!tokio::join!(lock(), split).0);
+    wait_for("its key is removed", async || has_keys(1).await).await;
+}

@@ -1,0 +1,191 @@
+//! Cluster bootstrap: a two-phase commit in which new nodes only poll each other.
+//!
+//! In each round, a node polls all `--join` addresses. If all respond and there are at least
+//! `--expect` nodes, the one with the lowest token proposes a plan, which the others accept
+//! durably. The proposer bootstraps the cluster once *every* node that it sees has accepted. Until
+//! then it may withdraw the plan, and only that releases the others.
+//!
+//! No node therefore supports two executed plans, whatever crashes occur. A split into two clusters
+//! needs two disjoint groups of `--expect` nodes, or a lost data directory. The cost is that
+//! bootstrap blocks on any unreachable address, and on a crashed proposer.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// Log messages.
+pub const PROPOSED: &str = "has proposed bootstrapping a new cluster";
+pub const AGREED: &str = "has agreed to bootstrap a new cluster";
+
+/// A proposal for a new cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BootstrapPlan {
+    /// The cluster ID, which is random for each proposal.
+    pub cluster: String,
+    /// The tokens of the initial members, in node ID order. Node 1 is the proposer.
+    pub founders: Vec<u64>,
+}
+
+impl BootstrapPlan {
+    /// The ID of the node with this token, if it is an initial member.
+    #[must_use]
+    pub fn id_of(&self, token: u64) -> Option<u64> {
+        let mut ids = self.founders.iter().zip(1..);
+        ids.find(|(member_token, _)| **member_token == token)
+            .map(|(_, id)| id)
+    }
+}
+
+/// The state that a node without an ID publishes to its peers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnassignedNode {
+    /// A random identifier, stored in its data directory.
+    pub token: u64,
+    /// Its URL.
+    pub url: String,
+    /// The `--expect` value, or `None` if it only joins an existing cluster.
+    pub expect: Option<u8>,
+    /// The plan that it has proposed or accepted.
+    pub plan: Option<BootstrapPlan>,
+}
+
+impl UnassignedNode {
+    fn proposal(&self) -> Option<&BootstrapPlan> {
+        self.plan
+            .as_ref()
+            .filter(|plan| plan.id_of(self.token) == Some(1))
+    }
+}
+
+/// The action after a polling round.
+#[derive(Debug, PartialEq, Eq)]
+pub enum BootstrapStep {
+    /// Do nothing, for this reason.
+    Wait(String),
+    /// Propose these initial members.
+    Propose(Vec<u64>),
+    Accept(BootstrapPlan),
+    DropPlan,
+    Bootstrap(BootstrapPlan),
+}
+
+/// Decides what to do after a round that discovered no cluster. `silent` lists the addresses that
+/// did not respond.
+pub fn step(me: &UnassignedNode, others: &[UnassignedNode], silent: &[String]) -> BootstrapStep {
+    let wait = |reason: &str| BootstrapStep::Wait(reason.to_string());
+    let Some(expect) = me.expect.map(usize::from) else {
+        let reason = "found no cluster to join. To bootstrap a new cluster, start new nodes with \
+                   --expect and without --cluster";
+        return BootstrapStep::Wait([&[reason.to_string()], silent].concat().join("; "));
+    };
+    if let Some(plan) = me.plan.as_ref().filter(|_| me.proposal().is_none()) {
+        return match others
+            .iter()
+            .find(|other| plan.id_of(other.token) == Some(1))
+        {
+            Some(proposer) if proposer.plan != me.plan => BootstrapStep::DropPlan,
+            Some(_) => wait(AGREED),
+            None => wait(
+                "waiting for the node that started the bootstrap. If it is permanently lost and \
+                 the cluster never started, stop all nodes and empty their data directories",
+            ),
+        };
+    }
+    let proposers = others.iter().filter(|other| other.proposal().is_some());
+    let best_proposer = proposers.min_by_key(|other| other.token);
+    let best_proposer = best_proposer.filter(|other| me.plan.is_none() || other.token < me.token);
+    if let Some(plan) = best_proposer.and_then(UnassignedNode::proposal) {
+        return BootstrapStep::Accept(plan.clone());
+    }
+    if !silent.is_empty() {
+        let silent = silent.join("; ");
+        return BootstrapStep::Wait(format!(
+            "cannot bootstrap until all --join nodes respond: {silent}"
+        ));
+    }
+    if let Some(other) = others.iter().find(|other| other.expect != me.expect) {
+        return BootstrapStep::Wait(format!(
+            "cannot bootstrap: the node at {} has a different --expect value, or is waiting to \
+             join an existing cluster",
+            other.url
+        ));
+    }
+    let tokens: BTreeSet<u64> = others.iter().chain([me]).map(|node| node.token).collect();
+    match &me.plan {
+        Some(plan) if !plan.founders.iter().all(|token| tokens.contains(token)) => {
+            BootstrapStep::DropPlan
+        }
+        Some(plan) if others.iter().all(|other| other.plan == me.plan) => {
+            BootstrapStep::Bootstrap(plan.clone())
+        }
+        Some(_) => wait(PROPOSED),
+        None if tokens.len() < expect => BootstrapStep::Wait(format!(
+            "discovered {} of the {expect} nodes needed to bootstrap; all must be reachable \
+             through --join",
+            tokens.len()
+        )),
+        None if tokens.first() == Some(&me.token) => {
+            BootstrapStep::Propose(tokens.into_iter().take(expect).collect())
+        }
+        None => wait("discovered enough nodes to bootstrap a cluster"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::rng::Rng;
+
+    /// Rounds overlap, so responses are stale when they are used. At first, each lookup returns a
+    /// random majority, and nodes time out or crash. Nobody ever discovers the running cluster, so
+    /// only the protocol prevents a second one.
+    #[test]
+    fn overlapping_lookups_bootstrap_one_cluster() {
+        for seed in 0..300 {
+            let mut rng = Rng::new(seed);
+            let count = [3, 5, 7][seed as usize % 3];
+            let mut random_below = |below: usize| rng.below(below as u64) as usize;
+            let new = |token| UnassignedNode {
+                token,
+                expect: Some(3),
+                ..UnassignedNode::default()
+            };
+            let mut nodes: Vec<UnassignedNode> = (0..count as u64).map(new).collect();
+            let mut rounds = vec![None; count];
+            let mut founders = BTreeSet::new();
+            for time in 0..3_000 {
+                let node_index = random_below(count);
+                let inject_faults = time < 2_000;
+                if founders.contains(&node_index) || (inject_faults && random_below(30) == 0) {
+                    rounds[node_index] = None;
+                    continue;
+                }
+                let (to_poll, responses, silent) = rounds[node_index].get_or_insert_with(|| {
+                    let mut listed: Vec<usize> =
+                        (0..count).filter(|other| *other != node_index).collect();
+                    while inject_faults && listed.len() > count / 2 && random_below(4) > 0 {
+                        listed.swap_remove(random_below(listed.len()));
+                    }
+                    (listed, Vec::new(), Vec::new())
+                });
+                match to_poll.pop() {
+                    Some(_) if inject_faults && random_below(10) == 0 => silent.push(String::new()),
+                    Some(other) => responses.push(nodes[other].clone()),
+                    None => {
+                        match step(&nodes[node_index], responses, silent) {
+                            BootstrapStep::Wait(_) => {}
+                            BootstrapStep::Propose(founders) => {
+                                let cluster = time.to_string();
+                                nodes[node_index].plan = Some(BootstrapPlan { cluster, founders });
+                            }
+                            BootstrapStep::Accept(plan) => nodes[node_index].plan = Some(plan),
+                            BootstrapStep::DropPlan => nodes[node_index].plan = None,
+                            BootstrapStep::Bootstrap(_) => drop(founders.insert(node_index)),
+                        }
+                        rounds[node_index] = None;
+                    }
+                }
+            }
+            assert_eq!(founders.len(), 1, "seed {seed}: {nodes:?}");
+        }
+    }
+}

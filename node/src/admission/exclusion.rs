@@ -1,0 +1,71 @@
+//! Why a node is excluded from its cluster, with instructions for the operator.
+
+use raftwerk_wire::problem::ErrorKind;
+use std::fmt;
+
+/// What to do with a node that was removed.
+pub const REMOVED: &str = "this node was removed from the cluster; stop it. To reuse this host, \
+                           start a new node with an id that was never used, an empty --data and \
+                           --join";
+
+/// Why a node does not participate in its cluster or serve requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Exclusion {
+    /// It was removed.
+    Removed,
+    /// It has lost its data.
+    EmptyDisk {
+        /// The peers that know it with a different disk ID.
+        by: Vec<u64>,
+        /// The marker file that keeps it excluded.
+        note: String,
+    },
+    /// Its data directory is new, and these initial members have not confirmed it yet.
+    Waiting(Vec<u64>),
+}
+
+impl Exclusion {
+    /// The kind of the error for a request to this node.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Exclusion::Removed => ErrorKind::Removed,
+            Exclusion::EmptyDisk { .. } => ErrorKind::EmptyDisk,
+            Exclusion::Waiting(_) => ErrorKind::WaitingForMembers,
+        }
+    }
+}
+
+impl fmt::Display for Exclusion {
+    /// What happened, and what to do.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let nodes = |ids: &[u64]| {
+            let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+            let name = if ids.len() == 1 { "node" } else { "nodes" };
+            format!("{name} {}", ids.join(", "))
+        };
+        match self {
+            Exclusion::Removed => f.write_str(REMOVED),
+            Exclusion::EmptyDisk { by, note } => write!(
+                f,
+                "this node cannot rejoin the cluster: its data directory was empty when it \
+                 started, but {} met it with other data. If --data was wrong, restart with \
+                 the correct directory. If the data is lost, remove this node from the cluster, \
+                 and start a new one with an id that was never used, an empty --data and --join. \
+                 Only if that cluster is no longer needed: stop its nodes, delete {note} and \
+                 restart this node",
+                nodes(by)
+            ),
+            Exclusion::Waiting(pending) => write!(
+                f,
+                "this node has not joined the cluster yet: its data directory is new, so every \
+                 other initial member must confirm that it has never seen this node with \
+                 different data. It waits for {}: start any members that are down; `raftwerk \
+                 status` shows which are unreachable. If a member is permanently lost and the \
+                 cluster is running, remove this node too, and start a new one with an id that \
+                 was never used and --join",
+                nodes(pending)
+            ),
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! Keeps a node that has lost its data out of its cluster.
+//!
+//! An empty data directory means either a new cluster or lost data (a wiped disk, or a wrong
+//! `--data`). In the second case, two such nodes out of three could elect a leader and serve an
+//! empty store. To tell the cases apart, every node remembers its peers' disk IDs and rejects a
+//! handshake with a different one. A node with an empty directory ignores all Raft messages until
+//! these peers have accepted its handshake:
+//!
+//! - All other initial members, because it may have formed a majority with any of them.
+//! - Nobody, if its term shows that it has run before, or if it is joining: it then has no
+//!   membership until a leader accepts it.
+//!
+//! That is not enough once the cluster has grown, because the node does not know the members that
+//! joined later. They connect within two heartbeats, before its first election, and report the data
+//! loss. A node that accepts such a report permanently stops voting, leading and serving, and
+//! records the reporters in `forgot.json`.
+//!
+//! It accepts a report from any peer in the first minute after starting with a blank log, and from
+//! a leader at any time, because a leader represents a majority. A second cluster that formed while
+//! all informed nodes were down therefore stops when they return. Other reports are ignored: the
+//! peer may be left over from an earlier cluster, or may have seen another node that was started
+//! with this ID by mistake.
+
+use super::{Exclusion, HandshakeError, StartState};
+use raftwerk_core::{Span, Term, Time};
+use raftwerk_wire::frame::PeerHello;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How long a new node accepts a data loss report from any peer.
+const NEW_NODE_PERIOD: Span = Span::millis(60_000);
+
+/// The limit on remembered peers. At about 35 bytes each, the file stays within its read limit.
+pub const MAX_KNOWN_PEERS: usize = 1_024;
+
+/// Each peer's disk ID at first contact, in hexadecimal.
+pub type PeerDiskIds = BTreeMap<u64, String>;
+
+/// Decides whether this node may participate in Raft, and which peers it accepts.
+#[derive(Clone, Debug, Default)]
+pub struct Admission {
+    peer_disks: PeerDiskIds,
+    /// The peers that have yet to accept this node's handshake.
+    unconfirmed_by: BTreeSet<u64>,
+    /// The peers that reported that this node lost its data.
+    reporters: BTreeSet<u64>,
+    /// The start time, if the node started with a blank log.
+    blank_since: Option<Time>,
+    /// A Raft message has shown that the cluster has held an election.
+    started: bool,
+    removed: bool,
+}
+
+impl Admission {
+    /// Restores the persisted state: peer disk IDs, the peers that reported data loss, and the
+    /// removal flag.
+    #[must_use]
+    pub fn new(peer_disks: PeerDiskIds, reporters: Vec<u64>, removed: bool) -> Admission {
+        Admission {
+            peer_disks,
+            reporters: reporters.into_iter().collect(),
+            removed,
+            ..Admission::default()
+        }
+    }
+
+    /// Call once at startup.
+    pub fn start(&mut self, now: Time, start: &StartState) {
+        self.unconfirmed_by = start.required_peers.iter().copied().collect();
+        self.blank_since = start.is_blank.then_some(now);
+    }
+
+    /// Whether it accepts Raft messages.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.unconfirmed_by.is_empty() && self.reporters.is_empty()
+    }
+
+    /// Records a Raft message that was dropped while the node is not open. Returns true if it is
+    /// the first sign that the cluster has started.
+    pub fn on_message_dropped(&mut self, term: Term) -> bool {
+        // Term 0 means that there has been no election yet.
+        term.0 > 0 && !std::mem::replace(&mut self.started, true)
+    }
+
+    /// Sets the removal flag. A removed node still serves its own status.
+    pub fn set_removed(&mut self, removed: bool) {
+        self.removed = removed;
+    }
+
+    /// Whether the node knows that it was removed.
+    #[must_use]
+    pub fn is_removed(&self) -> bool {
+        self.removed
+    }
+
+    /// Checks that a peer has its known disk ID and the same initial members. The disk is checked
+    /// first, so that a node learns of its data loss whatever its flags are.
+    ///
+    /// For a new peer, returns the updated disk table. Persist it and pass it to
+    /// [`recorded`](Self::set_known_peers) before accepting messages. A full table evicts the lowest ID
+    /// that is not `needed`, since IDs grow and are never reused.
+    ///
+    /// # Errors
+    ///
+    /// The reason for rejecting the peer.
+    pub fn check_peer(
+        &self,
+        ours: &PeerHello,
+        theirs: &PeerHello,
+        needed: impl Fn(u64) -> bool,
+    ) -> Result<Option<PeerDiskIds>, HandshakeError> {
+        let node = theirs.node.0;
+        let disk = format!("{:016x}", theirs.disk);
+        let first = self.peer_disks.get(&node);
+        if first.is_some_and(|first| *first != disk) && !self.tolerates_disk_change() {
+            return Err(HandshakeError::DiskChanged(node));
+        }
+        if theirs.founders != ours.founders {
+            return Err(HandshakeError::InitialMembersMismatch(node, ours.node.0));
+        }
+        if first == Some(&disk) {
+            return Ok(None);
+        }
+        let mut updated = self.peer_disks.clone();
+        while updated.len() >= MAX_KNOWN_PEERS {
+            let old = updated.keys().copied().find(|id| !needed(*id));
+            updated.remove(&old.ok_or(HandshakeError::TooManyPeers)?);
+        }
+        updated.insert(node, disk);
+        Ok(Some(updated))
+    }
+
+    /// Whether a peer's disk ID may change. Nothing can be lost before the first election, so a
+    /// failed first start can be repeated on one node.
+    fn tolerates_disk_change(&self) -> bool {
+        !self.started && !self.unconfirmed_by.is_empty()
+    }
+
+    /// Installs the table from [`meet`](Self::meet), once it is durable.
+    pub fn set_known_peers(&mut self, met: PeerDiskIds) {
+        self.peer_disks = met;
+    }
+
+    /// The peers whose disk IDs are known.
+    pub fn known_peers(&self) -> impl Iterator<Item = u64> {
+        self.peer_disks.keys().copied()
+    }
+
+    /// Records that a peer accepted this node's handshake, so it knows no other disk ID for it.
+    /// Returns true if that opens this node.
+    pub fn on_handshake_accepted(&mut self, node: u64) -> bool {
+        self.unconfirmed_by.remove(&node) && self.is_open()
+    }
+
+    /// Handles a peer's report that this node had a different disk. Returns true if the report is
+    /// new and trusted. The core then stops ([`Input::DataLost`](crate::Input::DataLost)), and the
+    /// driver persists [`forgot`](Self::data_loss_reporters).
+    pub fn on_data_loss_reported(&mut self, now: Time, by: u64, reporter_is_leader: bool) -> bool {
+        let is_new = self
+            .blank_since
+            .is_some_and(|since| now.since(since) < NEW_NODE_PERIOD);
+        (reporter_is_leader || is_new) && self.reporters.insert(by)
+    }
+
+    /// The peers that reported that this node lost its data.
+    #[must_use]
+    pub fn data_loss_reporters(&self) -> Vec<u64> {
+        self.reporters.iter().copied().collect()
+    }
+
+    /// Whether the node stays out because it has lost its data.
+    #[must_use]
+    pub fn has_lost_data(&self) -> bool {
+        !self.reporters.is_empty()
+    }
+
+    /// Whether the node is open and was not removed.
+    #[must_use]
+    pub fn is_participating(&self) -> bool {
+        self.is_open() && !self.removed
+    }
+
+    /// Why the node is excluded, if it is. `note` returns the path of the data loss marker file.
+    pub fn exclusion(&self, note: impl FnOnce() -> String) -> Option<Exclusion> {
+        if self.is_participating() {
+            None
+        } else if self.removed {
+            Some(Exclusion::Removed)
+        } else if self.has_lost_data() {
+            let by = self.data_loss_reporters();
+            let note = note();
+            Some(Exclusion::EmptyDisk { by, note })
+        } else {
+            Some(Exclusion::Waiting(
+                self.unconfirmed_by.iter().copied().collect(),
+            ))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::{ClusterId, NodeId};
+
+    fn hello(node: u64, disk: u64) -> PeerHello {
+        PeerHello {
+            cluster: ClusterId(1),
+            node: NodeId(node),
+            boot: 1,
+            disk,
+            to: NodeId(0),
+            founders: 0,
+            url: String::new(),
+        }
+    }
+
+    fn started(mut admission: Admission, asks: &[u64], is_blank: bool) -> Admission {
+        let start = StartState {
+            required_peers: asks.to_vec(),
+            is_new: is_blank,
+            is_blank,
+        };
+        admission.start(Time(0), &start);
+        admission
+    }
+
+    fn meet(admission: &mut Admission, theirs: &PeerHello) -> Result<(), HandshakeError> {
+        if let Some(met) = admission.check_peer(&hello(2, 0), theirs, |id| id == 1)? {
+            admission.set_known_peers(met);
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn new_node_waits_for_all_initial_members() {
+        let mut admission = started(Admission::default(), &[1, 3], true);
+        assert!(!admission.on_handshake_accepted(3) && !admission.on_handshake_accepted(4));
+        assert_eq!(
+            admission.exclusion(String::new),
+            Some(Exclusion::Waiting(vec![1]))
+        );
+        assert!(admission.on_handshake_accepted(1) && admission.is_open());
+        assert!(!admission.on_handshake_accepted(1), "reported only once");
+    }
+
+    #[test]
+    fn disk_may_change_only_before_first_election() {
+        let mut admission = started(Admission::default(), &[1, 3], true);
+        for disk in [5, 6] {
+            admission.on_message_dropped(Term(0));
+            assert_eq!(meet(&mut admission, &hello(1, disk)), Ok(()));
+        }
+        admission.on_message_dropped(Term(1));
+        assert_eq!(meet(&mut admission, &hello(1, 6)), Ok(()));
+        assert_eq!(
+            meet(&mut admission, &hello(1, 5)),
+            Err(HandshakeError::DiskChanged(1))
+        );
+    }
+
+    /// A wiped node may be restarted with a member list that omits the peer that knows it.
+    #[test]
+    fn disk_change_is_reported_before_member_mismatch() {
+        let mut admission = Admission::default();
+        assert_eq!(meet(&mut admission, &hello(1, 5)), Ok(()));
+        for (disk, expected) in [
+            (5, HandshakeError::InitialMembersMismatch(1, 2)),
+            (6, HandshakeError::DiskChanged(1)),
+        ] {
+            let theirs = PeerHello {
+                founders: 9,
+                ..hello(1, disk)
+            };
+            assert_eq!(meet(&mut admission, &theirs), Err(expected));
+        }
+    }
+
+    #[test]
+    fn full_table_evicts_lowest_unneeded_peer() {
+        let max = MAX_KNOWN_PEERS as u64;
+        let met = (1..=max).map(|id| (id, format!("{:016x}", 5))).collect();
+        let mut admission = Admission::new(met, Vec::new(), false);
+        let new = hello(max + 1, 7);
+        let all_needed = admission.check_peer(&hello(2, 0), &new, |_| true);
+        assert_eq!(all_needed, Err(HandshakeError::TooManyPeers));
+        assert_eq!(meet(&mut admission, &new), Ok(()));
+        assert!(
+            admission
+                .known_peers()
+                .eq([1].into_iter().chain(3..=max + 1))
+        );
+    }
+
+    #[test]
+    fn node_that_lost_data_stays_excluded() {
+        let mut admission = started(Admission::default(), &[1], true);
+        assert!(admission.on_data_loss_reported(Time(0), 3, false));
+        assert!(
+            !admission.on_data_loss_reported(Time(0), 3, false),
+            "reported only once"
+        );
+        assert!(!admission.on_handshake_accepted(1) && !admission.is_open());
+
+        let restarted = Admission::new(PeerDiskIds::new(), admission.data_loss_reporters(), false);
+        let mut restarted = started(restarted, &[], false);
+        assert!(!restarted.on_handshake_accepted(1) && !restarted.is_open());
+        assert!(
+            !restarted.tolerates_disk_change(),
+            "peer disk IDs are still enforced"
+        );
+    }
+
+    /// Node 4 may be left over from an earlier cluster.
+    #[test]
+    fn only_leader_can_exclude_established_node() {
+        for (is_blank, now) in [(false, Time(0)), (true, Time(0) + NEW_NODE_PERIOD)] {
+            let mut admission = started(Admission::default(), &[], is_blank);
+            assert!(!admission.on_data_loss_reported(now, 4, false) && admission.is_open());
+            assert!(admission.on_data_loss_reported(now, 4, true) && !admission.is_open());
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! Coordinates the key migration that the range map describes (`raftwerk_wire::ranges::KeyMigration`).
+//! See `raftwerk_kv::MigrationStep` for the stores' side.
+//!
+//! The source's leader copies the keys, because it has them. The leader of `main` drives the other
+//! phases, which must not depend on the source. Every step is idempotent and the stores track their
+//! progress, so a failed job simply ends, and the next round starts another on whichever node
+//! leads.
+
+mod conflict;
+
+use super::jobs::JobKind;
+use super::{Placement, Task, TaskOutcome};
+use raftwerk_core::Time;
+use raftwerk_kv::{ChunkCursor, Command, CommandResult, Lease, MigrationChunk, MigrationStep};
+use raftwerk_wire::ranges::{KeyMigration, MigrationEvent, MigrationPhase};
+
+/// How often the copy progress is written to the map.
+const CHUNKS_PER_PROGRESS_UPDATE: u32 = 16;
+
+/// One attempt at a migration phase.
+#[derive(Clone)]
+pub(super) struct MigrationAttempt {
+    state: Box<KeyMigration>,
+    stage: MigrationStage,
+    chunks: u32,
+    /// The last keyless lease that was sent. A new attempt sends them all again.
+    last_lease: Option<i64>,
+    /// The leases of the last chunk. After a conflict, the remaining suspects.
+    leases: Vec<Lease>,
+}
+
+/// The step whose result the attempt is waiting for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MigrationStage {
+    Confirming,
+    Receiving,
+    Sealing,
+    Copying,
+    Keeping,
+    Dropping,
+    /// A read of the out-of-bounds keys of this group.
+    FindingKey(u32),
+    /// A chunk with the first half of the suspected leases.
+    FindingLease,
+}
+
+/// What to do after a task.
+pub(super) enum NextAction {
+    Task(Task),
+    Record(MigrationEvent),
+    Nothing,
+}
+
+impl Placement {
+    /// Starts an attempt if this node coordinates the current phase.
+    pub(super) fn drive_migration(&mut self, now: Time) {
+        let Some(state) = self.view.map.migration.clone() else {
+            return;
+        };
+        let is_coordinator = match (state.phase, state.source) {
+            (MigrationPhase::Copying, source @ 1..) => self
+                .local_reports()
+                .iter()
+                .any(|report| report.group == source),
+            _ => self.view.leader == Some(self.options.id),
+        };
+        let is_busy = self.has_job(|purpose| {
+            matches!(purpose, JobKind::Migrate(_) | JobKind::RecordProgress(..))
+        });
+        if is_coordinator && !is_busy {
+            let attempt = MigrationAttempt {
+                state,
+                stage: MigrationStage::Confirming,
+                chunks: 0,
+                last_lease: None,
+                leases: Vec::new(),
+            };
+            self.start_job(now, JobKind::Migrate(attempt), Task::Confirm);
+        }
+    }
+
+    /// Whether the map is still at this migration and phase.
+    pub(super) fn is_in_phase(&self, (id, phase): (u64, MigrationPhase)) -> bool {
+        let state = self.view.map.migration.as_ref();
+        state.is_some_and(|state| state.id == id && state.phase == phase)
+    }
+
+    /// The coordinator's state machine. While copying: `Receive`, `Seal`, then one `Add` per chunk.
+    /// After the switch or an abort: `Keep` at the owner, then `Drop` at the other group.
+    pub(super) fn after_task(
+        &self,
+        attempt: &mut MigrationAttempt,
+        outcome: TaskOutcome,
+    ) -> NextAction {
+        if !self.is_in_phase(attempt.position()) {
+            return NextAction::Nothing;
+        }
+        let state = &attempt.state;
+        let (owner, other) = state.owner_and_other();
+        let (awaited, group, step) = match (attempt.stage, outcome) {
+            // The target comes first, so that no request waits while it elects a leader.
+            (MigrationStage::Confirming, TaskOutcome::Done)
+                if state.phase == MigrationPhase::Copying =>
+            {
+                let parts = state.intervals();
+                (
+                    MigrationStage::Receiving,
+                    other,
+                    MigrationStep::Receive { parts },
+                )
+            }
+            (MigrationStage::Receiving, TaskOutcome::Applied(CommandResult::Staged { keys })) => {
+                let whole = state.spare.is_none();
+                let parts = state.intervals();
+                let home = self.view.map.key_of(owner);
+                attempt.state.copied = keys;
+                (
+                    MigrationStage::Sealing,
+                    owner,
+                    MigrationStep::Seal { parts, whole, home },
+                )
+            }
+            (MigrationStage::Sealing, TaskOutcome::Applied(CommandResult::Staged { .. })) => {
+                return attempt.read();
+            }
+            (MigrationStage::Copying, TaskOutcome::Applied(CommandResult::Staged { keys })) => {
+                attempt.state.copied = keys;
+                attempt.chunks += 1;
+                return attempt.read();
+            }
+            (MigrationStage::Copying, TaskOutcome::Chunk(chunk)) => {
+                return self.copy(attempt, chunk);
+            }
+            (
+                MigrationStage::FindingKey(_) | MigrationStage::FindingLease,
+                TaskOutcome::Applied(answer),
+            )
+            | (_, TaskOutcome::Applied(answer @ CommandResult::Rejected(_)))
+                if state.phase == MigrationPhase::Copying =>
+            {
+                return attempt.explain_conflict(&self.view.map, answer);
+            }
+            (MigrationStage::Confirming, TaskOutcome::Done) => {
+                let revision = state.revision;
+                (
+                    MigrationStage::Keeping,
+                    owner,
+                    MigrationStep::Keep { revision },
+                )
+            }
+            // The target was recovered and is empty. The operator needs the sealed keys until it is
+            // restored.
+            (
+                MigrationStage::Keeping,
+                TaskOutcome::Applied(CommandResult::Imported { revision: 1, .. }),
+            ) if state.phase == MigrationPhase::Switched => {
+                return NextAction::Nothing;
+            }
+            (MigrationStage::Keeping, TaskOutcome::Applied(CommandResult::Imported { .. }))
+                if !state.is_spare(other) =>
+            {
+                // `main` needs no fence, because the map is in its own log and guards its keys.
+                let fence = state.phase == MigrationPhase::Switched && other != 0;
+                (
+                    MigrationStage::Dropping,
+                    other,
+                    MigrationStep::Drop { fence },
+                )
+            }
+            (
+                MigrationStage::Keeping | MigrationStage::Dropping,
+                TaskOutcome::Applied(CommandResult::Imported { .. }),
+            ) => {
+                return NextAction::Record(MigrationEvent::End);
+            }
+            _ => return NextAction::Nothing,
+        };
+        attempt.stage = awaited;
+        attempt.write(group, step)
+    }
+
+    /// Sends a chunk to the target. An empty chunk means that the copy is complete.
+    fn copy(&self, attempt: &mut MigrationAttempt, chunk: MigrationChunk) -> NextAction {
+        let MigrationChunk {
+            leases,
+            items,
+            keys,
+            revision,
+        } = chunk;
+        let KeyMigration { target, copied, .. } = *attempt.state;
+        if items.is_empty() && leases.is_empty() {
+            return NextAction::Record(MigrationEvent::Switch { keys, revision });
+        }
+        if items.is_empty() {
+            attempt.last_lease = leases.last().map(|lease| lease.id);
+        } else if attempt.chunks == CHUNKS_PER_PROGRESS_UPDATE {
+            return NextAction::Record(MigrationEvent::Copied { copied, keys });
+        }
+        attempt.leases.clone_from(&leases);
+        attempt.write(target, MigrationStep::Add { leases, items })
+    }
+}
+
+impl MigrationAttempt {
+    /// The migration ID and phase.
+    pub fn position(&self) -> (u64, MigrationPhase) {
+        (self.state.id, self.state.phase)
+    }
+
+    fn write(&self, group: u32, step: MigrationStep) -> NextAction {
+        let id = self.state.id;
+        NextAction::Task(Task::Write(group, Command::Migration { id, step }))
+    }
+
+    /// Reads the next chunk. The target has a contiguous prefix of the keys, so its key count is
+    /// the cursor.
+    fn read(&mut self) -> NextAction {
+        self.stage = MigrationStage::Copying;
+        NextAction::Task(Task::ReadChunk {
+            group: self.state.source,
+            id: self.state.id,
+            from: ChunkCursor {
+                keys: self.state.copied,
+                lease: self.last_lease,
+            },
+        })
+    }
+}

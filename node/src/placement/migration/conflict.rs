@@ -1,0 +1,105 @@
+//! Aborts a key migration that a store has rejected, and finds the conflicting key or lease.
+//!
+//! The rejection itself cannot name it, because results are part of the replicated state.
+
+use super::{MigrationAttempt, MigrationStage, NextAction};
+use crate::placement::Task;
+use raftwerk_kv::{
+    Command, CommandResult, Keys, MigrationStep, Operation, OperationResult, Range, StoreError,
+    Transaction,
+};
+use raftwerk_wire::ranges::{KeyRange, MigrationEvent, RangeMap, subtract};
+
+/// The reason is stored in the range map, so a longer key is truncated.
+const MAX_KEY_CHARS: usize = 200;
+
+impl MigrationAttempt {
+    /// Handles a rejection, or the result of a request that searches for its cause.
+    pub(super) fn explain_conflict(&mut self, map: &RangeMap, result: CommandResult) -> NextAction {
+        match (self.stage, result) {
+            (MigrationStage::Sealing, CommandResult::Rejected(StoreError::NotEmpty)) => {
+                let outside = subtract(&[Keys::all()], &self.state.intervals());
+                self.find_key(map, self.state.source, &outside)
+            }
+            (_, CommandResult::Rejected(StoreError::NotEmpty)) => {
+                self.find_key(map, self.state.target, &self.state.intervals())
+            }
+            (MigrationStage::FindingKey(group), CommandResult::Transaction { answers, .. }) => {
+                let name = map.name_of(group);
+                let example = answers.iter().find_map(first_key);
+                let example = example.map(|key| format!(", such as {key:?}"));
+                abort(format!(
+                    "{name} has keys outside its bounds{}, which would be lost; back them up, then \
+                     delete them with --range {name}",
+                    example.unwrap_or_default()
+                ))
+            }
+            (MigrationStage::FindingLease, CommandResult::Staged { .. }) => {
+                self.leases.drain(..self.leases.len() / 2);
+                self.find_lease(map)
+            }
+            (awaited, CommandResult::Rejected(StoreError::LeaseExists)) => {
+                if awaited == MigrationStage::FindingLease {
+                    self.leases.truncate(self.leases.len() / 2);
+                }
+                self.find_lease(map)
+            }
+            (_, CommandResult::Rejected(StoreError::Importing)) => {
+                abort("one of the ranges is being restored or recovered".into())
+            }
+            (_, CommandResult::Rejected(reason)) => abort(reason.to_string()),
+            _ => NextAction::Nothing,
+        }
+    }
+
+    /// Reads through the log, because this node may have no replica of the group.
+    fn find_key(&mut self, map: &RangeMap, group: u32, parts: &[Keys]) -> NextAction {
+        let Some(fence) = map.group(group).map(KeyRange::fenced_keys) else {
+            return abort("main already has keys in that interval".into());
+        };
+        let read = |keys| {
+            Operation::Range(Range {
+                limit: 1,
+                keys_only: true,
+                ..Range::of(keys)
+            })
+        };
+        let reads = Transaction {
+            success: subtract(parts, &fence).into_iter().map(read).collect(),
+            ..Transaction::default()
+        };
+        self.stage = MigrationStage::FindingKey(group);
+        NextAction::Task(Task::Write(group, Command::Transaction(reads)))
+    }
+
+    /// Bisects the leases of the rejected chunk. The abort discards those that the target accepts.
+    fn find_lease(&mut self, map: &RangeMap) -> NextAction {
+        let source = self.state.source;
+        let target = self.state.target;
+        if let [lease] = &self.leases[..] {
+            return abort(format!(
+                "{} and {} have different leases with the same id, {}; wait for one to expire, or \
+                 revoke it (which deletes its keys)",
+                map.name_of(source),
+                map.name_of(target),
+                lease.id
+            ));
+        }
+        self.stage = MigrationStage::FindingLease;
+        let leases = self.leases[..self.leases.len() / 2].to_vec();
+        let items = Vec::new();
+        self.write(target, MigrationStep::Add { leases, items })
+    }
+}
+
+fn first_key(result: &OperationResult) -> Option<String> {
+    let OperationResult::Range { found, .. } = result else {
+        return None;
+    };
+    let key = String::from_utf8_lossy(&found.items.first()?.key);
+    Some(key.chars().take(MAX_KEY_CHARS).collect())
+}
+
+fn abort(reason: String) -> NextAction {
+    NextAction::Record(MigrationEvent::Abort(reason.into()))
+}

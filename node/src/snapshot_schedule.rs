@@ -1,0 +1,129 @@
+//! Snapshot scheduling: larger stores snapshot less often, and members take turns.
+//!
+//! A snapshot's cost is proportional to the store. To keep the cost per write constant, the log
+//! must first grow in proportion to the store (thesis 5.1.2).
+//!
+//! A snapshot becomes due at the same index on every member, and clients would stall if all wrote
+//! one at once. The log is therefore divided into slices that are assigned round-robin, and each
+//! member waits for the start of its own slice. That delays a snapshot by at most half the snapshot
+//! interval.
+
+use raftwerk_core::{Index, Span, Time, View};
+
+/// After this long without a write, a snapshot disturbs nobody. Each member waits this much longer
+/// than the previous one, because clients that pause together also resume together.
+const IDLE_DELAY: Span = Span::millis(1_000);
+
+/// Up to this store size, the core's limits alone trigger snapshots.
+const SMALL_STORE_BYTES: u64 = 64 << 20;
+
+/// Beyond that, the log may grow by one byte per this many store bytes. A longer log would save
+/// disk writes, but every restart replays it.
+const STORE_BYTES_PER_LOG_BYTE: u64 = 4;
+
+/// A snapshot is never postponed beyond this log size.
+const MAX_LOG_BYTES: u64 = 1 << 30;
+
+/// Whether the log has grown enough to justify snapshotting a store of this size.
+pub(crate) fn is_log_large_enough(log_bytes: u64, store_bytes: u64) -> bool {
+    let share = store_bytes.saturating_sub(SMALL_STORE_BYTES) / STORE_BYTES_PER_LOG_BYTE;
+    log_bytes >= share.min(MAX_LOG_BYTES)
+}
+
+/// When to take a snapshot that is due.
+#[derive(Clone, Debug)]
+pub(crate) struct SnapshotSchedule {
+    /// Snapshot at this index.
+    at: u64,
+    /// Or after this long without a write.
+    idle_delay: Span,
+    /// The last applied index, and since when it has not changed.
+    idle_since: Option<(Index, Time)>,
+}
+
+impl SnapshotSchedule {
+    /// Schedules a requested snapshot that must cover `at_least`.
+    pub fn new(view: View, at_least: Index) -> SnapshotSchedule {
+        let covered = view.snapshot().map_or(0, |meta| meta.last.index.0);
+        let limit = view.config().limits.snapshot_entries;
+        let entries = (at_least.0 - covered).min(limit);
+        let members = view.membership().map(|now| now.members.all());
+        let members = members.unwrap_or_default();
+        let position = members.iter().position(|member| *member == view.id());
+        let at = position
+            .filter(|_| members.len() > 1)
+            .map_or(at_least.0, |position| {
+                staggered_index(at_least.0, entries, position as u64, members.len() as u64)
+            });
+        let rank = position.unwrap_or_default() as u64;
+        SnapshotSchedule {
+            at,
+            idle_delay: Span(IDLE_DELAY.0 * (rank + 1)),
+            idle_since: None,
+        }
+    }
+
+    /// Whether to take the snapshot now.
+    pub fn is_due(&mut self, applied: Index, now: Time) -> bool {
+        self.idle_since.take_if(|(index, _)| *index != applied);
+        let (_, since) = *self.idle_since.get_or_insert((applied, now));
+        applied.0 >= self.at || now.since(since) >= self.idle_delay
+    }
+}
+
+/// The start of this member's next slice at or after `due`, for a snapshot interval of `entries`.
+/// If its slice has only just begun, returns `due`.
+fn staggered_index(due: u64, entries: u64, position: u64, members: u64) -> u64 {
+    let max_slice = (entries / (2 * members)).max(1);
+    // Rounding to a power of two makes members agree although their intervals differ slightly.
+    let slice = 1 << max_slice.ilog2();
+    let cycle = slice * members;
+    let offset = (due + cycle - slice * position) % cycle;
+    if offset <= slice / 4 {
+        return due;
+    }
+    due + cycle - offset
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_grows_with_the_store_up_to_a_bound() {
+        for (store, log) in [
+            (65 << 20, 1 << 18),
+            (2_112 << 20, 512 << 20),
+            (8 << 30, 1 << 30),
+        ] {
+            assert!(is_log_large_enough(log, store) && !is_log_large_enough(log - 1, store));
+        }
+        assert!(is_log_large_enough(0, 64 << 20));
+    }
+
+    #[test]
+    fn no_two_members_take_their_snapshots_at_the_same_time() {
+        for (members, entries) in [
+            (2, 100_000),
+            (3, 100_000),
+            (3, 2_000),
+            (5, 70_001),
+            (9, 999),
+        ] {
+            let mut taken = Vec::new();
+            for position in 0..members {
+                let mut last = 0;
+                for _ in 0..40 {
+                    let at = staggered_index(last + entries, entries, position, members);
+                    assert!(at - last <= entries + entries / 2);
+                    taken.push(at);
+                    last = at;
+                }
+            }
+            taken.sort_unstable();
+            let gap = taken.windows(2).map(|pair| pair[1] - pair[0]).min();
+            let min_gap = entries / (8 * members);
+            assert!(gap >= Some(min_gap), "{members} members: {gap:?} entries");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! The parts that several views share: header, notice, lesson text and playback controls.
+
+use super::App;
+use super::views::View;
+use crate::action::Action;
+use crate::host;
+use crate::lessons::LessonStrip;
+use crate::page::Page;
+use crate::playback_controls::{self, Labels, SpeedMenu};
+use crate::settings::{RunSettings, Settings};
+use crate::text::{self, t};
+use crate::timeline::TimelineBar;
+use crate::topbar::TopBar;
+use crate::view_prop::ViewProp;
+use std::rc::Rc;
+use yew::prelude::*;
+
+impl App {
+    /// The header with its popovers.
+    pub(super) fn header(&self) -> Html {
+        let (shared, wires) = (self.shared.borrow(), &self.callbacks);
+        let current = match self.router.page {
+            Page::Workbench => Action::Mode(self.mode()),
+            Page::Figure if self.in_challenge() => Action::OpenPage(Page::Challenges),
+            Page::Figure | Page::Rules => Action::OpenPage(Page::Lessons),
+            page => Action::OpenPage(page),
+        };
+        let live = shared.live.as_ref().map(|live| self.live_status(live));
+        html! { <>
+            <TopBar {current} host={self.host} {live} sharing={self.overlays.sharing} settings={self.overlays.settings}
+                lang={text::language()} on_settings={&wires.settings} dispatch={&wires.dispatch} />
+            { self.share_popover() }
+            if self.overlays.settings { { self.settings() } }
+            if self.overlays.host_notice { { host::notice(self.host, &wires.dispatch, &wires.dismiss_host_notice) } }
+        </> }
+    }
+
+    fn settings(&self) -> Html {
+        let (shared, wires) = (self.shared.borrow(), &self.callbacks);
+        let setup = shared.driver.history().setup();
+        let run = (self.caps().replay && !self.router.ranges).then(|| RunSettings {
+            size: (setup.nodes, setup.seed, setup.clients),
+            // A lesson's rules are part of the lesson, and may hide a challenge's bug.
+            switches: (self.current_view() == View::Playground).then_some(setup.switches),
+            volatile_syncs: setup.disk.volatile_syncs > 0,
+            autopilot: setup.autopilot.map(|policy| policy.target),
+        });
+        let controls = (self.prefs.narrow && self.current_view() == View::Playground)
+            .then(|| self.playground_controls())
+            .or_else(|| self.replay_setting());
+        html! {
+            <Settings {run} controls={controls.unwrap_or_default()} theme={self.prefs.theme} reduced_motion={self.prefs.reduced_motion}
+                character_keys={self.prefs.character_keys} lang={text::language()} has_help={self.router.page.has_run()}
+                on_reduced_motion={&wires.reduced_motion} close={wires.settings.reform(|()| false)} dispatch={&wires.dispatch} />
+        }
+    }
+
+    /// What there is to say: a remark about this moment of a run; or about the live source, instead of
+    /// an empty stage or above it.
+    pub(super) fn notice(&self) -> Html {
+        let shared = self.shared.borrow();
+        let Some(live) = &shared.live else {
+            if let Some(notice) = shared.driver.limit_notice().filter(|_| !self.router.ranges) {
+                return html! { <p id="run-full" class="notice" role="status">{ notice }</p> };
+            }
+            let remark = shared
+                .driver
+                .history()
+                .remark_here()
+                .filter(|_| !self.router.ranges);
+            return remark.map_or_else(
+                || self.range_notice().unwrap_or_default(),
+                |text| {
+                    html! { <p id="remark" class="notice" role="status" translate="no">{ text }</p> }
+                },
+            );
+        };
+        self.live_notice(live)
+    }
+
+    /// The lesson under way.
+    pub(super) fn lesson(&self) -> Html {
+        match self.lesson_view() {
+            Some(lesson) => html! {
+                <LessonStrip lesson={Rc::new(lesson)} playing={self.playing()}
+                    display={self.display_options()} view={ViewProp(self.feed.snapshot.view.clone())}
+                    dispatch={self.callbacks.dispatch.clone()} />
+            },
+            _ => html! {},
+        }
+    }
+
+    /// The contents of the footer.
+    pub(super) fn footer(&self) -> Html {
+        let (shared, act, lang) = (
+            self.shared.borrow(),
+            &self.callbacks.dispatch,
+            text::language(),
+        );
+        if !self.caps().replay {
+            return self.live_footer();
+        }
+        let (status, dials, position) = (
+            shared.playback().status(),
+            &shared.animated,
+            self.feed.position,
+        );
+        html! { <>
+            { playback_controls::buttons(act, self.playing(), &Labels::of_run(self.playing())) }
+            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now} at_end={position.0 == position.1}
+                marks_commits={self.router.ranges} playhead={&dials.playhead} {lang} dispatch={act} />
+            <SpeedMenu speed={status.speed} skips_idle={(!self.router.ranges).then_some(status.skips_idle)} {position}
+                hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
+                clock={&dials.clock} skip={&dials.skip} character_keys={self.prefs.character_keys} {lang} dispatch={act} />
+            if self.current_view() == View::Lesson {
+                <button id="workbench" onclick={act.reform(|_| Action::OpenPage(Page::Workbench))}>{ t!("bar.workbench") }</button>
+            }
+        </> }
+    }
+}

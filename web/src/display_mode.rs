@@ -1,0 +1,95 @@
+//! Display modes: normal, presentation (`?view=present`) and embed (`?view=embed`).
+
+use crate::text::t;
+use web_sys::{Location, Url, UrlSearchParams};
+
+/// The URL parameter that selects the mode.
+pub const PARAMETER: &str = "view";
+
+/// The display mode.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DisplayMode {
+    /// Interactive use, with all panels.
+    #[default]
+    Normal,
+    /// A presentation: the stage, the logs and one caption, as large as possible.
+    Presentation,
+    /// An embed in another page: like a presentation, with playback controls and without Live mode.
+    Embed,
+}
+
+impl DisplayMode {
+    /// The mode that the URL requests.
+    #[must_use]
+    pub fn read() -> DisplayMode {
+        let query = web_sys::window().and_then(|window| window.location().search().ok());
+        let params = UrlSearchParams::new_with_str(query.as_deref().unwrap_or_default()).ok();
+        let value = params.and_then(|params| params.get(PARAMETER));
+        let mut modes = [DisplayMode::Presentation, DisplayMode::Embed].into_iter();
+        let requested = modes.find(|mode| mode.parameter_value() == value.as_deref());
+        requested.unwrap_or_default()
+    }
+
+    /// The value of the URL parameter, or `None` for the default.
+    #[must_use]
+    pub fn parameter_value(self) -> Option<&'static str> {
+        match self {
+            DisplayMode::Normal => None,
+            DisplayMode::Presentation => Some("present"),
+            DisplayMode::Embed => Some("embed"),
+        }
+    }
+
+    /// The mode's CSS classes.
+    #[must_use]
+    pub fn class(self) -> &'static str {
+        match self {
+            DisplayMode::Normal => "",
+            DisplayMode::Presentation => "show wall",
+            DisplayMode::Embed => "show article",
+        }
+    }
+}
+
+fn location() -> Option<Location> {
+    Some(web_sys::window()?.location())
+}
+
+/// The current URL with its `view` parameter replaced or removed, and optionally with a lesson.
+fn url_with(view: Option<&str>, lesson: Option<&str>) -> Option<String> {
+    let url = Url::new(&location()?.href().ok()?).ok()?;
+    let params = url.search_params();
+    params.delete(PARAMETER);
+    if let Some(lesson) = lesson {
+        params.set("lesson", lesson);
+    }
+    if let Some(view) = view {
+        params.set(PARAMETER, view);
+    }
+    Some(url.href())
+}
+
+/// The URL that opens an embedded run in the full UI.
+#[must_use]
+pub fn full_ui_url() -> String {
+    url_with(None, None).unwrap_or_default()
+}
+
+/// Copies an `<iframe>` snippet for this run to the clipboard, and returns a confirmation. Without
+/// clipboard access, it returns the snippet itself.
+#[must_use]
+pub fn copy_embed_code(lesson: Option<&str>) -> String {
+    let src = url_with(Some("embed"), lesson).unwrap_or_default();
+    let src = src.replace('&', "&amp;").replace('"', "%22");
+    let snippet = format!(
+        "<iframe src=\"{src}\" title=\"Raft, simulated by Raftwerk\" width=\"100%\" height=\"560\" \
+         style=\"border:0\" loading=\"lazy\"></iframe>"
+    );
+    match web_sys::window().filter(web_sys::Window::is_secure_context) {
+        Some(window) => {
+            let _ = window.navigator().clipboard().write_text(&snippet);
+            t!("export.copied").to_string()
+        }
+        None => snippet,
+    }
+}

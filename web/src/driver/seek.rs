@@ -1,0 +1,88 @@
+//! Seeking: by event, by landmark, by time, and between branches.
+
+use super::{Driver, Model, Undo};
+use raftwerk_sim::scenario::Advance;
+
+/// How far ahead to search for a notable event, in simulated microseconds.
+const SEARCH_LIMIT: u64 = 10_000_000;
+
+impl<M: Model> Driver<M> {
+    /// Steps back one event. Returns false at the start.
+    pub fn back(&mut self) -> bool {
+        let moved = self.history.back();
+        self.sync_playhead();
+        moved
+    }
+
+    /// Steps forward one event. Returns false if there is none.
+    pub fn forward(&mut self) -> bool {
+        let moved = M::advance(self, u64::MAX) != Advance::NotDue;
+        self.sync_playhead();
+        moved
+    }
+
+    /// Seeks to the previous notable event. Returns false if there is none.
+    pub fn previous_landmark(&mut self) -> bool {
+        let moved = M::previous_landmark(self);
+        self.sync_playhead();
+        moved
+    }
+
+    /// Seeks to the next notable event. Returns false if there is none soon.
+    pub fn next_landmark(&mut self) -> bool {
+        let moved = M::next_landmark(self);
+        self.sync_playhead();
+        moved
+    }
+
+    /// Steps until a condition holds or a lesson pauses. Returns false if neither happens soon.
+    pub(super) fn step_until(&mut self, found: impl Fn(&Self) -> bool) -> bool {
+        let until = self.history.now() + SEARCH_LIMIT;
+        loop {
+            match M::advance(self, until) {
+                Advance::Played if !found(self) => {}
+                pace => return pace != Advance::NotDue,
+            }
+        }
+    }
+
+    /// Seeks to an event number.
+    pub fn seek(&mut self, position: u64) {
+        self.history.seek(position);
+        self.sync_playhead();
+    }
+
+    /// Seeks to the last recorded event of the current branch.
+    pub fn seek_end(&mut self) {
+        let end = self.history.end();
+        self.seek(end);
+    }
+
+    /// Pauses and moves the playhead by a signed number of microseconds.
+    pub fn shift(&mut self, delta: f64) {
+        self.play(false);
+        self.seek_time((self.playhead + delta).max(0.0) as u64);
+    }
+
+    /// Seeks to a time. Past the end of the recording, it simulates as far as one frame's budget
+    /// allows.
+    pub fn seek_time(&mut self, time: u64) {
+        let position = self.history.position_of_time(time);
+        self.history.seek(position);
+        self.playhead = time as f64;
+        self.run_to(time as f64);
+        self.refresh();
+    }
+
+    /// Switches to the end of another branch.
+    pub fn switch(&mut self, branch: usize) {
+        self.history.switch(branch);
+        self.sync_playhead();
+    }
+
+    /// Returns to the position before an action that started a branch.
+    pub fn undo(&mut self, undo: Undo) {
+        self.history.switch(undo.branch);
+        self.seek(undo.position);
+    }
+}

@@ -1,0 +1,96 @@
+//! Rebuilds the UI's history from the history that the nodes retained. This serves recordings, and
+//! shows what happened before the UI was opened.
+
+use super::aggregator::Aggregator;
+use super::history::{Gap, RETENTION};
+use super::shared_view::SharedView;
+use raftwerk_core::trace::Event;
+use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
+use raftwerk_wire::recording::{ClusterRecording, MAX_STATE_INTERVAL, update};
+use raftwerk_wire::view::NodeView;
+use std::collections::BTreeMap;
+
+/// A node whose retained reports are this much further apart than `MAX_STATE_INTERVAL` was stalled.
+const STALL_MARGIN: u64 = 3_000_000;
+/// A node's history may start this much later than the others' without counting as a gap.
+const START_TOLERANCE: u64 = 1_000_000;
+
+/// Replays a cluster's retained history. `captured_at` is its end, on the browser's clock.
+#[must_use]
+pub fn rebuild(past: ClusterRecording, captured_at: u64) -> Aggregator {
+    let mut fold = Aggregator::default();
+    let time_of = |age: u64| captured_at.saturating_sub(age);
+    // A node counts as running between two reports of the same incarnation.
+    let mut next_report = BTreeMap::new();
+    let mut running_until = vec![0; past.items.len()];
+    for (index, item) in past.items.iter().enumerate().rev() {
+        if let SupervisorEvent::Node(report) = &item.item {
+            let at = time_of(item.age);
+            let later = next_report.insert((report.node, report.boot), at);
+            running_until[index] = later
+                .unwrap_or(at)
+                .min(at + MAX_STATE_INTERVAL + STALL_MARGIN);
+        }
+    }
+    for (item, running_until) in past.items.into_iter().zip(running_until) {
+        // Older items describe the state at the start of the retained window.
+        let at = time_of(item.age.min(RETENTION));
+        match item.item {
+            SupervisorEvent::Node(report) => {
+                fold.on_backfilled(at, time_of(item.age), running_until, *report)
+            }
+            other => fold.on_item(at, other),
+        }
+    }
+    mark_missing_starts(&mut fold, captured_at);
+    fold
+}
+
+/// Records a gap for each node whose history starts later than the cluster's.
+fn mark_missing_starts(fold: &mut Aggregator, captured_at: u64) {
+    let from = fold.history().complete_from();
+    for id in fold.members() {
+        let tracks = fold.history().nodes();
+        let first = tracks.filter(|(other, _)| *other == id);
+        let first = first.filter_map(|(_, track)| track.known_from()).min();
+        let to = first.unwrap_or(captured_at);
+        if to > from + START_TOLERANCE {
+            fold.record_gap(id, Gap { from, to });
+        }
+    }
+}
+
+/// Applies an event to its node's state. Returns `None` if it changes nothing or the state is
+/// newer.
+#[must_use]
+pub fn apply_event(view: Option<&SharedView>, event: &Event) -> Option<SharedView> {
+    let mut rest = match view {
+        Some(view) if view.rest().clock > event.at.0 => return None,
+        Some(view) if view.rest().term > event.term.0 => return None,
+        Some(view) => view.outline(),
+        None => NodeView {
+            id: event.node.0,
+            ..NodeView::default()
+        },
+    };
+    if !update(&mut rest, event) {
+        return None;
+    }
+    Some(match view {
+        Some(view) => view.with(rest),
+        None => SharedView::new(rest, None),
+    })
+}
+
+/// The trace event that a report carries, if any.
+#[must_use]
+pub fn event(report: &Report) -> Option<Event> {
+    match &report.kind {
+        ReportKind::Event(event) => Some(event.event.clone()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+#[path = "recall_tests.rs"]
+mod tests;

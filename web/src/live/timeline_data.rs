@@ -1,0 +1,108 @@
+//! The last minutes of a live cluster, in the form that the timeline and the charts draw.
+
+use super::overview::{MarkKind, Overview, Span, SpanState};
+use crate::panel::format_coarse;
+use crate::text::t;
+use raftwerk_core::trace::Role;
+use raftwerk_sim::{Landmark, LandmarkKind, Lane, Timeline};
+use raftwerk_wire::view::NodeCondition;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LiveTimeline {
+    pub overview: Overview,
+    /// The moment shown. `None` for the present.
+    pub cursor: Option<u64>,
+    /// The age of the newest report, if it is too old to be called live.
+    pub age: Option<u64>,
+    /// When a recording was taken, in Unix milliseconds. `None` for a running cluster.
+    pub recorded_at: Option<u64>,
+    /// From when on every event is kept.
+    pub events_from: u64,
+    /// From when on every message is kept.
+    pub messages_from: u64,
+}
+
+impl LiveTimeline {
+    /// Its times count from `strip.from`. Its positions are moments on the UI's clock.
+    #[must_use]
+    pub fn timeline(&self) -> Timeline {
+        let strip = &self.overview;
+        let mark = |at: u64, kind, text| Landmark {
+            time: at.saturating_sub(strip.from),
+            position: at,
+            kind,
+            text,
+            action: None,
+        };
+        let (mut lanes, mut marks) = (Vec::new(), Vec::new());
+        for lane in &strip.lanes {
+            let node = lane.node;
+            let spans = lane.spans.iter().map(|it| span(it, strip.from)).collect();
+            lanes.push(Lane { node, spans });
+            for (from, to) in &lane.gaps {
+                let text = t!(
+                    "live.gap",
+                    node,
+                    time = format_coarse(to.saturating_sub(*from))
+                );
+                marks.push(mark(*from, LandmarkKind::Fault, text));
+            }
+        }
+        for landmark in &strip.marks {
+            let kind = match landmark.kind {
+                MarkKind::Election => LandmarkKind::Leader,
+                MarkKind::Fault | MarkKind::Recovery => LandmarkKind::Fault,
+            };
+            marks.push(mark(landmark.at, kind, landmark.text.clone()));
+        }
+        marks.sort_by_key(|mark| mark.position);
+        Timeline {
+            end_time: strip.to - strip.from,
+            lanes,
+            marks,
+        }
+    }
+
+    /// Says which moment is shown.
+    #[must_use]
+    pub fn time_label(&self) -> String {
+        let since = |cursor: u64| format_coarse(self.overview.to.saturating_sub(cursor));
+        match (self.cursor, self.age) {
+            (Some(cursor), _) if self.recorded_at.is_some() => {
+                t!("live.before_end", time = since(cursor))
+            }
+            (Some(cursor), _) => t!("live.ago", time = since(cursor)),
+            (None, Some(age)) => t!("live.last_update", time = format_coarse(age)),
+            (None, None) => "Live".to_string(),
+        }
+    }
+
+    /// Says what is missing at the moment shown.
+    #[must_use]
+    pub fn caveat(&self) -> Option<&'static str> {
+        match self.cursor? {
+            cursor if cursor < self.events_from => Some(t!("live.major_events_only")),
+            cursor if cursor < self.messages_from => Some(t!("live.no_messages")),
+            _ => None,
+        }
+    }
+}
+
+fn span(span: &Span, origin: u64) -> raftwerk_sim::Span {
+    let (role, condition) = match span.state {
+        SpanState::Leader => (Role::Leader, NodeCondition::Up),
+        SpanState::Candidate => (Role::Candidate, NodeCondition::Up),
+        SpanState::Follower => (Role::Follower, NodeCondition::Up),
+        SpanState::Crashed => (Role::Follower, NodeCondition::Crashed),
+        SpanState::Frozen => (Role::Follower, NodeCondition::Frozen),
+        SpanState::Unknown => (Role::Follower, NodeCondition::Unknown),
+    };
+    raftwerk_sim::Span {
+        from: span.from.saturating_sub(origin),
+        to: span.to.saturating_sub(origin),
+        position: span.from,
+        term: span.term,
+        role,
+        condition,
+    }
+}

@@ -1,0 +1,193 @@
+//! Converts version 1 of `#ranges=` links into recordings.
+//!
+//! Version 1 is tab-separated text: a header, then one line per action with its tick. The simulator
+//! that wrote it ordered events differently, so an action may now come before the cluster is ready
+//! for it. Such an action is delayed, together with everything after it.
+
+use super::link::{MAX_ACTIONS, Operation, Origin, decode_action, number};
+use super::simulation::MAX_TICKS;
+use super::{State, lesson_named};
+use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_sim::{History, Recording, Simulation};
+use raftwerk_wire::ranges::RangeChange::{Merge, Remove, Split};
+
+/// The longest delay of one action, in ticks.
+const MAX_DELAY: u64 = 120;
+
+/// Returns `None` if the text is not a valid version 1 link.
+pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
+    let mut lines = text.split('\n');
+    let header: Vec<&str> = lines.next()?.split('\t').collect();
+    let ["1", lesson, teaches, position, end, _hash] = header[..] else {
+        return None;
+    };
+    let mut position = number(position)?;
+    let end = number(end)?;
+    let parse = |line: &str| {
+        let (tick, action) = line.split_once('\t')?;
+        Some((
+            number(tick).filter(|tick| *tick < end)?,
+            decode_action(action)?,
+        ))
+    };
+    let actions: Vec<(u64, Event)> = lines.map(parse).collect::<Option<_>>()?;
+    let is_ordered = actions.is_sorted_by(|earlier, later| earlier.0 < later.0);
+    if !is_ordered || position > end || end > MAX_TICKS || actions.len() as u64 > MAX_ACTIONS {
+        return None;
+    }
+
+    let mut history = History::starting_at(State::new(lesson_named(lesson)));
+    let mut shift = 0;
+    for (tick, action) in actions {
+        history.run_until((tick + shift) * TICK, MAX_TICKS);
+        let delay = delay(history.world().clone(), &action).min(MAX_TICKS - end - shift);
+        if tick + shift < position {
+            position += delay;
+        }
+        shift += delay;
+        history.run_until(u64::MAX, delay);
+        history.act(Operation(action), history.now() + TICK).ok()?;
+    }
+    let mut recording = history.recording_with(Origin {
+        lesson: lesson.to_string(),
+        guided: teaches == "1",
+    });
+    recording.branches[0].end = end + shift;
+    recording.position.event = Some(position);
+    recording.position.at = position * TICK;
+    recording.position.hash = 0;
+    Some(recording)
+}
+
+/// The number of ticks until the cluster is ready for an action, or 0 if waiting does not help.
+fn delay(mut state: State, action: &Event) -> u64 {
+    for ticks in 0..=MAX_DELAY {
+        if is_ready(&state, action) {
+            return ticks;
+        }
+        state.step();
+    }
+    0
+}
+
+/// Whether an action can run now: it is valid, it is not a lesson's next task coming early, and it
+/// does not start a migration during another one.
+fn is_ready(state: &State, action: &Event) -> bool {
+    let cluster = &state.cluster;
+    let progress = state.progress;
+    let in_step = progress.completed_at.is_some() && progress.detour_tick.is_none();
+    let lesson = state.lesson.filter(|_| in_step);
+    let next_task = lesson.and_then(|lesson| lesson.task(progress.step + 1, cluster));
+    let migrates = matches!(
+        action,
+        Event::Change(Split { .. } | Merge { .. } | Remove { .. })
+    );
+    let is_early =
+        next_task.as_ref() == Some(action) || migrates && cluster.map().migration.is_some();
+    !is_early && state.clone().apply(action).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::action::LessonCommand;
+    use crate::driver::{Driver, Sharded};
+    use crate::ranges::Link;
+    use raftwerk_sim::encode_token;
+
+    fn open(text: &str) -> Driver<Sharded> {
+        Driver::of_link(&Link::from_token(&encode_token(text.into())).unwrap())
+    }
+
+    #[test]
+    fn a_released_link_shows_its_split_and_warns_about_timing() {
+        let token = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
+        let link = Link::from_token(token).unwrap();
+        let driver = Driver::of_link(&link);
+        let warning = link.warning(driver.history().hash()).unwrap();
+        assert!(warning.contains("timing may differ"));
+        assert_eq!(driver.history().position(), 153);
+        let map = driver.state().cluster.map();
+        assert_eq!(
+            map.named("carts").unwrap().to,
+            map.named("carts-2").unwrap().from
+        );
+    }
+
+    #[test]
+    fn every_kind_of_action_is_kept_even_if_it_fails() {
+        let actions = [
+            "j",
+            "w\tkiwi",
+            "a\tzoo\tz\t",
+            "k\tyard\ty\tz",
+            "p\tcarts\tc\tgoods",
+            "b",
+            "m\titems\torders",
+            "r\tusers",
+            "d\t1",
+            "u\t1",
+            "z\t2",
+            "s\t2",
+            "i\t1\t4",
+            "i",
+            "l\t4",
+            "x\t3",
+            "x\t9",
+        ];
+        let mut text = "1\t\t0\t340\t340\t0".to_string();
+        for (at, action) in actions.iter().enumerate() {
+            text += &format!("\n{}\t{action}", 20 * at);
+        }
+        let driver = open(&text);
+        let recorded = driver.link().run.unwrap().branches.remove(0).actions;
+        assert!(
+            recorded
+                .into_iter()
+                .map(|action| String::from(action.action))
+                .eq(actions)
+        );
+        assert_eq!(driver.history().position(), driver.history().end());
+        let marks = driver.history().timeline().marks;
+        assert!(
+            marks
+                .iter()
+                .any(|mark| mark.text.ends_with("There is no such node."))
+        );
+    }
+
+    #[test]
+    fn an_early_split_waits_for_the_migration_before_it() {
+        let driver = open("1\t\t0\t200\t200\t0\n0\tp\tcarts\tc\tgoods\n12\tp\titems\tk\tkits");
+        assert!(driver.history().position() > 200);
+        let map = driver.state().cluster.map();
+        assert!(map.named("goods").is_some() && map.named("kits").is_some());
+    }
+
+    #[test]
+    fn completed_lessons_from_version_1_still_reach_their_last_step() {
+        for text in [
+            "1\tscaling\t1\t484\t484\t3018180083\n0\tj\n111\tj\n220\tl\t5\n299\tx\t1",
+            "1\tpartitioned-store\t1\t297\t297\t41318682\n0\tw\tzebra\n14\ta\tcarts\ta\tg\n28\tw\tcup\n\
+             42\ta\torders\tm\ts\n56\td\t1\n104\tp\tcarts\tc\tgoods\n122\tx\t2",
+        ] {
+            let mut driver = open(text);
+            driver.handle_lesson_command(&LessonCommand::Skip).unwrap();
+            let (step, steps) = driver.lesson_view().unwrap().caption_number;
+            assert_eq!(step, steps);
+        }
+    }
+
+    #[test]
+    fn an_early_lesson_action_waits_for_its_step() {
+        let driver = open("1\tpartitioned-store\t1\t4\t4\t0\n0\tw\tzebra\n3\ta\tcarts\ta\tg");
+        let lesson = driver.lesson_view().unwrap();
+        assert_eq!(
+            (
+                lesson.is_on_branch,
+                lesson.caption_number.0,
+                lesson.is_current
+            ),
+            (true, 2, false)
+        );
+    }
+}

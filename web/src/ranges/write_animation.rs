@@ -1,0 +1,135 @@
+//! Animates writes: from the center to the key's letter on the ring, on to the range's leader, and
+//! then to its followers. The position depends only on the write's age, so rewinding works too.
+//!
+//! A write waits at the ring while its range has no leader, and at the leader until it is
+//! acknowledged. A migrating key takes the same path, but starts at the source range's leader.
+
+use super::ring::{Arc, RING_RADIUS, ellipsize, polar_point};
+use super::state::{
+    LEAVES_RING_AGE, REACHES_LEADER_AGE, REACHES_RING_AGE, REPLICATION_TICKS, Write,
+};
+use super::{Owner, RangesProps, owner_name};
+use crate::stage::glyph::{Glyph, Shape};
+use yew::prelude::*;
+
+type Point = (f64, f64);
+
+/// From a node's edge to the center of a write that has reached it.
+const CLEARANCE: f64 = 32.0;
+
+impl RangesProps {
+    fn owner_of(&self, write: &Write) -> Owner<'_> {
+        let map = &self.scene.view.map;
+        match write.migration {
+            Some((_, target)) => map.group(target),
+            None => map.range_of(write.key.as_bytes()),
+        }
+    }
+
+    /// Whether an animated write has reached this group's arc.
+    pub(super) fn is_written(&self, owner: Owner) -> bool {
+        let mut writes = self.scene.writes.iter();
+        writes.any(|write| {
+            write.age >= REACHES_RING_AGE && owner_name(self.owner_of(write)) == owner_name(owner)
+        })
+    }
+
+    pub(super) fn animated_writes(&self, arcs: &[Arc]) -> Html {
+        let mut writes: Vec<&Write> = Vec::new();
+        // Two writes to one key would be drawn as one element.
+        for write in &self.scene.writes {
+            writes.retain(|other| other.key != write.key);
+            writes.push(write);
+        }
+        html! {
+            <g style={format!("--pace:{}ms", if self.reduced_motion { 0 } else { self.scene.tick_ms })}>
+                { for writes.into_iter().filter_map(|write| self.render_write(write, arcs)) }
+            </g>
+        }
+    }
+
+    /// Renders one write and, once it is acknowledged, its copies moving to the followers.
+    fn render_write(&self, write: &Write, arcs: &[Arc]) -> Option<Html> {
+        let owner = self.owner_of(write);
+        let turn = arcs.iter().rev().find_map(|arc| arc.angle_of(&write.key))?;
+        let ring = polar_point(RING_RADIUS - 28.0, turn);
+        let leader = self.scene.leader(owner);
+        let end = leader
+            .and_then(|node| self.inner_edge(node))
+            .unwrap_or(ring);
+        let source = write
+            .migration
+            .map(|(source, _)| self.scene.view.map.group(source));
+        let start = source.and_then(|source| self.inner_edge(self.scene.leader(source)?));
+        let at = match write.age {
+            age @ ..LEAVES_RING_AGE => {
+                self.interpolate(start.unwrap_or_default(), ring, age, REACHES_RING_AGE)
+            }
+            age => self.interpolate(
+                ring,
+                end,
+                age - LEAVES_RING_AGE,
+                REACHES_LEADER_AGE - LEAVES_RING_AGE,
+            ),
+        };
+        let copy = |(node, _): &(u64, _)| {
+            self.scene
+                .replica_role(owner, *node)
+                .filter(|_| self.scene.is_reachable(*node))?;
+            let to = self.inner_edge(*node).filter(|_| leader != Some(*node))?;
+            let at = self.interpolate(
+                end,
+                to,
+                write.age.checked_sub(write.acked_at?)?,
+                REPLICATION_TICKS - 1,
+            );
+            Some(html! { <circle key={*node} class="copy" r="6" style={translate_style(at)} /> })
+        };
+        // A live cluster reports that a range was written, not which key.
+        let label = ellipsize(if self.scene.is_live { "" } else { &write.key }, 12);
+        let glyph = Glyph {
+            shape: if label.is_empty() {
+                Shape::Dot
+            } else {
+                Shape::Entry
+            },
+            label: label.clone(),
+            term: self.scene.term(owner).unwrap_or(0),
+        };
+        Some(html! {
+            <g key={write.key.clone()} class={classes!("trip", self.scene.color(owner), write.migration.map(|_| "handed"))} data-key={label.clone()}
+                data-to={owner_name(owner).to_string()}>
+                <g>{ for self.scene.nodes.iter().filter_map(copy) }</g>
+                <g class={classes!("written-key", write.acked_at.is_some_and(|done| write.age > done).then_some("arrived"))}
+                    style={translate_style(at)}>
+                    { glyph.static_html() }
+                </g>
+            </g>
+        })
+    }
+
+    /// The point inside the ring at which a write touches a node without covering it.
+    fn inner_edge(&self, node: u64) -> Option<Point> {
+        let (x, y) = self.node_center(node)?;
+        let fraction = 1.0 - (self.node_radius() + CLEARANCE) / f64::hypot(x, y);
+        Some((x * fraction, y * fraction))
+    }
+
+    /// The position after `ticks` of `duration` ticks. Reduced motion snaps to the nearer end.
+    fn interpolate(&self, from: Point, to: Point, ticks: u64, duration: u64) -> Point {
+        let fraction = (ticks as f64 / duration as f64).min(1.0);
+        let fraction = if self.reduced_motion {
+            fraction.round()
+        } else {
+            fraction
+        };
+        (
+            from.0 + (to.0 - from.0) * fraction,
+            from.1 + (to.1 - from.1) * fraction,
+        )
+    }
+}
+
+fn translate_style((x, y): Point) -> String {
+    format!("transform:translate({x:.1}px,{y:.1}px)")
+}

@@ -1,0 +1,162 @@
+//! `GET /v1/figures`: what a console shows of a cluster beside the state of Raft. Every list has a
+//! limit, so the answer does not grow with the rate of requests or with the data.
+
+mod advice;
+
+pub use advice::{LARGE_MIGRATION_BYTES, format_size, pluralize};
+
+use serde::{Deserialize, Serialize};
+
+/// How many seconds the nodes keep.
+pub const HISTORY_SECONDS: u64 = 600;
+/// Most leases, watched keys and users in an answer.
+pub const MAX_LISTED: usize = 50;
+/// Most keys of one lease in an answer.
+pub const LEASE_KEYS: usize = 8;
+/// Leases, and the keys of a lease, are counted up to this number.
+pub const MAX_COUNTED: usize = 10_000;
+
+/// Response to `GET /v1/figures`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", schema(as = Figures))]
+pub struct ClusterMetrics {
+    /// Collection time in Unix milliseconds.
+    pub taken: u64,
+    /// Cluster ID. Older versions omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+    /// The caller's user name, if it is authenticated with the `root` role.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Cluster-wide samples, one per second, oldest first. Seconds without data are omitted.
+    pub seconds: Vec<MetricsSample>,
+    /// Members, sorted by ID.
+    pub nodes: Vec<NodeMetrics>,
+    /// `main`, and then the ranges.
+    pub ranges: Vec<RangeMetrics>,
+    /// Active alarms: `NOSPACE` or `CORRUPT`.
+    pub alarms: Vec<String>,
+    /// The cluster's health problems, most severe first.
+    #[serde(default)]
+    pub problems: Vec<crate::client::health::HealthProblem>,
+    /// How many more voters of `main` can fail without stopping writes. Absent without a quorum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spare_voters: Option<u64>,
+    /// Whether authentication is enabled.
+    pub users_enabled: bool,
+    /// Whether leases, watches and users are hidden because the caller lacks the `root` role.
+    pub hidden: bool,
+    /// Number of leases, capped at 10,000 per range.
+    pub lease_count: u64,
+    /// Up to 50 leases.
+    pub leases: Vec<LeaseMetrics>,
+    /// Watch targets (`key`, `prefix*` or `from .. to`) with their watcher counts.
+    pub watched: Vec<(String, u64)>,
+    /// Number of users.
+    pub user_count: u64,
+    /// Up to 50 users, each with comma-separated roles.
+    pub users: Vec<(String, String)>,
+}
+
+/// A one-second cluster-wide sample. Durations are in microseconds, or 0 if nothing was measured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", schema(as = Second))]
+pub struct MetricsSample {
+    /// Start time in Unix seconds.
+    pub at: u64,
+    /// Completed key and lease requests.
+    pub requests: u64,
+    /// Requests that failed with a server error.
+    pub failed: u64,
+    /// Mean and maximum request latency.
+    pub latency: (u64, u64),
+    /// Mean and maximum WAL write and fsync latency.
+    pub sync: (u64, u64),
+    /// Median and 99th percentile of request latency. Excludes nodes that run 0.4.0 or older.
+    #[serde(default)]
+    pub latency_percentiles: (u64, u64),
+    /// Median and 99th percentile of WAL write and fsync latency, from the same nodes.
+    #[serde(default)]
+    pub sync_percentiles: (u64, u64),
+    /// Size of all keys and values including history, before replication.
+    pub bytes: u64,
+}
+
+/// Statistics for one member. Sizes are in bytes, or 0 if unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", schema(as = NodeFigures))]
+pub struct NodeMetrics {
+    /// Node ID.
+    pub id: u64,
+    /// Peer URL.
+    pub url: String,
+    /// Raftwerk version, or empty if the node did not respond.
+    pub version: String,
+    /// Whether the node's version is too old to report statistics.
+    pub older: bool,
+    /// Size of the data directory.
+    pub disk_used: u64,
+    /// Free disk space.
+    pub disk_free: u64,
+    /// Resident memory.
+    pub memory: u64,
+    /// Storage quota per range.
+    pub quota: u64,
+    /// Open watches.
+    pub watches: u64,
+    /// All health problems known to this node, most severe first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<crate::client::health::HealthProblem>,
+    /// Current problem, or empty if the node is healthy.
+    pub trouble: String,
+    /// Suggested remedy.
+    pub remedy: String,
+}
+
+/// One range, or `main`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", schema(as = RangeFigures))]
+pub struct RangeMetrics {
+    /// Range name.
+    pub name: String,
+    /// Start key (inclusive) and end key (exclusive, empty if unbounded). Both are empty for
+    /// `main`.
+    pub interval: (String, String),
+    /// Leader's node ID, or 0 if no leader has reported recently.
+    pub leader: u64,
+    /// Number of keys.
+    pub keys: u64,
+    /// Size of keys and values, including history.
+    pub bytes: u64,
+    /// Writes per second, averaged over three seconds.
+    pub writes: u64,
+    /// Reads per second, averaged over three seconds.
+    pub reads: u64,
+    /// Current problem, or empty if the range is healthy.
+    pub trouble: String,
+    /// Suggested remedy.
+    pub remedy: String,
+    /// Whether the range is unavailable.
+    pub stopped: bool,
+    /// Whether the only problem is a disproportionate share of writes.
+    pub hot: bool,
+}
+
+/// One lease.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", schema(as = LeaseFigures))]
+pub struct LeaseMetrics {
+    /// Decimal lease ID, prefixed with `RANGE:` if the cluster has ranges.
+    pub name: String,
+    /// Granted TTL.
+    pub seconds: u64,
+    /// Number of attached keys, capped at 10,000.
+    pub count: u64,
+    /// The first attached keys.
+    pub keys: Vec<String>,
+}

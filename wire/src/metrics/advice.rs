@@ -1,0 +1,182 @@
+//! Advice for a range, or `main`, that needs an operator. The node that collects the metrics writes
+//! it, so that the CLI and the web UI agree.
+
+use super::{ClusterMetrics, RangeMetrics};
+use crate::ranges::{REPLICAS, RangesView};
+
+/// A store is nearly full above this share of its limit.
+const NEAR_LIMIT_PERCENT: u64 = 80;
+
+/// No range is hot below this rate, because one group can handle several times as much.
+const HOT_WRITES_PER_SECOND: u64 = 2_000;
+
+/// Roughly what a migration copies in the 5 seconds that requests wait for it.
+pub const LARGE_MIGRATION_BYTES: u64 = 200 << 20;
+
+/// Formats a size with two or three significant digits.
+#[must_use]
+pub fn format_size(bytes: u64) -> String {
+    let power = (bytes.max(1).ilog2() / 10).min(4);
+    let unit = ["B", "KiB", "MiB", "GiB", "TiB"][power as usize];
+    match bytes.saturating_mul(10) >> (10 * power) {
+        tenths if tenths < 100 && power > 0 => format!("{}.{} {unit}", tenths / 10, tenths % 10),
+        tenths => format!("{} {unit}", tenths / 10),
+    }
+}
+
+/// A number and a regular noun, such as "1 key" or "2 keys".
+#[must_use]
+pub fn pluralize(number: impl ToString, noun: &str) -> String {
+    let number = number.to_string();
+    let plural = if number == "1" { "" } else { "s" };
+    format!("{number} {noun}{plural}")
+}
+
+impl ClusterMetrics {
+    /// Fills in each range's most severe problem and its remedy. `max_bytes` is the hard limit on
+    /// a store.
+    pub fn advise(&mut self, view: &RangesView, max_bytes: u64) {
+        let quotas = self.nodes.iter().map(|node| node.quota);
+        let limit = quotas.filter(|quota| *quota > 0).fold(max_bytes, u64::min);
+        let writes = self.ranges.iter().map(|range| range.writes);
+        let writes = writes.fold(0, u64::saturating_add);
+        // Each node's load if writes were spread evenly. With no more nodes than replicas, that is
+        // every write, and a split gains nothing.
+        let share = writes.saturating_mul(REPLICAS as u64) / self.nodes.len().max(1) as u64;
+        for range in &mut self.ranges {
+            let name = &range.name;
+            let split = format!("raftwerk range split {name}");
+            (range.trouble, range.remedy) = if let Some(stopped) = range.unavailability(view) {
+                range.stopped = true;
+                stopped
+            } else if range.bytes > limit / 100 * NEAR_LIMIT_PERCENT {
+                let used = format_size(range.bytes);
+                let limit = format_size(limit);
+                (
+                    format!("The store of {name} uses {used} of its {limit} limit."),
+                    format!("Delete keys and run raftwerk compact, or split it: {split}"),
+                )
+            } else if range.writes >= HOT_WRITES_PER_SECOND && range.writes > share {
+                range.hot = true;
+                let range_writes = range.writes;
+                (
+                    format!(
+                        "The store of {name} is hot: it receives {range_writes} of {writes} writes per \
+                         second."
+                    ),
+                    format!("If this persists, split it to spread the load: {split}"),
+                )
+            } else {
+                continue;
+            };
+            if !range.stopped && range.bytes / 2 > LARGE_MIGRATION_BYTES {
+                let seconds = (range.bytes / 2).div_ceil(LARGE_MIGRATION_BYTES / 5);
+                range.trouble = format!(
+                    "{} A split in the middle may pause half of its keys for {seconds} seconds.",
+                    range.trouble
+                );
+            }
+        }
+    }
+}
+
+impl RangeMetrics {
+    /// Why the range is unavailable, and the remedy. The console detects this for `main` by itself.
+    fn unavailability(&self, view: &RangesView) -> Option<(String, String)> {
+        let advice = view.advice(view.map.named(&self.name)?).unwrap_or_default();
+        if let Some((problem, remedy)) = advice.split_once(". ") {
+            return Some((format!("The {problem}."), remedy.replace('`', "")));
+        }
+        let remedy = match view.leader {
+            Some(_) => {
+                "An election may be in progress. If this persists, check the nodes that \
+                        host its replicas."
+            }
+            None => "Ranges are unavailable while main has no leader. Start the stopped nodes.",
+        };
+        let problem = format!("Range {} has no leader.", self.name);
+        (self.leader == 0).then(|| (problem, remedy.to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::NodeMetrics;
+    use crate::ranges::{Health, NodeState};
+
+    /// Runs the advice on the range `users`, next to a `main` with 1,000 writes per second.
+    fn advised(view: &RangesView, nodes: usize, quota: u64, users: RangeMetrics) -> RangeMetrics {
+        let main = RangeMetrics {
+            name: "main".to_string(),
+            writes: 1_000,
+            ..RangeMetrics::default()
+        };
+        let name = "users".to_string();
+        let node = NodeMetrics {
+            quota,
+            ..NodeMetrics::default()
+        };
+        let mut figures = ClusterMetrics {
+            ranges: vec![main, RangeMetrics { name, ..users }],
+            nodes: vec![node; nodes],
+            ..ClusterMetrics::default()
+        };
+        figures.advise(view, 10_000);
+        assert_eq!(figures.ranges[0].trouble, "");
+        figures.ranges.remove(1)
+    }
+
+    #[test]
+    fn split_is_advised_for_full_or_hot_range() {
+        for (nodes, quota, bytes, writes, expected) in [
+            (5, 0, 8_000, 1_999, ""),
+            (5, 0, 8_001, 9_000, "of its 9.7 KiB limit"),
+            (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
+            (3, 1_000, 801, 0, "uses 801 B of its 1000 B limit"),
+            (5, 0, 0, 2_000, "is hot: it receives 2000 of 3000"),
+            (4, 0, 0, 2_000, ""),
+            (3, 0, 0, 50_000, ""),
+        ] {
+            let users = RangeMetrics {
+                bytes,
+                writes,
+                ..RangeMetrics::default()
+            };
+            let users = advised(&RangesView::default(), nodes, quota, users);
+            assert!(users.trouble.contains(expected), "{users:?}");
+            assert_eq!(
+                users.remedy.ends_with("range split users"),
+                !expected.is_empty()
+            );
+            assert_eq!(
+                users.trouble.contains("pause"),
+                expected.contains("seconds")
+            );
+            assert_eq!(
+                (users.hot, users.stopped),
+                (expected.contains("hot"), false)
+            );
+        }
+    }
+
+    #[test]
+    fn recovery_is_advised_only_without_majority() {
+        let voter = true;
+        let health = Health::Steady;
+        let mut view = RangesView {
+            nodes: Vec::from_iter((1..=3).map(|id| NodeState { id, voter, health })),
+            leader: Some(1),
+            ..RangesView::default()
+        };
+        view.map
+            .apply(&view.add("users", "u", "v").unwrap().unwrap());
+        let users = advised(&view, 3, 0, RangeMetrics::default());
+        assert!(users.stopped && users.remedy.starts_with("An election"));
+        view.nodes[1].health = Health::Silent;
+        view.nodes[2].health = Health::Dead;
+        let users = advised(&view, 3, 0, RangeMetrics::default());
+        assert!(users.stopped && users.trouble.ends_with("from node 2 and node 3."));
+        assert!(users.remedy.ends_with("raftwerk range recover users"));
+    }
+}

@@ -1,0 +1,38 @@
+//! Which keys a saved store is known to hold, given that it may have missed a key migration.
+
+use super::{KeyMigration, KeyRange, MigrationPhase, RangeMap};
+use raftwerk_kv::Keys;
+
+impl RangeMap {
+    /// The migration whose keys this group already owns, although its store may still lack them.
+    #[must_use]
+    pub fn incoming_migration(&self, group: u32) -> Option<&KeyMigration> {
+        let state = self.migration.as_deref()?;
+        (state.phase == MigrationPhase::Switched && state.target == group).then_some(state)
+    }
+
+    /// The bounds within which a store of this range has every migrated key, given that it has
+    /// finished the migrations up to `ended`.
+    #[must_use]
+    pub fn complete_bounds(&self, range: &KeyRange, ended: u64) -> Option<(String, String)> {
+        let (from, to) = match self
+            .incoming_migration(range.group)
+            .filter(|migration| migration.id > ended)
+        {
+            _ if ended < range.received => return None,
+            None => (&range.from, &range.to),
+            Some(state) if state.from != range.from => (&range.from, &state.from),
+            Some(state) if state.to != range.to => (&state.to, &range.to),
+            Some(_) => return None,
+        };
+        Some((from.clone(), to.clone()))
+    }
+}
+
+/// Subtracts `others` from `parts`.
+#[must_use]
+pub fn subtract(parts: &[Keys], others: &[Keys]) -> Vec<Keys> {
+    others.iter().fold(parts.to_vec(), |parts, other| {
+        parts.iter().flat_map(|part| part.without(other)).collect()
+    })
+}

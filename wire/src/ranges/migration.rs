@@ -1,0 +1,379 @@
+//! Key migrations in the range map. Splitting, merging and removing a range are all migrations.
+//!
+//! | phase       | the interval belongs to | what the stores do (`raftwerk_kv::MigrationStep`)     |
+//! |-------------|-------------------------|------------------------------------------------------|
+//! | `Copying`   | the source              | both reject the keys, and the target gets a copy     |
+//! | `Switched`  | the target              | the target keeps the keys, and the source drops them |
+//! | `Aborting`  | the source              | the source keeps them, and the target drops them     |
+//!
+//! Only `Copying` has a successor, so the single entry of `main` that ends it is the commit point.
+//! No step depends on where the replicas are, so they may move meanwhile.
+
+use super::error::RangeChangeError;
+use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, Reason, range_keys};
+use crate::reason;
+use raftwerk_kv::Keys;
+use serde::{Deserialize, Serialize};
+
+/// A key migration in progress.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "openapi", schema(as = HandOver))]
+pub struct KeyMigration {
+    /// Migration ID, starting at 1.
+    pub id: u64,
+    /// Source group ID. 0 is `main`.
+    pub source: u32,
+    /// Target group ID.
+    pub target: u32,
+    /// Start key (inclusive).
+    pub from: String,
+    /// End key (exclusive), or empty if unbounded.
+    pub to: String,
+    /// Current phase.
+    pub phase: MigrationPhase,
+    /// A range that owns no interval: a new target before the switch, or an emptied source after
+    /// it. Retired when the migration ends.
+    pub spare: Option<KeyRange>,
+    /// Number of keys to migrate, or 0 if not yet known.
+    pub keys: u64,
+    /// Number of keys copied so far.
+    pub copied: u64,
+    /// Minimum revision for the target after the switch.
+    pub revision: u64,
+}
+
+/// Phase of a key migration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "openapi", schema(as = Phase))]
+pub enum MigrationPhase {
+    /// The keys are being copied. It can still be aborted.
+    #[default]
+    Copying,
+    /// The interval belongs to the target.
+    Switched,
+    /// The interval stays with the source.
+    Aborting,
+}
+
+/// A migration's progress, as recorded in the map.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MigrationEvent {
+    /// The migration starts.
+    Begin(Box<KeyMigration>),
+    /// The target has some of the keys.
+    Copied {
+        /// The number of keys copied.
+        copied: u64,
+        /// The total number of keys.
+        keys: u64,
+    },
+    /// The target has all keys, and becomes the interval's owner.
+    Switch {
+        /// The total number of keys.
+        keys: u64,
+        /// See [`HandOver::revision`].
+        revision: u64,
+    },
+    /// It is aborted, for this reason.
+    Abort(Reason),
+    /// Both stores have finished.
+    End,
+}
+
+impl KeyMigration {
+    /// The migrating intervals, which exclude the DNS keys.
+    #[must_use]
+    pub fn intervals(&self) -> Vec<Keys> {
+        range_keys(&self.from, &self.to)
+    }
+
+    /// The interval's current owner, and the other group.
+    #[must_use]
+    pub fn owner_and_other(&self) -> (u32, u32) {
+        match self.phase {
+            MigrationPhase::Switched => (self.target, self.source),
+            MigrationPhase::Copying | MigrationPhase::Aborting => (self.source, self.target),
+        }
+    }
+
+    /// Whether this group owns no interval.
+    #[must_use]
+    pub fn is_spare(&self, group: u32) -> bool {
+        self.spare
+            .as_ref()
+            .is_some_and(|range| range.group == group)
+    }
+}
+
+impl RangeMap {
+    /// The name of a group.
+    #[must_use]
+    pub fn name_of(&self, group: u32) -> &str {
+        self.group(group).map_or(MAIN, |range| &range.name)
+    }
+
+    /// Whether a group was permanently removed. Being absent is not enough, because the map may be
+    /// stale.
+    #[must_use]
+    pub fn is_retired(&self, group: u32) -> bool {
+        (1..=self.last_group).contains(&group) && self.group(group).is_none()
+    }
+
+    /// The decision that records a migration's progress, or `None` if no migration is in progress.
+    #[must_use]
+    pub fn migration_decision(&self, progress: MigrationEvent) -> Option<Decision> {
+        let state = match &progress {
+            MigrationEvent::Begin(new) => new,
+            _ => self.migration.as_ref()?,
+        };
+        let name = |group| match &state.spare {
+            Some(spare) if spare.group == group => &spare.name,
+            _ => self.name_of(group),
+        };
+        let source = name(state.source);
+        let target = name(state.target);
+        let interval = format!("{}..{}", state.from, state.to);
+        let reason = match &progress {
+            MigrationEvent::Begin(_) => {
+                reason!("placement.migration_started", interval, source, target)
+                    .due_to(reason!("placement.requested"))
+            }
+            MigrationEvent::Copied { copied, keys } => reason!(
+                "placement.migration_copied",
+                interval,
+                source,
+                target,
+                copied,
+                keys
+            ),
+            MigrationEvent::Switch { keys, .. } => reason!(
+                "placement.migration_switched",
+                interval,
+                source,
+                target,
+                keys
+            ),
+            MigrationEvent::Abort(cause) => {
+                reason!("placement.migration_aborted", interval, source, target)
+                    .due_to(cause.clone())
+            }
+            MigrationEvent::End => reason!("placement.migration_ended", interval, source, target),
+        };
+        Action::Migrate(progress).with_reason(reason)
+    }
+
+    /// Why the last aborted migration was aborted. `None` if an older version has dropped the
+    /// [`reasons`](Self::reasons) since.
+    #[must_use]
+    pub fn last_abort(&self) -> Option<&Reason> {
+        self.reasons
+            .iter()
+            .rfind(|reason| reason.key() == Some("placement.migration_aborted"))
+    }
+
+    /// The next group ID. IDs are never reused, because a node with a stale map would send the new
+    /// group another range's keys.
+    #[must_use]
+    pub fn next_group(&self) -> u32 {
+        self.last_group.max(self.ranges.len() as u32) + 1
+    }
+
+    pub(super) fn advance(&mut self, progress: &MigrationEvent) {
+        let mut state = self.migration.take().unwrap_or_default();
+        match *progress {
+            MigrationEvent::Begin(ref new) => {
+                state = new.clone();
+                self.migration_count = state.id;
+                self.last_group = state.target.max(self.next_group() - 1);
+            }
+            MigrationEvent::Copied { copied, keys } => (state.copied, state.keys) = (copied, keys),
+            MigrationEvent::Switch { keys, revision } => {
+                state.phase = MigrationPhase::Switched;
+                state.revision = revision;
+                state.copied = keys;
+                state.keys = keys;
+                self.switch(&mut state);
+            }
+            MigrationEvent::Abort(_) => state.phase = MigrationPhase::Aborting,
+            MigrationEvent::End => {
+                let target = self
+                    .ranges
+                    .iter_mut()
+                    .find(|range| range.group == state.target);
+                if let Some(target) = target.filter(|_| state.phase == MigrationPhase::Switched) {
+                    target.received = state.id;
+                }
+                return;
+            }
+        }
+        self.migration = Some(state);
+    }
+
+    /// Moves the interval to the target. A split inserts the spare range, and a merge makes the
+    /// source the spare.
+    fn switch(&mut self, state: &mut KeyMigration) {
+        let source = self
+            .ranges
+            .iter()
+            .position(|range| range.group == state.source);
+        if let Some(new) = state.spare.take() {
+            if let Some(at) = source {
+                let source = &mut self.ranges[at];
+                if source.fenced_keys().is_empty() {
+                    source.former_to = Some(state.to.clone());
+                }
+                source.to = state.from.clone();
+            }
+            return self.insert(new);
+        }
+        self.merge_spans(state.source, state.target);
+        state.spare = source.map(|at| self.ranges.remove(at));
+        match self
+            .ranges
+            .iter_mut()
+            .find(|range| range.group == state.target)
+        {
+            Some(below) if below.from < state.from => below.to = state.to.clone(),
+            Some(above) => above.from = state.from.clone(),
+            None => {}
+        }
+    }
+}
+
+impl RangesView {
+    /// Migrates a group's keys from `at` onward to a new range.
+    pub(super) fn split(
+        &self,
+        name: &str,
+        at: &str,
+        to: Option<&str>,
+        new: &str,
+    ) -> Result<Option<Decision>, RangeChangeError> {
+        if self
+            .map
+            .named(new)
+            .is_some_and(|existing| existing.from == at)
+        {
+            return Ok(None);
+        }
+        let mut after = self.clone();
+        let (source, end) = match after.map.ranges.iter_mut().find(|range| range.name == name) {
+            Some(_) if to.is_some() => {
+                return Err(RangeChangeError::UnexpectedEndKey);
+            }
+            Some(range) if *range.from < *at && range.keys().contains(at.as_bytes()) => {
+                (range.group, std::mem::replace(&mut range.to, at.into()))
+            }
+            Some(KeyRange { from, to, .. }) => {
+                return Err(RangeChangeError::SplitKeyOutOfBounds {
+                    from: from.clone(),
+                    to: to.clone(),
+                });
+            }
+            None if name == MAIN => {
+                let next = self.map.ranges.iter().find(|range| *range.from > *at);
+                (
+                    0,
+                    to.or(next.map(|range| &*range.from)).unwrap_or("").into(),
+                )
+            }
+            None => return Err(RangeChangeError::NoSuchRange(name.into())),
+        };
+        let Some(Action::Add(spare)) = after.add(new, at, &end)?.map(|decision| decision.action)
+        else {
+            return Ok(None);
+        };
+        Ok(self.begin(KeyMigration {
+            source,
+            target: spare.group,
+            from: at.into(),
+            to: end,
+            spare: Some(spare),
+            ..KeyMigration::default()
+        }))
+    }
+
+    /// Migrates all keys of a range to an adjacent range or to `main`.
+    pub(super) fn merge(
+        &self,
+        name: &str,
+        into: &str,
+    ) -> Result<Option<Decision>, RangeChangeError> {
+        let Some(range) = self.map.named(name) else {
+            return match self.map.migration.as_ref() {
+                Some(state) if state.source > 0 && self.map.name_of(state.source) == name => {
+                    Ok(None)
+                }
+                _ if name == MAIN => Err(RangeChangeError::CannotRemoveMain),
+                _ => Err(RangeChangeError::NoSuchRange(name.into())),
+            };
+        };
+        let are_adjacent =
+            |lower: &KeyRange, next: &KeyRange| !lower.to.is_empty() && lower.to == next.from;
+        let target = match self.map.named(into) {
+            Some(other) if are_adjacent(other, range) || are_adjacent(range, other) => other.group,
+            Some(_) => {
+                return Err(RangeChangeError::NotAdjacent {
+                    name: name.into(),
+                    into: into.into(),
+                });
+            }
+            None if into == MAIN => 0,
+            None => return Err(RangeChangeError::NoSuchRange(into.into())),
+        };
+        Ok(self.begin(KeyMigration {
+            source: range.group,
+            target,
+            from: range.from.clone(),
+            to: range.to.clone(),
+            ..KeyMigration::default()
+        }))
+    }
+
+    pub(super) fn abort(&self) -> Result<Option<Decision>, RangeChangeError> {
+        match self.map.migration.as_ref().map(|state| state.phase) {
+            Some(MigrationPhase::Copying) => {
+                let cause = reason!("placement.requested");
+                Ok(self.map.migration_decision(MigrationEvent::Abort(cause)))
+            }
+            Some(MigrationPhase::Switched) => Err(RangeChangeError::TooLateToAbort),
+            Some(MigrationPhase::Aborting) | None => Ok(None),
+        }
+    }
+
+    /// Rejects a change of bounds during a migration, unless it repeats the migration in progress.
+    pub(super) fn check_no_migration(
+        &self,
+        decision: Decision,
+    ) -> Result<Option<Decision>, RangeChangeError> {
+        let Some(state) = &self.map.migration else {
+            return Ok(Some(decision));
+        };
+        let (target, from, to) = match &decision.action {
+            Action::Add(new) => (&*new.name, &new.from, &new.to),
+            Action::Migrate(MigrationEvent::Begin(next)) => match &next.spare {
+                Some(new) => (&*new.name, &next.from, &next.to),
+                None => (self.map.name_of(next.target), &next.from, &next.to),
+            },
+            _ => return Ok(Some(decision)),
+        };
+        let is_same =
+            (self.map.name_of(state.target), &state.from, &state.to) == (target, from, to);
+        if is_same && state.phase == MigrationPhase::Copying {
+            return Ok(None);
+        }
+        Err(RangeChangeError::MigrationInProgress {
+            from: state.from.clone(),
+            to: state.to.clone(),
+        })
+    }
+
+    fn begin(&self, mut state: KeyMigration) -> Option<Decision> {
+        state.id = self.map.migration_count + 1;
+        self.map
+            .migration_decision(MigrationEvent::Begin(Box::new(state)))
+    }
+}

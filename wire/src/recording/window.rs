@@ -1,0 +1,85 @@
+//! Cuts a recording down to the part that a replay needs.
+
+use super::{RecordingItem, is_heartbeat};
+use crate::observe::{ReportKind, SupervisorEvent};
+use std::collections::BTreeSet;
+
+/// A range of ages, in microseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Window {
+    /// The age of its start.
+    pub max_age: u64,
+    /// The age of its end.
+    pub min_age: u64,
+}
+
+impl Window {
+    /// Keeps the items in the window, and those that describe each node at its start: the last state and
+    /// cuts, and the events since that state. The first state after it names the new log entries.
+    ///
+    /// `items` must be ordered oldest first.
+    pub fn apply(self, items: &mut Vec<RecordingItem>) {
+        let mut after = BTreeSet::new();
+        items.retain(|item| match &item.item {
+            _ if item.age >= self.min_age => true,
+            SupervisorEvent::Node(report) => {
+                matches!(report.kind, ReportKind::View(_)) && after.insert(report.node)
+            }
+            _ => false,
+        });
+
+        let (mut states, mut cuts, mut has_processes) = (BTreeSet::new(), BTreeSet::new(), false);
+        items.reverse();
+        items.retain(|item| match &item.item {
+            _ if item.age <= self.max_age => true,
+            SupervisorEvent::Node(report) => match &report.kind {
+                ReportKind::View(_) => states.insert(report.node),
+                ReportKind::Cuts { .. } => cuts.insert(report.node),
+                ReportKind::Event(view) => {
+                    !states.contains(&report.node) && !is_heartbeat(&view.event.kind)
+                }
+                _ => false,
+            },
+            SupervisorEvent::Processes { .. } => !std::mem::replace(&mut has_processes, true),
+            _ => false,
+        });
+        items.reverse();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::Report;
+
+    #[test]
+    fn a_window_keeps_the_states_on_both_sides() {
+        let item = |age: u64| {
+            let kind = match age % 10 {
+                0 => ReportKind::View(Box::default()),
+                _ => ReportKind::Received {
+                    serial: age,
+                    from: 2,
+                    boot: 1,
+                },
+            };
+            let report = Report {
+                node: 1,
+                boot: 1,
+                number: 0,
+                clock: 0,
+                kind,
+            };
+            let item = SupervisorEvent::Node(Box::new(report));
+            RecordingItem { age, item }
+        };
+        let mut items = Vec::from_iter((0..100).rev().map(item));
+        let window = Window {
+            max_age: 45,
+            min_age: 43,
+        };
+        window.apply(&mut items);
+        let ages = Vec::from_iter(items.iter().map(|item| item.age));
+        assert_eq!(ages, [50, 45, 44, 43, 40]);
+    }
+}
