@@ -1,9 +1,18 @@
 //! State shared by the console routes, and the collector with which they query other nodes.
 
+pub(crate) mod browse;
+pub(crate) mod chaos;
+pub mod history;
+pub(crate) mod observe;
+pub mod poll;
+pub mod relay;
+pub(crate) mod stats;
+pub mod subscriber;
+
 use super::ApiOptions;
-use crate::checks::proxy_headers;
-use crate::group::GroupHandle;
+use crate::auth::checks::proxy_headers;
 use crate::limits::{COLLECTED_BYTES, CONNECT_TIMEOUT};
+use crate::service::group::GroupHandle;
 use axum::http::{HeaderMap, Method, header};
 use futures_util::future::join_all;
 use raftwerk_net::background;
@@ -15,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// The console's limits and options.
-pub struct Console {
+pub(crate) struct Console {
     /// `--enable-chaos`.
     pub chaos: bool,
     /// Limits the observe streams relayed from other nodes.
@@ -23,7 +32,7 @@ pub struct Console {
 }
 
 impl Console {
-    pub fn new(options: &ApiOptions) -> Console {
+    pub(crate) fn new(options: &ApiOptions) -> Console {
         Console {
             chaos: options.enable_chaos,
             relays: Arc::new(Semaphore::new(SocketLimits::current().relays)),
@@ -32,7 +41,7 @@ impl Console {
 }
 
 /// The headers that identify the caller of an admitted request to another node.
-pub fn credentials(group: &GroupHandle, caller: &Caller, request: &HeaderMap) -> HeaderMap {
+pub(crate) fn credentials(group: &GroupHandle, caller: &Caller, request: &HeaderMap) -> HeaderMap {
     match caller {
         Caller::Anonymous => HeaderMap::new(),
         Caller::User(..) => proxy_headers(request),
@@ -46,7 +55,7 @@ pub fn credentials(group: &GroupHandle, caller: &Caller, request: &HeaderMap) ->
 
 /// Fetches `target` from all `nodes` concurrently, and decodes each response as soon as it arrives.
 /// A node that fails or exceeds `timeout` yields `None`.
-pub async fn collect<T: Send + 'static>(
+pub(crate) async fn collect<T: Send + 'static>(
     main: &GroupHandle,
     credentials: &HeaderMap,
     nodes: &[u64],

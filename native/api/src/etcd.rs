@@ -34,16 +34,16 @@ pub mod proto {
 
 pub(super) use profile::{Profile, maintain_member_list};
 
-use super::checks::Users;
-use super::group::{GroupHandle, RequestContext};
-use super::groups::{GroupRouter, Scope};
 use super::service::{
     ChangeSettings, CopyStore, Get, LargeWrite, Operation, ReadTransaction, Requester, Scan,
     Subscribe, Subscription, Write, read_keys,
 };
 use super::{ApiOptions, NodeInfo};
+use crate::auth::checks::Users;
+use crate::auth::login::Credentials;
 use crate::limits::{LEADERLESS_TIMEOUT, LOCK_CALLS};
-use crate::login::Credentials;
+use crate::service::group::{GroupHandle, RequestContext};
+use crate::service::groups::{GroupRouter, Scope};
 use errors::RequestError;
 use proto::etcdserverpb as pb;
 use raftwerk_core::ReadPath;

@@ -6,13 +6,16 @@
 
 mod codec;
 mod connection;
+pub(crate) mod connection_pool;
+pub(crate) mod forwarded;
 mod messages;
+pub(crate) mod older_versions;
 
 pub(crate) use codec::{encode, messages, write};
 pub(crate) use messages::{ForwardedHead, ForwardedOperation};
 pub(crate) use raftwerk_channels::forwarding::{ForwardedRequest, ForwardedResponse, StreamStep};
 
-use crate::group::{RequestKind, stale_settings, too_old};
+use crate::service::group::{RequestKind, stale_settings, too_old};
 use bytes::Bytes;
 use connection::{PendingForward, Queued, Recipient};
 use prost::Message;
@@ -108,7 +111,7 @@ impl Forwarder {
         if message.encoded_len() + 32 > MAX_FRAME_BYTES {
             return waiter.fail(
                 AttemptOutcome::Rejected,
-                &crate::group::rejection_error(Refusal::TooLarge),
+                &crate::service::group::rejection_error(Refusal::TooLarge),
             );
         }
         self.send(node, lane, (message, waiter));

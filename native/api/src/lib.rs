@@ -2,100 +2,70 @@
 //!
 //! Handlers parse a request, submit it to `service`, and encode the reply.
 //!
-//! | route                               | file       |
-//! |-------------------------------------|------------|
-//! | `/v1/kv`, `/v1/kv/{key}`            | `kv`       |
-//! | `/v1/browse`, `/v1/versions`        | `browse`   |
-//! | `/v1/txn`                           | `txn`      |
-//! | `/v1/leases`, `/v1/leases/{id}`     | `leases`   |
-//! | `/v1/watch`                         | `watch`    |
-//! | `/v1/backup`                        | `backup`   |
-//! | `/v1/restore`                       | `restore`  |
-//! | `/v1/sessions`, `/v1/sessions/{id}` | `sessions` |
-//! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `status` |
-//! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `members` |
-//! | `/v1/compact`, `/v1/alarms`         | `maintenance` |
-//! | `/v1/ranges`, `/v1/ranges/plan`     | `ranges`   |
-//! | `/v1/tokens`, `/v1/access`          | `users`    |
-//! | `/poll`                             | `poll`     |
-//! | `/v1/observe`                       | `observe`  |
-//! | `/v1/past`                          | `history`     |
-//! | `/v1/figures`                       | `stats`  |
-//! | `/v1/chaos`                         | `chaos`    |
-//! | `/v1/peer`                          | here, then `raftwerk_peers::accept` |
-//! | `/v1/openapi.json`                  | `openapi`  |
-//! | gRPC, `/v3/`                        | `etcd`     |
-//! | anything outside `/v1/`             | the embedded web UI |
+//! | Module | Role |
+//! |---|---|
+//! | `http`, `etcd`, `dns` | The three client protocols |
+//! | `console` | The routes behind the web UI's console |
+//! | `auth` | Authentication and authorization |
+//! | `service` | The operations that all protocols share |
+//! | `forwarding` | Requests that one node forwards to another |
+//! | `encoding` | Decoding and encoding of large messages |
+//! | `monitor` | Background checks of health, memory and replica consistency |
+//!
+//! | Route | Module |
+//! |---|---|
+//! | `/v1/kv`, `/v1/kv/{key}` | `http::kv` |
+//! | `/v1/browse`, `/v1/versions` | `console::browse` |
+//! | `/v1/txn` | `http::txn` |
+//! | `/v1/leases`, `/v1/leases/{id}` | `http::leases` |
+//! | `/v1/watch` | `http::watch` |
+//! | `/v1/backup` | `http::backup` |
+//! | `/v1/restore` | `http::restore` |
+//! | `/v1/sessions`, `/v1/sessions/{id}` | `http::sessions` |
+//! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `http::status` |
+//! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `http::members` |
+//! | `/v1/compact`, `/v1/alarms` | `http::maintenance` |
+//! | `/v1/ranges`, `/v1/ranges/plan` | `http::ranges` |
+//! | `/v1/tokens`, `/v1/access` | `auth::users` |
+//! | `/poll` | `console::poll` |
+//! | `/v1/observe` | `console::observe` |
+//! | `/v1/past` | `console::history` |
+//! | `/v1/figures` | `console::stats` |
+//! | `/v1/chaos` | `console::chaos` |
+//! | `/v1/peer` | here, then `raftwerk_peers::accept` |
+//! | `/v1/openapi.json` | `http::openapi` |
+//! | gRPC, `/v3/` | `etcd` |
+//! | anything outside `/v1/` | the embedded web UI |
 //!
 //! Every error is `application/problem+json`, and every wait and body is bounded. Cross-origin requests
-//! are rejected (`raftwerk_net::guard`). New routes under `/v1/` require root by default (`checks`).
-//! Parameters, headers and bodies that `openapi` does not list are rejected (`validation`).
+//! are rejected (`raftwerk_net::guard`). New routes under `/v1/` require root by default (`auth::checks`).
+//! Parameters, headers and bodies that `http::openapi` does not list are rejected (`http::validation`).
 
-mod backup;
-mod body;
-mod browse;
-mod chaos;
-mod checks;
-mod chunks;
-mod comparison;
-mod connection_pool;
-mod console;
-mod cors;
-mod decoding;
+pub mod auth;
+pub mod console;
 pub mod dns;
+mod encoding;
 pub mod etcd;
-mod event_cache;
-mod forwarded;
 pub mod forwarding;
-mod group;
-mod groups;
-mod health;
-pub mod history;
-mod kv;
-mod lease_copies;
-mod lease_token;
-mod leases;
+pub mod http;
 pub mod limits;
-mod local_node;
-pub mod login;
-mod maintenance;
-mod members;
-mod memory_alarm;
-mod middleware;
-mod node_selection;
-mod observe;
-mod older_versions;
-mod openapi;
+mod monitor;
 pub mod options;
-pub mod poll;
-pub mod query;
-mod ranges;
-pub mod relay;
-mod restore;
 mod service;
-mod sessions;
-mod sign_in;
-mod stats;
-mod status;
-pub mod subscriber;
-mod tasks;
-mod txn;
-mod users;
-pub mod validation;
-mod watch;
-pub mod websocket;
 
 // Parsers of untrusted input are public so that `tests/decoders` can test them.
 #[doc(hidden)]
-pub use kv::session;
+pub use http::kv::session;
 
-pub use backup::BackupSchedule;
-pub use groups::old_map;
+pub use http::backup::BackupSchedule;
+pub use http::restore::{HEADER_REVISION_LEAD, users_of};
+pub use monitor::tasks::report_panics;
 pub use options::{ApiOptions, NodeInfo, PageFn};
-pub use restore::{HEADER_REVISION_LEAD, users_of};
-pub use tasks::report_panics;
+pub use service::groups::old_map;
 
 use crate::limits::PEER_READ_BYTES;
+use auth::checks::Users;
+use auth::{checks, lease_token, users};
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{FromRef, State};
@@ -104,15 +74,20 @@ use axum::http::{
 };
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any, delete, get, post};
-use checks::Users;
 use console::Console;
+use console::stats::Sampler;
+use console::{browse, chaos, history, observe, poll, stats};
 use etcd::Etcd;
+use forwarding::forwarded;
 use futures_util::future::BoxFuture;
-use group::{GroupHandle, ReplicaHandle};
-use groups::GroupRouter;
+use http::middleware::HttpState;
+use http::ranges::Ranges;
+use http::{
+    backup, kv, leases, maintenance, members, middleware, openapi, query, ranges, restore,
+    sessions, status, txn, watch, websocket,
+};
 use hyper::upgrade::OnUpgrade;
-use local_node::LocalNode;
-use middleware::HttpState;
+use monitor::{comparison, health, memory_alarm};
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::leadership::LeadershipReceiver;
 use raftwerk_channels::metrics::Metrics;
@@ -120,9 +95,12 @@ use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::stats::Activity;
-use ranges::Ranges;
-use stats::Sampler;
+use service::group::{GroupHandle, ReplicaHandle};
+use service::groups::GroupRouter;
+use service::local_node::LocalNode;
 
+use http::websocket::Upgrade;
+use monitor::tasks::supervise;
 use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{CallHeaders, Messages, Responses};
 use raftwerk_net::listener;
@@ -135,8 +113,6 @@ use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEAD
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
-use tasks::supervise;
-use websocket::Upgrade;
 
 /// The API's connections to the rest of the node.
 pub struct NodeChannels {

@@ -11,7 +11,11 @@
 //! is denied, does the service update the settings, authenticate the caller again and repeat it.
 
 mod cost;
+pub(crate) mod group;
+pub(crate) mod groups;
+pub(crate) mod lease_copies;
 mod leases;
+pub(crate) mod local_node;
 mod operation;
 mod read;
 mod settings;
@@ -28,9 +32,9 @@ pub use transaction::{LargeWrite, ReadTransaction};
 pub use watch::{Subscribe, Subscription, WatchError};
 pub use write::Write;
 
-use crate::checks::RequiredAccess;
-use crate::group::{GroupHandle, RequestContext, stale_settings};
-use crate::groups::{GroupRouter, Scope};
+use crate::auth::checks::RequiredAccess;
+use group::{GroupHandle, RequestContext, stale_settings};
+use groups::{GroupRouter, Scope};
 use operation::AnyOperation;
 use raftwerk_channels::clock;
 use raftwerk_channels::node::{self, NodeInput};

@@ -3,7 +3,7 @@
 //! They are not errors, because the environment is shared with other programs.
 
 use super::{config, output};
-use raftwerk_api::login::supervisor;
+use raftwerk_api::auth::login::supervisor;
 
 const PREFIX: &str = "RAFTWERK_";
 

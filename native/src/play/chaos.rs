@@ -281,7 +281,7 @@ impl FaultHandler {
             .ok_or(FleetError::NoSuchNode(node))?;
         let content_type = HeaderValue::from_static("application/json");
         let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, content_type)]);
-        raftwerk_api::login::supervisor::sign(&mut headers);
+        raftwerk_api::auth::login::supervisor::sign(&mut headers);
         let body = serde_json::to_vec(fault).expect("a fault should serialize");
         let limits = Limits {
             connect: FAULT_TIMEOUT,

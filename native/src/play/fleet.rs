@@ -193,7 +193,7 @@ impl Fleet {
             // Use a separate process group, so that Ctrl-C reaches only the supervisor, which stops
             // the nodes.
             .process_group(0);
-        raftwerk_api::login::supervisor::pass_key(&mut command);
+        raftwerk_api::auth::login::supervisor::pass_key(&mut command);
         command
     }
 

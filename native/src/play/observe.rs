@@ -10,8 +10,8 @@ use super::event_hub::EventHub;
 use axum::extract::State;
 use axum::extract::ws::WebSocket;
 use axum::response::{IntoResponse, Response};
-use raftwerk_api::subscriber::{CloseReason, Subscriber, close_reason};
-use raftwerk_api::websocket::{self, TRY_AGAIN, Upgrade, close_socket};
+use raftwerk_api::console::subscriber::{CloseReason, Subscriber, close_reason};
+use raftwerk_api::http::websocket::{self, TRY_AGAIN, Upgrade, close_socket};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ async fn serve_range(board: &EventHub, query: &str, socket: &mut WebSocket) -> C
     let Some(mut upstream) = super::relay::dial_range(board, query).await else {
         return close_reason(TRY_AGAIN, "that replica cannot be reached");
     };
-    raftwerk_api::relay::relay_messages(&mut upstream, socket).await
+    raftwerk_api::console::relay::relay_messages(&mut upstream, socket).await
 }
 
 /// Sends items until the stream ends.

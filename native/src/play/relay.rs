@@ -8,7 +8,7 @@ use super::event_hub::EventHub;
 use super::fleet::Fleet;
 use axum::http::HeaderMap;
 use futures_util::StreamExt;
-use raftwerk_api::relay::{Position, Upstream, subscribe};
+use raftwerk_api::console::relay::{Position, Upstream, subscribe};
 use raftwerk_net::client::Client;
 use raftwerk_wire::observe::Report;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -78,7 +78,7 @@ pub async fn dial_range(board: &EventHub, query: &str) -> Option<Upstream> {
 async fn dial(board: &EventHub, node: u64, query: &str) -> Option<Upstream> {
     let url = PeerUrl::parse(&board.fleet().condition(node)?.1).ok()?;
     let mut credentials = HeaderMap::new();
-    raftwerk_api::login::supervisor::sign(&mut credentials);
+    raftwerk_api::auth::login::supervisor::sign(&mut credentials);
     subscribe(&Client::default(), &url, query, credentials)
         .await
         .ok()

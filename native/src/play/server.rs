@@ -13,8 +13,9 @@ use axum::http::Uri;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
-use raftwerk_api::poll;
-use raftwerk_api::{validation, wrong_method};
+use raftwerk_api::console::poll;
+use raftwerk_api::http::validation;
+use raftwerk_api::wrong_method;
 use raftwerk_net::client::Client;
 use raftwerk_net::guard::Guard;
 use raftwerk_net::problem::ApiError;
@@ -147,7 +148,7 @@ async fn admit(
 /// Forwards a request with the supervisor's credentials, so that the web UI can show ranges and
 /// metrics without a login.
 async fn forward_as_supervisor(to: State<Forwarder>, mut request: Request) -> Response {
-    raftwerk_api::login::supervisor::sign(request.headers_mut());
+    raftwerk_api::auth::login::supervisor::sign(request.headers_mut());
     forward(to, request).await
 }
 

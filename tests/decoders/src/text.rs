@@ -2,7 +2,7 @@
 //! query strings.
 
 use crate::meter::bounded;
-use raftwerk_api::query::{self, QueryParams};
+use raftwerk_api::http::query::{self, QueryParams};
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
 use raftwerk_native::play::Cluster;

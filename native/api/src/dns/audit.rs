@@ -2,7 +2,7 @@
 
 use super::records::check_target;
 use super::service::{ROOT, ServiceRecord};
-use crate::group::GroupHandle;
+use crate::service::group::GroupHandle;
 use raftwerk_kv::{KeyValue, Store};
 use raftwerk_net::background;
 use raftwerk_wire::client::health::{HealthProblem, Severity};

@@ -1,7 +1,7 @@
 //! Connects the DNS server to the group `main`.
 
 use super::{DnsSource, NodeUrls, Sockets, audit};
-use crate::group::{GroupHandle, RequestContext};
+use crate::service::group::{GroupHandle, RequestContext};
 use raftwerk_kv::Store;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;

@@ -4,9 +4,9 @@
 //! voter is listed as one, and is promoted once it is running (see `profile`).
 
 use super::{EtcdCall, pb};
-use crate::groups::Scope;
-use crate::ranges::check_removal;
+use crate::http::ranges::check_removal;
 use crate::service::Internal;
+use crate::service::groups::Scope;
 use raftwerk_net::grpc::Code::{
     FailedPrecondition, InvalidArgument, NotFound, Unavailable, Unknown,
 };

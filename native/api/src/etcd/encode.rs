@@ -3,7 +3,7 @@
 
 use super::pb::{self, response_op::Response};
 use super::proto::mvccpb;
-use crate::chunks::coalesce;
+use crate::encoding::chunks::coalesce;
 use crate::service::KEY_BYTES;
 use bytes::Bytes;
 use prost::Message;

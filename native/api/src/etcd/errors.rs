@@ -99,6 +99,6 @@ pub fn rejected(error: StoreError) -> Status {
         | StoreError::Sealed
         | StoreError::Moved
         | StoreError::NoSuchMigration
-        | StoreError::IncompleteImport => crate::txn::rejected(error).into(),
+        | StoreError::IncompleteImport => crate::http::txn::rejected(error).into(),
     }
 }

@@ -7,10 +7,10 @@ mod websocket;
 
 use super::EtcdCall;
 use super::methods::{self, METHODS};
-use crate::chunks::{self, coalesce};
-use crate::decoding;
+use crate::encoding::chunks::{self, coalesce};
+use crate::encoding::decoding;
+use crate::encoding::event_cache::{CacheKey, EVENT_CACHE};
 use crate::etcd::Etcd;
-use crate::event_cache::{CacheKey, EVENT_CACHE};
 use crate::limits::GATEWAY_BODY_BYTES;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::State;

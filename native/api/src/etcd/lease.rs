@@ -4,7 +4,7 @@ use super::errors::{NO_LEADER, RequestError, UNEXPECTED_RESULT};
 use super::methods::Requests;
 use super::{EtcdCall, pb};
 use crate::etcd::errors::rejected;
-use crate::leases::random_id;
+use crate::http::leases::random_id;
 use crate::service::{LeaseIds, LeaseKeys, Lookup, RenewLease, RevokeLease};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};

@@ -4,7 +4,7 @@
 use super::encode::{Encode, Shared, range_with};
 use super::errors::rejected;
 use super::{EtcdCall, pb, requests, responses};
-use crate::chunks::coalesce;
+use crate::encoding::chunks::coalesce;
 use crate::limits::LIST_MAX;
 use crate::service::{count_keys, read_keys};
 use prost::Message;

@@ -2,10 +2,10 @@
 
 use super::maintenance::alarm_type;
 use crate::etcd::Etcd;
-use crate::group::GroupHandle;
-use crate::health::hardware_problem;
 use crate::json;
 use crate::limits::READY_TIMEOUT;
+use crate::monitor::health::hardware_problem;
+use crate::service::group::GroupHandle;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};

@@ -3,9 +3,9 @@
 //! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
 //! uses none of these flags writes nothing.
 
-use crate::group::{GroupHandle, RequestContext};
-use crate::members::ids::sync_used_ids;
-use crate::members::{Reservations, make_change};
+use crate::http::members::ids::sync_used_ids;
+use crate::http::members::{Reservations, make_change};
+use crate::service::group::{GroupHandle, RequestContext};
 use crate::{ApiOptions, NodeInfo};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Member, MemberAction, Settings};

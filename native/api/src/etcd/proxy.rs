@@ -4,7 +4,7 @@
 use super::errors::{TIMED_OUT, TOO_LARGE};
 use super::methods::{self, interruptible, until};
 use super::{Etcd, EtcdCall};
-use crate::login::Authenticator;
+use crate::auth::login::Authenticator;
 use crate::service::{Context, Operation, Requester};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use futures_util::StreamExt;

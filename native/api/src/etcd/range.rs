@@ -2,7 +2,7 @@
 
 use super::errors::NO_LEADER;
 use super::{EtcdCall, proxy};
-use crate::group::{GroupHandle, RangeCheck};
+use crate::service::group::{GroupHandle, RangeCheck};
 use bytes::Bytes;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::{Messages, Responses, Status};

@@ -1,9 +1,9 @@
 //! The JSON heads of forwarded requests. The client's node parses the request and encodes the response,
 //! so these are the same for every client protocol.
 
-use crate::backup::pins::BackupStep;
-use crate::browse::{Browse, Versions};
-use crate::comparison::DigestRequest;
+use crate::console::browse::{Browse, Versions};
+use crate::http::backup::pins::BackupStep;
+use crate::monitor::comparison::DigestRequest;
 use bytes::Bytes;
 use raftwerk_channels::call::{EncodeHead, Lane};
 use raftwerk_core::ReadPath;
@@ -20,7 +20,7 @@ pub struct ForwardedHead<O> {
     pub caller: Caller,
     /// The sender's settings revision, if authentication is enabled there.
     pub settings: Option<u64>,
-    /// See [`RequestContext`](crate::group::RequestContext).
+    /// See [`RequestContext`](crate::service::group::RequestContext).
     pub names_range: bool,
     /// Nodes before 0.5.0 neither send nor enforce it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

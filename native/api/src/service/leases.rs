@@ -1,8 +1,8 @@
 //! Renews, revokes and lists leases, including those that several groups share (`lease_copies`).
 
 use super::{Context, KEY_BYTES, Operation};
-use crate::group::Served;
-use crate::lease_copies::Revoked;
+use crate::service::group::Served;
+use crate::service::lease_copies::Revoked;
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Lease, Store};

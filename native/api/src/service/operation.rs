@@ -1,8 +1,8 @@
 //! The arguments of [`GroupRouter::submit`]: a client and an operation.
 
-use crate::group::{GroupHandle, RequestContext};
-use crate::groups::{GroupRouter, Scope};
-use crate::login::Credentials;
+use crate::auth::login::Credentials;
+use crate::service::group::{GroupHandle, RequestContext};
+use crate::service::groups::{GroupRouter, Scope};
 use futures_util::future::BoxFuture;
 use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;

@@ -1,8 +1,8 @@
 //! Point reads are served in the event loop, and scans get a copy of the store.
 
 use super::{Confirmation, Context, KEY_BYTES, Operation};
-use crate::group::{FromResult, GroupHandle, RangeCheck, RequestContext, Served};
 use crate::limits::LIST_MAX;
+use crate::service::group::{FromResult, GroupHandle, RangeCheck, RequestContext, Served};
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::inbox::reply::{LeaseState, TimeToLive};
 use raftwerk_core::ReadPath;
@@ -79,7 +79,7 @@ impl Operation for Scan {
                 .try_for_each(|keys| permissions.keys(PermissionType::Read, keys))
         })?;
         for keys in &self.keys {
-            store.check_keys(keys).map_err(crate::txn::rejected)?;
+            store.check_keys(keys).map_err(crate::http::txn::rejected)?;
         }
         for keys in &self.keys {
             group.check_range(self.fence, keys)?;

@@ -1,9 +1,9 @@
 //! Reads and changes the cluster settings, which `main` holds.
 
 use super::{Context, Operation};
-use crate::group::RequestContext;
-use crate::groups::GroupRouter;
 use crate::limits::LIST_BYTES;
+use crate::service::group::RequestContext;
+use crate::service::groups::GroupRouter;
 use futures_util::future::join_all;
 use raftwerk_channels::clock;
 use raftwerk_net::problem::ApiError;

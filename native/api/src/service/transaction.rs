@@ -2,7 +2,7 @@
 
 use super::cost::{self, TooExpensive};
 use super::{Confirmation, Context, Operation, Scan, Write};
-use crate::group::GroupHandle;
+use crate::service::group::GroupHandle;
 use raftwerk_kv::{Command, CommandResult, Keys, MAX_OPERATIONS, Range, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::budget::response;

@@ -2,8 +2,8 @@
 //! permissions, by settings that are at least as new as the events, and that its group still owns the keys.
 
 use super::{Context, KEY_BYTES, Operation, Scan};
-use crate::group::{GroupHandle, RangeCheck, Served};
 use crate::limits::{WATCH_BATCH_BYTES, WATCH_BATCH_EVENTS};
+use crate::service::group::{GroupHandle, RangeCheck, Served};
 use raftwerk_channels::inbox::ReadQuery;
 use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;

@@ -1,8 +1,8 @@
 //! Writes: the checks for range, permissions and leases, and the reservation for the response.
 
 use super::{Confirmation, Context, Operation};
-use crate::group::{GroupHandle, RequestContext};
-use crate::groups::wrong_range;
+use crate::service::group::{GroupHandle, RequestContext};
+use crate::service::groups::wrong_range;
 use raftwerk_channels::call::Lane;
 use raftwerk_kv::{
     Command, CommandResult, Detail, IMPORT_VERSION, Keys, Request, SessionTag, Store, StoreError,

@@ -1,7 +1,8 @@
 //! Binary keys and values survive JSON encoding, and pagination neither skips nor repeats keys.
 
 use crate::common::{Cluster, problem};
-use raftwerk_api::query::{bytes::decode_field, encode};
+use raftwerk_api::http::query::bytes::decode_field;
+use raftwerk_api::http::query::encode;
 use raftwerk_wire::client::{Item, ListPage};
 
 const KEYS: [&[u8]; 9] = [

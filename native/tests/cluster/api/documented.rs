@@ -36,7 +36,7 @@ async fn every_route_is_documented() {
             let operation = &spec["paths"][&path][method.to_lowercase()];
             assert!(
                 operation.is_object(),
-                "native/api/src/openapi.rs lacks {method} {path}: add a line to OPERATIONS"
+                "native/api/src/http/openapi.rs lacks {method} {path}: add a line to OPERATIONS"
             );
         }
     }
@@ -47,7 +47,7 @@ async fn every_route_is_documented() {
         .sum();
     assert_eq!(
         count, documented,
-        "native/api/src/openapi.rs has a route that is gone"
+        "native/api/src/http/openapi.rs has a route that is gone"
     );
 }
 

@@ -1,6 +1,6 @@
-//! Authenticates etcd calls by the rules in `crate::checks`. Methods not listed in [`need`] require root.
+//! Authenticates etcd calls by the rules in `crate::auth::checks`. Methods not listed in [`need`] require root.
 
-use crate::checks::RequiredAccess;
+use crate::auth::checks::RequiredAccess;
 use crate::etcd::EtcdCall;
 use crate::service::Requester;
 use raftwerk_net::grpc::Status;

@@ -4,8 +4,8 @@
 //! do, and only short-lived calls accept large messages.
 
 use super::{EtcdCall, lines, requests};
+use crate::http::websocket::TRY_AGAIN;
 use crate::limits::{GATEWAY_FRAME_BYTES, GATEWAY_LARGE_SOCKETS, HEALTH_TIMEOUT, PEER_READ_BYTES};
-use crate::websocket::TRY_AGAIN;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;

@@ -2,7 +2,7 @@
 //! etcd.
 
 use super::*;
-use crate::login::secrets::{matches, random_secret};
+use crate::auth::login::secrets::{matches, random_secret};
 use raftwerk_disk::backup::{BackupError, BackupHeader, Reader, StoreBackup, bolt::Layout};
 use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
 use raftwerk_node::access::{self, Access, Change, Password, ROOT};
@@ -36,7 +36,7 @@ fn backup() -> StoreBackup {
         omitted_entries: 2,
         ..BackupHeader::default()
     };
-    StoreBackup::new(store, [].into(), head, crate::backup::users(users()))
+    StoreBackup::new(store, [].into(), head, crate::http::backup::users(users()))
 }
 
 fn users() -> Access {

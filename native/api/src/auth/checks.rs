@@ -1,0 +1,244 @@
+//! Authenticates HTTP requests, and decides who may use each route. Routes not listed in [`need`] require root.
+//!
+//! Settings must be current. Single-key requests and transactions confirm that as they execute
+//! (`service`), and other requests first read `main` ([`settings_path`]). Only stale reads, and diagnostics
+//! at a node that cannot reach `main`, use the local settings, unless newer ones are known to exist.
+//! A node that has not yet learned that authentication is enabled admits everybody, so reads are checked
+//! afterwards and the leader rejects anonymous writes.
+
+use crate::auth::login::{Authenticator, Credentials, supervisor};
+use crate::service::group::{GroupHandle, RequestContext};
+use crate::service::local_node::LocalNode;
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
+use raftwerk_core::ReadPath;
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::tls::Remote;
+use raftwerk_node::access::{Caller, ROOT};
+use raftwerk_wire::access::AccessError;
+use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a diagnostic request waits for `main` before the local settings decide.
+const DIAGNOSTIC_WAIT: Duration = Duration::from_millis(250);
+
+/// Whom a route or a method admits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RequiredAccess {
+    Public,
+    /// Its handler checks the keys.
+    User,
+    Root,
+}
+
+fn need(path: &str, remote: Option<&Remote>) -> RequiredAccess {
+    let Some(route) = path.strip_prefix("/v1/") else {
+        // The page holds no secret, but a browser asks for a password only here, not for its stream.
+        let is_page = matches!(path, "/" | "/index.html");
+        return if is_page {
+            RequiredAccess::User
+        } else {
+            RequiredAccess::Public
+        };
+    };
+    match route.split_once('/').unwrap_or((route, "")) {
+        // `connection` keeps all but nodes away from `peer`.
+        ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
+        // Nodes find each other by it, and new ones get their ids. `figures` checks its caller itself.
+        ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
+            RequiredAccess::Public
+        }
+        ("cluster" | "browse" | "versions", "") => RequiredAccess::User,
+        ("kv" | "txn" | "watch" | "leases" | "sessions", _) => RequiredAccess::User,
+        _ => RequiredAccess::Root,
+    }
+}
+
+/// A request extension: see [`RequestContext::unconfirmed_settings`](crate::service::group::RequestContext::unconfirmed_settings).
+#[derive(Clone, Copy)]
+pub(crate) struct Unconfirmed(pub u64);
+
+/// Whether executing a request can confirm the settings. A session write is excluded because it is retried
+/// across elections, and a new leader cannot confirm them at first.
+fn confirms_settings(request: &Parts) -> bool {
+    let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
+    // An escaped parameter could be `read=stale` or `node`.
+    (path.starts_with("/v1/kv/") || path == "/v1/txn")
+        && !request.headers.contains_key(HEADER_SESSION)
+        && settings_path(request) == Some(ReadPath::Follower)
+        && !query.contains("node=")
+        && !query.contains('%')
+}
+
+/// How a request confirms the settings before it is admitted. `None`: it must work on an isolated node.
+fn settings_path(request: &Parts) -> Option<ReadPath> {
+    let has = |parameter| has_parameter(request, parameter);
+    match request.uri.path() {
+        "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => None,
+        _ if !request.method.is_safe() => Some(ReadPath::Follower),
+        "/v1/cluster/members" | "/v1/figures" | "/v1/ranges" => None,
+        _ if has("read=stale") => None,
+        _ if has("read=quorum") => Some(ReadPath::Quorum),
+        _ => Some(ReadPath::Follower),
+    }
+}
+
+fn has_parameter(request: &Parts, parameter: &str) -> bool {
+    let query = request.uri.query().unwrap_or_default();
+    query.split('&').any(|one| one == parameter)
+}
+
+/// Whether the node executes a request with its own authority. No later check would reject an anonymous
+/// client, so it is admitted by current settings even if authentication seems to be disabled.
+pub(crate) fn acts_as_node(request: &Request<Body>) -> bool {
+    const PATHS: [&str; 4] = [
+        "/v1/ranges",
+        "/v1/ranges/plan",
+        "/v1/restore",
+        "/v1/cluster/ids",
+    ];
+    request.method() == Method::POST && PATHS.contains(&request.uri().path())
+}
+
+/// The headers with which another node accepts the user of an admitted request.
+pub(crate) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
+    let token = request.get(header::AUTHORIZATION).cloned();
+    HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
+}
+
+/// Finds out who has sent a request.
+pub(crate) struct Users {
+    node: Arc<LocalNode>,
+    main: Arc<GroupHandle>,
+    pub logins: Authenticator,
+}
+
+impl Users {
+    pub fn new(main: &Arc<GroupHandle>, token_seconds: Option<u64>) -> Users {
+        Users {
+            node: Arc::clone(&main.node),
+            main: Arc::clone(main),
+            logins: Authenticator::new(token_seconds),
+        }
+    }
+
+    /// A token for a name and a password.
+    pub async fn log_in(
+        &self,
+        user: String,
+        password: String,
+        from: Option<IpAddr>,
+    ) -> Result<String, AccessError> {
+        let caller = self
+            .identify(
+                Credentials::Password(user, password, from),
+                RequiredAccess::User,
+            )
+            .await?;
+        self.logins.token(&self.node.settings().access, &caller)
+    }
+
+    /// Checks a request, adds its [`Caller`] as an extension, and replaces its credentials by a token:
+    /// a certificate cannot be passed on, and a password should not.
+    pub(crate) async fn authenticate(
+        &self,
+        request: Request<Body>,
+    ) -> Result<Request<Body>, ApiError> {
+        let (mut request, body) = request.into_parts();
+        let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
+        let need = need(request.uri.path(), remote);
+        if supervisor::is_from_supervisor(&request.headers) {
+            request.extensions.insert(Caller::Supervisor);
+        } else if confirms_settings(&request)
+            && let Some((caller, revision)) =
+                self.recognize(credentials(request.uri.path(), &request.headers, remote))
+        {
+            request.extensions.insert(caller);
+            request.extensions.insert(Unconfirmed(revision));
+        } else if need != RequiredAccess::Public {
+            match settings_path(&request) {
+                Some(path) => self.main.read_settings(RequestContext::NODE, path).await?,
+                None => self.refresh_if_reachable(&request).await?,
+            }
+            let shown = credentials(request.uri.path(), &request.headers, remote);
+            let settings = self.node.settings();
+            // It stays in the request, because any other token would allow more.
+            if let Some((caller, scope)) = shown.lease_token(&settings.access)
+                && scope.admits(&request.method, &request.uri)
+            {
+                request.extensions.insert(caller);
+                request.extensions.insert(scope);
+                return Ok(Request::from_parts(request, body));
+            }
+            let caller = self.identify(shown.clone(), need).await?;
+            if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &shown) {
+                let token = HeaderValue::try_from(token).expect("a token is plain text");
+                request.headers.insert(header::AUTHORIZATION, token);
+            }
+            request.extensions.insert(caller);
+        }
+        Ok(Request::from_parts(request, body))
+    }
+
+    /// Updates the settings for a request that must also work on an isolated node.
+    async fn refresh_if_reachable(&self, request: &Parts) -> Result<(), ApiError> {
+        let has_leader = self.main.leader.borrow().leader.is_some();
+        if has_leader && !has_parameter(request, "read=stale") {
+            let _ = timeout(
+                DIAGNOSTIC_WAIT,
+                self.main.sync_settings(RequestContext::NODE),
+            )
+            .await;
+        }
+        self.main.refresh_settings(false).await
+    }
+
+    /// Identifies a caller by the local settings, and returns their revision. After `None`, update the
+    /// settings and use [`Users::identify`].
+    pub(crate) fn recognize(&self, shown: Credentials) -> Option<(Caller, u64)> {
+        let settings = self.node.settings();
+        if !settings.access.enabled || self.node.local_settings.is_behind() {
+            return None;
+        }
+        Some((
+            self.logins.recognize(&settings.access, shown).ok()?,
+            settings.revision,
+        ))
+    }
+
+    /// The caller with these credentials, if it is one that is needed.
+    pub(crate) async fn identify(
+        &self,
+        shown: Credentials,
+        need: RequiredAccess,
+    ) -> Result<Caller, AccessError> {
+        let caller = self
+            .logins
+            .identify(&self.node.settings().access, shown)
+            .await?;
+        if need == RequiredAccess::Root {
+            self.node
+                .authorize(&caller, |permissions| permissions.root())?;
+        }
+        Ok(caller)
+    }
+}
+
+pub(crate) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remote>) -> Credentials {
+    let header = headers.get(header::AUTHORIZATION);
+    let joins = path == "/v1/cluster/members" && !headers.contains_key(HEADER_FORWARDED);
+    // Whatever else a node asks, it asks for a client, which must not profit from its certificate.
+    let name = remote.and_then(|remote| {
+        if remote.is_node {
+            joins.then_some(ROOT)
+        } else {
+            remote.common_name.as_deref()
+        }
+    });
+    let from = remote.map(|remote| remote.address.ip());
+    Credentials::new(header.map(HeaderValue::as_bytes), name, from)
+}

@@ -1,0 +1,367 @@
+//! Authenticates callers. Authorization is in `raftwerk_node::access`.
+//!
+//! A node caches accepted credentials while they are in use. A browser that sends its password with
+//! every request therefore costs one hash, and using a token extends it on that node, which etcd
+//! clients rely on. Wrong passwords are cached too, so a service that retries an old one costs one
+//! hash.
+//!
+//! A password change invalidates the old password and its logins, but not a [`Caller`] that was already
+//! authenticated. Streams therefore continue, as do the tokens for work in progress: proxy tokens
+//! and lease tokens (`lease_token`).
+
+mod queue;
+pub(crate) mod secrets;
+pub mod supervisor;
+#[cfg(test)]
+mod tests;
+
+use crate::auth::lease_token::LeaseToken;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use queue::{HASHING, Permit};
+use raftwerk_node::access::{Access, Caller, Password};
+use raftwerk_wire::access::AccessError;
+use secrets::Purpose;
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+/// The default token lifetime (`--token-seconds`).
+const TOKEN_SECONDS: u64 = 300;
+
+/// A lease token covers at most this much of its lease's TTL.
+const LEASE_TOKEN_SECONDS: u64 = 86_400;
+
+/// The capacity of each credential cache. Credentials that do not fit are verified every time.
+const CACHE_CAPACITY: usize = 16_384;
+
+/// The delay before a known wrong password is rejected, which slows down retry loops.
+const WRONG_PASSWORD_DELAY: Duration = Duration::from_millis(200);
+
+/// The credentials presented with a request.
+#[derive(Clone, Default)]
+pub(crate) enum Credentials {
+    /// No credentials.
+    #[default]
+    None,
+    /// A bearer token.
+    Token(String),
+    /// A user name, a password, and the client's address.
+    Password(String, String, Option<IpAddr>),
+    /// The common name of a verified client certificate.
+    Certificate(String),
+}
+
+impl Credentials {
+    /// Parses an authorization header: `Basic`, `Bearer`, or a bare token. Without one, uses the
+    /// client certificate.
+    #[must_use]
+    pub fn new(
+        header: Option<&[u8]>,
+        common_name: Option<&str>,
+        from: Option<IpAddr>,
+    ) -> Credentials {
+        let Some(header) = header.filter(|header| !header.is_empty()) else {
+            return common_name.map_or(Credentials::None, |name| {
+                Credentials::Certificate(name.into())
+            });
+        };
+        let header = String::from_utf8_lossy(header);
+        let (scheme, value) = header.split_once(' ').unwrap_or(("", &header));
+        if !scheme.eq_ignore_ascii_case("basic") {
+            return Credentials::Token(value.trim().into());
+        }
+        let pair = BASE64_STANDARD.decode(value.trim()).unwrap_or_default();
+        let pair = String::from_utf8_lossy(&pair);
+        let (name, password) = pair.split_once(':').unwrap_or_default();
+        Credentials::Password(name.into(), password.into(), from)
+    }
+
+    /// Whether these credentials stay valid for new requests after their user's password changes.
+    pub fn survive_password_change(&self, access: &Access) -> bool {
+        match self {
+            Credentials::Certificate(_) => true,
+            // A stream outlasts its token, so the expiry does not count.
+            Credentials::Token(token) => {
+                // The suffix is cheaper to check than the signature.
+                token.contains(".proxy.")
+                    && matches!(
+                        secrets::read_token(access, token),
+                        Some((_, _, Purpose::Proxy))
+                    )
+            }
+            Credentials::None | Credentials::Password(..) => false,
+        }
+    }
+
+    /// The user and scope of a valid lease token.
+    pub fn lease_token(&self, access: &Access) -> Option<(Caller, LeaseToken)> {
+        match self {
+            Credentials::Token(token) if access.enabled && !token.starts_with("token.") => {
+                match valid_token(access, token)? {
+                    (caller, Purpose::Lease(scope)) => Some((caller, scope)),
+                    _ => None,
+                }
+            }
+            _ => None,
+        }
+    }
+}
+
+/// One node's authentication caches.
+pub(crate) struct Authenticator {
+    /// The token lifetime.
+    pub seconds: u64,
+    /// Maps accepted credentials, combined with the signing secret, to their user and cache expiry.
+    recent: Mutex<HashMap<String, (Caller, u128)>>,
+    /// Signatures of rejected passwords. Each includes the user's password revision, so that a
+    /// password change invalidates it.
+    wrong: Mutex<HashSet<(String, u64)>>,
+}
+
+impl Authenticator {
+    /// Creates empty caches. `seconds` is the token lifetime.
+    #[must_use]
+    pub fn new(seconds: Option<u64>) -> Authenticator {
+        Authenticator {
+            seconds: seconds.unwrap_or(TOKEN_SECONDS),
+            recent: Mutex::default(),
+            wrong: Mutex::default(),
+        }
+    }
+
+    /// Identifies a caller. Credentials are ignored while authentication is disabled.
+    ///
+    /// # Errors
+    /// The credentials are missing or invalid.
+    pub(crate) async fn identify(
+        &self,
+        access: &Access,
+        credentials: Credentials,
+    ) -> Result<Caller, AccessError> {
+        match credentials {
+            Credentials::Password(name, plaintext, from) if access.enabled => {
+                Box::pin(self.check_password(access, name, plaintext, from)).await
+            }
+            credentials => self.recognize(access, credentials),
+        }
+    }
+
+    /// Identifies a caller without hashing, so it rejects any password that is not cached.
+    pub(crate) fn recognize(
+        &self,
+        access: &Access,
+        credentials: Credentials,
+    ) -> Result<Caller, AccessError> {
+        match credentials {
+            _ if !access.enabled => Ok(Caller::Anonymous),
+            Credentials::None => Err(AccessError::Anonymous),
+            Credentials::Certificate(name) => {
+                let unknown = || {
+                    AccessError::Denied(format!("the certificate's user {name:?} does not exist"))
+                };
+                let user = access.users.get(&name).ok_or_else(unknown)?;
+                Ok(Caller::User(name, user.since))
+            }
+            Credentials::Token(token) => self.check_token(access, &token),
+            Credentials::Password(name, plaintext, _) => self
+                .cache_lookup(access, &password_key(access, &name, &plaintext))
+                .ok_or(AccessError::BadPassword),
+        }
+    }
+
+    fn check_token(&self, access: &Access, token: &str) -> Result<Caller, AccessError> {
+        // Unlike a password, a token reveals nothing beyond the secret, so it needs no HMAC.
+        let key = BASE64_STANDARD.encode(access.secret.0) + token;
+        if let Some(caller) = self.cache_lookup(access, &key) {
+            return Ok(caller);
+        }
+        let (caller, purpose) = valid_token(access, token).ok_or(AccessError::BadToken)?;
+        match purpose {
+            Purpose::Login if access.has_current_password(&caller) => {
+                Ok(self.cache_insert(key, caller))
+            }
+            Purpose::Proxy => Ok(self.cache_insert(key, caller)),
+            Purpose::Login | Purpose::Lease(_) => Err(AccessError::BadToken),
+        }
+    }
+
+    /// Issues a login token.
+    ///
+    /// # Errors
+    /// Authentication is disabled, so the caller is not a user.
+    pub fn token(&self, access: &Access, caller: &Caller) -> Result<String, AccessError> {
+        token(access, caller, self.next_expiry(), Purpose::Login)
+    }
+
+    /// A token for a lease with a TTL of `seconds`. `None` if authentication is disabled.
+    pub fn lease_token(
+        &self,
+        access: &Access,
+        caller: &Caller,
+        scope: LeaseToken,
+        seconds: u64,
+    ) -> Option<String> {
+        let expiry = self.next_expiry() + u128::from(seconds.min(LEASE_TOKEN_SECONDS)) * 1_000;
+        token(access, caller, expiry, Purpose::Lease(scope)).ok()
+    }
+
+    /// A token with which this node proxies a new request. A node that knows of a password change
+    /// rejects
+    /// it, just as it would reject the client's own credentials.
+    ///
+    /// # Errors
+    /// As for [`Authenticator::token`].
+    pub(crate) fn relay_token(
+        access: &Access,
+        caller: &Caller,
+        credentials: &Credentials,
+    ) -> Result<String, AccessError> {
+        if credentials.survive_password_change(access) {
+            return Authenticator::proxy_token(access, caller);
+        }
+        token(access, caller, period_end(), Purpose::Login)
+    }
+
+    /// A token with which this node continues a user's running work at another node.
+    ///
+    /// # Errors
+    /// As for [`Authenticator::token`].
+    pub(crate) fn proxy_token(access: &Access, caller: &Caller) -> Result<String, AccessError> {
+        token(
+            access,
+            &access.refreshed(caller),
+            period_end(),
+            Purpose::Proxy,
+        )
+    }
+
+    async fn check_password(
+        &self,
+        access: &Access,
+        name: String,
+        plaintext: String,
+        from: Option<IpAddr>,
+    ) -> Result<Caller, AccessError> {
+        let key = password_key(access, &name, &plaintext);
+        if let Some(caller) = self.cache_lookup(access, &key) {
+            return Ok(caller);
+        }
+        let user = access.users.get(&name).cloned().unwrap_or_default();
+        let attempt = (key, user.since);
+        let wrong = || self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
+        if wrong().contains(&attempt) {
+            tokio::time::sleep(WRONG_PASSWORD_DELAY).await;
+            return Err(AccessError::BadPassword);
+        }
+        let permit = HASHING.acquire(from, &name).await?;
+        // Another request may have verified the same password while this one waited.
+        if let Some(caller) = self.cache_lookup(access, &attempt.0) {
+            return Ok(caller);
+        }
+        if wrong().contains(&attempt) {
+            return Err(AccessError::BadPassword);
+        }
+        let password = user.password.unwrap_or_else(secrets::decoy);
+        let (matches, _permit) =
+            hash(permit, move || secrets::matches(&password, &plaintext)).await?;
+        if matches {
+            return Ok(self.cache_insert(attempt.0, Caller::User(name, user.since)));
+        }
+        let mut wrong = wrong();
+        if wrong.len() >= CACHE_CAPACITY {
+            wrong.clear();
+        }
+        wrong.insert(attempt);
+        Err(AccessError::BadPassword)
+    }
+
+    /// Looks up cached credentials, and extends their expiry.
+    fn cache_lookup(&self, access: &Access, key: &str) -> Option<Caller> {
+        let mut recent = self.lock();
+        let (caller, expiry) = recent.get_mut(key).filter(|(_, expiry)| now() < *expiry)?;
+        access.has_current_password(caller).then_some(())?;
+        *expiry = self.next_expiry();
+        Some(caller.clone())
+    }
+
+    fn cache_insert(&self, key: String, caller: Caller) -> Caller {
+        let mut recent = self.lock();
+        let now = now();
+        if recent.len() >= CACHE_CAPACITY {
+            recent.retain(|_, (_, expiry)| now < *expiry);
+        }
+        if recent.len() < CACHE_CAPACITY {
+            recent.insert(key, (caller.clone(), self.next_expiry()));
+        }
+        caller
+    }
+
+    fn next_expiry(&self) -> u128 {
+        now() + u128::from(self.seconds) * 1_000
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, (Caller, u128)>> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Hashes a new password.
+///
+/// # Errors
+/// The hashing queue is full.
+pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError> {
+    // Only root sets passwords, so use a queue that clients logging in do not share.
+    let permit = HASHING.acquire(None, "").await?;
+    Ok(hash(permit, move || secrets::new_password(&text)).await?.0)
+}
+
+fn token(
+    access: &Access,
+    caller: &Caller,
+    expiry: u128,
+    purpose: Purpose,
+) -> Result<String, AccessError> {
+    match caller {
+        Caller::User(name, since) => Ok(secrets::token(access, name, *since, expiry, purpose)),
+        Caller::Anonymous | Caller::Supervisor => Err(AccessError::NotEnabled),
+    }
+}
+
+/// The user and purpose of a correctly signed token, unless it has expired or its user was deleted.
+fn valid_token(access: &Access, token: &str) -> Option<(Caller, Purpose)> {
+    let (caller, expiry, purpose) = secrets::read_token(access, token)?;
+    (now() < expiry && access.permissions(&caller).is_ok()).then_some((caller, purpose))
+}
+
+/// The expiry of a node-to-node token. It is rounded up, so that the receiver caches only one per
+/// period.
+fn period_end() -> u128 {
+    let period = u128::from(TOKEN_SECONDS) * 1_000;
+    now().next_multiple_of(period) + period
+}
+
+/// The thread holds the permit, because it continues if the client disconnects.
+async fn hash<T: Send + 'static>(
+    permit: Permit,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<(T, Permit), AccessError> {
+    // Low-priority threads starve on a busy host, and logins would time out. The caller may be on one, and
+    // new threads inherit its priority, so go through a task.
+    let task = tokio::spawn(async { tokio::task::spawn_blocking(move || (work(), permit)).await });
+    task.await
+        .and_then(|done| done)
+        .map_err(|_| AccessError::Busy)
+}
+
+/// Milliseconds since the Unix epoch, the only clock that all nodes share.
+fn now() -> u128 {
+    SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .as_millis()
+}
+
+fn password_key(access: &Access, name: &str, text: &str) -> String {
+    secrets::sign(&access.secret, &format!("password {name:?} {text}"))
+}

@@ -1,0 +1,171 @@
+//! Password hashes, signed tokens, and per-user encryption of session IDs.
+
+use crate::auth::lease_token::LeaseToken;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+use raftwerk_node::access::{Access, Caller, Password, Secret};
+use ring::hmac;
+use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
+use std::num::NonZeroU32;
+
+/// PBKDF2 iterations for a new password. An unoptimized build would take seconds at the full count.
+const ROUNDS: u32 = if cfg!(debug_assertions) {
+    6_000
+} else {
+    600_000
+};
+
+/// Bits in each half of a session ID. The 52-bit total is exact in JavaScript.
+const HALF_BITS: u32 = 26;
+
+/// Generates a random secret.
+///
+/// # Panics
+/// If the system's random number generator fails. No node can start without it.
+#[must_use]
+pub fn random_secret() -> Secret {
+    let mut secret = Secret::default();
+    getrandom::fill(&mut secret.0).expect("the system random number generator works");
+    secret
+}
+
+/// The HMAC of `text`. Its first word must identify its purpose, for domain separation.
+#[must_use]
+pub fn sign(secret: &Secret, text: &str) -> String {
+    BASE64.encode(hmac::sign(&key(secret), text.as_bytes()))
+}
+
+fn key(secret: &Secret) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, &secret.0)
+}
+
+/// A hash that no password matches. Checking it takes the usual time, which hides whether a user
+/// exists.
+pub(super) fn decoy() -> Password {
+    let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
+    Password::Pbkdf2 {
+        rounds,
+        salt: random_secret(),
+        hash: Secret::default(),
+    }
+}
+
+/// Hashes a password, which blocks the thread.
+pub(super) fn new_password(text: &str) -> Password {
+    let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
+    let salt = random_secret();
+    let mut hash = Secret::default();
+    pbkdf2::derive(
+        PBKDF2_HMAC_SHA256,
+        rounds,
+        &salt.0,
+        text.as_bytes(),
+        &mut hash.0,
+    );
+    Password::Pbkdf2 { rounds, salt, hash }
+}
+
+/// Checks a password, which blocks the thread.
+pub(crate) fn matches(password: &Password, text: &str) -> bool {
+    match password {
+        Password::Pbkdf2 { rounds, salt, hash } => pbkdf2::verify(
+            PBKDF2_HMAC_SHA256,
+            *rounds,
+            &salt.0,
+            text.as_bytes(),
+            &hash.0,
+        )
+        .is_ok(),
+        Password::Bcrypt(hash) => bcrypt::verify(text, hash).unwrap_or(false),
+    }
+}
+
+/// What a token is valid for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Any request, until the user's password changes.
+    Login,
+    /// A request that a node makes for running work, or for a client with a certificate. It survives a password
+    /// change, and no client gets it.
+    Proxy,
+    /// Only the requests that keep one lease's work running.
+    Lease(LeaseToken),
+}
+
+/// Creates a token that all nodes accept until `expiry`, in milliseconds since the Unix epoch.
+pub(super) fn token(
+    access: &Access,
+    name: &str,
+    since: u64,
+    expiry: u128,
+    purpose: Purpose,
+) -> String {
+    let fields = format!("{}.{since}.{expiry}", BASE64.encode(name));
+    // Older nodes ignore further fields. So they accept a proxy token, and a lease token needs its own prefix.
+    let claim = match purpose {
+        Purpose::Login => format!("token.{fields}"),
+        Purpose::Proxy => format!("token.{fields}.proxy"),
+        Purpose::Lease(LeaseToken::Renewal(lease)) => format!("renewal.{fields}.{lease}"),
+        Purpose::Lease(LeaseToken::Holder(lease)) => format!("holder.{fields}.{lease}"),
+    };
+    format!("{claim}.{}", sign(&access.secret, &claim))
+}
+
+/// Verifies a token's signature, and returns its user, expiry and purpose.
+pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, Purpose)> {
+    let (claim, signature) = token.rsplit_once('.')?;
+    let signature = BASE64.decode(signature).ok()?;
+    hmac::verify(&key(&access.secret), claim.as_bytes(), &signature).ok()?;
+    let mut parts = claim.split('.');
+    let prefix = parts.next()?;
+    let name = String::from_utf8(BASE64.decode(parts.next()?).ok()?).ok()?;
+    let caller = Caller::User(name, parts.next()?.parse().ok()?);
+    let expiry = parts.next()?.parse().ok()?;
+    let purpose = match (prefix, parts.next()) {
+        ("token", None) => Purpose::Login,
+        ("token", Some("proxy")) => Purpose::Proxy,
+        ("renewal", Some(lease)) => Purpose::Lease(LeaseToken::Renewal(lease.parse().ok()?)),
+        ("holder", Some(lease)) => Purpose::Lease(LeaseToken::Holder(lease.parse().ok()?)),
+        _ => return None,
+    };
+    Some((caller, expiry, purpose))
+}
+
+/// Converts a store session ID to the ID that the caller sees.
+///
+/// The store's session IDs are guessable, and an ID is enough to replay a session's last response or
+/// close it. So IDs are encrypted with a per-user key.
+#[must_use]
+pub fn encrypt_session_id(access: &Access, caller: &Caller, id: u64) -> u64 {
+    feistel(access, caller, id, 0..8)
+}
+
+/// The inverse of [`encrypt_session_id`]. Another user's ID decrypts to a session that does not exist.
+#[must_use]
+pub fn decrypt_session_id(access: &Access, caller: &Caller, number: u64) -> u64 {
+    feistel(access, caller, number, (0..8).rev())
+}
+
+/// A Feistel network. Each round XORs one half with an HMAC of the other, so running the rounds in
+/// reverse decrypts.
+fn feistel(
+    access: &Access,
+    caller: &Caller,
+    number: u64,
+    rounds: impl Iterator<Item = u32>,
+) -> u64 {
+    let Caller::User(name, _) = caller else {
+        return number;
+    };
+    let key = key(&access.secret);
+    let mask = (1 << HALF_BITS) - 1;
+    rounds.fold(number, |number, round| {
+        let kept = round % 2 * HALF_BITS;
+        let text = format!("session {round} {} {name}", (number >> kept) & mask);
+        let signature = hmac::sign(&key, text.as_bytes());
+        let noise = signature
+            .as_ref()
+            .iter()
+            .fold(0, |acc, byte| (acc << 8) | u64::from(*byte));
+        number ^ ((noise & mask) << (HALF_BITS - kept))
+    })
+}

@@ -1,0 +1,104 @@
+//! The page that a browser gets instead of the console when it must sign in, or on any other error.
+//!
+//! The form passes its credentials to the browser's HTTP Basic cache, so there are no cookies or
+//! server-side sessions, and signing in works without a quorum.
+
+use axum::body::Body;
+use axum::http::{Method, Request, StatusCode, header};
+use axum::response::{Html, IntoResponse, Response};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use ring::digest::{SHA256, digest};
+
+const PAGE: &str = include_str!("../../sign_in/index.html");
+const SCRIPT: &str = include_str!("../../sign_in/form.js");
+
+/// A browser's navigation to the console.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Visit {
+    Console,
+    /// `?prompt`: use the browser's own password dialog instead of the form.
+    Prompt,
+    /// `?sign-out`.
+    SignOut,
+}
+
+impl Visit {
+    pub fn of(request: &Request<Body>) -> Option<Visit> {
+        if !is_console(request) {
+            return None;
+        }
+        let accept = request.headers().get(header::ACCEPT)?.to_str().ok()?;
+        accept.contains("text/html").then(|| {
+            if has_flag(request, "sign-out") {
+                Visit::SignOut
+            } else if has_flag(request, "prompt") {
+                Visit::Prompt
+            } else {
+                Visit::Console
+            }
+        })
+    }
+}
+
+fn is_console(request: &Request<Body>) -> bool {
+    matches!(request.uri().path(), "/" | "/index.html") && request.method() == Method::GET
+}
+
+fn has_flag(request: &Request<Body>, name: &str) -> bool {
+    let mut parameters = request.uri().query().unwrap_or_default().split('&');
+    parameters.any(|parameter| parameter.trim_end_matches('=') == name)
+}
+
+/// Whether to respond with 401 instead of 403. A browser that is already identified, for example by a
+/// client certificate, sends a new password only after a challenge.
+pub fn wants_challenge(request: &Request<Body>) -> bool {
+    is_console(request)
+        && has_flag(request, "prompt")
+        && (Visit::of(request).is_some() || !request.headers().contains_key(header::AUTHORIZATION))
+}
+
+/// Renders an error as a page with the same status.
+pub fn error_page(error: &ApiError) -> Response {
+    let problem = error.problem();
+    let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let page = match status {
+        StatusCode::UNAUTHORIZED => page(
+            "form",
+            "Sign in",
+            "Any user can browse their own keys. The cluster views require the root role.",
+        ),
+        StatusCode::FORBIDDEN if error.kind() != ErrorKind::ForeignHost => {
+            page("form", "Access denied", "Sign in as a different user.")
+        }
+        _ => page("error", "The console is unavailable", &problem.detail),
+    };
+    (status, page).into_response()
+}
+
+pub fn sign_out_page() -> Response {
+    page("sign-out", "Signing out", "Clearing the cached password.")
+}
+
+fn page(state: &str, title: &str, message: &str) -> Response {
+    let script = BASE64_STANDARD.encode(digest(&SHA256, SCRIPT.as_bytes()));
+    let policy = format!(
+        "default-src 'none'; script-src 'sha256-{script}'; style-src 'unsafe-inline'; img-src data:; \
+         connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+    );
+    // The message can quote the request, so it is escaped and inserted last.
+    let html = PAGE
+        .replace("{state}", state)
+        .replace("{title}", title)
+        .replace("{script}", SCRIPT)
+        .replace(
+            "{message}",
+            &message.replace('&', "&amp;").replace('<', "&lt;"),
+        );
+    let headers = [
+        (header::CONTENT_SECURITY_POLICY, policy.as_str()),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (headers, Html(html)).into_response()
+}

@@ -1,0 +1,306 @@
+//! `GET /v1/browse` and `GET /v1/versions`: the key browser's view of the store.
+//!
+//! The event loop only provides a cheap clone of the store. Scans run on other threads, at most
+//! [`MAX_SCANS`] at a time, and each request's work is bounded (see `scan`). A user sees only
+//! the keys that it may read, and nothing reveals the others.
+
+mod bodies;
+mod scan;
+
+pub use bodies::{BrowsePage, VersionPage};
+
+use crate::forwarding;
+use crate::http::kv::{limit_of, local_read_path};
+use crate::http::query::bytes;
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::service::group::{GroupHandle, RequestContext, Served};
+use crate::service::groups::GroupRouter;
+use crate::service::{Context, Operation};
+use crate::{HttpCall, HttpResult, encoded_json};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use futures_util::{StreamExt, stream};
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Command, Keys, MAX_KEY_BYTES, Payload, Store};
+use raftwerk_net::background;
+use raftwerk_net::budget::response;
+use raftwerk_net::limits::QUEUE_WAIT;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Permissions;
+use raftwerk_wire::access::PermissionType;
+use raftwerk_wire::problem::ErrorKind;
+use scan::{Listing, Show};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// The maximum number of concurrent scans per process.
+const MAX_SCANS: usize = 2;
+
+/// The maximum number of ranges queried concurrently for one request.
+const MAX_CONCURRENT_RANGES: usize = 8;
+
+static PERMITS: Semaphore = Semaphore::const_new(MAX_SCANS);
+
+/// `GET /v1/browse?prefix=&show=&contains=&values=&limit=&next=&read=`.
+pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let query = call.parameters()?;
+    let path = local_read_path(&query, "browsing")?;
+    let bad = |message: &str| ApiError::new(ErrorKind::BadParameter, message);
+    let contains = query.bytes("contains").unwrap_or_default();
+    if contains.len() > MAX_KEY_BYTES {
+        return Err(bad("contains exceeds the maximum key size of 16 KiB"));
+    }
+    let show = match query.text("show")? {
+        None | Some("keys") => Show::Keys,
+        Some("deleted") => Show::Deleted,
+        Some("folders") if contains.is_empty() => Show::Folders,
+        Some("folders") => return Err(bad("a search cannot be combined with show=folders")),
+        Some(_) => return Err(bad("show must be keys, folders or deleted")),
+    };
+    let listing = Listing {
+        prefix: query.bytes("prefix").unwrap_or_default().to_vec(),
+        after: bytes::next(&query)?,
+        show,
+        contains: scan::folded(contains),
+        values: query.flag("values")?,
+        limit: limit_of(&query)?,
+    };
+    let (_, (page, source)) = groups.request(&call, &Search { path, listing }).await?;
+    let response = encode(page).await?;
+    match source {
+        Some((group, served)) => group.with_range(Ok(served.stamp(response, path))),
+        None => Ok(response),
+    }
+}
+
+/// Browses every group that has keys with the prefix.
+struct Search {
+    path: Option<ReadPath>,
+    listing: Listing,
+}
+
+impl Search {
+    async fn page(
+        &self,
+        group: &GroupHandle,
+        origin: RequestContext<'_>,
+    ) -> Result<Served<BrowsePage>, ApiError> {
+        let keys = group.visible(origin, Keys::prefix(&self.listing.prefix));
+        page(
+            group,
+            origin,
+            Browse {
+                path: self.path,
+                keys,
+                listing: self.listing.clone(),
+            },
+        )
+        .await
+    }
+}
+
+impl Operation for Search {
+    /// The page, and where it was read unless it is merged.
+    type Reply = (BrowsePage, Option<(Arc<GroupHandle>, Served<()>)>);
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let keys = Keys::prefix(&self.listing.prefix);
+        let names = cx.parts(&keys, false).await?;
+        if names.len() < 2 {
+            let group = cx.single(&keys)?;
+            let (page, served) = self.page(&group, cx.origin).await?.split();
+            return Ok((page, Some((group, served))));
+        }
+        // Unlike a list, this needs every range: each adds to the counts.
+        let part = |name: String| async move {
+            let (group, origin) = cx.part(&name).await?;
+            Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
+        };
+        let mut parts = stream::iter(names.clone())
+            .map(part)
+            .buffered(MAX_CONCURRENT_RANGES);
+        let mut merged = BrowsePage::default();
+        while let Some(part) = parts.next().await {
+            if part.is_err() {
+                cx.check_parts(&keys, false, &names).await?;
+            }
+            let (name, page) = part?;
+            merged.merge(name, page, self.listing.limit);
+        }
+        cx.check_parts(&keys, self.path.is_some(), &names).await?;
+        Ok((merged, None))
+    }
+
+    fn response_bytes((page, _): &Self::Reply) -> usize {
+        bodies::json_bound(&page.items).min(LIST_BYTES)
+    }
+}
+
+/// A request for the page of one group.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Browse {
+    path: Option<ReadPath>,
+    /// The keys with the prefix that the client sees in this group.
+    keys: Keys,
+    listing: Listing,
+}
+
+/// Reads one group's page, forwarding the request if this node has no replica.
+pub async fn page(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    request: Browse,
+) -> Result<Served<BrowsePage>, ApiError> {
+    if !group.has_store() {
+        return group
+            .run_remotely(
+                origin,
+                request.path,
+                &forwarding::ForwardedOperation::Browse(request),
+            )
+            .await;
+    }
+    let Browse {
+        path,
+        keys,
+        listing,
+    } = request;
+    let size = |page: &BrowsePage| bodies::json_bound(&page.items);
+    scan_copy(group, origin, path, &keys, size, || {
+        let mut readable = vec![keys.clone()];
+        let mut restricted = false;
+        group.node.authorize(origin.caller, |permissions| {
+            restricted = permissions.keys(PermissionType::Read, &keys).is_err();
+            readable = permissions.readable(&keys);
+            Ok(())
+        })?;
+        Ok(move |store: &Store| BrowsePage {
+            restricted,
+            ..scan::page(store, &readable, &listing)
+        })
+    })
+    .await
+}
+
+/// `GET /v1/versions?key=&revision=&limit=&whole=&read=`.
+pub async fn versions(
+    State(groups): State<Arc<GroupRouter>>,
+    request: Request<Body>,
+) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let query = call.parameters()?;
+    let path = local_read_path(&query, "versions")?;
+    let key = query.bytes("key").unwrap_or_default();
+    // Validating a delete checks only the key.
+    let valid = Command::delete(key).validate();
+    valid.map_err(|error| crate::http::kv::validation_error(&error))?;
+    let versions_request = Versions {
+        path,
+        key: key.into(),
+        from: query.number("revision")?.filter(|revision| *revision > 0),
+        limit: limit_of(&query)?,
+        whole: query.flag("whole")?,
+    };
+    let (group, found) = groups.request(&call, &versions_request).await?;
+    let (page, served) = found.split();
+    group.with_range(Ok(served.stamp(encode(page).await?, path)))
+}
+
+/// A request for the versions of a key.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Versions {
+    path: Option<ReadPath>,
+    key: Payload,
+    from: Option<u64>,
+    limit: usize,
+    whole: bool,
+}
+
+impl Operation for Versions {
+    type Reply = Served<VersionPage>;
+
+    fn keys(&self) -> Vec<Keys> {
+        vec![Keys::One(self.key.clone())]
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        versions_of(cx.group, cx.origin, self.clone()).await
+    }
+
+    fn response_bytes(page: &Self::Reply) -> usize {
+        bodies::json_bound(&page.result.items).min(LIST_BYTES)
+    }
+}
+
+/// Reads a key's versions, forwarding the request if this node has no replica.
+pub async fn versions_of(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    request: Versions,
+) -> Result<Served<VersionPage>, ApiError> {
+    if !group.has_store() {
+        return group
+            .run_remotely(
+                origin,
+                request.path,
+                &forwarding::ForwardedOperation::Versions(request),
+            )
+            .await;
+    }
+    let Versions {
+        path,
+        key,
+        from,
+        limit,
+        whole,
+    } = request;
+    let size = |page: &VersionPage| bodies::json_bound(&page.items);
+    scan_copy(group, origin, path, &Keys::One(key.clone()), size, || {
+        let may_read = |permissions: Permissions| permissions.key(PermissionType::Read, &key);
+        group.node.authorize(origin.caller, may_read)?;
+        Ok(move |store: &Store| scan::versions(store, &key, from, limit, whole))
+    })
+    .await
+}
+
+/// Reads from a copy of the store. `prepare` runs once permissions and ranges are at least as new as
+/// the copy, and returns the function that builds the page.
+async fn scan_copy<T, W>(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    path: Option<ReadPath>,
+    keys: &Keys,
+    size: fn(&T) -> usize,
+    prepare: impl FnOnce() -> Result<W, ApiError>,
+) -> Result<Served<T>, ApiError>
+where
+    T: Send + 'static,
+    W: FnOnce(&Store) -> T + Send + 'static,
+{
+    let found = group.copy(origin, path).await?;
+    group.check_store(origin, &found.result, keys)?;
+    let work = prepare()?;
+    let permit = timeout(QUEUE_WAIT, PERMITS.acquire()).await.map_err(|_| {
+        let message = "too many concurrent searches; try again shortly or use another node";
+        ApiError::new(ErrorKind::Overloaded, message)
+    })?;
+    // The task holds the permit, because it continues if the client disconnects.
+    let done = background::run(move || (found.map(|store| work(&store)), permit));
+    let (found, _permit) = done.await.map_err(|_| ApiError::stopping())?;
+    // While response memory is short, further scans would only pile up copies.
+    let bytes = size(&found.result).min(LIST_BYTES);
+    drop(response::allocate(bytes).await?);
+    Ok(found)
+}
+
+async fn encode(page: impl Serialize + Send + 'static) -> HttpResult {
+    let text = background::run_if_large(move || serde_json::to_vec(&page)).await;
+    Ok(encoded_json(
+        StatusCode::OK,
+        text.map_err(|_| ApiError::stopping())?,
+    ))
+}

@@ -1,0 +1,200 @@
+//! `POST /v1/chaos`: injects faults into this node, if it was started with `--enable-chaos`.
+//!
+//! A node can stop sending to peers, and fire its election timer. Only the supervisor of `raftwerk
+//! play` can crash or freeze processes. With `?everywhere=true` the node forwards a fault to the
+//! affected nodes, so that any node's web UI can inject faults into the whole cluster.
+
+use crate::auth::checks::proxy_headers;
+use crate::console::Console;
+use crate::http::body;
+use crate::limits::{CHAOS_FORWARD_TIMEOUT, JSON_BODY_BYTES};
+use crate::service::group::GroupHandle;
+use crate::{HttpCall, HttpResult};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, Method, Request, Response, StatusCode};
+use hyper::body::Bytes;
+use raftwerk_channels::inbox::PriorityEvent;
+use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::observe::Chaos;
+use raftwerk_wire::problem::ErrorKind;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// Injects one fault.
+pub async fn chaos(
+    State(main): State<Arc<GroupHandle>>,
+    State(console): State<Arc<Console>>,
+    request: Request<Body>,
+) -> HttpResult {
+    if !console.chaos {
+        let message = "fault injection is disabled; start the node with --enable-chaos to allow it";
+        return Err(ApiError::new(ErrorKind::ChaosDisabled, message));
+    }
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
+    if call.parameters()?.strict_flag("everywhere")? {
+        inject_everywhere(&main, &fault, &call).await?;
+    } else {
+        inject_locally(&main, &fault)?;
+    }
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    Ok(response)
+}
+
+fn inject_locally(main: &GroupHandle, fault: &Chaos) -> Result<(), ApiError> {
+    let me = main.node.id;
+    let links = &main.node.peers.links;
+    match fault {
+        Chaos::Cut { from, to } => {
+            check_link(main, *from, *to)?;
+            links.cut(|cuts| {
+                cuts.insert(*to);
+            });
+        }
+        Chaos::Restore { from, to } => {
+            check_link(main, *from, *to)?;
+            links.cut(|cuts| {
+                cuts.remove(to);
+            });
+        }
+        Chaos::Partition { groups } => {
+            let named = groups.concat();
+            check_nodes_exist(main, &named)?;
+            if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
+                let message = "a partition must name at least one node, and each only once. \
+                               Nothing was done";
+                return Err(ApiError::new(ErrorKind::BadFault, message));
+            }
+            let side_of = |id: &u64| groups.iter().position(|group| group.contains(id));
+            let others: Vec<u64> = links
+                .ids()
+                .filter(|id| side_of(id) != side_of(&me))
+                .collect();
+            links.cut(|cuts| *cuts = others.into_iter().collect());
+        }
+        Chaos::Heal {} => links.cut(BTreeSet::clear),
+        Chaos::TimeOut { node } => {
+            check_is_this_node(main, *node)?;
+            main.local().inbox.push_event(PriorityEvent::TimeOut);
+        }
+        Chaos::Crash { .. } | Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
+            let message = "only `raftwerk play` can inject process faults";
+            return Err(ApiError::new(ErrorKind::NotHere, message));
+        }
+    }
+    Ok(())
+}
+
+/// Injects a fault into all nodes that it concerns.
+async fn inject_everywhere(
+    main: &GroupHandle,
+    fault: &Chaos,
+    call: &HttpCall,
+) -> Result<(), ApiError> {
+    let only = match fault {
+        Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
+            check_nodes_exist(main, &[*from, *to])?;
+            Some(*from)
+        }
+        Chaos::TimeOut { node } => {
+            check_nodes_exist(main, &[*node])?;
+            Some(*node)
+        }
+        _ => None,
+    };
+    let concerns = |id: u64| only.is_none_or(|only| only == id);
+    if concerns(main.node.id) {
+        // Inject locally first, so that an invalid fault is never forwarded.
+        inject_locally(main, fault)?;
+    }
+    let mut requests = JoinSet::new();
+    for (id, url) in main.node.known_nodes() {
+        if id != main.node.id && concerns(id) {
+            let headers = proxy_headers(&call.headers);
+            let body = call.body.clone();
+            requests.spawn(forward_fault(
+                main.node.peers.client.clone(),
+                id,
+                url,
+                headers,
+                body,
+            ));
+        }
+    }
+    let mut failures: Vec<String> = requests.join_all().await.into_iter().flatten().collect();
+    if failures.is_empty() {
+        return Ok(());
+    }
+    failures.sort_unstable();
+    let message = format!(
+        "the fault was not injected everywhere: {}",
+        failures.join("; ")
+    );
+    Err(ApiError::new(ErrorKind::NotEverywhere, message))
+}
+
+/// Only the sender can cut a link.
+fn check_link(main: &GroupHandle, from: u64, to: u64) -> Result<(), ApiError> {
+    check_nodes_exist(main, &[from, to])?;
+    if from == to {
+        let message = "a node has no link to itself. Nothing was done";
+        return Err(ApiError::new(ErrorKind::BadFault, message));
+    }
+    check_is_this_node(main, from)
+}
+
+fn check_is_this_node(main: &GroupHandle, node: u64) -> Result<(), ApiError> {
+    let me = main.node.id;
+    if node == me {
+        return Ok(());
+    }
+    let message = format!(
+        "this is node {me}, not node {node}; send the request to that node, or add \
+                       ?everywhere=true"
+    );
+    Err(ApiError::new(ErrorKind::WrongNode, message))
+}
+
+fn check_nodes_exist(main: &GroupHandle, ids: &[u64]) -> Result<(), ApiError> {
+    match ids.iter().find(|id| main.node.url(**id).is_none()) {
+        Some(id) => Err(ApiError::new(
+            ErrorKind::UnknownNode,
+            format!("there is no node {id}"),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Forwards a fault to another node. Returns why that failed, if it did.
+async fn forward_fault(
+    client: Client,
+    node: u64,
+    url: String,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Option<String> {
+    let url = format!("{url}/v1/chaos");
+    let limits = Limits {
+        connect: CHAOS_FORWARD_TIMEOUT,
+        total: CHAOS_FORWARD_TIMEOUT,
+        ..Limits::default()
+    };
+    let response = client
+        .request(Method::POST, &url, headers, body, limits)
+        .await;
+    match response {
+        Ok(response) if response.status.is_success() => None,
+        Ok(response) => {
+            let detail = serde_json::from_slice::<Problem>(&response.body);
+            let detail =
+                detail.map_or_else(|_| response.status.to_string(), |problem| problem.detail);
+            Some(format!("node {node}: {detail}"))
+        }
+        Err(err) => Some(format!("node {node}: {err}")),
+    }
+}

@@ -1,0 +1,161 @@
+//! `GET /v1/past`: the last minutes of the cluster, as its nodes kept them.
+//!
+//! The node asked collects what the others kept; `?own` returns only its own, which is what it asks
+//! them for. A node that does not answer in time is left out. With `max_age_ms`, the response covers
+//! only that time, but includes the messages that a replay needs.
+
+use crate::console::{Console, collect, credentials};
+use crate::http::query::QueryParams;
+use crate::limits::{HISTORY_REQUESTS, HISTORY_TIMEOUT, JSON_BODY_BYTES};
+use crate::service::group::GroupHandle;
+use crate::{HttpCall, HttpResult, encoded_json};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, Request, StatusCode};
+use futures_util::future::join;
+use raftwerk_channels::history::{Timestamp, sort_by_time};
+use raftwerk_net::background;
+use raftwerk_net::budget::{Reservation, response};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::observe::SupervisorEvent;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::recording::{ClusterRecording, RecordingItem, VERSION, Window};
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::Semaphore;
+
+/// Answers under way that hold the past of all nodes.
+static PERMITS: Semaphore = Semaphore::const_new(HISTORY_REQUESTS);
+
+/// `GET /v1/past?own=&max_age_ms=&min_age_ms=`.
+pub(crate) async fn past(
+    State(main): State<Arc<GroupHandle>>,
+    State(console): State<Arc<Console>>,
+    request: Request<Body>,
+) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let own = call.parameters()?.flag("own")?;
+    let window = window(&call.parameters()?)?;
+    let (mut others, mut permit) = (Vec::new(), None);
+    if !own {
+        let why = "too many concurrent recording requests; try again shortly";
+        let taken = PERMITS.try_acquire();
+        permit = Some(taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))?);
+        others.extend(main.node.peers.links.ids());
+    }
+    let end = Timestamp::now();
+    let mut kept = main.local().observer.history(end.clock, window);
+    let credentials = credentials(&main, &call.caller, &call.headers);
+    let others = collect_recordings(&main, &credentials, &others, window);
+    let (others, current) = join(others, super::observe::opening(&main, &console)).await;
+    // A recording ends with the current state.
+    for kind in current {
+        let report = Box::new(main.local().observer.report(0, kind));
+        kept.push((0, Arc::new(SupervisorEvent::Node(report))));
+    }
+    let mut items = Vec::from_iter(others.into_iter().flat_map(|past| past.items));
+    let cluster = main.node.cluster.clone();
+    let text = background::run(move || {
+        items.extend(sort_by_time(kept));
+        encode(cluster, end, window, items)
+    });
+    let stopping = |_| ApiError::stopping();
+    let text = text.await.map_err(stopping)?;
+    drop(permit);
+    Ok(encoded_json(StatusCode::OK, Ok(text)))
+}
+
+/// The window that a query string selects, if any.
+///
+/// # Errors
+/// A parameter is unknown or invalid.
+pub fn parse_window(query: &str) -> Result<Option<Window>, ApiError> {
+    window(&QueryParams::parse(
+        query,
+        &["own", "max_age_ms", "min_age_ms"],
+    )?)
+}
+
+fn window(query: &QueryParams) -> Result<Option<Window>, ApiError> {
+    match (query.number("max_age_ms")?, query.number("min_age_ms")?) {
+        (None, None) => Ok(None),
+        (Some(max), min) if min <= Some(max) => Ok(Some(Window {
+            max_age: max.saturating_mul(1_000),
+            min_age: min.unwrap_or(0).saturating_mul(1_000),
+        })),
+        _ => {
+            let detail = "min_age_ms requires a max_age_ms that is at least as large";
+            Err(ApiError::new(ErrorKind::BadParameter, detail))
+        }
+    }
+}
+
+/// The recordings of those `nodes` that respond.
+async fn collect_recordings(
+    main: &GroupHandle,
+    credentials: &HeaderMap,
+    nodes: &[u64],
+    window: Option<Window>,
+) -> Vec<ClusterRecording> {
+    const WHOLE: &str = "/v1/past?own";
+    let decode = |body: &[u8]| serde_json::from_slice::<ClusterRecording>(body).ok();
+    let started = Instant::now();
+    let (mut recordings, mut remaining) = (Vec::new(), nodes.to_vec());
+    if let Some(Window { max_age, min_age }) = window {
+        let (max, min) = (max_age / 1_000, min_age / 1_000);
+        let target = format!("{WHOLE}&max_age_ms={max}&min_age_ms={min}");
+        recordings = collect(main, credentials, nodes, &target, HISTORY_TIMEOUT, decode).await;
+        // Releases up to 0.4.0 reject these parameters, but have the events of an election.
+        let mut responses = recordings.iter();
+        remaining.retain(|_| responses.next().is_some_and(Option::is_none));
+    }
+    // Ages count from each node's response, and these nodes are asked later than the others.
+    let delay = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
+    let mut late = collect(
+        main,
+        credentials,
+        &remaining,
+        WHOLE,
+        HISTORY_TIMEOUT,
+        decode,
+    )
+    .await;
+    for item in late.iter_mut().flatten().flat_map(|past| &mut past.items) {
+        item.age = item.age.saturating_sub(delay);
+    }
+    recordings.extend(late);
+    recordings.into_iter().flatten().collect()
+}
+
+/// The answer for what was kept of a cluster.
+pub fn encode(
+    cluster: String,
+    end: Timestamp,
+    window: Option<Window>,
+    mut items: Vec<RecordingItem>,
+) -> Vec<u8> {
+    items.sort_by_key(|item| u64::MAX - item.age);
+    if let Some(window) = window {
+        window.apply(&mut items);
+    }
+    let past = ClusterRecording {
+        past: VERSION,
+        cluster,
+        taken: end.date,
+        items,
+        check: None,
+        replay: None,
+    };
+    // Its keys are texts, so this does not fail.
+    serde_json::to_vec(&past).unwrap_or_default()
+}
+
+/// The response for `raftwerk play`, whose routes do not pass through the node's transport layer.
+pub async fn respond(text: Vec<u8>) -> HttpResult {
+    response::charge(
+        encoded_json(StatusCode::OK, Ok(text)),
+        Reservation::default(),
+        true,
+    )
+    .await
+}

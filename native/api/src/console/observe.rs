@@ -1,0 +1,200 @@
+//! `GET /v1/observe`: a WebSocket that reports everything this node does, as JSON.
+//!
+//! It sends a hello, the full state, and then numbered items. `?after=N&boot=B` resumes after item
+//! N of that process run, and reports a gap for items no longer retained. A subscriber that falls
+//! behind is disconnected with a reason, and may resume from its last number.
+//!
+//! `?node=N` selects another node's stream (see `relay`). `?range=NAME` selects a range, and all
+//! IDs, including N, are then replica IDs. A subscriber may request batches (see `subscriber`).
+
+use super::relay::{Position, relay};
+use super::subscriber::{Class, CloseReason, Subscriber, close_reason};
+use crate::HttpResult;
+use crate::console::{Console, credentials};
+use crate::http::query::QueryParams;
+use crate::http::websocket::{self, GOING_AWAY, TOO_SLOW, TRY_AGAIN, Upgrade, close_socket};
+use crate::limits::OBSERVE_INCOMING_BYTES;
+use crate::service::group::GroupHandle;
+use crate::service::groups::GroupRouter;
+use axum::extract::{Extension, RawQuery, State};
+use axum::http::HeaderMap;
+use raftwerk_channels::inbox::PriorityEvent;
+use raftwerk_channels::observe::{ItemsAfter, Observer};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::observe::{Report, ReportKind};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
+use std::sync::Arc;
+
+/// The stream's protocol version.
+const PROTOCOL: u32 = 3;
+
+/// Opens the stream.
+pub async fn observe(
+    State(groups): State<Arc<GroupRouter>>,
+    State(console): State<Arc<Console>>,
+    RawQuery(query): RawQuery,
+    caller: Option<Extension<Caller>>,
+    headers: HeaderMap,
+    upgrade: Upgrade,
+) -> HttpResult {
+    let Extension(caller) = caller.unwrap_or_default();
+    let upgrade = websocket::open(upgrade)?
+        .read_buffer_size(OBSERVE_INCOMING_BYTES)
+        .max_message_size(OBSERVE_INCOMING_BYTES)
+        .max_frame_size(OBSERVE_INCOMING_BYTES);
+    let query = QueryParams::parse(
+        query.as_deref().unwrap_or(""),
+        &["after", "boot", "node", "range"],
+    )?;
+    let position = match (query.number("boot")?, query.number("after")?) {
+        (Some(boot), Some(after)) => Position(Some((boot, after))),
+        (None, None) => Position(None),
+        _ => {
+            let message = "after and boot must be used together, because event numbers reset on \
+                       restart";
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
+        }
+    };
+    let name = query.bytes("range").unwrap_or(MAIN.as_bytes());
+    let member = query.number("node")?;
+    let group = groups.named(name, true).await?;
+    let node = observed_node(&group, member)?;
+    if node != group.node.id {
+        let credentials = credentials(&group, &caller, &headers);
+        return relay(group, &console, node, position, credentials, upgrade).await;
+    }
+    // Item numbers from an earlier run are meaningless in this one.
+    let resumed = position
+        .0
+        .filter(|(boot, _)| *boot == group.local().observer.boot());
+    let after = resumed.map(|(_, after)| after);
+    Ok(upgrade.on_upgrade(async move |mut socket| {
+        let result = tokio::select! {
+            result = stream(&group, &console, Subscriber::new(&mut socket), after) => result,
+            () = group.node.no_longer_root(&caller) => Err(close_reason(GOING_AWAY, "the root role is required")),
+            () = group.closed() => Err(close_reason(GOING_AWAY, "the node is stopping")),
+        };
+        close_socket(&mut socket, result.err().flatten()).await;
+    }))
+}
+
+/// Sends the opening items, and then every new item and view until the subscriber disconnects.
+async fn stream(
+    group: &GroupHandle,
+    console: &Console,
+    mut subscriber: Subscriber<'_>,
+    after: Option<u64>,
+) -> Result<(), CloseReason> {
+    let observer = &group.local().observer;
+    let Some(mut subscription) = observer.subscribe() else {
+        return Err(close_reason(TRY_AGAIN, "too many subscribers"));
+    };
+    // Fix the position before taking the view, so that anything the view misses follows as an item.
+    let mut position = after.unwrap_or_else(|| observer.newest());
+    for kind in opening(group, console).await {
+        feed(&mut subscriber, &observer.report(0, kind)).await?;
+    }
+    if let ItemsAfter::Gap { from, to: last } = observer.after(position) {
+        let gap = ReportKind::Gap { from, to: last };
+        feed(&mut subscriber, &observer.report(0, gap)).await?;
+        position = last;
+    }
+    subscription.view.mark_unchanged();
+    loop {
+        position = send_after(&mut subscriber, observer, position).await?;
+        tokio::select! {
+            changed = subscription.head.changed() => changed.map_err(|_| None)?,
+            changed = subscription.view.changed() => {
+                changed.map_err(|_| None)?;
+                let view = subscription.view.borrow_and_update().clone();
+                if let Some(view) = view {
+                    feed(&mut subscriber, &view).await?;
+                }
+            }
+            received = subscriber.listen() => received?,
+        }
+    }
+}
+
+/// The node that hosts `member` or, without one, any node with a replica of the group.
+fn observed_node(group: &GroupHandle, member: Option<u64>) -> Result<u64, ApiError> {
+    let settings = group.node.settings();
+    let node = match (member, settings.ranges.group(group.number())) {
+        (None, _) if group.has_store() => Some(group.node.id),
+        (None, _) => group.replica_host(false).ok(),
+        (Some(replica), Some(range)) => range.node_of(replica),
+        (node, None) => node,
+    };
+    let gone = || ApiError::new(ErrorKind::NoSuchNode, "the range has no such replica now");
+    node.filter(|node| *node != group.node.id || group.has_store())
+        .ok_or_else(gone)
+}
+
+/// The members of the group, each with the URL of its node.
+fn observed_members(group: &GroupHandle) -> Vec<(u64, String)> {
+    let settings = group.node.settings();
+    let Some(range) = settings.ranges.group(group.number()) else {
+        return group.node.known_nodes();
+    };
+    range
+        .replicas
+        .iter()
+        .filter_map(|replica| Some((replica.id, group.node.url(replica.node)?)))
+        .collect()
+}
+
+/// The items that open a stream: the hello, the full state, and the cut links.
+pub(crate) async fn opening(group: &GroupHandle, console: &Console) -> Vec<ReportKind> {
+    let mut kinds = vec![ReportKind::Hello {
+        protocol: PROTOCOL,
+        cluster: group.node.cluster.clone(),
+        members: observed_members(group),
+        chaos: console.chaos && group.range.is_none(),
+        unguarded: group.node.exposure_warning().unwrap_or_default(),
+    }];
+
+    // If the event loop is busy or stopping, skip the view. Later views follow on the stream.
+    if let Some(view) = group.query_event_loop(PriorityEvent::View).await {
+        kinds.push(ReportKind::View(view));
+    }
+    let mut to = group.node.peers.links.cuts();
+    if let Some(range) = group.node.settings().ranges.group(group.number()) {
+        to = to
+            .iter()
+            .filter_map(|node| Some(range.replica_on(*node)?.id))
+            .collect();
+    }
+    kinds.push(ReportKind::Cuts { to });
+    kinds
+}
+
+/// Sends all items after number `position`, and returns the last number sent.
+async fn send_after(
+    subscriber: &mut Subscriber<'_>,
+    observer: &Observer,
+    mut position: u64,
+) -> Result<u64, CloseReason> {
+    loop {
+        let ItemsAfter::Items(items) = observer.after(position) else {
+            let message = "too slow: items were lost; reconnect with ?after= and ?boot=";
+            return Err(close_reason(TOO_SLOW, message));
+        };
+        for item in &items {
+            feed(subscriber, item).await?;
+        }
+        subscriber.flush().await?;
+        match items.last() {
+            Some(last) => position = last.number,
+            None => return Ok(position),
+        }
+    }
+}
+
+async fn feed(subscriber: &mut Subscriber<'_>, report: &Report) -> Result<(), CloseReason> {
+    let text = || serde_json::to_string(report).unwrap_or_default().into();
+    subscriber
+        .feed(|| (Class::of(report), report.clock), text)
+        .await
+}

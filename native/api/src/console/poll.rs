@@ -1,0 +1,82 @@
+//! `/poll`: serves a demo web app for lectures from `native/api/poll`, and renders its QR code. The
+//! app uses only the public API.
+
+use crate::http::query::QueryParams;
+use axum::Router;
+use axum::extract::RawQuery;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use qrcodegen::{QrCode, QrCodeEcc};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+
+/// The API routes that the app uses.
+pub const API: [&str; 7] = [
+    "/v1/access",
+    "/v1/cluster",
+    "/v1/kv",
+    "/v1/sessions",
+    "/v1/tokens",
+    "/v1/txn",
+    "/v1/watch",
+];
+
+/// Each file's path, content type and contents.
+#[rustfmt::skip]
+const FILES: [(&str, &str, &str); 6] = [
+    ("/poll", "text/html", include_str!("../../poll/index.html")),
+    ("/poll/poll.css", "text/css", include_str!("../../poll/poll.css")),
+    ("/poll/page.js", "text/javascript", include_str!("../../poll/page.js")),
+    ("/poll/nodes.js", "text/javascript", include_str!("../../poll/nodes.js")),
+    ("/poll/poll.js", "text/javascript", include_str!("../../poll/poll.js")),
+    ("/poll/client.js", "text/javascript", include_str!("../../poll/client.js")),
+];
+
+/// The content security policy. The page may connect to other nodes, so that it survives this one.
+const POLICY: &str = "default-src 'self'; img-src * data:; connect-src *; base-uri 'none'; \
+                      form-action 'none'; frame-ancestors 'none'";
+
+/// The maximum QR code text, in bytes.
+const LINK_BYTES: usize = 400;
+
+/// The routes, for a node and for `raftwerk play`.
+pub fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
+    let mut routes = Router::new().route("/poll/code.svg", get(code));
+    for (path, kind, text) in FILES {
+        routes = routes.route(path, get(move || async move { file(kind, text) }));
+    }
+    routes
+}
+
+fn file(kind: &str, text: impl IntoResponse) -> Response {
+    let kind = format!("{kind}; charset=utf-8");
+    let headers = [
+        (header::CONTENT_TYPE, kind.as_str()),
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    (headers, text).into_response()
+}
+
+/// `GET /poll/code.svg?text=`.
+async fn code(RawQuery(query): RawQuery) -> Result<Response, ApiError> {
+    let query = QueryParams::parse(query.as_deref().unwrap_or_default(), &["text"])?;
+    let text = query.bytes("text").filter(|text| text.len() <= LINK_BYTES);
+    let Some(Ok(code)) = text.map(|text| QrCode::encode_binary(text, QrCodeEcc::Low)) else {
+        let message = format!("text is required and must be at most {LINK_BYTES} bytes");
+        return Err(ApiError::new(ErrorKind::BadParameter, message));
+    };
+    let size = code.size();
+    let squares = (0..size * size).map(|index| (index % size, index / size));
+    let dark = squares.filter(|(x, y)| code.get_module(*x, *y));
+    let path: String = dark.map(|(x, y)| format!("M{x} {y}h1v1h-1z")).collect();
+    // Scanners need a margin of four squares.
+    let side = size + 8;
+    let svg = format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' viewBox='-4 -4 {side} {side}' \
+         shape-rendering='crispEdges'><path d='{path}'/></svg>"
+    );
+    Ok(file("image/svg+xml", svg))
+}

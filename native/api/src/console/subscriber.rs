@@ -1,0 +1,103 @@
+//! The WebSocket of one `/v1/observe` subscriber, on a node, a relay or the supervisor.
+//!
+//! By default, every item is sent immediately as its own message. After the subscriber sends the
+//! text `next`, it gets one batch per `next` (see `batch`). The web UI does this, so nothing queues
+//! up in transit however slow the browser or busy the cluster is.
+
+mod batch;
+
+use crate::http::websocket::TOO_SLOW;
+use crate::limits::OBSERVE_WRITE_TIMEOUT;
+use axum::extract::ws::{Message, Utf8Bytes, WebSocket};
+use batch::Batch;
+pub use batch::Class;
+use futures_util::SinkExt;
+use raftwerk_channels::clock;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The close code and reason that end a stream, or `None` if the subscriber has disconnected.
+pub type CloseReason = Option<(u16, Utf8Bytes)>;
+
+/// Creates a close reason.
+#[must_use]
+pub fn close_reason(code: u16, text: &'static str) -> CloseReason {
+    Some((code, Utf8Bytes::from_static(text)))
+}
+
+/// Sends items to one subscriber, individually or in batches.
+pub struct Subscriber<'a> {
+    socket: &'a mut WebSocket,
+    /// The pending batch, if the subscriber has requested batching.
+    batch: Option<Batch>,
+}
+
+impl<'a> Subscriber<'a> {
+    /// Creates a subscriber in unbatched mode.
+    pub fn new(socket: &'a mut WebSocket) -> Subscriber<'a> {
+        Subscriber {
+            socket,
+            batch: None,
+        }
+    }
+
+    /// Queues an item. For batching, `label` gives its class and its creation time on this host's
+    /// clock, since it may have been delayed. Call [`Subscriber::flush`] after one or more items.
+    pub async fn feed(
+        &mut self,
+        label: impl FnOnce() -> (Class, u64),
+        text: impl FnOnce() -> Utf8Bytes,
+    ) -> Result<(), CloseReason> {
+        let Some(batch) = &mut self.batch else {
+            return write(self.socket.feed(Message::Text(text()))).await;
+        };
+        batch.add(clock::now().0, label(), text);
+        if batch.is_overfull() {
+            return Err(close_reason(
+                TOO_SLOW,
+                "too slow: the send buffer is full; reconnect",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Flushes the socket, first sending the batch if it is due.
+    pub async fn flush(&mut self) -> Result<(), CloseReason> {
+        let now = clock::now().0;
+        if let Some(batch) = &mut self.batch {
+            if batch.is_abandoned(now) {
+                return Err(close_reason(TOO_SLOW, "too slow: no batch was requested"));
+            }
+            if let Some(text) = batch.take(now) {
+                write(self.socket.feed(Message::Text(text.into()))).await?;
+            }
+        }
+        write(self.socket.flush()).await
+    }
+
+    /// Waits until the subscriber sends a message or a batch is due. This is cancel safe.
+    pub async fn listen(&mut self) -> Result<(), CloseReason> {
+        let due = self.batch.as_ref().and_then(Batch::due);
+        let wait = due.unwrap_or(0).saturating_sub(clock::now().0);
+        let message = tokio::select! {
+            message = self.socket.recv() => message,
+            () = sleep(Duration::from_micros(wait)), if due.is_some() => return Ok(()),
+        };
+        match message {
+            Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(None),
+            Some(Ok(Message::Text(text))) if text.as_str() == "next" => {
+                self.batch.get_or_insert_default().request(clock::now().0);
+            }
+            // The library answers pings.
+            Some(Ok(_)) => {}
+        }
+        Ok(())
+    }
+}
+
+async fn write(write: impl Future<Output = Result<(), axum::Error>>) -> Result<(), CloseReason> {
+    match timeout(OBSERVE_WRITE_TIMEOUT, write).await {
+        Ok(written) => written.map_err(|_| None),
+        Err(_) => Err(close_reason(TOO_SLOW, "too slow: timed out sending events")),
+    }
+}

@@ -1,0 +1,5 @@
+//! Decodes large requests and encodes large responses within the memory budgets.
+
+pub(crate) mod chunks;
+pub(crate) mod decoding;
+pub(crate) mod event_cache;

@@ -1,0 +1,437 @@
+//! Serves the requests that other nodes forward. They take the same path as local requests, except that
+//! they are never forwarded again.
+
+use super::older_versions;
+use crate::Api;
+use crate::console::browse;
+use crate::forwarding::{
+    self, ForwardedHead, ForwardedOperation, ForwardedRequest, ForwardedResponse,
+};
+use crate::http::backup::pins::execute_step;
+use crate::http::ranges::{midpoint, usage};
+use crate::http::{maintenance, members};
+use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
+use crate::monitor::comparison;
+use crate::service::Lookup;
+use crate::service::group::{GroupHandle, RequestContext, Served};
+use crate::service::groups::GroupRouter;
+use futures_util::{StreamExt, stream};
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use raftwerk_channels::call::Lane;
+use raftwerk_channels::inbox::ReadQuery;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{CommandResult, KeyValue, Lease, OperationResult, Range, RangeResult, Request};
+use raftwerk_net::budget::response;
+use raftwerk_net::limits::{BUDGET_SMALL, FORWARDED_REQUESTS};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use raftwerk_wire::problem::ErrorKind;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::pin::pin;
+
+/// Serves the forwarded requests of another node until it or this one stops.
+pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
+    let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
+    let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
+    let groups = &*api.groups;
+    let mut requests = pin!(requests.peekable());
+    // Release d4c2f89d opens a separate connection for its streams.
+    let has_streams = tokio::select! {
+        first = requests.as_mut().peek() => first?.step.is_some(),
+        () = groups.main.closed() => false,
+    };
+    let replies = if has_streams {
+        older_versions::replies(api, requests).left_stream()
+    } else {
+        requests
+            .take_until(groups.main.closed())
+            .map(|request| reply(groups, request))
+            .buffer_unordered(FORWARDED_REQUESTS as usize)
+            .right_stream()
+    };
+    let replies = replies.chain(stream::iter([ForwardedResponse::default()]));
+    let mut batches = pin!(replies.ready_chunks(FORWARDED_BATCH));
+    loop {
+        forwarding::write(&mut writer, &forwarding::encode(batches.next().await?)).await?;
+    }
+}
+
+async fn reply(groups: &GroupRouter, request: ForwardedRequest) -> ForwardedResponse {
+    let id = request.id;
+    let error = match execute(groups, request).await {
+        Ok(reply) if reply.result.len() < FORWARDED_REPLY_BYTES / 2 => {
+            return ForwardedResponse { id, ..reply };
+        }
+        Ok(_) => too_large(),
+        Err(error) if error.kind() == ErrorKind::StaleSettings => {
+            ApiError::new(forwarding::STALE_SETTINGS, &error.problem().detail)
+        }
+        Err(error) => error,
+    };
+    ForwardedResponse {
+        id,
+        problem: Some(error.json()),
+        ..ForwardedResponse::default()
+    }
+}
+
+async fn execute(
+    groups: &GroupRouter,
+    request: ForwardedRequest,
+) -> Result<ForwardedResponse, ApiError> {
+    let group = match request.group {
+        0 => groups.main.clone(),
+        number => groups
+            .with_replica(number)
+            .ok_or_else(ApiError::not_leader)?,
+    };
+    let origin = RequestContext {
+        forwarded: true,
+        unconfirmed_settings: request.settings,
+        skips_confirmation: true,
+        ..RequestContext::NODE
+    };
+    if !request.head.is_empty() {
+        let (reply, part) =
+            response::scope(Box::pin(perform(&groups.main, &group, origin, request))).await;
+        let mut reply = ForwardedResponse {
+            performed: true,
+            ..reply?
+        };
+        if part.is_counted() {
+            reply.result = part.attach_to(reply.result);
+        }
+        return Ok(reply);
+    }
+    if request.anonymous {
+        group.confirm_anonymous(&Caller::Anonymous).await?;
+        groups.main.refresh_settings(false).await?;
+        group.node.authorize(&Caller::Anonymous, |_| Ok(()))?;
+    }
+    if request.command.is_empty() {
+        return Box::pin(time_to_live(&group, origin, request.lease, request.renew)).await;
+    }
+    decode(&request.command)?;
+    let command = request.command[..].into();
+    drop(request);
+    written(&group.propose(origin, command, Lane::Small).await?)
+}
+
+/// Returns a lease's TTL. Only release d4c2f89d sets `renew`, after checking permissions itself.
+async fn time_to_live(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    lease: i64,
+    renew: bool,
+) -> Result<ForwardedResponse, ApiError> {
+    let found = if renew {
+        let found = group
+            .read(origin, Some(ReadPath::Leader), &ReadQuery::KeepAlive(lease))
+            .await?;
+        found.typed::<Option<Lease>>().map(|lease| {
+            lease.map_or((None, false), |lease| {
+                (Some(lease.seconds), lease.copies.is_some())
+            })
+        })
+    } else {
+        Lookup::time_to_live(lease)
+            .run_in(group, origin)
+            .await?
+            .map(|ttl| (ttl.seconds, ttl.has_copies))
+    };
+    let (seconds, has_copies) = found.result;
+    Ok(ForwardedResponse {
+        seconds,
+        has_copies,
+        ..found.reply(Vec::new())
+    })
+}
+
+pub(crate) fn decode_head<O: DeserializeOwned>(
+    main: &GroupHandle,
+    request: &ForwardedRequest,
+) -> Result<ForwardedHead<O>, ApiError> {
+    serde_json::from_slice(&request.head).map_err(|err| {
+        let node = main.node.id;
+        let message =
+            format!("node {node} does not support this request ({err}). Nothing was done");
+        ApiError::new(ErrorKind::TooOld, message)
+    })
+}
+
+/// Waits until the local settings are as new as the sender's, in which users may have changed.
+pub(crate) async fn catch_up(
+    main: &GroupHandle,
+    sender_revision: Option<u64>,
+) -> Result<(), ApiError> {
+    let is_behind = match sender_revision {
+        Some(revision) => revision > main.node.settings().revision,
+        None => main.node.local_settings.may_require_auth(),
+    };
+    main.refresh_settings(is_behind).await
+}
+
+/// Executes an operation with the same checks as for a local client.
+async fn perform(
+    main: &GroupHandle,
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    request: ForwardedRequest,
+) -> Result<ForwardedResponse, ApiError> {
+    let head = decode_head(main, &request)?;
+    catch_up(main, head.settings).await?;
+    let origin = RequestContext {
+        caller: &head.caller,
+        has_explicit_range: head.names_range,
+        ticket: head.ticket.as_ref(),
+        ..origin
+    };
+    let check_root = || {
+        main.node
+            .authorize(origin.caller, |permissions| permissions.root())
+    };
+    match head.operation {
+        ForwardedOperation::Write { paged } => write(group, origin, &request.payload, paged).await,
+        ForwardedOperation::Range { path, range, large } => {
+            read(group, origin, path, range, large).await
+        }
+        ForwardedOperation::KeepAlive(id) => {
+            lease(
+                group,
+                origin,
+                Some(ReadPath::Leader),
+                ReadQuery::KeepAlive(id),
+            )
+            .await
+        }
+        ForwardedOperation::LeaseToChange(id) => {
+            lease(
+                group,
+                origin,
+                Some(ReadPath::Leader),
+                ReadQuery::LeaseToChange(id),
+            )
+            .await
+        }
+        ForwardedOperation::StaleLease(id) => {
+            lease(group, origin, None, ReadQuery::LeaseToChange(id)).await
+        }
+        ForwardedOperation::Lease(id) => lease_with_keys(group, origin, id).await,
+        ForwardedOperation::LeasesAfter(after) => {
+            json(Lookup::leases(after).run_in(group, origin).await?).await
+        }
+        ForwardedOperation::Browse(query) => json(browse::page(group, origin, query).await?).await,
+        ForwardedOperation::Versions(query) => {
+            json(browse::versions_of(group, origin, query).await?).await
+        }
+        ForwardedOperation::Change(requested) => {
+            check_root()?;
+            json(members::make_change(main, origin, &requested).await?).await
+        }
+        ForwardedOperation::Backup(id, step) => {
+            check_root()?;
+            let answer = execute_step(group, origin, id, step).await?;
+            Ok(ForwardedResponse {
+                result: answer,
+                ..ForwardedResponse::default()
+            })
+        }
+        ForwardedOperation::Digest(request) => {
+            check_root()?;
+            let digest = comparison::digest(main, request).await?;
+            Ok(ForwardedResponse {
+                result: serde_json::to_vec(&digest).expect("only numbers").into(),
+                ..ForwardedResponse::default()
+            })
+        }
+        ForwardedOperation::Middle(keys) => {
+            check_root()?;
+            json(midpoint(group, origin, keys).await?).await
+        }
+        ForwardedOperation::Usage(parts) => {
+            check_root()?;
+            json(usage(group, origin, parts).await?).await
+        }
+        ForwardedOperation::CompactionSteps(revision) => {
+            check_root()?;
+            json(maintenance::compaction_steps(group, origin, revision).await?).await
+        }
+        ForwardedOperation::Transfer(to) => {
+            check_root()?;
+            json(members::transfer_leadership(group, origin, to).await?).await
+        }
+    }
+}
+
+/// Validates a request before it is proposed, because an undecodable entry would stop every member.
+fn decode(request: &[u8]) -> Result<Request, ApiError> {
+    Request::decode(request).map_err(|err| {
+        let message = format!("the leader cannot decode this request: {err}. Nothing was done");
+        ApiError::new(ErrorKind::Damaged, message)
+    })
+}
+
+fn too_large() -> ApiError {
+    ApiError::outcome_unknown("the response is too large to forward")
+}
+
+/// The sender has reserved memory for a large response, which also bounds how many exist here.
+fn written(applied: &AppliedWrite) -> Result<ForwardedResponse, ApiError> {
+    if applied.result.value_bytes() >= FORWARDED_REPLY_BYTES as u64 / 2 {
+        return Err(too_large());
+    }
+    Ok(ForwardedResponse {
+        result: applied.result.encode().into(),
+        term: applied.term,
+        index: applied.index,
+        ..ForwardedResponse::default()
+    })
+}
+
+async fn write(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    request: &[u8],
+    paged: bool,
+) -> Result<ForwardedResponse, ApiError> {
+    let command = decode(request)?.command;
+    group.check_command(origin.caller, &command)?;
+    let write = group.write_command(origin, &command, request.into(), Lane::Small);
+    let mut applied = write.await?;
+    if paged {
+        let max_bytes =
+            crate::http::txn::page_bytes(truncate_reads(&mut applied.result, LIST_BYTES)).await;
+        truncate_reads(&mut applied.result, max_bytes);
+    }
+    written(&applied)
+}
+
+async fn read(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    path: Option<ReadPath>,
+    range: Range,
+    large: bool,
+) -> Result<ForwardedResponse, ApiError> {
+    let (found, served) = Lookup::page(path, range)
+        .run_in(group, origin)
+        .await?
+        .split();
+    let mut answer = found.map_or_else(CommandResult::Rejected, |found| {
+        result_of(found, served.revision)
+    });
+    if !large && truncate_reads(&mut answer, LIST_BYTES) > BUDGET_SMALL {
+        let message = "the response requires the large-message connection";
+        return Err(ApiError::new(ErrorKind::AnswerTooLarge, message));
+    }
+    encoded(served.with(answer), LIST_BYTES).await
+}
+
+/// Wraps a range result in a transaction result, which is the form that the store can encode.
+fn result_of(found: RangeResult, revision: u64) -> CommandResult {
+    CommandResult::Transaction {
+        succeeded: true,
+        revision,
+        answers: vec![OperationResult::Range { revision, found }],
+    }
+}
+
+/// Encodes a store result, truncated to about `max_bytes`.
+async fn encoded(
+    mut served: Served<CommandResult>,
+    max_bytes: usize,
+) -> Result<ForwardedResponse, ApiError> {
+    response::reserve(truncate_reads(&mut served.result, max_bytes)).await?;
+    Ok(served.reply(served.result.encode()))
+}
+
+async fn lease(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    path: Option<ReadPath>,
+    query: ReadQuery,
+) -> Result<ForwardedResponse, ApiError> {
+    json(
+        group
+            .read_checked(origin, path, query)
+            .await?
+            .typed::<Option<Lease>>(),
+    )
+    .await
+}
+
+async fn lease_with_keys(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    id: i64,
+) -> Result<ForwardedResponse, ApiError> {
+    let (state, served) = Lookup::lease(id).run_in(group, origin).await?.split();
+    let Some(state) = state else {
+        return Ok(served.reply(Vec::new()));
+    };
+    let mut items = state.items;
+    // One key beyond the page shows that there are more.
+    items.truncate(count_fitting(&items, &mut 0, LIST_BYTES) + 1);
+    let answer = result_of(
+        RangeResult {
+            count: items.len() as u64,
+            more: false,
+            items,
+        },
+        served.revision,
+    );
+    Ok(ForwardedResponse {
+        seconds: Some(state.seconds_left),
+        granted_seconds: state.lease.seconds,
+        ..encoded(served.with(answer), usize::MAX).await?
+    })
+}
+
+/// The reply with a result in JSON.
+async fn json<T: Serialize>(served: Served<T>) -> Result<ForwardedResponse, ApiError> {
+    let text = serde_json::to_vec(&served.result).expect("all map keys are strings");
+    // A membership change has been executed by now, so it can no longer be rejected.
+    response::wait(text.len()).await;
+    Ok(served.reply(text))
+}
+
+/// Truncates a transaction's reads to about `max_bytes`. Returns the remaining size.
+fn truncate_reads(answer: &mut CommandResult, max_bytes: usize) -> usize {
+    fn truncate_all(answers: &mut [OperationResult], bytes: &mut usize, max_bytes: usize) {
+        for answer in answers {
+            match answer {
+                OperationResult::Range { found, .. } => {
+                    let fit = count_fitting(&found.items, bytes, max_bytes);
+                    found.more |= fit < found.items.len();
+                    found.items.truncate(fit);
+                }
+                OperationResult::Transaction { answers, .. } => {
+                    truncate_all(answers, bytes, max_bytes)
+                }
+                OperationResult::Put { .. } | OperationResult::Deleted { .. } => {}
+            }
+        }
+    }
+    let mut bytes = 0;
+    if let CommandResult::Transaction { answers, .. } = answer {
+        truncate_all(answers, &mut bytes, max_bytes);
+    }
+    bytes
+}
+
+/// The number of items that start before `bytes` reaches `max_bytes`. Adds their sizes to `bytes`.
+fn count_fitting(items: &[KeyValue], bytes: &mut usize, max_bytes: usize) -> usize {
+    let mut count = 0;
+    while *bytes < max_bytes
+        && let Some(item) = items.get(count)
+    {
+        // 32 bytes allow for the key's revisions, version and lease.
+        *bytes += item.key.len() + item.value.len() + 32;
+        count += 1;
+    }
+    count
+}

@@ -1,0 +1,225 @@
+//! A consistent backup of all groups. [`BackupRounds`] has the algorithm that finds a consistent cut. This
+//! module asks each group's leader to pin a copy of its store (`pins`), and then fetches the copies.
+
+use super::pins::{BackupStep, COORDINATOR_TIMEOUT, MAX_WRITE_PAUSE, Size, execute_step, pin};
+use super::{STALL_TIMEOUT, base_header};
+use crate::forwarding::{ForwardedOperation, Forwarder};
+use crate::service::group::{GroupHandle, RequestContext};
+use crate::service::groups::{GroupRouter, old_map};
+use bytes::Bytes;
+use futures_util::future::{join_all, try_join_all};
+use raftwerk_channels::clock;
+use raftwerk_core::Span;
+use raftwerk_disk::backup::{BackupHeader, SavedRange, min_revision};
+use raftwerk_disk::identity::generate_id;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::backup::{BackupRounds, RoundStep};
+use raftwerk_node::forward::REQUEST_TIMEOUT;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::RangeMap;
+use serde::de::DeserializeOwned;
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::{Mutex, oneshot};
+use tokio::time::{sleep, timeout};
+
+/// A consistent cut: one copy of each group's store, which its leader retains until this is dropped.
+pub struct ConsistentCut {
+    /// Length of the backup in bytes.
+    pub length: u64,
+    /// The revision of each group, starting with `main`.
+    pub revisions: Vec<u64>,
+    pins: Vec<Pin>,
+    backup: Backup,
+    _keep_alive: oneshot::Sender<()>,
+}
+
+/// The copy of one group, and the node that has it.
+#[derive(Clone, Copy)]
+struct Pin {
+    group: u32,
+    node: u64,
+    revision: u64,
+}
+
+/// A client for the nodes that take part in one backup.
+#[derive(Clone)]
+struct Backup {
+    id: u64,
+    main: Arc<GroupHandle>,
+    /// Dedicated connections, so that a backup delays no client request.
+    forwarder: Arc<Mutex<Forwarder>>,
+}
+
+impl ConsistentCut {
+    /// Finds a consistent cut, pins each group's copy and measures the backup.
+    pub async fn take(groups: &GroupRouter) -> Result<ConsistentCut, ApiError> {
+        let settings = groups.node.settings();
+        let map = &settings.ranges;
+        let ranges = &map.ranges;
+        let backup = Backup {
+            id: generate_id().map_err(|err| ApiError::new(ErrorKind::Internal, err.to_string()))?,
+            main: Arc::clone(&groups.main),
+            forwarder: Arc::new(Mutex::new(Forwarder::new(
+                &groups.node.peers,
+                &groups.node.handle.inbox,
+            ))),
+        };
+        let (_keep_alive, dropped) = oneshot::channel();
+        tokio::spawn(backup.clone().keep_until(dropped));
+        let mut all_groups = vec![Arc::clone(&groups.main)];
+        all_groups.extend(ranges.iter().map(|range| groups.for_range(range, false)));
+        let hold = Span(MAX_WRITE_PAUSE.as_micros() as u64);
+        let deadline = clock::now() + REQUEST_TIMEOUT;
+        let mut rounds = BackupRounds::new(map.clone(), hold, deadline);
+        let pins = backup.agree(&mut rounds, &all_groups).await?;
+        groups.main.refresh_settings(true).await?;
+        if !rounds.is_valid_for(&groups.node.settings().ranges) {
+            return Err(old_map());
+        }
+
+        let parts = pins.iter().zip(&all_groups).skip(1);
+        let parts =
+            parts.map(|(pin, group)| backup.measure(*pin, base_header(group), &rounds, map));
+        let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
+        let head = BackupHeader {
+            ranges: ranges
+                .iter()
+                .zip(&sizes)
+                .map(|(range, size)| SavedRange::new(map, range, size.revision, size.keys))
+                .collect(),
+            ..base_header(&groups.main)
+        };
+        sizes.insert(0, backup.measure(pins[0], head, &rounds, map).await?);
+        Ok(ConsistentCut {
+            length: sizes.iter().map(|size| size.length).sum(),
+            revisions: sizes.iter().map(|size| size.revision).collect(),
+            pins,
+            backup,
+            _keep_alive,
+        })
+    }
+
+    /// Fetches the backup and writes it. Must run on a blocking thread.
+    pub fn write(&self, output: &mut dyn Write) -> io::Result<()> {
+        let runtime = Handle::current();
+        for pin in &self.pins {
+            loop {
+                let chunk =
+                    runtime.block_on(self.backup.ask(pin.node, BackupStep::Read(pin.group)));
+                let chunk = chunk.map_err(|err| io::Error::other(err.problem().detail.clone()))?;
+                if chunk.is_empty() {
+                    break;
+                }
+                output.write_all(&chunk)?;
+            }
+        }
+        output.flush()
+    }
+}
+
+impl Backup {
+    /// Pins all groups repeatedly, until two consecutive rounds see the same revisions.
+    async fn agree(
+        &self,
+        rounds: &mut BackupRounds,
+        groups: &[Arc<GroupHandle>],
+    ) -> Result<Vec<Pin>, ApiError> {
+        let mut next = RoundStep::FIRST;
+        let mut pins = Vec::new();
+        loop {
+            match next {
+                RoundStep::Round { pause, hold } => {
+                    if pause > Span(0) {
+                        sleep(Duration::from_micros(pause.0)).await;
+                    }
+                    pins = self.round(groups, hold).await?;
+                    let revisions = pins.iter().map(|pin| pin.revision).collect();
+                    next = rounds.after_round(clock::now(), revisions);
+                }
+                RoundStep::Confirm => {
+                    tokio::spawn(self.clone().broadcast(BackupStep::Resume));
+                    return Ok(pins);
+                }
+                RoundStep::TimedOut => {
+                    let message = "cannot take a consistent backup because the ranges kept changing. \
+                               Try again, or back up each range with --range";
+                    return Err(ApiError::new(ErrorKind::Overloaded, message));
+                }
+            }
+        }
+    }
+
+    async fn round(&self, groups: &[Arc<GroupHandle>], hold: bool) -> Result<Vec<Pin>, ApiError> {
+        let pins = groups.iter().map(|group| self.pin(group, hold));
+        try_join_all(Vec::from_iter(pins)).await
+    }
+
+    async fn pin(&self, group: &GroupHandle, hold: bool) -> Result<Pin, ApiError> {
+        let pinned = pin(group, RequestContext::NODE, self.id, hold).await?;
+        Ok(Pin {
+            group: group.number(),
+            node: pinned.node,
+            revision: pinned.result,
+        })
+    }
+
+    async fn measure(
+        &self,
+        pin: Pin,
+        mut head: BackupHeader,
+        rounds: &BackupRounds,
+        map: &RangeMap,
+    ) -> Result<Size, ApiError> {
+        head.revision = pin.revision;
+        let step = BackupStep::Measure {
+            group: pin.group,
+            head: head.into(),
+            owns_staged: rounds.keeps_staged(pin.group),
+            least_revision: min_revision(map, pin.group),
+        };
+        read(&self.ask(pin.node, step).await?)
+    }
+
+    async fn keep_until(self, mut dropped: oneshot::Receiver<()>) {
+        while timeout(COORDINATOR_TIMEOUT / 4, &mut dropped)
+            .await
+            .is_err()
+        {
+            tokio::spawn(self.clone().broadcast(BackupStep::Keep));
+        }
+        self.broadcast(BackupStep::Release).await;
+    }
+
+    /// Sends a step to every node, since any may have led a group in some round. A node that misses
+    /// it releases its pins after a timeout.
+    async fn broadcast(self, step: BackupStep) {
+        let nodes = self.main.node.known_nodes().into_iter();
+        let requests = nodes.map(|(node, _)| self.ask(node, step.clone()));
+        join_all(Vec::from_iter(requests)).await;
+    }
+
+    /// Executes a step on a node, even if that node no longer has the replica.
+    async fn ask(&self, node: u64, step: BackupStep) -> Result<Bytes, ApiError> {
+        let response = async {
+            if node == self.main.node.id {
+                return execute_step(&self.main, RequestContext::NODE, self.id, step).await;
+            }
+            let envelope = self.main.envelope(
+                RequestContext::NODE,
+                ForwardedOperation::Backup(self.id, step),
+            );
+            let response = self.forwarder.lock().await.send_to_node(node, envelope);
+            response.await
+        };
+        timeout(STALL_TIMEOUT, response)
+            .await
+            .map_err(|_| ApiError::read_timeout())?
+    }
+}
+
+fn read<T: DeserializeOwned>(reply: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(reply).map_err(|_| ApiError::unexpected_result())
+}

@@ -1,0 +1,222 @@
+//! `GET /v1/backup`.
+
+use super::consistent_cut::ConsistentCut;
+use super::{copy, permit, source_from, source_query, stream, with_uncommitted};
+use crate::http::kv::local_read_path;
+use crate::limits::JSON_BODY_BYTES;
+use crate::service::group::{GroupHandle, Served};
+use crate::service::groups::GroupRouter;
+use crate::service::{Context, Operation};
+use crate::{HttpCall, HttpResult, with_revision_headers};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, Method, Request, Response, header};
+use raftwerk_core::ReadPath;
+use raftwerk_disk::backup::MEDIA_TYPE;
+use raftwerk_kv::{Keys, Payload};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::HEADER_OMITTED;
+use raftwerk_wire::problem::ErrorKind;
+use std::io::{self, Write};
+use std::sync::Arc;
+use tokio::sync::SemaphorePermit;
+
+/// `GET /v1/backup?read=&prefix=&uncommitted=`.
+pub async fn backup(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    serve(&groups, &call).await
+}
+
+/// Serves a request whose body has been read.
+pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
+    let query = call.parameters()?;
+    let path = local_read_path(&query, "a backup")?;
+    let uncommitted = query.strict_flag("uncommitted")?;
+    let hand_over = query.number("hand_over")?;
+    if (uncommitted || hand_over.is_some()) && path.is_some() {
+        let message = "uncommitted and hand_over require read=stale; other read modes already \
+                   include all acknowledged writes";
+        return Err(ApiError::new(ErrorKind::BadParameter, message));
+    }
+    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let download = Download {
+        call,
+        path,
+        prefix,
+        uncommitted,
+        hand_over,
+    };
+    Ok(match groups.request(call, &download).await?.1 {
+        Backup::Proxied(response) => response,
+        Backup::Local(file) => with_revision_headers(
+            respond(call, file.result),
+            file.node,
+            file.term,
+            file.revision,
+        ),
+    })
+}
+
+struct Download<'a> {
+    call: &'a HttpCall,
+    path: Option<ReadPath>,
+    prefix: Payload,
+    uncommitted: bool,
+    hand_over: Option<u64>,
+}
+
+enum Backup {
+    Local(Served<File>),
+    Proxied(Response<Body>),
+}
+
+type Writer = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// A backup that is written while the client reads it.
+struct File {
+    permit: SemaphorePermit<'static>,
+    length: u64,
+    /// The number of log entries that the backup omits.
+    omitted: u64,
+    write: Writer,
+}
+
+impl Operation for Download<'_> {
+    type Reply = Backup;
+
+    fn is_cluster_wide(&self) -> bool {
+        self.hand_over.is_some()
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let Download {
+            call,
+            path,
+            uncommitted,
+            hand_over,
+            ..
+        } = *self;
+        let groups = cx.groups;
+        let prefix = self.prefix.clone();
+        let is_whole_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
+        let has_ranges = groups.node.settings().ranges.groups().next().is_some();
+        if is_whole_cluster && has_ranges && accepts_leases_and_users(call) {
+            return backup_all_groups(groups, call).await;
+        }
+        let mut group = match hand_over {
+            Some(id) => source_of(groups, id)?,
+            None => cx.single(&Keys::prefix(&prefix))?,
+        };
+        // A replica that is arriving or leaving may be the only one left with an acknowledged write.
+        if uncommitted && let Some(local) = groups.with_replica(group.number()) {
+            group = local;
+        }
+        if !group.has_store() {
+            return group.proxy_get(call).await.map(Backup::Proxied);
+        }
+        let permit = permit()?;
+        let query = source_query(path.is_some());
+        let (found, served) = group.read_checked(cx.origin, path, query).await?.split();
+        let mut source = source_from(found)?;
+        match hand_over {
+            Some(id) => source.include_migration(id),
+            None => group.check_map(cx.origin, || Some(Keys::prefix(&prefix)))?,
+        }
+        if !prefix.is_empty() {
+            group.check_store(cx.origin, &source.store, &Keys::prefix(&prefix))?;
+        }
+        if uncommitted {
+            source = with_uncommitted(source, group.range.is_none()).await?;
+        }
+        let omitted = source.unapplied.count();
+        let mut copy = copy(&group, source, prefix).await?;
+        if !accepts_leases_and_users(call) {
+            copy = copy.in_format_1();
+        }
+        let length = copy.length();
+        let revision = copy.store().revision();
+        let write: Writer = Box::new(move |to| copy.write(to));
+        Ok(Backup::Local(Served {
+            revision,
+            ..served.with(File {
+                permit,
+                length,
+                omitted,
+                write,
+            })
+        }))
+    }
+}
+
+/// The local replica of a migration's source, which has no name after a merge.
+fn source_of(groups: &GroupRouter, id: u64) -> Result<Arc<GroupHandle>, ApiError> {
+    let settings = groups.node.settings();
+    let state = settings
+        .ranges
+        .migration
+        .as_ref()
+        .filter(|migration| migration.id == id);
+    let local = state.and_then(|state| match state.source {
+        0 => Some(Arc::clone(&groups.main)),
+        source => groups.with_replica(source),
+    });
+    local.ok_or_else(|| {
+        let message = format!(
+            "key migration {id} is not in progress, or its source has no replica on this \
+                     node"
+        );
+        ApiError::new(ErrorKind::NotPossible, message)
+    })
+}
+
+/// Backs up a cluster with ranges. The response headers carry the term and revision of `main`.
+async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Backup, ApiError> {
+    let node = &groups.node;
+    let permit = permit()?;
+    let moment = ConsistentCut::take(groups).await?;
+    // Authorize again: only now has this node applied the permissions at the backup's revision.
+    node.authorize(&call.caller, |permissions| permissions.root())?;
+    let length = moment.length;
+    let revision = moment.revisions[0];
+    let result = File {
+        permit,
+        length,
+        omitted: 0,
+        write: Box::new(move |to| moment.write(to)),
+    };
+    let term = groups.main.leader.borrow().term;
+    Ok(Backup::Local(Served {
+        result,
+        node: node.id,
+        term,
+        revision,
+        age_ms: None,
+    }))
+}
+
+fn respond(call: &HttpCall, file: File) -> Response<Body> {
+    let body = match call.method {
+        Method::HEAD => Body::empty(),
+        _ => Body::from_stream(stream(file.permit, file.write)),
+    };
+    let mut response = Response::new(body);
+    let content_type = HeaderValue::from_static("application/octet-stream");
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
+    response
+        .headers_mut()
+        .insert(HEADER_OMITTED, file.omitted.into());
+    let length = HeaderValue::from(file.length);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_LENGTH, length);
+    response
+}
+
+/// Whether the client accepts the newest format. Older clients do not, and cannot read it.
+fn accepts_leases_and_users(call: &HttpCall) -> bool {
+    let lists = call.headers.get_all(header::ACCEPT).iter();
+    let mut types = lists.flat_map(|list| list.to_str().unwrap_or_default().split([',', ';']));
+    types.any(|media_type| media_type.trim().eq_ignore_ascii_case(MEDIA_TYPE))
+}

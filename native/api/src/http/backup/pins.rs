@@ -1,0 +1,278 @@
+//! A group leader's part in a cluster-wide backup, which another node may coordinate. The leader
+//! briefly pauses writes, pins a copy of its store, and serves that copy in chunks.
+//!
+//! No write waits longer than [`MAX_WRITE_PAUSE`]. Copies are dropped if the coordinator is silent for
+//! [`COORDINATOR_TIMEOUT`].
+
+use super::{copy_with, stream};
+use crate::forwarding::ForwardedOperation;
+use crate::service::group::{GroupHandle, Located, RequestContext, Served};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
+use raftwerk_channels::clock;
+use raftwerk_channels::node::{NodeHandle, NodeInput};
+use raftwerk_core::{Span, Time};
+use raftwerk_disk::backup::{BackupHeader, StoreBackup, keep_owned_keys};
+use raftwerk_kv::Store;
+use raftwerk_net::background;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::backup::BackupRounds;
+use raftwerk_wire::problem::ErrorKind;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+/// The maximum time for which writes are paused.
+pub const MAX_WRITE_PAUSE: Duration = Duration::from_millis(200);
+
+/// A backup is abandoned if its coordinator sends no keep-alive for this long.
+pub const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The maximum number of concurrent backups for which a node pins copies.
+const MAX_PINNED_BACKUPS: usize = 16;
+
+/// A request from the backup's coordinator to a group leader.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum BackupStep {
+    /// At the leader: pin an up-to-date copy of the store, replacing any earlier copy. Returns its
+    /// revision.
+    Pin {
+        /// First pause the writes of all groups on this node.
+        hold: bool,
+    },
+    /// Resume writes.
+    Resume,
+    /// Prepare a pinned copy for download. Returns its [`Size`].
+    Measure {
+        /// The group whose copy to prepare.
+        group: u32,
+        /// The backup header, with the revision that the copy must have.
+        head: Box<BackupHeader>,
+        /// Whether the group owns the keys that a migration has staged in it.
+        owns_staged: bool,
+        /// The backup's revision is raised to at least this value.
+        least_revision: u64,
+    },
+    /// Returns the next chunk of a group's backup, or an empty chunk at the end.
+    Read(u32),
+    /// A keep-alive: the copies are still needed.
+    Keep,
+    /// Drop the copies.
+    Release,
+}
+
+/// The size of one group's backup.
+#[derive(Serialize, Deserialize)]
+pub struct Size {
+    /// In bytes.
+    pub length: u64,
+    pub revision: u64,
+    pub keys: u64,
+}
+
+/// A node's pinned store copies, and its write pause.
+pub struct Pins {
+    node: Arc<NodeHandle>,
+    backups: Mutex<BTreeMap<u64, Backup>>,
+    /// The backup that has paused writes, and when the pause expires.
+    pause: Mutex<(u64, Time)>,
+}
+
+struct Backup {
+    last_contact: Instant,
+    groups: BTreeMap<u32, Pinned>,
+}
+
+/// The stages of one group's copy.
+enum Pinned {
+    Store(Box<Store>),
+    Measured(Box<StoreBackup>),
+    Streaming(BoxStream<'static, Result<Bytes, Infallible>>),
+}
+
+impl Pins {
+    pub fn new(node: &Arc<NodeHandle>) -> Pins {
+        Pins {
+            node: Arc::clone(node),
+            backups: Mutex::default(),
+            pause: Mutex::default(),
+        }
+    }
+
+    /// Pauses writes, unless they are already paused.
+    fn pause(&self, id: u64) {
+        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        if pause.1 <= clock::now() {
+            *pause = (id, clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64));
+            self.node.send(NodeInput::PauseWrites(pause.1));
+        }
+    }
+
+    fn resume(&self, id: u64) {
+        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        if pause.0 == id {
+            pause.1 = Time(0);
+            self.node.send(NodeInput::PauseWrites(pause.1));
+        }
+    }
+
+    /// Registers a backup, and releases it once its coordinator times out.
+    fn open(self: &Arc<Self>, id: u64) -> Result<(), ApiError> {
+        let mut backups = self.backups();
+        if backups.contains_key(&id) {
+            return Ok(());
+        }
+        if backups.len() >= MAX_PINNED_BACKUPS {
+            let message = format!(
+                "a leader is already serving {MAX_PINNED_BACKUPS} backups; try again later"
+            );
+            return Err(ApiError::new(ErrorKind::Overloaded, message));
+        }
+        let last_contact = Instant::now();
+        let groups = BTreeMap::new();
+        backups.insert(
+            id,
+            Backup {
+                last_contact,
+                groups,
+            },
+        );
+        let pins = Arc::clone(self);
+        tokio::spawn(async move {
+            while let Ok(deadline) =
+                pins.with_backup(id, |backup| backup.last_contact + COORDINATOR_TIMEOUT)
+                && Instant::now() < deadline
+            {
+                sleep_until(deadline).await;
+            }
+            pins.release(id);
+        });
+        Ok(())
+    }
+
+    fn release(&self, id: u64) {
+        self.resume(id);
+        let released = self.backups().remove(&id);
+        // Freeing data that only the copies reference can be slow.
+        background::run(|| drop(released));
+    }
+
+    fn take(&self, id: u64, group: u32) -> Result<Option<Pinned>, ApiError> {
+        self.with_backup(id, |backup| backup.groups.remove(&group))
+    }
+
+    fn put(&self, id: u64, group: u32, pinned: Pinned) -> Result<(), ApiError> {
+        let replaced = self.with_backup(id, |backup| backup.groups.insert(group, pinned));
+        replaced.map(drop)
+    }
+
+    fn with_backup<T>(&self, id: u64, work: impl FnOnce(&mut Backup) -> T) -> Result<T, ApiError> {
+        self.backups()
+            .get_mut(&id)
+            .map(work)
+            .ok_or_else(released_error)
+    }
+
+    fn backups(&self) -> MutexGuard<'_, BTreeMap<u64, Backup>> {
+        self.backups.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Performs [`BackupStep::Pin`] at the group's leader. Returns the revision of its copy.
+pub async fn pin(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    id: u64,
+    hold: bool,
+) -> Result<Served<u64>, ApiError> {
+    let pins = &group.node.pins;
+    if hold && group.is_leader() {
+        pins.open(id)?;
+        pins.pause(id);
+    }
+    let operation = ForwardedOperation::Backup(id, BackupStep::Pin { hold });
+    match group
+        .locate(origin, BackupRounds::read_path(), &operation)
+        .await?
+    {
+        Located::Remote(pinned) => Ok(pinned),
+        Located::Local(found) => {
+            let (store, served) = found.split();
+            pins.open(id)?;
+            pins.put(id, group.number(), Pinned::Store(store))?;
+            Ok(served.with(served.revision))
+        }
+    }
+}
+
+/// Executes one step of backup `id`.
+pub async fn execute_step(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    id: u64,
+    step: BackupStep,
+) -> Result<Bytes, ApiError> {
+    let pins = &group.node.pins;
+    match step {
+        BackupStep::Pin { hold } => return Ok(json(&pin(group, origin, id, hold).await?.result)),
+        BackupStep::Measure {
+            group,
+            head,
+            owns_staged,
+            least_revision,
+        } => {
+            let Some(Pinned::Store(mut store)) = pins.take(id, group)? else {
+                return Err(released_error());
+            };
+            // An abandoned attempt may have arrived late and replaced the copy.
+            if store.revision() != head.revision {
+                return Err(released_error());
+            }
+            let store = background::run(move || {
+                keep_owned_keys(&mut store, |_| owns_staged, least_revision);
+                *store
+            });
+            let store = store.await.map_err(|_| ApiError::stopping())?;
+            let copy = copy_with(*head, store, Default::default()).await?;
+            let (length, BackupHeader { revision, keys, .. }) =
+                (copy.length(), &copy.preamble().header);
+            let reply = json(&Size {
+                length,
+                revision: *revision,
+                keys: *keys,
+            });
+            pins.put(id, group, Pinned::Measured(copy.into()))?;
+            return Ok(reply);
+        }
+        BackupStep::Read(group) => {
+            let mut chunks = match pins.take(id, group)? {
+                Some(Pinned::Measured(copy)) => stream((), move |to| copy.write(to)).boxed(),
+                Some(Pinned::Streaming(chunks)) => chunks,
+                _ => return Err(released_error()),
+            };
+            if let Some(Ok(chunk)) = chunks.next().await {
+                pins.put(id, group, Pinned::Streaming(chunks))?;
+                return Ok(chunk);
+            }
+        }
+        BackupStep::Resume => pins.resume(id),
+        BackupStep::Keep => pins.with_backup(id, |backup| backup.last_contact = Instant::now())?,
+        BackupStep::Release => pins.release(id),
+    }
+    Ok(Bytes::new())
+}
+
+fn json(numbers: &impl Serialize) -> Bytes {
+    let text = serde_json::to_vec(numbers);
+    text.expect("numbers always serialize").into()
+}
+
+fn released_error() -> ApiError {
+    let message = "a range leader has released its snapshot for this backup; try again";
+    ApiError::new(ErrorKind::LeaderLost, message)
+}

@@ -1,0 +1,457 @@
+//! Scheduled backups (`--backup-dir`).
+//!
+//! Each file name includes the time and revision, so the directory is the only state, and the
+//! schedule continues across restarts.
+//!
+//! A cluster that replaces a lost one writes to a subdirectory until it is restored, so that the lost
+//! cluster's last backup remains the newest file.
+
+use super::consistent_cut::ConsistentCut;
+use super::{base_header, copy_with, queued_permit};
+use crate::monitor::comparison;
+use crate::service::groups::GroupRouter;
+use raftwerk_disk::backup::{LOST_REVISIONS, PartialBackup};
+use raftwerk_kv::Store;
+use raftwerk_net::problem::ApiError;
+use std::cmp::Ordering;
+use std::fs::{DirBuilder, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, SystemTime};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+/// The maximum delay after a failure, in seconds.
+const RETRY_SECONDS: u64 = 60;
+
+/// Another node's partial file is abandoned after this long without a write.
+const ABANDONED_AFTER: Duration = Duration::from_secs(3_600);
+
+/// Where and how often a node writes backups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupSchedule {
+    /// `--backup-dir`.
+    pub dir: PathBuf,
+    /// `--backup-interval`, in seconds.
+    pub interval: u64,
+    /// `--backup-keep`.
+    pub keep: usize,
+}
+
+impl BackupSchedule {
+    /// The highest revision in the names of a directory's scheduled backups, or 0.
+    #[must_use]
+    pub fn highest_revision_in(dir: &Path) -> u64 {
+        files_in(dir).map(|file| file.revision).fold(0, u64::max)
+    }
+}
+
+/// The scheduled backups of one node.
+pub struct Backups {
+    schedule: BackupSchedule,
+    cluster: String,
+    node: u64,
+    /// Whether the last backup went to [`Backups::unrestored_dir`].
+    pub is_unrestored: AtomicBool,
+    /// When the data directory was created. Older backups are of data that was lost, and are never removed.
+    created: SystemTime,
+    /// The Unix time of the newest backup, or of the node's start if there is none.
+    newest: AtomicU64,
+    /// Why the last attempt failed, if it did.
+    pub failure: watch::Sender<Option<String>>,
+}
+
+/// Writes a backup.
+type WriteBackup = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// A backup file, as described by its name.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct BackupFile {
+    time: u64,
+    revision: u64,
+    cluster: String,
+    node: u64,
+    is_complete: bool,
+    path: PathBuf,
+}
+
+impl Backups {
+    pub fn new(schedule: BackupSchedule, cluster: &str, node: u64, data: &Path) -> Backups {
+        // The lock file is never written, and the identity only by some upgrades and recoveries.
+        let times = ["lock", "identity.json"].map(|name| modified(&data.join(name)));
+        Backups {
+            created: times
+                .into_iter()
+                .flatten()
+                .min()
+                .unwrap_or_else(SystemTime::now),
+            schedule,
+            cluster: cluster.trim_start_matches('0').to_string(),
+            node,
+            is_unrestored: AtomicBool::new(false),
+            newest: AtomicU64::new(now()),
+            failure: watch::Sender::default(),
+        }
+    }
+
+    /// The name, help text and value of the backup age metric.
+    pub fn age(&self) -> (&'static str, &'static str, usize) {
+        let help = "Age of the newest scheduled backup, or the uptime if there is none. Requires \
+                    --backup-dir";
+        let age = now().saturating_sub(self.newest.load(Relaxed));
+        ("backup_age_seconds", help, age as usize)
+    }
+
+    /// Where backups go while they would shadow those of a lost cluster.
+    pub fn unrestored_dir(&self) -> PathBuf {
+        self.schedule
+            .dir
+            .join(format!("unrestored-{}", self.cluster))
+    }
+
+    /// Whether the newest file holds data that this cluster does not continue.
+    fn would_shadow(&self, revision: u64, is_restored: bool) -> bool {
+        let newest = files_in(&self.schedule.dir)
+            .filter(|file| file.is_complete)
+            .max();
+        newest
+            .filter(|file| self.predates(file))
+            .is_some_and(|newest| {
+                // A wiped cluster may keep its ID and overtake the old revision. The subdirectory records
+                // that it was once behind, which a replaced node never is.
+                let is_new = newest.cluster != self.cluster || self.unrestored_dir().exists();
+                !is_restored && (is_new || revision < newest.revision)
+            })
+    }
+
+    /// Writes a backup unless the cluster is unused, and then removes the old ones.
+    fn save(
+        &self,
+        write: WriteBackup,
+        time: u64,
+        revision: u64,
+        is_restored: bool,
+    ) -> Result<Option<PathBuf>, ScheduleError> {
+        let would_shadow = self.would_shadow(revision, is_restored);
+        let dir = &match would_shadow {
+            true => self.unrestored_dir(),
+            false => self.schedule.dir.clone(),
+        };
+        let failed = |err| ScheduleError::Write {
+            dir: dir.clone(),
+            err,
+        };
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+        created.map_err(failed)?;
+        if revision <= 1 {
+            return Ok(None);
+        }
+        self.is_unrestored.store(would_shadow, Relaxed);
+        let path = dir.join(format!(
+            "{}-node{}-{time}-r{revision}.backup",
+            self.cluster, self.node
+        ));
+        // The disk may be full, for example until a lower --backup-keep takes effect.
+        self.prune(revision);
+        let partial =
+            PartialBackup::create(&path).map_err(|err| ScheduleError::File(err.into()))?;
+        write(&mut BufWriter::new(&partial.file)).map_err(failed)?;
+        partial
+            .finish(true)
+            .map_err(|err| ScheduleError::File(err.into()))?;
+        self.newest.store(time, Relaxed);
+        self.prune(revision);
+        Ok(Some(path))
+    }
+
+    fn prune(&self, revision: u64) {
+        for old in self.surplus(revision) {
+            if let Err(err) = std::fs::remove_file(&old) {
+                warn!("cannot remove the old backup {}: {err}", old.display());
+            }
+        }
+    }
+
+    /// The files to delete. Backups of a later revision are kept: the cluster has lost its data,
+    /// and its new backups must not displace those needed to restore it.
+    fn surplus(&self, revision: u64) -> Vec<PathBuf> {
+        let mut surplus = Vec::from_iter(self.saved().filter(|file| file.revision <= revision));
+        // By revision first, since the clock may have been set back.
+        surplus.sort_by_key(|file| (file.revision, file.time));
+        surplus.truncate(surplus.len().saturating_sub(self.schedule.keep));
+        surplus.extend(
+            self.files()
+                .filter(|file| !file.is_complete && self.is_abandoned(file)),
+        );
+        surplus.into_iter().map(|file| file.path).collect()
+    }
+
+    /// A writer locks its partial file, but not every network file system shares locks between hosts.
+    fn is_abandoned(&self, partial: &BackupFile) -> bool {
+        let written = modified(&partial.path);
+        let is_old = written
+            .is_some_and(|time| time < self.created || time + ABANDONED_AFTER < SystemTime::now());
+        (self.is_own(partial) || is_old)
+            && File::open(&partial.path).is_ok_and(|file| file.try_lock_shared().is_ok())
+    }
+
+    /// The complete backups written from this data directory.
+    fn saved(&self) -> impl Iterator<Item = BackupFile> {
+        self.files()
+            .filter(|file| file.is_complete && self.is_own(file) && !self.predates(file))
+    }
+
+    fn files(&self) -> impl Iterator<Item = BackupFile> {
+        files_in(&self.schedule.dir).chain(files_in(&self.unrestored_dir()))
+    }
+
+    fn is_own(&self, file: &BackupFile) -> bool {
+        file.cluster == self.cluster && file.node == self.node
+    }
+
+    /// Whether a file is older than the data directory.
+    fn predates(&self, file: &BackupFile) -> bool {
+        let created = self.created.duration_since(SystemTime::UNIX_EPOCH);
+        // Names survive copying, but have a resolution of only one second.
+        match file.time.cmp(&created.unwrap_or_default().as_secs()) {
+            Ordering::Equal => modified(&file.path) < Some(self.created),
+            order => order.is_lt(),
+        }
+    }
+}
+
+/// The scheduled backups of all nodes and clusters in a directory.
+fn files_in(dir: &Path) -> impl Iterator<Item = BackupFile> + use<> {
+    let files = std::fs::read_dir(dir).into_iter().flatten();
+    files.filter_map(|file| {
+        let path = file.ok()?.path();
+        let (name, extension) = path.file_name()?.to_str()?.split_once('.')?;
+        let [cluster, node, time, revision] = Vec::from_iter(name.split('-'))[..] else {
+            return None;
+        };
+        ["backup", "backup.partial"]
+            .contains(&extension)
+            .then_some(BackupFile {
+                time: time.parse().ok()?,
+                revision: revision.strip_prefix('r')?.parse().ok()?,
+                cluster: cluster.to_string(),
+                node: node.strip_prefix("node")?.parse().ok()?,
+                is_complete: extension == "backup",
+                path: path.clone(),
+            })
+    })
+}
+
+/// Writes the backups of this node, if it has a schedule. Never returns.
+pub async fn run_schedule(groups: &GroupRouter) {
+    let main = &groups.main;
+    let Some(backups) = &main.node.backups else {
+        return std::future::pending().await;
+    };
+    let interval = backups.schedule.interval;
+    let scanner = Arc::clone(backups);
+    let saved = spawn_blocking(move || scanner.saved().max())
+        .await
+        .unwrap_or_default();
+    let mut wait = 0;
+    if let Some(newest) = saved {
+        backups.newest.store(newest.time, Relaxed);
+        wait = interval.saturating_sub(now().saturating_sub(newest.time));
+    }
+    loop {
+        sleep(Duration::from_secs(wait)).await;
+        let mut leader = main.leader.clone();
+        drop(leader.wait_for(|known| known.leader.is_some()).await);
+        let started_at = now();
+        let outcome = back_up(groups, Arc::clone(backups), started_at).await;
+        backups
+            .failure
+            .send_replace(outcome.as_ref().err().map(ToString::to_string));
+        wait = match outcome {
+            Ok(None) => {
+                backups.newest.store(started_at, Relaxed);
+                interval.min(RETRY_SECONDS)
+            }
+            Ok(Some(path)) => {
+                info!("wrote the backup {}", path.display());
+                interval
+                    .saturating_sub(now().saturating_sub(started_at))
+                    .max(1)
+            }
+            Err(err) => {
+                warn!("cannot write a backup; will try again: {err}");
+                interval.min(RETRY_SECONDS)
+            }
+        };
+    }
+}
+
+/// Why a scheduled backup failed.
+#[derive(Debug, thiserror::Error)]
+enum ScheduleError {
+    /// This node's data differs from the other replicas'.
+    #[error("{0}")]
+    Diverged(String),
+    #[error("{}", .0.problem().detail)]
+    Read(ApiError),
+    #[error("{}: {err}", .dir.display())]
+    Write { dir: PathBuf, err: io::Error },
+    /// The temporary file cannot be created or renamed.
+    #[error(transparent)]
+    File(Box<dyn std::error::Error + Send + Sync>),
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
+async fn back_up(
+    groups: &GroupRouter,
+    backups: Arc<Backups>,
+    time: u64,
+) -> Result<Option<PathBuf>, ScheduleError> {
+    // Backups of wrong data would rotate out the good ones.
+    if let Some(problem) = comparison::local_problem(&groups.node) {
+        return Err(ScheduleError::Diverged(problem.message));
+    }
+    let permit = queued_permit().await.map_err(ScheduleError::Read)?;
+    let store = groups.main.store(true).await.map_err(ScheduleError::Read)?;
+    let is_restored = is_restored(&store);
+    let (content, revision) = content(groups, store).await.map_err(ScheduleError::Read)?;
+    let saved = spawn_blocking(move || {
+        let _permit = permit;
+        backups.save(content, time, revision, is_restored)
+    });
+    saved.await?
+}
+
+/// Whether a store comes from a full restore or from `raftwerk recover`, which skips far more revisions
+/// than a key migration.
+fn is_restored(store: &Store) -> bool {
+    store.has_imported() || store.origin() > LOST_REVISIONS
+}
+
+/// A backup of the cluster, and the highest revision of its groups.
+async fn content(groups: &GroupRouter, store: Store) -> Result<(WriteBackup, u64), ApiError> {
+    if groups.node.settings().ranges.groups().next().is_none() {
+        let revision = store.revision();
+        let copy = copy_with(base_header(&groups.main), store, Default::default()).await?;
+        return Ok((Box::new(move |output| copy.write(output)), revision));
+    }
+    let moment = ConsistentCut::take(groups).await?;
+    let revision = moment.revisions.iter().copied().fold(0, u64::max);
+    Ok((Box::new(move |output| moment.write(output)), revision))
+}
+
+fn modified(path: &Path) -> Option<SystemTime> {
+    path.metadata().ok()?.modified().ok()
+}
+
+fn now() -> u64 {
+    let since = SystemTime::UNIX_EPOCH.elapsed();
+    since.unwrap_or_default().as_secs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, ImportStep, Keys, MigrationStep, Request};
+
+    #[test]
+    fn surplus_backups_are_removed_even_if_the_new_one_fails() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let dir = temp_dir.path().to_path_buf();
+        let later = now() + 1_000;
+        let names = ["r2.backup", "r3.backup", "r4.backup.partial", "r99.backup"];
+        let files = names.map(|name| dir.join(format!("c-node1-{later}-{name}")));
+        files
+            .iter()
+            .for_each(|file| std::fs::write(file, "").unwrap());
+        let schedule = BackupSchedule {
+            dir,
+            interval: 1,
+            keep: 1,
+        };
+        let backups = Backups::new(schedule, "c", 1, temp_dir.path());
+        let full: WriteBackup = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
+        assert!(backups.save(full, later, 5, false).is_err());
+        assert_eq!(files.map(|file| file.exists()), [false, true, false, true]);
+    }
+
+    fn after_a_loss(dir: &Path, cluster: &str) -> Backups {
+        std::fs::write(dir.join("c-node2-7-r5.backup"), "").unwrap();
+        let schedule = BackupSchedule {
+            dir: dir.into(),
+            interval: 1,
+            keep: 1,
+        };
+        Backups::new(schedule, cluster, 1, dir)
+    }
+
+    #[test]
+    fn new_cluster_does_not_shadow_a_lost_clusters_backups() {
+        let dir = tempfile::tempdir().unwrap();
+        let [same, other] = ["c", "d"].map(|cluster| after_a_loss(dir.path(), cluster));
+        assert!(!same.would_shadow(5, false), "only a node was replaced");
+        // The cluster was wiped, and starts again at revision 1.
+        assert_eq!(
+            same.save(Box::new(|_| Ok(())), now(), 1, false).unwrap(),
+            None
+        );
+        for new in [same, other] {
+            assert!(new.would_shadow(2, false) && new.would_shadow(9, false));
+            assert!(!new.would_shadow(2, true));
+        }
+    }
+
+    #[test]
+    fn partial_files_of_any_node_are_removed_once_abandoned() {
+        let dir = tempfile::tempdir().unwrap();
+        let backups = after_a_loss(dir.path(), "d");
+        let partial = |name: &str, written| {
+            let path = dir.path().join(format!("{name}.backup.partial"));
+            let file = File::create(&path).unwrap();
+            file.set_modified(written).unwrap();
+            (path, file)
+        };
+        let (abandoned, _) = partial("c-node2-8-r99", SystemTime::UNIX_EPOCH);
+        let (_, locked) = partial("c-node3-8-r99", SystemTime::UNIX_EPOCH);
+        locked.lock().unwrap();
+        partial("d-node2-8-r2", SystemTime::now() + ABANDONED_AFTER);
+        partial("monday", SystemTime::UNIX_EPOCH);
+        assert_eq!(backups.surplus(2), [abandoned]);
+    }
+
+    #[test]
+    fn imports_and_recoveries_count_as_restores_but_migrations_do_not() {
+        let after = |commands: [Command; 2]| {
+            let mut store = Store::new();
+            for (index, command) in (1..).zip(commands) {
+                store.apply(index, 0, &Request::from(command).encode());
+            }
+            store
+        };
+        let import = [
+            ImportStep::Begin,
+            ImportStep::Finish {
+                keys: 0,
+                revision: 5,
+            },
+        ];
+        assert!(is_restored(&after(
+            import.map(|step| Command::Import { id: 1, step })
+        )));
+        let parts = vec![Keys::prefix(b"a")];
+        let migration = [
+            MigrationStep::Receive { parts },
+            MigrationStep::Keep { revision: 5 },
+        ];
+        let mut store = after(migration.map(|step| Command::Migration { id: 1, step }));
+        assert!(store.origin() > 0 && !is_restored(&store));
+        store.skip_to(store.revision() + LOST_REVISIONS);
+        assert!(is_restored(&store));
+    }
+}

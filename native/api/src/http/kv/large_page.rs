@@ -1,0 +1,148 @@
+//! Streams the JSON of a large page from the store's values.
+//!
+//! serde encodes the page without its items, and a large item without its value. The rest is spliced
+//! in.
+
+use super::list::without_items;
+use super::{fits, item, json_length};
+use crate::HttpResult;
+use crate::encoding::chunks::{self, coalesce};
+use crate::limits::LIST_BYTES;
+use axum::http::{HeaderValue, header};
+use axum::response::IntoResponse;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use raftwerk_kv::{KeyValue, Page, Payload};
+use raftwerk_net::background;
+use raftwerk_net::budget::Reservation;
+use raftwerk_net::grpc::Chunks;
+use raftwerk_net::problem::ApiError;
+use serde::Serialize;
+use std::iter::{from_fn, once};
+
+/// Value bytes encoded per step. A multiple of three needs no base64 padding.
+const STEP: usize = 6 << 10;
+
+/// Streams a page.
+pub async fn respond(page: Page) -> HttpResult {
+    let measured = background::run(move || encode(page)).await;
+    let (length, parts) = measured.map_err(|_| ApiError::stopping())?;
+    let headers = [
+        (
+            header::CONTENT_TYPE,
+            HeaderValue::from_static("application/json"),
+        ),
+        (header::CONTENT_LENGTH, HeaderValue::from(length)),
+    ];
+    Ok((
+        headers,
+        chunks::body(coalesce(parts), Reservation::default()),
+    )
+        .into_response())
+}
+
+/// The length and chunks of as much of a page as fits in a response.
+fn encode(mut page: Page) -> (usize, impl Iterator<Item = Bytes>) {
+    let mut left = LIST_BYTES;
+    let lengths = page.items.iter().map(|kv| json_length(&item(kv)));
+    let lengths: Vec<usize> = lengths
+        .take_while(|bytes| fits(*bytes, &mut left))
+        .collect();
+    let mut after = json(&without_items(&page, lengths.len()));
+    // The first item has no comma.
+    let length = after.len() + lengths.iter().sum::<usize>().saturating_sub(1);
+    let before = cut_after(&mut after, r#""items":["#);
+    page.items.truncate(lengths.len());
+    let items = page.items.into_iter().enumerate().flat_map(|(index, kv)| {
+        let comma = (index > 0).then_some(Bytes::from_static(b","));
+        comma.into_iter().chain(item_parts(kv))
+    });
+    (length, once(before).chain(items).chain([after]))
+}
+
+/// Encodes one item in chunks: serde's output for an empty value, with the real value spliced in.
+fn item_parts(mut kv: KeyValue) -> Chunks {
+    if kv.value.len() <= STEP {
+        return Box::new(once(json(&item(&kv))));
+    }
+    let value = std::mem::take(&mut kv.value);
+    let mut empty = item(&kv);
+    let is_text = str::from_utf8(&value).is_ok();
+    empty.lossy |= !is_text;
+    empty.value_base64 = (!is_text).then(String::new);
+    let mut rest = json(&empty);
+    let start = once(cut_after(&mut rest, r#""value":""#)).chain(escaped(value.clone()));
+    if is_text {
+        return Box::new(start.chain([rest]));
+    }
+    let between = cut_after(&mut rest, r#""value_base64":""#);
+    let base64 = (0..value.len()).step_by(STEP).map(move |start| {
+        let end = value.len().min(start + STEP);
+        Bytes::from(BASE64_STANDARD.encode(&value[start..end]))
+    });
+    Box::new(start.chain([between]).chain(base64).chain([rest]))
+}
+
+/// The value as a JSON string, without its quotes.
+fn escaped(value: Payload) -> impl Iterator<Item = Bytes> {
+    let mut rest = Bytes::from_owner(value);
+    from_fn(move || {
+        // Never split a UTF-8 character, which has at most three continuation bytes.
+        let is_inside = |end: &usize| rest.get(*end).is_some_and(|byte| byte & 0xc0 == 0x80);
+        let end = (STEP - 3..=STEP).rev().find(|end| !is_inside(end));
+        let step = rest.split_to(end.unwrap_or(STEP).min(rest.len()));
+        let quoted = json(&String::from_utf8_lossy(&step));
+        (!step.is_empty()).then(|| quoted.slice(1..quoted.len() - 1))
+    })
+}
+
+fn json(value: &impl Serialize) -> Bytes {
+    let text = serde_json::to_vec(value).expect("all map keys are strings");
+    text.into()
+}
+
+/// Splits off `text` up to and including `field`. A key cannot contain that pattern, because its
+/// quotes are escaped.
+fn cut_after(text: &mut Bytes, field: &str) -> Bytes {
+    let start = text
+        .windows(field.len())
+        .position(|window| window == field.as_bytes());
+    text.split_to(start.expect("serde has written the field") + field.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::kv::list::to_json_page;
+
+    #[test]
+    fn chunks_match_serde_output() {
+        let values = [
+            Vec::new(),
+            "a\"é€😀\n".repeat(STEP).into_bytes(),
+            format!("x{}", "😀".repeat(STEP)).into_bytes(),
+            [0x80, 0x80, 0x80, 0x80, 0xf0, 0x9f, 0].repeat(STEP),
+            vec![0; LIST_BYTES / 5],
+        ];
+        let items = values.map(|value| KeyValue {
+            key: (*br#""value":""#).into(),
+            value: value.into(),
+            create_revision: 2,
+            mod_revision: 2,
+            version: 1,
+            lease: 7,
+        });
+        let page = Page {
+            items: items.into(),
+            more: false,
+            revision: 9,
+        };
+        let expected = to_json_page(&page);
+        assert!(expected.more && expected.items.len() == 4);
+        let (length, parts) = encode(page);
+        let parts: Vec<Bytes> = parts.collect();
+        assert!(parts.iter().all(|part| part.len() <= 6 * STEP));
+        assert!(parts.concat() == json(&expected));
+        assert_eq!(length, json(&expected).len());
+    }
+}

@@ -1,0 +1,165 @@
+//! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
+
+use super::{json_bound, large_page, limit_of, merged, read_path, take_fitting};
+use crate::http::query::{QueryParams, bytes};
+use crate::http::txn::rejected;
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::service::group::{GroupHandle, RequestContext, Served};
+use crate::service::groups::{GroupRouter, across_ranges};
+use crate::service::{Context, Lookup, Operation};
+use crate::{HttpCall, HttpResult, json};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Keys, Page, Payload, Range};
+use raftwerk_net::limits::BUDGET_MEDIUM;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::ListPage;
+use std::sync::Arc;
+
+/// The parameters of a list.
+#[derive(Clone)]
+pub struct Listing {
+    path: Option<ReadPath>,
+    prefix: Payload,
+    after: Option<Payload>,
+    at_revision: Option<u64>,
+    pub limit: usize,
+}
+
+impl Listing {
+    /// The keys from this page onward.
+    pub fn remaining(&self) -> Keys {
+        Keys::prefix(&self.prefix).after(self.after.as_deref())
+    }
+}
+
+/// `GET /v1/kv?prefix=&limit=&next=&revision=`.
+pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let query = call.parameters()?;
+    let path = read_path(&query)?;
+    let limit = limit_of(&query)?;
+    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let after = after(&query)?;
+    let at_revision = query.number("revision")?.filter(|revision| *revision > 0);
+    if let Some(token) = call.lease_token {
+        Box::pin(token.check_queue(&groups, &call, &prefix)).await?;
+    }
+    let listing = Listing {
+        path,
+        prefix,
+        after,
+        at_revision,
+        limit,
+    };
+    match groups.request(&call, &listing).await?.1 {
+        Listed::Merged(merged) => Ok(json(StatusCode::OK, &merged.page)),
+        Listed::Single(group, found) => {
+            let (page, served) = found.split();
+            let response = match json_bound(&page.items) {
+                ..=BUDGET_MEDIUM => json(StatusCode::OK, &to_json_page(&page)),
+                _ => large_page::respond(page).await?,
+            };
+            group.with_range(Ok(served.stamp(response, path)))
+        }
+    }
+}
+
+/// A page from one group, or from several.
+pub enum Listed {
+    Single(Arc<GroupHandle>, Served<Page>),
+    Merged(merged::Merged),
+}
+
+impl Operation for Listing {
+    type Reply = Listed;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let keys = Keys::prefix(&self.prefix);
+        match &cx.parts(&keys, false).await?[..] {
+            [first, second, ..] if self.at_revision.is_some() => Err(across_ranges(first, second)),
+            parts @ [_, _, ..] => {
+                let page = merged::page(cx, self, parts).await;
+                cx.check_parts(&keys, self.path.is_some(), parts).await?;
+                page.map(Listed::Merged)
+            }
+            _ => {
+                let group = cx.single(&keys)?;
+                let page = read(&group, cx.origin, self).await?;
+                Ok(Listed::Single(group, page))
+            }
+        }
+    }
+
+    fn response_bytes(reply: &Listed) -> usize {
+        match reply {
+            Listed::Merged(merged) => merged.bytes,
+            Listed::Single(group, page) => match json_bound(&page.result.items) {
+                bytes @ ..=BUDGET_MEDIUM => bytes,
+                // A large page is streamed, so only values copied from another node take memory.
+                _ if page.node == group.node.id => 0,
+                _ => page
+                    .result
+                    .items
+                    .iter()
+                    .map(|kv| kv.key.len() + kv.value.len())
+                    .sum(),
+            },
+        }
+    }
+}
+
+/// The page of one group.
+pub async fn read(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    listing: &Listing,
+) -> Result<Served<Page>, ApiError> {
+    let range = Range {
+        revision: listing.at_revision.unwrap_or(0),
+        limit: listing.limit as u64,
+        ..Range::of(group.visible(origin, listing.remaining()))
+    };
+    let (found, mut served) = Lookup::page(listing.path, range)
+        .run_in(group, origin)
+        .await?
+        .split();
+    let found = found.map_err(rejected)?;
+    let page = Page {
+        items: found.items,
+        more: found.more,
+        revision: listing.at_revision.unwrap_or(served.revision),
+    };
+    served.revision = page.revision;
+    Ok(served.with(page))
+}
+
+/// As much of a page as fits in a response.
+pub fn to_json_page(page: &Page) -> ListPage {
+    let items = take_fitting(&page.items, &mut { LIST_BYTES });
+    let rest = without_items(page, items.len());
+    ListPage { items, ..rest }
+}
+
+/// The metadata of a page with `count` items.
+pub fn without_items(page: &Page, count: usize) -> ListPage {
+    let more = page.more || count < page.items.len();
+    let last = page.items[..count].last();
+    ListPage {
+        next: last.filter(|_| more).map(|last| bytes::cursor(&last.key)),
+        items: Vec::new(),
+        more,
+        revision: page.revision,
+        revisions: Vec::new(),
+    }
+}
+
+/// The key after which the page starts. If both `after` and `next` are given, the later key wins.
+fn after(query: &QueryParams) -> Result<Option<Payload>, ApiError> {
+    let named = query
+        .bytes("after")
+        .map(|text| bytes::key_of(text).into_owned());
+    Ok(named.max(bytes::next(query)?).map(Payload::from))
+}

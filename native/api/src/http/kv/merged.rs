@@ -1,0 +1,110 @@
+//! Merges one page of keys from several groups. Ranges are disjoint and ordered, and `main` owns
+//! the gaps between them. Each group is read at its own revision.
+
+use super::json_length;
+use super::list::{self, Listing};
+use crate::http::query::bytes;
+use crate::limits::LIST_BYTES;
+use crate::service::Context;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::{Item, ListPage, RangeRevision};
+use std::collections::BTreeMap;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// Merging copies keys and values. Beyond this many bytes, a request needs one of [`LARGE_MERGES`].
+const SMALL_MERGE_BYTES: usize = 32 << 10;
+
+/// Bounds the copies that are not charged yet. Reserving response memory up front could deadlock,
+/// because a forwarded read waits for the same budget.
+static LARGE_MERGES: Semaphore = Semaphore::const_new(4);
+
+/// A merged page, and the length of its JSON.
+pub struct Merged {
+    pub page: ListPage,
+    pub bytes: usize,
+    _permit: Option<SemaphorePermit<'static>>,
+}
+
+/// Accumulates the smallest keys seen so far, within the page limits.
+#[derive(Default)]
+struct Merger {
+    items: BTreeMap<Vec<u8>, Item>,
+    bytes: usize,
+    /// The page must end at this key, because later keys were not read or do not fit.
+    end: Option<Vec<u8>>,
+}
+
+impl Merger {
+    fn add(&mut self, page: ListPage, limit: usize) {
+        let key = |item: &Item| {
+            bytes::decode_field(&item.key, item.key_base64.as_deref()).unwrap_or_default()
+        };
+        let last = page.items.last().filter(|_| page.more).map(key);
+        self.end = self.end.take().into_iter().chain(last).min();
+        for item in page.items {
+            self.bytes += json_length(&item);
+            self.items.entry(key(&item)).or_insert(item);
+        }
+        while let Some((last, item)) = self.items.last_key_value()
+            && self.items.len() > 1
+            && (self.items.len() > limit || self.bytes > LIST_BYTES || self.is_beyond(last))
+        {
+            self.bytes -= json_length(item);
+            self.items.pop_last();
+            let last = self.items.keys().next_back().cloned();
+            self.end = self.end.take().into_iter().chain(last).min();
+        }
+    }
+
+    fn is_beyond(&self, key: &[u8]) -> bool {
+        self.end.as_deref().is_some_and(|end| key > end)
+    }
+}
+
+/// Reads only the groups that can contribute to the page.
+pub async fn page(
+    cx: &Context<'_>,
+    listing: &Listing,
+    parts: &[String],
+) -> Result<Merged, ApiError> {
+    let mut merger = Merger::default();
+    let mut revisions = Vec::new();
+    let settings = cx.groups.node.settings();
+    let mut permit = None;
+    for name in parts {
+        if let Some(range) = settings.ranges.named(name)
+            && (merger.is_beyond(range.from.as_bytes())
+                || range.keys().overlap(&listing.remaining()).is_none())
+        {
+            continue;
+        }
+        let (group, origin) = cx.part(name).await?;
+        let found = list::read(&group, origin, listing).await?.result;
+        let bytes: usize = found
+            .items
+            .iter()
+            .map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len())
+            .sum();
+        if merger.bytes + bytes > SMALL_MERGE_BYTES && permit.is_none() {
+            permit = LARGE_MERGES.acquire().await.ok();
+        }
+        let page = list::to_json_page(&found);
+        revisions.push(RangeRevision {
+            range: name.clone(),
+            revision: page.revision,
+        });
+        merger.add(page, listing.limit);
+    }
+    let page = ListPage {
+        more: merger.end.is_some(),
+        next: merger.end.as_deref().map(bytes::cursor),
+        items: merger.items.into_values().collect(),
+        revision: 0,
+        revisions,
+    };
+    Ok(Merged {
+        page,
+        bytes: merger.bytes,
+        _permit: permit,
+    })
+}

@@ -1,0 +1,169 @@
+//! `/v1/leases`: grants, inspects, renews and revokes leases. A key is deleted when its lease ends.
+
+use super::kv::{session_error, take_fitting, validation_error};
+use super::txn::rejected;
+use crate::auth::lease_token::LeaseToken;
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
+use crate::service::groups::{GroupRouter, Scope};
+use crate::service::{Lookup, RenewLease, Requester, RevokeLease, Write};
+use crate::{HttpCall, HttpResult, json, no_content, with_revision_headers};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, Request, Response, StatusCode};
+use raftwerk_kv::{Command, CommandResult as Stored, Detail};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::HEADER_LEASE_TOKEN;
+use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
+use std::sync::Arc;
+
+/// `POST /v1/leases`.
+pub async fn grant(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
+        let message = format!("invalid lease request: {error}. Example: {{\"seconds\":30}}");
+        ApiError::new(ErrorKind::BadLease, message)
+    })?;
+    if id.is_some_and(|id| id < 1) {
+        let message = "the lease ID must be positive; omit it to generate one";
+        return Err(ApiError::new(ErrorKind::BadLease, message));
+    }
+    // A store derives IDs from its log index, so two ranges could not be merged later.
+    let in_range = matches!(call.scope(), Scope::Named(name) if name != MAIN.as_bytes());
+    // A holder's token needs an ID that never recurs.
+    let is_random = id.is_none() && (in_range || !call.caller.is_anonymous());
+    let lease = id.or_else(|| is_random.then(random_id)).unwrap_or(0);
+    let scope = if is_random && lease != 0 {
+        LeaseToken::Holder
+    } else {
+        LeaseToken::Renewal
+    };
+    let command = Command::GrantLease { lease, seconds };
+    command
+        .validate()
+        .map_err(|error| validation_error(&error))?;
+    let write = Write::new(command, Detail::Unbounded);
+    let (group, applied) = groups.request(&call, &write).await?;
+    match applied.result {
+        Stored::LeaseGranted { lease, revision } => {
+            let time = LeaseTime { lease, seconds };
+            let response = with_token(&groups, &call, StatusCode::CREATED, time, scope(lease));
+            group.with_range(Ok(with_revision_headers(
+                response,
+                applied.leader,
+                applied.term,
+                revision,
+            )))
+        }
+        Stored::Rejected(error) => Err(rejected(error)),
+        other => Err(session_error(&other)),
+    }
+}
+
+/// `POST /v1/leases/{id}`: renews a lease.
+pub async fn renew(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let lease = id(&call)?;
+    let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
+    let seconds = found.result.ok_or_else(unknown_lease)?.seconds;
+    let scope = call.lease_token.unwrap_or(LeaseToken::Renewal(lease));
+    let time = LeaseTime { lease, seconds };
+    let response = with_token(&groups, &call, StatusCode::OK, time, scope);
+    group.with_range(Ok(with_revision_headers(
+        response,
+        found.node,
+        found.term,
+        found.revision,
+    )))
+}
+
+/// `GET /v1/leases/{id}`.
+pub async fn show(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let lookup = Lookup::lease(id(&call)?);
+    let (group, found) = groups.request(&call, &lookup).await?;
+    let state = found.result.ok_or_else(unknown_lease)?;
+    let first = &state.items[..state.items.len().min(LIST_MAX)];
+
+    let items = take_fitting(first, &mut { LIST_BYTES });
+    let details = LeaseDetails {
+        lease: state.lease.id,
+        seconds: state.seconds_left,
+        granted_seconds: state.lease.seconds,
+        more: items.len() < state.items.len(),
+        items,
+    };
+    let response = json(StatusCode::OK, &details);
+    group.with_range(Ok(with_revision_headers(
+        response,
+        found.node,
+        found.term,
+        found.revision,
+    )))
+}
+
+/// `GET /v1/leases?after=`.
+pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let query = call.parameters()?;
+    let after = query.text("after")?.map(parse).transpose()?;
+    let lookup = Lookup::leases(after);
+    let (group, found) = groups.request(&call, &lookup).await?;
+    let response = json(StatusCode::OK, &found.result);
+    group.with_range(Ok(with_revision_headers(
+        response,
+        found.node,
+        found.term,
+        found.revision,
+    )))
+}
+
+/// `DELETE /v1/leases/{id}`.
+pub async fn revoke(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let revoke = RevokeLease(id(&call)?);
+    let (group, revoked) = groups.request(&call, &revoke).await?;
+    group.with_range(Ok(no_content(revoked.ok_or_else(unknown_lease)?.leader)))
+}
+
+/// The response for a lease's holder, with a token that outlasts a change of its password.
+fn with_token(
+    groups: &GroupRouter,
+    call: &HttpCall,
+    status: StatusCode,
+    lease: LeaseTime,
+    scope: LeaseToken,
+) -> Response<Body> {
+    let mut response = json(status, &lease);
+    let access = &groups.node.settings().access;
+    if let Some(token) = groups
+        .users
+        .logins
+        .lease_token(access, &call.caller, scope, lease.seconds)
+    {
+        let token = HeaderValue::try_from(token).expect("a token is a valid header value");
+        response.headers_mut().insert(HEADER_LEASE_TOKEN, token);
+    }
+    response
+}
+
+fn id(call: &HttpCall) -> Result<i64, ApiError> {
+    parse(call.path().rsplit('/').next().unwrap_or_default())
+}
+
+/// A lease ID of 53 bits, which JavaScript represents exactly. On failure it is 0, and the store chooses.
+pub(crate) fn random_id() -> i64 {
+    getrandom::u64().map_or(0, |bits| (bits >> 11).cast_signed())
+}
+
+/// Parses a lease ID.
+pub(crate) fn parse(text: &str) -> Result<i64, ApiError> {
+    let id = text.parse();
+    id.map_err(|_| ApiError::new(ErrorKind::BadLease, "the lease ID must be a number"))
+}
+
+fn unknown_lease() -> ApiError {
+    let message = "there is no such lease: it expired or was revoked, and its keys were deleted";
+    ApiError::new(ErrorKind::UnknownLease, message)
+}

@@ -1,0 +1,78 @@
+//! Keeps member IDs unique. `POST /v1/cluster/ids` reserves one for a node that joins without an ID.
+//!
+//! The counter is replicated, so no ID is issued twice. Joining takes a second request, so a node
+//! that dies before storing its ID only leaves a gap.
+
+use crate::limits::MAX_NODE_ID;
+use crate::service::group::GroupHandle;
+use crate::service::groups::{GroupRouter, Scope};
+use crate::service::{ChangeSettings, Internal};
+use crate::{HttpResult, json};
+use axum::extract::State;
+use axum::http::StatusCode;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::admission::UsedIds;
+use raftwerk_node::settings::Settings;
+use raftwerk_wire::problem::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A cluster that rejects writes must still be able to remove a member.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// `POST /v1/cluster/ids`: reserves and returns an unused ID.
+pub async fn reserve(State(groups): State<Arc<GroupRouter>>) -> HttpResult {
+    let main = &groups.main;
+    let members = main.status_with_members().await?.members;
+    let next = |settings: &mut Settings| {
+        let links = &main.node.peers.links;
+        let roster = &main.node.peers.roster;
+        let known = members.iter().map(|member| member.id).chain(links.ids());
+        let id = settings.reserve_id(roster.used_ids(), known);
+        if id > MAX_NODE_ID {
+            return Err(ApiError::new(
+                ErrorKind::NotPossible,
+                "no unused node IDs remain",
+            ));
+        }
+        Ok(id)
+    };
+    let (_, id) = groups
+        .request(&Internal(Scope::ByKeys), &ChangeSettings(&next))
+        .await?;
+    Ok(json(StatusCode::OK, &id?))
+}
+
+/// Copies the used IDs to the settings. A node that catches up from a snapshot then also knows the members
+/// that joined and left while it was down. [`sync_used_ids`] retries a failure.
+pub(super) async fn record_used_ids(main: &GroupHandle) {
+    if has_unrecorded_ids(main) {
+        let record = |settings: &mut Settings| {
+            Ok::<_, ApiError>(settings.used_ids.add(main.node.peers.roster.used_ids().0))
+        };
+        let _ = tokio::time::timeout(RECORD_TIMEOUT, Box::pin(main.change_settings(record))).await;
+    }
+}
+
+/// Called periodically on the leader, which also covers the members that the autopilot will remove. A cluster
+/// that has only had its initial members writes nothing.
+pub async fn sync_used_ids(main: &GroupHandle) {
+    if has_unrecorded_ids(main)
+        && let Ok(status) = main.status().await
+    {
+        let members = status.members.iter().map(|member| member.id);
+        let mut initial = UsedIds::default();
+        initial.add(
+            members
+                .filter(|id| status.initial_members.contains(id))
+                .map(|id| [id, id]),
+        );
+        if main.node.peers.roster.used_ids() != initial {
+            record_used_ids(main).await;
+        }
+    }
+}
+
+fn has_unrecorded_ids(main: &GroupHandle) -> bool {
+    main.node.peers.roster.used_ids() != main.node.settings().used_ids
+}

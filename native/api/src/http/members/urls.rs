@@ -1,0 +1,235 @@
+//! Adds a member, and decides which URL it has.
+//!
+//! A membership entry holds only IDs, so Raft cannot tell two additions of one ID apart, and does not notice
+//! two IDs with one URL. Each addition therefore first reserves its ID and URL in the settings. That
+//! compare-and-swap orders conflicting additions, whichever nodes serve them.
+//!
+//! | The ID of an entry in `member_urls` | The entry is |
+//! |---|---|
+//! | was never used | a reservation. A rejected addition releases it, and the leader expires an abandoned one. |
+//! | is a member | the URL with which it was added |
+//! | was removed | obsolete |
+
+use super::{rejection_error, submit};
+use crate::limits::REQUEST_TIMEOUT;
+use crate::service::group::{GroupHandle, RequestContext, Served};
+use crate::service::local_node::LocalNode;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::admission::UsedIds;
+use raftwerk_node::admission::joining::check_url;
+use raftwerk_node::members::MembershipError;
+use raftwerk_node::settings::Settings;
+use raftwerk_wire::client::{ChangeRequest, MemberList, MemberStatus};
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::problem::ErrorKind;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long an addition waits for a conflicting one to end, and how often it checks.
+const CONFLICT_WAIT: Duration = Duration::from_secs(2);
+const CONFLICT_CHECK: Duration = Duration::from_millis(50);
+
+/// A release that takes longer is left to the leader.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// No request lasts this long, so an older reservation is abandoned.
+const RESERVATION_TTL: Duration = REQUEST_TIMEOUT.saturating_mul(2);
+
+/// The URL of a new member. With TLS it is `https://`, however it was written.
+pub fn parse(main: &GroupHandle, text: &str) -> Result<PeerUrl, ApiError> {
+    let mut url =
+        PeerUrl::parse(text).map_err(|err| ApiError::new(ErrorKind::BadUrl, err.to_string()))?;
+    url.tls |= main.node.own_url.tls;
+    Ok(url)
+}
+
+/// Executes `request`, which adds node `id` at `url`.
+pub async fn add(
+    main: &GroupHandle,
+    origin: RequestContext<'_>,
+    request: &ChangeRequest,
+    id: u64,
+    url: &PeerUrl,
+) -> Result<Served<MemberList>, ApiError> {
+    let node = &main.node;
+    if let Some(known) = node.address(id).filter(|known| known != url) {
+        return Err(id_in_use(id, &known.to_string()));
+    }
+    let capacity = node.peers.links.check_capacity_for(id);
+    capacity.map_err(|err| ApiError::new(ErrorKind::Overloaded, err.to_string()))?;
+    reserve(main, id, url).await?;
+    let text = url.to_string();
+    let mut added = match submit(main, origin, request).await {
+        Ok(added) => added,
+        Err(err) => {
+            // The next leader may be executing a retry of this request.
+            if !err.kind().may_have_executed() && !err.kind().is_retryable_at_next_leader() {
+                let _ = timeout(RELEASE_TIMEOUT, Box::pin(release(main, id, &text))).await;
+            }
+            return Err(err);
+        }
+    };
+    // The reservation may have expired during a pause, or an identical request may have released it.
+    if added.node == node.id
+        && node.settings().member_urls.get(&id) != Some(&text)
+        && let Err(err) = reserve(main, id, url).await
+    {
+        return Err(ApiError::change_unknown(&format!(
+            "node {id} was added, but its URL may not have been recorded ({})",
+            err.problem().kind
+        )));
+    }
+    // The new node also announces its address, so a full address table does not fail the addition.
+    let _ = node.peers.add_peer(id, url);
+    if let Some(member) = added
+        .result
+        .members
+        .iter_mut()
+        .find(|member| member.url.is_empty() && member.id == id)
+    {
+        member.last_error = None;
+        node.add_peer_status(std::slice::from_mut(member));
+    }
+    Ok(added)
+}
+
+fn id_in_use(id: u64, url: &str) -> ApiError {
+    let detail = format!(
+        "node {id} already exists at {url}; a new node needs an ID that was never used. Nothing \
+         was changed"
+    );
+    ApiError::new(ErrorKind::IdInUse, detail)
+}
+
+/// Reserves `id` and `url`, waiting briefly for a conflicting addition to succeed or fail.
+async fn reserve(main: &GroupHandle, id: u64, url: &PeerUrl) -> Result<(), ApiError> {
+    let deadline = Instant::now() + CONFLICT_WAIT;
+    let mut is_first_attempt = true;
+    loop {
+        // Read before the barrier, so each of these IDs is then known to be a member or removed.
+        let used = main.node.peers.roster.used_ids();
+        let mut decision = Err(ApiError::no_leader());
+        let mut update = |settings: &mut Settings| {
+            decision = claim(&main.node, &used, settings, id, url);
+            decision.is_ok()
+        };
+        let written = main.update_settings(&mut update).await;
+        match written {
+            Err(err) if rejects_settings(main, &err) => {}
+            // Only the reservation is in doubt. The members have not changed.
+            Err(err) if err.kind().may_have_executed() => return Err(ApiError::no_leader()),
+            written => written?,
+        }
+        match decision {
+            Err(err) if err.kind() == ErrorKind::ChangePending && Instant::now() < deadline => {}
+            // The event loop may end the barrier just before it publishes the members.
+            Err(_) if is_first_attempt => {}
+            decision => return decision,
+        }
+        is_first_attempt = false;
+        sleep(CONFLICT_CHECK).await;
+    }
+}
+
+/// Enters the reservation into current settings, unless a member or another reservation conflicts with it.
+fn claim(
+    node: &LocalNode,
+    used: &UsedIds,
+    settings: &mut Settings,
+    id: u64,
+    url: &PeerUrl,
+) -> Result<(), ApiError> {
+    let members = node
+        .peers
+        .roster
+        .members()
+        .ok_or_else(ApiError::no_leader)?;
+    let is_removed = |id: u64| used.contains(id) && !members.contains(&id);
+    if is_removed(id) {
+        return Err(rejection_error(MembershipError::UsedId(id)));
+    }
+    let urls = &mut settings.member_urls;
+    let text = url.to_string();
+    urls.retain(|id, _| !is_removed(*id));
+    let pending = |id: u64, url: &str| {
+        let change = format!("node {id} is being added at {url}");
+        rejection_error(MembershipError::Pending(change))
+    };
+    // A member that has restarted at another address is known by that one.
+    let has_moved_here = members.contains(&id) && node.address(id).as_ref() == Some(url);
+    if let Some(first) = urls
+        .get(&id)
+        .filter(|reserved| **reserved != text && !has_moved_here)
+    {
+        return Err(match members.contains(&id) {
+            true => id_in_use(id, first),
+            false => pending(id, first),
+        });
+    }
+    // With --expect, new nodes reuse the addresses of dead ones, which the leader then removes.
+    if !node.autoscales {
+        let entry = |id: u64, url: String| MemberStatus {
+            id,
+            url,
+            ..MemberStatus::default()
+        };
+        let current = members
+            .iter()
+            .map(|id| entry(*id, node.url(*id).unwrap_or_default()));
+        check_url(Some(id), &text, &Vec::from_iter(current)).map_err(|err| {
+            ApiError::new(ErrorKind::UrlInUse, format!("{err}. Nothing was changed"))
+        })?;
+        let reserved = urls.iter().filter(|(id, _)| !members.contains(*id));
+        let reserved = Vec::from_iter(reserved.map(|(id, url)| entry(*id, url.clone())));
+        check_url(Some(id), &text, &reserved).map_err(|err| pending(err.owner, &err.url))?;
+    }
+    urls.insert(id, text);
+    Ok(())
+}
+
+/// Deletes an entry, unless its ID has become a member.
+async fn release(main: &GroupHandle, id: u64, url: &str) -> Result<(), ApiError> {
+    let release = |settings: &mut Settings| {
+        let members = main.node.peers.roster.members();
+        if members.is_some_and(|members| !members.contains(&id)) {
+            let urls = &mut settings.member_urls;
+            urls.retain(|other, reserved| *other != id || reserved.as_str() != url);
+        }
+        Ok(())
+    };
+    main.change_settings(release).await
+}
+
+/// When this node first saw each entry that names no member.
+#[derive(Default)]
+pub struct Reservations(BTreeMap<(u64, String), Instant>);
+
+impl Reservations {
+    /// Called periodically. The leader deletes the abandoned and obsolete entries.
+    pub async fn expire(&mut self, main: &GroupHandle) {
+        let members = main.node.peers.roster.members().unwrap_or_default();
+        let mut entries = main.node.settings().member_urls.clone();
+        entries.retain(|id, _| !members.contains(id));
+        let seen = &mut self.0;
+        seen.retain(|(id, url), _| entries.get(id) == Some(url));
+        for (id, url) in entries {
+            let age = seen
+                .entry((id, url.clone()))
+                .or_insert_with(Instant::now)
+                .elapsed();
+            if main.is_leader() && age > RESERVATION_TTL {
+                let _ = release(main, id, &url).await;
+            }
+        }
+    }
+}
+
+/// Whether the cluster cannot change its settings at all. It must still be able to add a member, whose URL
+/// is then checked but not reserved.
+fn rejects_settings(main: &GroupHandle, err: &ApiError) -> bool {
+    matches!(
+        err.kind(),
+        ErrorKind::TooOld | ErrorKind::TooLarge | ErrorKind::NoSpace
+    ) || main.local().inbox.progress().is_disk_full()
+}

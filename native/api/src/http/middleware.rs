@@ -1,0 +1,282 @@
+//! The middleware around all routes. It checks requests, limits concurrency, charges responses and adds
+//! common headers.
+
+use super::{cors, node_selection, validation};
+use crate::auth::checks;
+use crate::auth::checks::Users;
+use crate::auth::login::supervisor;
+use crate::auth::sign_in::{self, Visit};
+use crate::console::stats;
+use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_PER_CONNECTION};
+use crate::service::group::GroupHandle;
+use crate::service::local_node::LocalNode;
+use crate::{ApiOptions, HttpResult, NodeInfo, PageFn};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use axum::middleware::Next;
+use axum::response::IntoResponse;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_net::budget::{response, share};
+use raftwerk_net::guard::Guard;
+use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
+use raftwerk_net::listener::is_reserved_for;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
+use raftwerk_wire::problem::ErrorKind;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+/// Makes a browser ask for a password.
+const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
+
+/// Routes whose responses carry the cluster ID. Their clients reconnect, and must notice a replaced
+/// cluster.
+const CLUSTER_ID_ROUTES: [&str; 2] = ["/v1/watch", "/v1/leases"];
+
+/// Routes that need no permit. They may wait for a lock or a password hash, and holding a permit
+/// could block the very requests that they wait for. The etcd call limit and the password queue
+/// bound them.
+const WITH_OWN_LIMITS: [&str; 3] = ["/v3", "/ranges/", "/v1/tokens"];
+
+/// The middleware's state, and the settings for routes that do not use the store.
+pub(crate) struct HttpState {
+    node: Arc<LocalNode>,
+    users: Arc<Users>,
+    metrics: Arc<Metrics>,
+    guard: Guard,
+    /// Limits concurrent client requests.
+    requests: Semaphore,
+    /// A separate limit for requests from peers, probes and operators.
+    reserved_requests: Semaphore,
+    pub page: Option<PageFn>,
+    /// `--lease-reads`, for the OpenAPI document.
+    pub lease_reads: bool,
+}
+
+/// The middleware that wraps every route.
+pub async fn handle(
+    State(front): State<Arc<HttpState>>,
+    mut request: Request<Body>,
+    next: Next,
+) -> Response<Body> {
+    let is_api = request.uri().path().starts_with("/v1/");
+    let names_cluster = CLUSTER_ID_ROUTES
+        .iter()
+        .any(|path| request.uri().path().starts_with(path));
+    let started = stats::is_client_request(&front.node, &request).then(Instant::now);
+    let cors_origin = cors::take_sibling_origin(&front.node, &mut request);
+    // A script that sends a token must not trigger the browser's password dialog.
+    let authorization = request.headers().get(header::AUTHORIZATION);
+    let has_token =
+        authorization.is_some_and(|authorization| authorization.as_bytes().starts_with(b"Bearer"));
+    // Nor must the console, which offers the sign-in form itself.
+    let is_script = request.headers().contains_key("x-requested-with");
+    let checked = front.guard.check(request.method(), request.headers());
+    let visit = Visit::of(&request);
+    let challenge = checked.is_ok() && sign_in::wants_challenge(&request);
+    let result = match checked.and_then(|()| check_cluster(&front.node, &request)) {
+        Err(error) => Err(error),
+        Ok(()) if cors_origin.is_some() && request.method() == Method::OPTIONS => {
+            Ok(Response::default())
+        }
+        Ok(()) if visit == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
+        Ok(()) => route(&front, request, next).await,
+    };
+    let mut response = result.unwrap_or_else(|error| match visit {
+        Some(_) => sign_in::error_page(&error),
+        None => error.into_response(),
+    });
+    if challenge && response.status() == StatusCode::FORBIDDEN {
+        *response.status_mut() = StatusCode::UNAUTHORIZED;
+    }
+    if response.status() == StatusCode::UNAUTHORIZED {
+        // The browser's password dialog would hide the sign-in form.
+        let no_dialog = has_token || is_script || visit == Some(Visit::Console);
+        let scheme = HeaderValue::from_static(if no_dialog { "Bearer" } else { BASIC });
+        response
+            .headers_mut()
+            .insert(header::WWW_AUTHENTICATE, scheme);
+    }
+    let headers = response.headers_mut();
+    if let Some(origin) = cors_origin {
+        cors::allow(origin, headers);
+    }
+    // A forwarded response already names the leader.
+    headers
+        .entry(HeaderName::from_static(HEADER_NODE))
+        .or_insert_with(|| HeaderValue::from(front.node.id));
+    if names_cluster && let Ok(id) = HeaderValue::from_str(&front.node.cluster) {
+        headers.insert(HEADER_CLUSTER, id);
+    }
+    if is_api {
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        headers.insert(
+            header::X_CONTENT_TYPE_OPTIONS,
+            HeaderValue::from_static("nosniff"),
+        );
+    }
+    front.metrics.record_response(response.status().as_u16());
+    if let Some(started) = started {
+        let failed = response.status().is_server_error();
+        front
+            .node
+            .activity
+            .record_request(started.elapsed(), failed);
+    }
+    response
+}
+
+/// A request's connection permit and node permit.
+type Permits<'a> = (Option<OwnedSemaphorePermit>, SemaphorePermit<'a>);
+
+/// Waits for a permit, or returns `None` on timeout. HTTP/2 requests also take a per-connection
+/// permit, since only they can run concurrently on one connection.
+async fn acquire(permits: &Semaphore, version: Version) -> Option<Permits<'_>> {
+    let mut connection_permit = None;
+    if version == Version::HTTP_2
+        && let Some(permits) = share::requests(HTTP_REQUESTS_PER_CONNECTION)
+    {
+        connection_permit = Some(match Arc::clone(&permits).try_acquire_owned() {
+            Ok(permit) => permit,
+            Err(_) => with_queue_timeout(permits.acquire_owned()).await?,
+        });
+    }
+    match permits.try_acquire() {
+        Ok(permit) => Some((connection_permit, permit)),
+        Err(_) => Some((
+            connection_permit,
+            with_queue_timeout(permits.acquire()).await?,
+        )),
+    }
+}
+
+/// Boxed, so that the future of a request that need not wait stays small.
+fn with_queue_timeout<T, E>(
+    permit: impl Future<Output = Result<T, E>>,
+) -> impl Future<Output = Option<T>> {
+    Box::pin(async { timeout(QUEUE_WAIT, permit).await.ok()?.ok() })
+}
+
+fn overloaded() -> ApiError {
+    let message =
+        "this node has too many requests in progress. Nothing was done; try again shortly";
+    ApiError::new(ErrorKind::Overloaded, message)
+}
+
+/// Rejects a request for another cluster, whose revisions and leases are meaningless here.
+fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiError> {
+    match request.headers().get(HEADER_CLUSTER) {
+        // The CLI probes endpoints on this route, and would only report that none responds.
+        Some(id) if *id != *node.cluster && request.uri().path() != "/v1/cluster" => {
+            let message = format!(
+                "this node belongs to cluster {}, but the client expected {}: the cluster was \
+                 replaced, restored or recovered. Nothing was done; restart the client",
+                node.cluster,
+                id.to_str().unwrap_or("another")
+            );
+            Err(ApiError::new(ErrorKind::OtherCluster, message))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Authenticates a request, waits for its permits, validates its parameters and runs its handler.
+async fn route(front: &HttpState, mut request: Request<Body>, next: Next) -> HttpResult {
+    // Authenticate before taking a permit, because password hashing may queue for a long time.
+    if front.needs_authentication(&request) {
+        request = Box::pin(front.users.authenticate(request)).await?;
+    }
+    let mut _permits = None;
+    let mut has_waited = false;
+    if let Some(permits) = front.semaphore_for(&request) {
+        let mut acquired = pin!(acquire(permits, request.version()));
+        let acquired = poll_fn(|context| {
+            let polled = acquired.as_mut().poll(context);
+            has_waited |= polled.is_pending();
+            polled
+        });
+        _permits = Some(acquired.await.ok_or_else(overloaded)?);
+    }
+    // The caller may have lost its permissions meanwhile.
+    if has_waited && front.needs_authentication(&request) {
+        request = Box::pin(front.users.authenticate(request)).await?;
+    }
+    let request = validation::check(request).await?;
+    match node_selection::target_url(&front.node, &request)? {
+        // The web UI is static, and the etcd gateway charges each message.
+        None if !request.uri().path().starts_with("/v1/") => Ok(next.run(request).await),
+        None => {
+            let is_safe = request.method().is_safe();
+            let (response, reservation) = response::scope(pin!(next.run(request))).await;
+            response::charge(response, reservation, is_safe).await
+        }
+        Some(url) => Box::pin(node_selection::proxy(&front.node, url, request)).await,
+    }
+}
+
+impl HttpState {
+    pub fn new(
+        main: &GroupHandle,
+        users: Arc<Users>,
+        options: &ApiOptions,
+        info: NodeInfo,
+    ) -> HttpState {
+        HttpState {
+            node: Arc::clone(&main.node),
+            users,
+            metrics: Arc::clone(&main.local().metrics),
+            guard: info.guard,
+            requests: Semaphore::new(HTTP_REQUESTS),
+            reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
+            page: info.page,
+            lease_reads: options.lease_reads,
+        }
+    }
+
+    fn needs_authentication(&self, request: &Request<Body>) -> bool {
+        self.node.local_settings.may_require_auth()
+            || supervisor::is_from_supervisor(request.headers())
+            || checks::acts_as_node(request)
+    }
+
+    /// Busy clients must not keep peers, probes and operators waiting.
+    fn semaphore_for(&self, request: &Request<Body>) -> Option<&Semaphore> {
+        let path = request.uri().path();
+        if WITH_OWN_LIMITS
+            .iter()
+            .any(|prefix| path.starts_with(prefix))
+        {
+            None
+        } else if is_reserved_for(request) {
+            Some(&self.reserved_requests)
+        } else {
+            Some(&self.requests)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use tokio::task::unconstrained;
+
+    #[tokio::test]
+    async fn one_connection_gets_a_quarter_of_the_permits() {
+        let permits = Semaphore::new(HTTP_REQUESTS);
+        let free = || acquire(&permits, Version::HTTP_2).now_or_never().flatten();
+        let acquire_all = || {
+            unconstrained(share::scope(async {
+                Vec::from_iter(std::iter::from_fn(free))
+            }))
+        };
+        let first = acquire_all().await;
+        let second = acquire_all().await;
+        assert_eq!([first.len(), second.len()], [HTTP_REQUESTS / 4; 2]);
+    }
+}

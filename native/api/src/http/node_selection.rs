@@ -1,0 +1,57 @@
+//! `?node=N`: lets a client, such as the web UI, choose which node serves its request.
+//!
+//! A single-key request is proxied to that node like a client request. Others are rejected, because
+//! their responses may be unbounded. `observe` relays its own stream.
+
+use super::query::QueryParams;
+use crate::HttpResult;
+use crate::limits::{CONNECT_TIMEOUT, REQUEST_TIMEOUT};
+use crate::service::local_node::LocalNode;
+use axum::body::Body;
+use axum::http::Request;
+use raftwerk_kv::MAX_VALUE_BYTES;
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::proxy::ProxyRequest;
+use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::problem::ErrorKind;
+
+/// The URL of the node that `?node=` selects, unless it is this node.
+///
+/// # Errors
+/// The node does not exist, or this kind of request cannot be proxied.
+pub fn target_url(node: &LocalNode, request: &Request<Body>) -> Result<Option<String>, ApiError> {
+    let path = request.uri().path();
+    let query = request.uri().query();
+    let Some(query) = query.filter(|query| query.contains("node")) else {
+        return Ok(None);
+    };
+    // A proxied watch or backup still names the node that the client chose.
+    let is_forwarded = request.headers().contains_key(HEADER_FORWARDED);
+    if is_forwarded || !path.starts_with("/v1/") || path == "/v1/observe" {
+        return Ok(None);
+    }
+    let chosen = QueryParams::read(query)?.number("node")?;
+    let Some(chosen) = chosen.filter(|chosen| *chosen != node.id) else {
+        return Ok(None);
+    };
+    let Some(url) = node.url(chosen) else {
+        let message = format!("there is no node {chosen}. Nothing was done");
+        return Err(ApiError::new(ErrorKind::NoSuchNode, message));
+    };
+    if !path.starts_with("/v1/kv/") {
+        let me = node.id;
+        let message = format!(
+            "this is node {me}, not node {chosen}. Nothing was done; send the \
+                           request to {url}"
+        );
+        return Err(ApiError::new(ErrorKind::WrongNode, message));
+    }
+    Ok(Some(url))
+}
+
+/// Proxies a request to the node at `url`, without retries.
+pub async fn proxy(node: &LocalNode, url: String, request: Request<Body>) -> HttpResult {
+    let request = ProxyRequest::read(request, MAX_VALUE_BYTES).await?;
+    let sent = request.send(&node.peers.client, &url, REQUEST_TIMEOUT + CONNECT_TIMEOUT);
+    sent.await.map_err(|error| request.error(error))
+}

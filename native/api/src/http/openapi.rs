@@ -1,0 +1,546 @@
+//! `GET /v1/openapi.json`: the API as an OpenAPI document. Bodies come from the types, the rest
+//! from here.
+//!
+//! docs/reference/http-api.md is generated from this document, and a test compares it with the
+//! actual routes.
+//!
+//! The table is also what a node goes by: `accepted` refuses whatever it does not list for a route.
+
+mod descriptions;
+
+use super::middleware::HttpState;
+use crate::console::browse::{BrowsePage, VersionPage};
+use crate::limits::MAX_NODE_ID;
+use Form::{
+    Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
+    SignedOr, Star, Tag, Text, Type,
+};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Method, Response, StatusCode};
+use raftwerk_kv::MAX_KEY_BYTES;
+use raftwerk_wire::access::{AccessChange, AccessList, Login, Token};
+use raftwerk_wire::client::health::{AlarmList, Compaction};
+use raftwerk_wire::client::{
+    ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
+    Transferred, WriteResult,
+};
+use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
+use raftwerk_wire::metrics::ClusterMetrics;
+use raftwerk_wire::observe::Chaos;
+use raftwerk_wire::ranges::{RangeChange, RangePlan, RangesView};
+use raftwerk_wire::recording::ClusterRecording;
+use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
+use raftwerk_wire::watch::{EVENT_STREAM, WatchUpdate};
+use serde_json::{Value, json};
+use std::sync::Arc;
+use utoipa::OpenApi;
+
+/// The URL of a node: a host, and a port up to 65535.
+const URL: &str = "^https?://[A-Za-z0-9.-]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|\
+                   65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$";
+
+/// OpenAPI 3.1 has no schema for the events of a stream.
+const EVENTS: &str = "Unnamed events and `progress` events carry a WatchUpdate. An `end` event \
+                      carries a Problem. The event ID is a revision, or one revision per range, \
+                      such as main:7,users:3";
+
+/// See [`EVENTS`].
+const EVENT_ID: &str = "^([0-9]+|[a-z0-9-]+:[0-9]+(,[a-z0-9-]+:[0-9]+)*)$";
+
+/// How a node reads from its own store.
+const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
+
+/// The types of all bodies; types inside them follow.
+#[derive(OpenApi)]
+#[openapi(components(schemas(
+    AccessChange,
+    AccessList,
+    BrowsePage,
+    AlarmList,
+    Chaos,
+    Compaction,
+    ClusterMetrics,
+    LeaseDetails,
+    LeaseList,
+    LeaseTime,
+    ClusterRecording,
+    ListPage,
+    Login,
+    MemberChange,
+    MemberList,
+    NewLease,
+    Problem,
+    RangeChange,
+    RangePlan,
+    RangesView,
+    ReadMode,
+    SessionOpened,
+    Status,
+    Step,
+    StepResult,
+    Token,
+    TransferTo,
+    Transferred,
+    Txn,
+    TxnResult,
+    VersionPage,
+    WatchUpdate,
+    WriteResult,
+)))]
+struct Types;
+
+/// A schema: a type of the API, or one that JSON has.
+#[derive(Clone, Copy)]
+enum Form {
+    Type(&'static str),
+    Bytes,
+    Text,
+    /// A text that is neither empty nor longer than a key.
+    Key,
+    /// A text of hexadecimal digits.
+    Cursor,
+    /// The name of a range.
+    Name,
+    /// A revision, or one for each range.
+    EventId,
+    /// A text with one tag in it.
+    Tag,
+    Star,
+    Number,
+    /// A number that may be negative.
+    Signed,
+    /// Such a number, or this word.
+    SignedOr(&'static str),
+    /// A number from 1.
+    Positive,
+    /// One of these words.
+    OneOf(&'static [&'static str]),
+    /// The server-sent events of a watch.
+    Events,
+    /// The id of a node, or of a lease that the store has chosen.
+    Node,
+    Flag,
+    Any,
+}
+
+impl Form {
+    fn schema(self) -> Value {
+        match self {
+            Type(name) => json!({"$ref": format!("#/components/schemas/{name}")}),
+            Bytes => json!({"type": "string", "format": "binary"}),
+            Text => json!({"type": "string"}),
+            Key => json!({"type": "string", "minLength": 1, "maxLength": MAX_KEY_BYTES}),
+            Cursor => json!({"type": "string", "pattern": "^([0-9a-f][0-9a-f])*$"}),
+            Name => json!({"type": "string", "pattern": "^[a-z0-9-]+$"}),
+            EventId => json!({"type": "string", "pattern": EVENT_ID}),
+            Tag => json!({"type": "string", "pattern": "^\"[0-9]+\"$"}),
+            Star => json!({"type": "string", "enum": ["*"]}),
+            Number => json!({"type": "integer", "minimum": 0, "maximum": u64::MAX}),
+            Signed => json!({"type": "integer", "minimum": i64::MIN, "maximum": i64::MAX}),
+            SignedOr(word) => {
+                json!({"anyOf": [Signed.schema(), {"type": "string", "enum": [word]}]})
+            }
+            Positive => json!({"type": "integer", "minimum": 1, "maximum": u64::MAX}),
+            Node => json!({"type": "integer", "minimum": 1, "maximum": MAX_NODE_ID}),
+            OneOf(words) => json!({"type": "string", "enum": words}),
+            Events => json!({"description": EVENTS}),
+            Flag => json!({"type": "boolean"}),
+            Any => json!({}),
+        }
+    }
+
+    fn body(self) -> Value {
+        let media = match self {
+            Bytes => "application/octet-stream",
+            Text => "text/plain",
+            Events => EVENT_STREAM,
+            _ => "application/json",
+        };
+        json!({media: {"schema": self.schema()}})
+    }
+}
+
+/// Name, place, form, what it means.
+type Parameter = (&'static str, &'static str, Form, &'static str);
+
+const KEY: Parameter = (
+    "key",
+    "path",
+    Key,
+    "Key. Any byte may be percent-encoded; slashes need \
+                                             no encoding",
+);
+const SESSION: Parameter = ("id", "path", Positive, "Session ID");
+const LEASE: Parameter = ("id", "path", Node, "Lease ID");
+const MEMBER: Parameter = ("id", "path", Node, "Node ID");
+const READ: Parameter = (
+    "read",
+    "query",
+    Type("ReadMode"),
+    "Read consistency. Defaults to `leader`",
+);
+const LOCAL_READ: Parameter = (
+    "read",
+    "query",
+    OWN,
+    "Read consistency. Defaults to `follower`",
+);
+const REVISION: Parameter = (
+    "revision",
+    "query",
+    Number,
+    "Read at this past revision, or 0 for the latest. Returns 410 if compacted",
+);
+const RANGE: Parameter = (
+    "Raftwerk-Range",
+    "header",
+    Name,
+    "Use this range, or `main`, as a standalone store instead of routing by key",
+);
+const LED: Parameter = (
+    "Raftwerk-Range",
+    "header",
+    Name,
+    "Range whose leadership is transferred. Defaults to `main`",
+);
+const FORCE: Parameter = (
+    "force",
+    "query",
+    Flag,
+    "Proceed even if the change loses quorum",
+);
+const EVERYWHERE: Parameter = (
+    "everywhere",
+    "query",
+    Flag,
+    "Forward the fault to the other affected nodes",
+);
+
+/// The paths that begin like this are about one store, and take [`RANGE`].
+#[rustfmt::skip]
+const OF_A_STORE: [&str; 11] = ["/v1/kv", "/v1/compact", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore", "/v1/sessions", "/v1/tokens"];
+
+#[rustfmt::skip]
+const GET: &[Parameter] = &[
+    KEY,
+    READ,
+    REVISION,
+    ("If-Match", "header", Tag, "Return 412 unless the key has this ETag"),
+];
+
+/// Parameters of a delete: those of a put, without the lease.
+const DELETE: &[Parameter] = WRITE.split_at(1).1;
+
+/// Parameters of a write of a key.
+#[rustfmt::skip]
+const WRITE: &[Parameter] = &[
+    ("lease", "query", SignedOr("keep"), "Lease to attach, or `keep` for an existing key's \
+                                          current lease. If 0 or omitted, the key is detached"),
+    KEY,
+    ("if_revision", "query", Number, "Require this modification revision. 0 requires that the key \
+                                      does not exist"),
+    ("if_value", "query", Text, "Require this value (up to about 60 KB)"),
+    ("prev", "query", Flag, "Return the previous value. Cannot be combined with a condition"),
+    ("If-Match", "header", Tag, "Equivalent to `if_revision`, using the ETag from a read"),
+    ("If-None-Match", "header", Star, "Equivalent to `if_revision=0`"),
+    ("Raftwerk-Session", "header", Positive, "Session ID for exactly-once execution"),
+    ("Raftwerk-Sequence", "header", Positive, "Sequence number in the session, starting at 1"),
+];
+
+#[rustfmt::skip]
+const IN_SESSION: &[Parameter] = &[
+    ("Raftwerk-Session", "header", Positive, "Session ID for exactly-once execution"),
+    ("Raftwerk-Sequence", "header", Positive, "Sequence number in the session, starting at 1"),
+];
+
+#[rustfmt::skip]
+const LIST: &[Parameter] = &[
+    READ,
+    REVISION,
+    ("prefix", "query", Text, "Include only keys with this prefix"),
+    ("limit", "query", Positive, "Page size, from 1 to 1,000. Defaults to 100"),
+    ("next", "query", Cursor, "The `next` cursor from the previous page"),
+    ("after", "query", Text, "Start after this key"),
+];
+
+#[rustfmt::skip]
+const BROWSE: &[Parameter] = &[
+    LOCAL_READ,
+    ("prefix", "query", Text, "Include only keys with this prefix"),
+    ("show", "query", OneOf(&["keys", "folders", "deleted"]), "Defaults to `keys`"),
+    ("contains", "query", Text, "Case-insensitive substring to find in keys. Cannot be combined \
+                                 with `show=folders`"),
+    ("values", "query", Flag, "Also search values for `contains`"),
+    ("limit", "query", Positive, "Page size, up to 1,000"),
+    ("next", "query", Cursor, "The `next` cursor from the previous page"),
+];
+
+#[rustfmt::skip]
+const VERSIONS: &[Parameter] = &[
+    LOCAL_READ,
+    ("key", "query", Key, "Key (required)"),
+    ("revision", "query", Number, "Start at this revision, or 0 for the latest"),
+    ("limit", "query", Positive, "Page size, up to 1,000"),
+    ("whole", "query", Flag, "Return a single version with its full value"),
+];
+
+#[rustfmt::skip]
+const BACKUP: &[Parameter] = &[
+    LOCAL_READ,
+    ("prefix", "query", Text, "Include only keys with this prefix"),
+    ("uncommitted", "query", Flag, "With `read=stale`, include log entries that are not known to \
+                                    be committed"),
+    ("hand_over", "query", Positive, "With `read=stale`, back up the local source replica of this \
+                                      key migration, including its sealed keys. Returns 409 if \
+                                      the migration is not in progress"),
+];
+
+#[rustfmt::skip]
+const RESTORE: &[Parameter] = &[
+    ("do", "query", OneOf(&["begin", "add", "finish", "abort", "find", "recover"]), "Required"),
+    ("id", "query", Positive, "Random ID shared by all steps of one restore"),
+    ("keys", "query", Number, "For `finish`, the total number of keys in all chunks"),
+    ("revision", "query", Positive, "For `finish`, the minimum revision of the restored store"),
+    ("hand_over", "query", Positive, "For `begin` on the target of this key migration, confirms \
+                                      that the chunks include the migrated keys"),
+];
+
+#[rustfmt::skip]
+const WATCH: &[Parameter] = &[
+    ("key", "query", Key, "Key to watch. Either `key` or `prefix` is required"),
+    ("prefix", "query", Text, "Watch all keys with this prefix"),
+    ("from", "query", Number, "Start revision. If 0 or omitted, the next revision"),
+    ("Last-Event-ID", "header", EventId, "Resume after this event, on any node. Overrides `from`"),
+    ("prev", "query", Flag, "Include previous values"),
+    ("only", "query", OneOf(&["put", "delete"]), "Send only this type of change"),
+    ("follow", "query", Flag, "If false, the stream ends at the current revision"),
+    ("read", "query", OWN, "Consistency of the start revision. `stale` needs no leader"),
+];
+
+const COMPACT: &[Parameter] = &[(
+    "revision",
+    "query",
+    Number,
+    "Oldest revision to retain. Defaults to the current revision",
+)];
+
+const DISARM: &[Parameter] = &[(
+    "alarm",
+    "query",
+    OneOf(&["NOSPACE", "CORRUPT"]),
+    "Defaults to `NOSPACE`",
+)];
+
+const LEASES: &[Parameter] = &[("after", "query", Signed, "Start after this lease ID")];
+
+#[rustfmt::skip]
+const PAST: &[Parameter] = &[
+    ("own", "query", Flag, "Return only the receiving node's events"),
+    ("max_age_ms", "query", Number, "Start this many milliseconds ago, and include messages"),
+    ("min_age_ms", "query", Number, "End this many milliseconds ago; requires `max_age_ms`"),
+];
+
+const FIGURES: &[Parameter] = &[(
+    "seconds",
+    "query",
+    Number,
+    "Number of recent samples, up to 600",
+)];
+
+/// Method, path, what it does, parameters, body; status and body of the answer.
+type Operation = (
+    &'static str,
+    &'static str,
+    &'static str,
+    &'static [Parameter],
+    Option<Form>,
+    u16,
+    Option<Form>,
+);
+
+#[rustfmt::skip]
+const OPERATIONS: &[Operation] = &[
+    ("get", "/v1/kv", "List keys in sorted order", LIST, None, 200, Some(Type("ListPage"))),
+    ("get", "/v1/kv/{key}", "Read a key", GET, None, 200, Some(Bytes)),
+    ("put", "/v1/kv/{key}", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
+    ("delete", "/v1/kv/{key}", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
+    ("get", "/v1/browse", "List folders, search keys, or list deleted keys", BROWSE, None, 200, Some(Type("BrowsePage"))),
+    ("get", "/v1/versions", "List the versions of a key, newest first", VERSIONS, None, 200, Some(Type("VersionPage"))),
+    ("post", "/v1/txn", "Run a transaction", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
+    ("post", "/v1/leases", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
+    ("get", "/v1/leases", "List leases, 1,000 per page", LEASES, None, 200, Some(Type("LeaseList"))),
+    ("get", "/v1/leases/{id}", "Get a lease's remaining TTL and keys", &[LEASE], None, 200, Some(Type("LeaseDetails"))),
+    ("post", "/v1/leases/{id}", "Renew a lease", &[LEASE], None, 200, Some(Type("LeaseTime"))),
+    ("delete", "/v1/leases/{id}", "Revoke a lease and atomically delete its keys", &[LEASE], None, 204, None),
+    ("get", "/v1/watch", "Watch a key or prefix", WATCH, None, 200, Some(Events)),
+    ("get", "/v1/backup", "Download a consistent backup", BACKUP, None, 200, Some(Bytes)),
+    ("post", "/v1/restore", "Run one step of a full restore", RESTORE, Some(Bytes), 204, None),
+    ("post", "/v1/compact", "Discard the history before a revision", COMPACT, None, 200, Some(Type("Compaction"))),
+    ("get", "/v1/alarms", "List active alarms", &[], None, 200, Some(Type("AlarmList"))),
+    ("delete", "/v1/alarms", "Disarm alarms of one type", DISARM, None, 200, Some(Type("AlarmList"))),
+    ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
+    ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),
+    ("post", "/v1/tokens", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),
+    ("get", "/v1/access", "List users and roles", &[], None, 200, Some(Type("AccessList"))),
+    ("post", "/v1/access", "Change users and roles", &[], Some(Type("AccessChange")), 204, None),
+    ("get", "/v1/cluster", "Get this node's view of the cluster", &[], None, 200, Some(Type("Status"))),
+    ("get", "/v1/cluster/members", "List the members", &[], None, 200, Some(Type("MemberList"))),
+    ("post", "/v1/cluster/members", "Change the membership", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
+    ("delete", "/v1/cluster/members/{id}", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
+    ("post", "/v1/cluster/transfer", "Transfer leadership", &[LED], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
+    ("get", "/v1/ranges", "List ranges, their leaders and recent placement decisions", &[], None, 200, Some(Type("RangesView"))),
+    ("post", "/v1/ranges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
+    ("post", "/v1/ranges/plan", "Validate a range change without applying it", &[], Some(Type("RangeChange")), 200, Some(Type("RangePlan"))),
+    ("get", "/v1/past", "Download a recording of the last ten minutes", PAST, None, 200, Some(Type("ClusterPast"))),
+    ("get", "/v1/figures", "Get the statistics shown in the console", FIGURES, None, 200, Some(Type("Figures"))),
+    ("post", "/v1/chaos", "Inject a fault (requires `--enable-chaos`)", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
+    ("get", "/v1/openapi.json", "Get this API as an OpenAPI 3.1 document", &[], None, 200, Some(Any)),
+    ("get", "/metrics", "Get Prometheus metrics", &[], None, 200, Some(Text)),
+    ("get", "/healthz", "Check liveness", &[], None, 200, Some(Text)),
+    ("get", "/readyz", "Check readiness", &[], None, 200, Some(Text)),
+];
+
+/// Answers with the description.
+pub async fn get(State(front): State<Arc<HttpState>>) -> Response<Body> {
+    crate::json(StatusCode::OK, &document(front.lease_reads))
+}
+
+/// The whole description; a node that serves no lease reads does not offer them.
+fn document(lease_reads: bool) -> Value {
+    let mut document = json!(Types::openapi());
+    let types = &mut document["components"]["schemas"];
+    for of_nodes in ["Chaos", "MemberChange", "RangeChange", "TransferTo"] {
+        name_nodes(&mut types[of_nodes]);
+    }
+    for change in types["MemberChange"]["oneOf"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+    {
+        change["additionalProperties"] = json!(false);
+        change["properties"]["force"] = Flag.schema();
+        change["properties"]["force"]["description"] = json!(FORCE.3);
+    }
+    for name in ["AccessChange", "Chaos", "RangeChange"] {
+        for change in types[name]["oneOf"].as_array_mut().into_iter().flatten() {
+            change["additionalProperties"] = json!(false);
+        }
+    }
+    if let Some(modes) = types["ReadMode"]["enum"].as_array_mut() {
+        modes.retain(|mode| lease_reads || *mode != "lease");
+    }
+    document["components"]["securitySchemes"] = json!({
+        "token": {"type": "http", "scheme": "bearer"},
+        "password": {"type": "http", "scheme": "basic"},
+    });
+    // Neither is needed until users are enabled.
+    document["security"] = json!([{}, {"token": []}, {"password": []}]);
+    document["info"] = json!({
+        "title": "Raftwerk",
+        "description": descriptions::OVERVIEW,
+        "version": env!("CARGO_PKG_VERSION"),
+    });
+    for operation in OPERATIONS {
+        let (method, path, ..) = operation;
+        document["paths"][path][method] = described(operation);
+    }
+    document
+}
+
+/// What a route takes.
+#[derive(Clone, Copy)]
+pub struct Inputs(&'static Operation);
+
+impl Inputs {
+    /// Those of a request; `None`: no route is described for it.
+    pub fn of(method: &Method, path: &str) -> Option<Inputs> {
+        let method = match method.as_str() {
+            "HEAD" => "GET",
+            other => other,
+        };
+        let matches = |route: &str| match route.split_once('{') {
+            Some((start, _)) => path.len() > start.len() && path.starts_with(start),
+            None => path == route,
+        };
+        let mut all = OPERATIONS.iter();
+        all.find(|(verb, route, ..)| verb.eq_ignore_ascii_case(method) && matches(route))
+            .map(Inputs)
+    }
+
+    /// The names of its parameters in `query` or in `header`.
+    pub fn names(self, place: &'static str) -> impl Iterator<Item = &'static str> {
+        let there = self.parameters().filter(move |(_, at, ..)| *at == place);
+        there.map(|(name, ..)| *name)
+    }
+
+    /// Whether it has a body.
+    pub fn has_body(self) -> bool {
+        let (_, _, _, _, body, ..) = self.0;
+        body.is_some()
+    }
+
+    fn parameters(self) -> impl Iterator<Item = &'static Parameter> {
+        let (_, path, _, parameters, ..) = self.0;
+        let of_a_store = OF_A_STORE.iter().any(|start| path.starts_with(start));
+        parameters.iter().chain(of_a_store.then_some(&RANGE))
+    }
+}
+
+fn described(operation: &'static Operation) -> Value {
+    let (method, path, about, _, body, status, answer) = operation;
+    let parameters = Inputs(operation)
+        .parameters()
+        .map(|(name, place, form, about)| {
+            json!({
+                "name": name,
+                "in": place,
+                "description": about,
+                "required": *place == "path",
+                "schema": form.schema(),
+            })
+        });
+    let mut answered = json!({"description": "Success"});
+    if let Some(form) = answer {
+        answered["content"] = form.body();
+    }
+    let problem = Type("Problem").schema();
+    let mut described = json!({
+        "summary": about,
+        "parameters": parameters.collect::<Vec<_>>(),
+        "responses": {
+            status.to_string(): answered,
+            "default": {
+                "description": "An error. After status 500 or 504, a write's outcome is unknown",
+                "content": {"application/problem+json": {"schema": problem}},
+            },
+        },
+    });
+    if let Some(text) = descriptions::for_route(method, path) {
+        described["description"] = json!(text);
+    }
+    if let Some(form) = body {
+        described["requestBody"] = json!({"required": true, "content": form.body()});
+    }
+    described
+}
+
+/// Adds the limits for ids and URLs of nodes, wherever a type has one.
+fn name_nodes(schema: &mut Value) {
+    match schema {
+        Value::Array(parts) => parts.iter_mut().for_each(name_nodes),
+        Value::Object(parts) => {
+            for (name, part) in parts {
+                match name.as_str() {
+                    "id" | "by" | "node" | "from" | "to" if part["type"] != "string" => {
+                        part["minimum"] = json!(1);
+                        part["maximum"] = json!(MAX_NODE_ID);
+                    }
+                    "url" => part["pattern"] = json!(URL),
+                    _ => name_nodes(part),
+                }
+            }
+        }
+        _ => {}
+    }
+}

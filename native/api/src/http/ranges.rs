@@ -1,0 +1,227 @@
+//! `/v1/ranges`: reads and changes the range map. The rules are in `raftwerk_wire::ranges`.
+
+mod handle;
+mod plan;
+mod split_point;
+mod transfer;
+
+pub use handle::Ranges;
+pub(crate) use plan::usage;
+pub(crate) use split_point::midpoint;
+pub(crate) use transfer::successor;
+
+use super::body;
+use crate::limits::{JSON_BODY_BYTES, REQUEST_TIMEOUT};
+use crate::service::local_node::LocalNode;
+use crate::service::{Context, Operation};
+use crate::{HttpCall, HttpResult, json};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_channels::metrics::RangeScrape;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{KeyRange, RangeChange, RangePlan, RangesView};
+use std::sync::Arc;
+
+/// `GET /v1/ranges`.
+pub async fn list(State(ranges): State<Arc<Ranges>>) -> HttpResult {
+    Ok(json(StatusCode::OK, &ranges.view().await?))
+}
+
+fn parse(call: &HttpCall) -> Result<RangeChange, ApiError> {
+    let change = body::read(&call.body).map_err(|error| {
+        let example = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
+        ApiError::new(
+            ErrorKind::BadChange,
+            format!("invalid range change: {error}. Example: {example}"),
+        )
+    })?;
+    if let RangeChange::Move { from, .. } = change
+        && !(1..=crate::limits::MAX_NODE_ID).contains(&from)
+    {
+        return Err(ApiError::new(ErrorKind::BadNode, "from must be a node ID"));
+    }
+    Ok(change)
+}
+
+/// Chooses the split key if it is omitted.
+async fn prepare(ranges: &Ranges, mut change: RangeChange) -> Result<RangeChange, ApiError> {
+    if let RangeChange::Split {
+        name,
+        at: at @ None,
+        new,
+        ..
+    } = &mut change
+    {
+        *at = Some(split_point::split_key(&ranges.groups, name, new).await?);
+    }
+    // Consecutive adds must not be rejected because the previous one is still finishing.
+    if matches!(change, RangeChange::Add { .. }) {
+        ranges.await_migration().await;
+    }
+    Ok(change)
+}
+
+/// `POST /v1/ranges/plan`.
+pub async fn preview(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let (_, plan) = ranges
+        .groups
+        .request(&call, &PlanChange(&ranges, parse(&call)?))
+        .await?;
+    Ok(json(StatusCode::OK, &plan))
+}
+
+struct PlanChange<'a>(&'a Ranges, RangeChange);
+
+impl Operation for PlanChange<'_> {
+    type Reply = RangePlan;
+
+    fn is_cluster_wide(&self) -> bool {
+        true
+    }
+
+    async fn execute(&self, _: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let change = prepare(self.0, self.1.clone()).await?;
+        Ok(RangePlan {
+            migration: plan::plan(self.0, &change).await?,
+        })
+    }
+}
+
+/// `POST /v1/ranges`.
+pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> HttpResult {
+    let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
+    let (_, view) = ranges
+        .groups
+        .request(&call, &ChangeRanges(&ranges, parse(&call)?))
+        .await?;
+    Ok(json(StatusCode::OK, &view))
+}
+
+struct ChangeRanges<'a>(&'a Ranges, RangeChange);
+
+impl Operation for ChangeRanges<'_> {
+    type Reply = RangesView;
+
+    fn is_cluster_wide(&self) -> bool {
+        true
+    }
+
+    async fn execute(&self, _: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let ranges = self.0;
+        let change = prepare(ranges, self.1.clone()).await?;
+        // The migration itself checks everything except the quota.
+        let is_merge = matches!(
+            change,
+            RangeChange::Merge { .. } | RangeChange::Remove { .. }
+        );
+        if is_merge && ranges.node.quota_bytes.is_some() {
+            plan::plan(ranges, &change).await?;
+        }
+        ranges.change(change.clone()).await?;
+        // Wait until the new range is usable, because the client may write to it next.
+        if matches!(change, RangeChange::Add { .. }) {
+            ranges.await_migration().await;
+        }
+        if let RangeChange::Add { name, .. } = &change
+            && let Some(range) = ranges.node.settings().ranges.named(name)
+        {
+            let mut leaders = ranges.node.peers.groups.get(range.group).leader.subscribe();
+            let _ = tokio::time::timeout(
+                REQUEST_TIMEOUT / 2,
+                raftwerk_channels::leadership::wait_for_leader(&mut leaders),
+            )
+            .await;
+        }
+        ranges.view().await.map_err(|_| {
+            let message = "the change has started, but this node cannot report its progress; see \
+                   `raftwerk range list`";
+            ApiError::new(ErrorKind::OutcomeUnknown, message)
+        })
+    }
+}
+
+/// Rejects removing a node that still hosts replicas. They are lost permanently, so two removals
+/// could destroy a range's quorum.
+pub fn check_removal(node: &LocalNode, requested: &ChangeRequest) -> Result<(), ApiError> {
+    let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = requested.change else {
+        return Ok(());
+    };
+    if requested.force || node.settings().ranges.groups_on(id).next().is_none() {
+        return Ok(());
+    }
+    // A range that has lost its majority cannot be drained.
+    let view = node.handle.view();
+    let advice = view.map.groups_on(id).find_map(|range| view.advice(range));
+    let remedy = advice.unwrap_or_else(|| format!("run `raftwerk drain {id}` first"));
+    let message = format!("node {id} still hosts range replicas. Nothing was changed; {remedy}");
+    Err(ApiError::new(ErrorKind::NotPossible, message))
+}
+
+/// The names of the ranges whose leader has not reported recently.
+pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
+    let settings = node.settings();
+    let reports = node.reports();
+    let ranges = settings.ranges.ranges.iter();
+    let silent = ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
+    silent.map(|range| range.name.clone()).collect()
+}
+
+/// Remedies for the ranges that are unavailable.
+pub fn range_advice(node: &LocalNode) -> Vec<String> {
+    let view = node.handle.view();
+    view.map
+        .groups()
+        .filter_map(|range| view.advice(range))
+        .collect()
+}
+
+/// The node that leads a range, or 0 if no leader has reported recently.
+pub fn leader_of(node: &LocalNode, range: &KeyRange) -> u64 {
+    let has_reported = node.handle.view().report(range.group).is_some();
+    let leader = node.peers.groups.get(range.group).leader.borrow().leader;
+    leader.filter(|_| has_reported).unwrap_or(0)
+}
+
+/// The metrics of each range.
+pub fn range_metrics(node: &LocalNode) -> Vec<RangeScrape> {
+    let scrape = |range: &KeyRange| {
+        let replica = node.peers.groups.get(range.group).replica();
+        RangeScrape {
+            name: range.name.clone(),
+            leader: leader_of(node, range),
+            replica: replica.map(|replica| Arc::clone(&replica.metrics)),
+        }
+    };
+    node.settings().ranges.ranges.iter().map(scrape).collect()
+}
+
+/// The range gauges. Empty if the cluster has no ranges.
+pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
+    let settings = node.settings();
+    let ranges = &settings.ranges.ranges;
+    if ranges.is_empty() {
+        return Vec::new();
+    }
+    vec![
+        ("ranges", "Number of ranges in the cluster", ranges.len()),
+        (
+            "ranges_led",
+            "Number of ranges whose leader has reported recently",
+            node.reports().len(),
+        ),
+        (
+            "ranges_moving",
+            "Number of ranges with a replica move in progress",
+            ranges.iter().filter(|range| range.moving > 0).count(),
+        ),
+        (
+            "replicas",
+            "Number of range replicas on this node",
+            node.peers.groups.replicas().count(),
+        ),
+    ]
+}

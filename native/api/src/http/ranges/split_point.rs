@@ -1,0 +1,88 @@
+//! Chooses the split key when the operator gives none.
+
+use crate::forwarding::ForwardedOperation;
+use crate::service::group::{GroupHandle, RequestContext, Served};
+use crate::service::groups::GroupRouter;
+use raftwerk_kv::{KeyValue, Keys, MAX_SHORT_KEY_BYTES, Range, Store};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{DNS_PREFIX, KeyRange, MAIN};
+
+/// The first key of the range `new`, which is being split off `name`.
+pub async fn split_key(groups: &GroupRouter, name: &str, new: &str) -> Result<String, ApiError> {
+    groups.main.refresh_settings(true).await?;
+    let group = groups.named(name.as_bytes(), false).await?;
+    let settings = groups.node.settings();
+    let map = &settings.ranges;
+    let source = settings.ranges.named(name);
+    // A retried request must get the same key.
+    let is_result = |existing: &&KeyRange| {
+        existing.name == new
+            && (name == MAIN
+                || map.named(new).is_none()
+                || source.is_some_and(|source| source.to == existing.from))
+    };
+    if let Some(existing) = map.groups().find(is_result) {
+        return Ok(existing.from.clone());
+    }
+    let keys = source.map_or_else(Keys::all, KeyRange::keys);
+    let found = midpoint(&group, RequestContext::NODE, keys).await?.result;
+    found.ok_or_else(|| {
+        let message = format!(
+            "cannot find a midpoint for {name}: it has fewer than two keys, or they differ only \
+             in non-text bytes. Nothing was changed; specify the split key"
+        );
+        ApiError::new(ErrorKind::NotPossible, message)
+    })
+}
+
+/// The key that divides a group's `keys` into halves of roughly equal size in bytes.
+pub async fn midpoint(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    keys: Keys,
+) -> Result<Served<Option<String>>, ApiError> {
+    let operation = ForwardedOperation::Middle(keys.clone());
+    group
+        .compute(origin, &operation, |store| middle_of(store, keys))
+        .await
+}
+
+fn middle_of(store: &Store, keys: Keys) -> Option<String> {
+    let mut items = store.read(&Range::of(keys)).ok()?.items;
+    items.retain(|item| !item.key.starts_with(DNS_PREFIX.as_bytes()));
+    let size = |item: &KeyValue| item.key.len() + item.value.len();
+    let total = items.iter().map(size).sum::<usize>();
+    let mut below = 0;
+    let bounds = items.windows(2).filter_map(|pair| {
+        below += size(&pair[0]);
+        // Range bounds must be short UTF-8 strings, so use a valid prefix of the key.
+        let key = &pair[1].key[..pair[1].key.len().min(MAX_SHORT_KEY_BYTES)];
+        let text = key.utf8_chunks().next()?.valid();
+        (*text.as_bytes() > *pair[0].key).then_some((total.abs_diff(2 * below), text))
+    });
+    bounds.min().map(|(_, text)| text.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Request};
+
+    #[test]
+    fn midpoint_is_by_size_and_valid_utf8() {
+        let middle = |items: &[(&[u8], usize)]| {
+            let mut store = Store::new();
+            for (index, (key, bytes)) in (1..).zip(items) {
+                let put = Request::from(Command::put(key, vec![0; *bytes]));
+                store.apply(index, 0, &put.encode());
+            }
+            middle_of(&store, Keys::all())
+        };
+        let found = middle(&[(b"a", 1), (b"b", 1), (b"c", 90), (b"d", 100)]);
+        assert_eq!(found.as_deref(), Some("d"));
+        assert_eq!(middle(&[(b"a", 1), (b"b\xff", 1)]).as_deref(), Some("b"));
+        assert_eq!(middle(&[(b"a\xfe", 1), (b"a\xff", 1)]), None);
+        assert_eq!(middle(&[(b"/skydns/a", 1), (b"b", 1)]), None);
+    }
+}

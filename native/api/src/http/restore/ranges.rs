@@ -1,0 +1,214 @@
+//! Restores the ranges of a backup.
+//!
+//! Ranges are added before the import of `main` begins, because none can be added during it. Their
+//! imports finish just before that of `main`, in the same request. Their keys are therefore never
+//! visible before the users are active, and `main` keeps importing while any work remains.
+
+use super::{entry, propose};
+use crate::http::ranges::Ranges;
+use crate::service::group::{GroupHandle, RequestContext};
+use crate::service::groups::{GroupRouter, Scope, old_map};
+use crate::service::{Context, Internal, Operation};
+use futures_util::future::try_join_all;
+use raftwerk_disk::backup::SavedRange;
+use raftwerk_kv::{ImportStep, Keys};
+use raftwerk_net::problem::ApiError;
+
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::RangeChange;
+
+/// Checks that the cluster has no keys and no ranges outside the backup, then adds the missing
+/// ranges.
+///
+/// The stores also check for keys, but their log entries would raise the feature level needlessly.
+/// Failing here lets the client write the keys individually, even while an older member is present.
+pub async fn prepare(
+    groups: &GroupRouter,
+    map: &Ranges,
+    saved: &[SavedRange],
+) -> Result<(), ApiError> {
+    let main = groups.main.store(true).await?;
+    let present = groups.node.settings().ranges.ranges.clone();
+    let mut is_empty = main.keys() == 0;
+    for range in &present {
+        is_empty = is_empty
+            && saved.iter().any(|saved_range| saved_range.matches(range))
+            && count_keys(&groups.for_range(range, false)).await? <= Some(0);
+    }
+    if !is_empty && main.is_importing() {
+        let message = "an interrupted restore left keys or other ranges behind. Nothing was done. \
+                   Complete it with the original backup, restore to a new cluster, or run \
+                   `raftwerk restore --abort` and then restore only keys and values";
+        return Err(ApiError::new(ErrorKind::NotPossible, message));
+    }
+    if !is_empty {
+        let message =
+            "the cluster has keys, or ranges that are not in the backup. Nothing was done";
+        return Err(ApiError::new(ErrorKind::NotEmpty, message));
+    }
+    if saved.len() > present.len() {
+        // This also proves that no member is too old, before adding ranges that would remain after
+        // a failure.
+        abort_in(&groups.main).await?;
+    }
+    for range in saved {
+        // Placement may change the map at the same time.
+        groups
+            .request(&Internal(Scope::ByKeys), &AddRange(map, range))
+            .await?;
+    }
+    Ok(())
+}
+
+/// Adds a range unless it exists, and restores its span.
+struct AddRange<'a>(&'a Ranges, &'a SavedRange);
+
+impl Operation for AddRange<'_> {
+    type Reply = ();
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let (groups, AddRange(map, saved)) = (cx.groups, self);
+        let SavedRange { name, from, to, .. } = SavedRange::clone(saved);
+        let change = RangeChange::Add { name, from, to };
+        // A new cluster has no revisions to preserve, so it needs no migration.
+        if groups.main.store(true).await?.revision() > 1 {
+            map.change(change.clone()).await?;
+            map.await_migration().await;
+        }
+        let view = map.view().await?;
+        if view.map.migration.is_some() {
+            return Err(old_map());
+        }
+        let impossible = |err| {
+            ApiError::new(
+                ErrorKind::NotPossible,
+                format!("{err}. No keys were restored"),
+            )
+        };
+        let mut next = view.map.clone();
+        if let Some(decision) = view.request(&change).map_err(impossible)? {
+            next.apply(&decision);
+        }
+        for range in next.ranges.iter_mut().filter(|range| saved.matches(range)) {
+            range.span = saved.span.clone().or(range.span.take());
+        }
+        if next == view.map {
+            return Ok(());
+        }
+        next.generation = view.map.generation + 1;
+        map.propose(next).await
+    }
+}
+
+/// Restores a recovered range's migration state. Its bounds cannot change until it has its keys.
+///
+/// After that, the source of an incoming migration drops its sealed keys. So the restore must
+/// confirm that it includes them, by naming the migration in `included_migration`.
+pub async fn prepare_range(
+    groups: &GroupRouter,
+    group: &GroupHandle,
+    included_migration: Option<u64>,
+) -> Result<(), ApiError> {
+    groups.main.refresh_settings(true).await?;
+    let map = &groups.node.settings().ranges;
+    let range = map.group(group.number()).ok_or_else(old_map)?;
+    if let Some(state) = map.incoming_migration(range.group)
+        && included_migration != Some(state.id)
+    {
+        let name = &range.name;
+        let source = map.name_of(state.source);
+        let message = format!(
+            "keys are migrating from {source} to {name}, and this restore could lose them. \
+             Nothing was done. If {name} is being recovered, run `raftwerk range recover {name} \
+             --from FILE`, which includes those keys; otherwise try again after the migration"
+        );
+        return Err(ApiError::new(ErrorKind::NotPossible, message));
+    }
+    match map.after_recovery(range) {
+        Some(command) => group.execute(command).await.map(drop),
+        None => Ok(()),
+    }
+}
+
+/// Finishes the imports of these ranges, each with its key count and revision.
+pub async fn finish(groups: &GroupRouter, id: u64, ranges: &[SavedRange]) -> Result<(), ApiError> {
+    let finished = ranges.iter().map(|range| async move {
+        let group = groups.named(range.name.as_bytes(), false).await?;
+        let keys = range.keys;
+        let revision = range.revision;
+        let entry = entry(id, ImportStep::Finish { keys, revision })?;
+        propose(&group, RequestContext::NODE, &entry)
+            .await
+            .map(drop)
+    });
+    try_join_all(Vec::from_iter(finished)).await.map(drop)
+}
+
+/// Aborts the imports of all ranges, except where that would make a recovered range appear empty.
+pub async fn abort(groups: &GroupRouter) -> Result<(), ApiError> {
+    groups.main.refresh_settings(true).await?;
+    for range in &groups.node.settings().ranges.ranges {
+        let group = groups.for_range(range, false);
+        if count_keys(&group).await? == Some(0) {
+            abort_in(&group).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn abort_in(group: &GroupHandle) -> Result<(), ApiError> {
+    let entry = entry(0, ImportStep::Abort)?;
+    propose(group, RequestContext::NODE, &entry).await.map(drop)
+}
+
+/// A range's key count, or `None` if it was recovered and is still waiting for its keys.
+pub async fn count_keys(group: &GroupHandle) -> Result<Option<u64>, ApiError> {
+    match group.count_keys(Keys::all()).await {
+        Ok(count) => Ok(Some(count)),
+        Err(error) if error.kind() == ErrorKind::Restoring => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Replaces the group of a range that has lost its quorum with a new one, which waits for a
+/// restore.
+pub struct Recover<'a>(pub &'a Ranges);
+
+impl Operation for Recover<'_> {
+    type Reply = ();
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let groups = cx.groups;
+        let group = cx.group;
+        let map = self.0;
+        let impossible = |reason: &str| {
+            let message = format!("{reason}. Nothing was changed");
+            ApiError::new(ErrorKind::NotPossible, message)
+        };
+        let main = groups.main.store(true).await?;
+        let view = map.view().await?;
+        let range = view.map.group(group.number());
+        let range = range.ok_or_else(|| {
+            impossible(
+                "specify a range; to recover main, use `raftwerk \
+                                                recover`",
+            )
+        })?;
+        if !view.has_lost_majority(range) {
+            return match count_keys(group).await? {
+                // The step was repeated.
+                None => Ok(()),
+                Some(_) => Err(impossible(&format!("range {} has a majority", range.name))),
+            };
+        }
+        let next = view
+            .recover(range)
+            .map_err(|err| impossible(&err.to_string()))?;
+        if !main.is_importing() {
+            // This only raises the feature level, because an older member would misread the new
+            // map.
+            abort_in(&groups.main).await?;
+        }
+        map.propose(next).await
+    }
+}

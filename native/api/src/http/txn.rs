@@ -1,0 +1,318 @@
+//! `POST /v1/txn`: conditional transactions over several keys.
+//!
+//! Reads have the same limits as a list, so that a follower can forward the response. After
+//! [`LIST_BYTES`], keys are omitted and `more` is true. The same happens without response memory,
+//! because by then the transaction has been executed.
+
+use super::body;
+use super::kv::{json_bound, session_error, take_fitting, validation_error};
+use super::query::bytes;
+use super::sessions::session_of;
+use crate::encoding::decoding;
+use crate::etcd::Etcd;
+use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
+use crate::service::Write;
+use crate::service::groups::GroupRouter;
+use crate::{HttpCall, HttpResult, json, with_revision_headers};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_kv::{
+    Command, CommandResult as Stored, Compare, Detail, KeyValue, Keys, Limits, MAX_KEY_BYTES,
+    Operation, OperationResult, Payload, Put, Range, Relation, StoreError, Target, Transaction,
+};
+use raftwerk_net::budget::response;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn, TxnResult};
+use std::sync::Arc;
+use tokio::time::timeout;
+
+/// `POST /v1/txn`.
+pub async fn txn(
+    State(groups): State<Arc<GroupRouter>>,
+    State(etcd): State<Arc<Etcd>>,
+    request: Request<Body>,
+) -> HttpResult {
+    let limits = limits(etcd.limits.value_bytes);
+    let call = HttpCall::read(request, TXN_BYTES.max(2 * limits.value_bytes)).await?;
+    let text = call.body.clone();
+    let txn = decoding::decode(text.len(), move || body::object::<Txn>(&text)).await;
+    let txn = txn.map_err(|_| ApiError::stopping())?.map_err(|error| {
+        let example =
+            r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
+        ApiError::new(
+            ErrorKind::BadTxn,
+            format!("invalid transaction: {error}. Example: {example}"),
+        )
+    })?;
+    let command = Command::Transaction(transaction(txn)?);
+    command
+        .validate_within(limits)
+        .map_err(|error| validation_error(&error))?;
+    let session = session_of(&groups.node, &call)?;
+    let keys = match &command {
+        Command::Transaction(transaction) => keys_read(transaction),
+        _ => 0,
+    };
+    // Reserve memory first if the transaction may read more keys than one list page.
+    let response_bytes = if keys > LIST_MAX {
+        LIST_BYTES + keys * size_of::<KeyValue>()
+    } else {
+        0
+    };
+    let write = Write {
+        request: raftwerk_kv::Request { session, command },
+        detail: Detail::Value,
+        paged: keys > 0,
+        response_bytes,
+    };
+    let (group, applied) = groups.request(&call, &write).await?;
+    match applied.result {
+        Stored::Transaction {
+            succeeded,
+            revision,
+            answers,
+        } => {
+            let mut left = page_bytes(bound(&answers).min(LIST_BYTES)).await;
+            let results = results(&answers, &mut left);
+            let result = TxnResult {
+                succeeded,
+                revision,
+                results,
+            };
+            let response = json(StatusCode::OK, &result);
+            group.with_range(Ok(with_revision_headers(
+                response,
+                applied.leader,
+                applied.term,
+                revision,
+            )))
+        }
+        Stored::Rejected(error) => Err(rejected(error)),
+        other => Err(session_error(&other)),
+    }
+}
+
+/// `restore` must be able to write any value that the etcd API accepts, with its key repeated in a condition.
+fn limits(max_request_bytes: usize) -> Limits {
+    let mut limits = Limits::DEFAULT;
+    if max_request_bytes > limits.value_bytes {
+        limits.value_bytes = Limits::MAX
+            .value_bytes
+            .min(max_request_bytes + 2 * MAX_KEY_BYTES);
+    }
+    limits
+}
+
+/// The page size for the reads of an executed transaction, or 0 if these bytes cannot be reserved soon.
+pub(crate) async fn page_bytes(bytes: usize) -> usize {
+    timeout(EXECUTED_WAIT, response::wait(bytes))
+        .await
+        .map_or(0, |()| LIST_BYTES)
+}
+
+/// An upper bound on the keys that a transaction returns. Each read has a limit or a single key.
+fn keys_read(transaction: &Transaction) -> usize {
+    let operations = transaction.success.iter().chain(&transaction.failure);
+    let keys = operations.map(|operation| match operation {
+        Operation::Range(range) => range.limit.max(1) as usize,
+        Operation::Transaction(inner) => keys_read(inner),
+        Operation::Put(_) | Operation::Delete { .. } => 0,
+    });
+    keys.sum()
+}
+
+/// The API error for a store error.
+pub(crate) fn rejected(error: StoreError) -> ApiError {
+    let message = error.to_string();
+    match error {
+        StoreError::Compacted { .. } => ApiError::new(ErrorKind::Compacted, message),
+        StoreError::Future { .. } => ApiError::new(ErrorKind::FutureRevision, message),
+        StoreError::NotEmpty => ApiError::new(ErrorKind::NotEmpty, message),
+        StoreError::Importing => {
+            let message = format!(
+                "{message}. Nothing was done; try again later. If `raftwerk restore` was \
+                 interrupted, rerun it or run `raftwerk restore --abort`"
+            );
+            ApiError::new(ErrorKind::Restoring, message)
+        }
+        StoreError::Sealed => {
+            let message = format!("{message}. Nothing was done; try again shortly");
+            ApiError::new(ErrorKind::OldMap, message)
+        }
+        StoreError::Moved => {
+            let message = format!(
+                "{message}. Nothing was done; `raftwerk range list` shows which range owns \
+                         them"
+            );
+            ApiError::new(ErrorKind::WrongRange, message)
+        }
+        StoreError::NoSuchKey
+        | StoreError::NoSuchMigration
+        | StoreError::NoSuchLease
+        | StoreError::LeaseExists
+        | StoreError::NoSuchImport
+        | StoreError::IncompleteImport => ApiError::new(ErrorKind::NotPossible, message),
+    }
+}
+
+fn transaction(txn: Txn) -> Result<Transaction, ApiError> {
+    let steps = |steps: Vec<Step>| steps.into_iter().map(operation).collect::<Result<_, _>>();
+    Ok(Transaction {
+        compares: txn
+            .conditions
+            .iter()
+            .map(compare)
+            .collect::<Result<_, _>>()?,
+        success: steps(txn.then)?,
+        failure: steps(txn.otherwise)?,
+    })
+}
+
+/// The bytes of a text field or its base64 counterpart.
+fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
+    // The base64 field takes precedence, so an empty one would turn a prefix into all keys.
+    if base64 == Some("") && !text.is_empty() {
+        let message = "a base64 field is empty, but the corresponding text field is not. Nothing \
+                   was done; omit one of them";
+        return Err(ApiError::new(ErrorKind::BadTxn, message));
+    }
+    let bytes = bytes::decode_field(text, base64).map(Payload::from);
+    bytes.ok_or_else(|| {
+        ApiError::new(
+            ErrorKind::BadTxn,
+            "a field contains invalid base64. Nothing was done",
+        )
+    })
+}
+
+fn compare(condition: &Condition) -> Result<Compare, ApiError> {
+    let Condition {
+        key,
+        key_base64,
+        is,
+        value,
+        value_base64,
+        create_revision,
+        mod_revision,
+        version,
+    } = condition;
+    let value = match (value, value_base64) {
+        (None, None) => None,
+        (text, base64) => Some(exact(
+            text.as_deref().unwrap_or_default(),
+            base64.as_deref(),
+        )?),
+    };
+    let parts = [
+        value.map(Target::Value),
+        create_revision.map(Target::CreateRevision),
+        mod_revision.map(Target::ModRevision),
+        version.map(Target::Version),
+    ];
+    let mut parts = parts.into_iter().flatten();
+    let (Some(target), None) = (parts.next(), parts.next()) else {
+        let message = "a condition needs exactly one of value, create_revision, mod_revision and \
+                   version. Nothing was done";
+        return Err(ApiError::new(ErrorKind::BadTxn, message));
+    };
+    Ok(Compare {
+        keys: Keys::One(exact(key, key_base64.as_deref())?),
+        relation: match is {
+            wire::Relation::Equal => Relation::Equal,
+            wire::Relation::NotEqual => Relation::NotEqual,
+            wire::Relation::Greater => Relation::Greater,
+            wire::Relation::Less => Relation::Less,
+        },
+        target,
+    })
+}
+
+fn operation(step: Step) -> Result<Operation, ApiError> {
+    let delete = |keys| Operation::Delete {
+        keys,
+        previous: false,
+    };
+    Ok(match step {
+        Step::Put {
+            key,
+            key_base64,
+            value,
+            value_base64,
+            lease,
+        } => Operation::Put(Put {
+            key: exact(&key, key_base64.as_deref())?,
+            value: Some(exact(&value, value_base64.as_deref())?),
+            lease: Some(lease.unwrap_or(0)),
+            previous: false,
+        }),
+        Step::Delete { key, key_base64 } => delete(Keys::One(exact(&key, key_base64.as_deref())?)),
+        Step::DeletePrefix {
+            prefix: None,
+            prefix_base64: None,
+        } => {
+            let message =
+                "delete_prefix needs a prefix; an empty one deletes every key. Nothing was done";
+            return Err(ApiError::new(ErrorKind::BadTxn, message));
+        }
+        Step::DeletePrefix {
+            prefix,
+            prefix_base64,
+        } => {
+            let prefix = exact(&prefix.unwrap_or_default(), prefix_base64.as_deref())?;
+            delete(Keys::prefix(&prefix))
+        }
+        Step::Get { key, key_base64 } => {
+            let key = exact(&key, key_base64.as_deref())?;
+            Operation::Range(Range::of(Keys::One(key)))
+        }
+        Step::List { limit: Some(0), .. } => {
+            let message = "the list limit must be at least 1. Nothing was done";
+            return Err(ApiError::new(ErrorKind::BadTxn, message));
+        }
+        Step::List {
+            prefix,
+            prefix_base64,
+            limit,
+        } => {
+            let prefix = exact(&prefix, prefix_base64.as_deref())?;
+            let limit = limit.unwrap_or(LIST_DEFAULT as u64);
+            Operation::Range(Range {
+                limit: limit.min(LIST_MAX as u64),
+                ..Range::of(Keys::prefix(&prefix))
+            })
+        }
+        Step::Txn(inner) => Operation::Transaction(transaction(inner)?),
+    })
+}
+
+/// An upper bound for the keys and values in JSON.
+fn bound(answers: &[OperationResult]) -> usize {
+    let bound = |answer: &OperationResult| match answer {
+        OperationResult::Range { found, .. } => json_bound(&found.items),
+        OperationResult::Transaction { answers, .. } => bound(answers),
+        OperationResult::Put { .. } | OperationResult::Deleted { .. } => 0,
+    };
+    answers.iter().map(bound).sum()
+}
+
+/// The JSON results. `left` is the remaining response size for keys and values.
+fn results(answers: &[OperationResult], left: &mut usize) -> Vec<StepResult> {
+    let result = |answer: &OperationResult| match answer {
+        OperationResult::Put { .. } => StepResult::Put,
+        OperationResult::Deleted { count, .. } => StepResult::Delete { deleted: *count },
+        OperationResult::Range { found, .. } => {
+            let items = take_fitting(&found.items, left);
+            StepResult::Read {
+                more: found.more || items.len() < found.items.len(),
+                items,
+            }
+        }
+        OperationResult::Transaction { succeeded, answers } => StepResult::Txn {
+            succeeded: *succeeded,
+            results: results(answers, left),
+        },
+    };
+    answers.iter().map(result).collect()
+}

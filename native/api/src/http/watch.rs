@@ -1,0 +1,232 @@
+//! `GET /v1/watch`: opens a watch on the contacted node's store. `stream` sends its events.
+//!
+//! It starts with a linearizable read. So without a start revision, it sees no write that finished
+//! before the request, and every write that starts after the response.
+
+mod feed;
+mod merged;
+mod source;
+mod stream;
+
+use super::kv::{local_read_path, validation_error};
+use super::query::QueryParams;
+use crate::limits::JSON_BODY_BYTES;
+use crate::service::group::RangeCheck;
+use crate::service::groups::{GroupRouter, HEADER_ROUTED};
+use crate::service::{Context, Operation, Requester, Subscribe};
+use crate::{HttpCall, HttpResult, with_revision_headers};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, Request, Response, header};
+use feed::{Feed, Until};
+use futures_util::StreamExt;
+use raftwerk_kv::{Command, Compacted, Keys, Watch};
+use raftwerk_net::budget::response::Exempt;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
+use std::sync::Arc;
+
+/// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
+pub async fn watch(State(groups): State<Arc<GroupRouter>>, request: Request<Body>) -> HttpResult {
+    serve(&groups, &HttpCall::read(request, JSON_BODY_BYTES).await?).await
+}
+
+/// Serves a watch request whose body has been read.
+pub async fn serve(groups: &Arc<GroupRouter>, call: &HttpCall) -> HttpResult {
+    let query = call.parameters()?;
+    let keys = parse_watch(&query, 0)?.keys;
+    let fresh = local_read_path(&query, "a watch")?.is_some();
+    let (_, opened) = groups
+        .request(
+            call,
+            &OpenStream {
+                groups,
+                call,
+                keys,
+                fresh,
+            },
+        )
+        .await?;
+    let mut response = match opened {
+        Opened::Encoded(response) => response,
+        Opened::Local {
+            feed,
+            term,
+            revision,
+        } => {
+            let mut response = Response::new(stream::body(*feed));
+            let content_type = HeaderValue::from_static(EVENT_STREAM);
+            response
+                .headers_mut()
+                .insert(header::CONTENT_TYPE, content_type);
+            with_revision_headers(response, groups.node.id, term, revision)
+        }
+    };
+    // An event is charged once, for all of its watchers.
+    response.extensions_mut().insert(Exempt);
+    Ok(response)
+}
+
+/// Subscribes in every group that has some of the keys, locally or through a proxy.
+struct OpenStream<'a> {
+    groups: &'a Arc<GroupRouter>,
+    call: &'a HttpCall,
+    keys: Keys,
+    fresh: bool,
+}
+
+impl Operation for OpenStream<'_> {
+    type Reply = Opened;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let groups = self.groups;
+        let call = self.call;
+        let keys = &self.keys;
+        let parts = cx.parts(keys, self.fresh).await?;
+        if !parts.is_empty() {
+            return merged::open(Arc::clone(groups), call.clone(), keys.clone(), parts)
+                .await
+                .map(Opened::Encoded);
+        }
+        // A multi-range event ID may come from a node that knows of a range that this node does
+        // not.
+        let id = call.headers.get(HEADER_LAST_EVENT);
+        if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
+            groups.main.refresh_settings(true).await?;
+            cx.check_parts(keys, false, &[]).await?;
+            if groups.node.settings().ranges.migration_count > 0 && !call.names_range() {
+                return Err(range_is_gone());
+            }
+        }
+        // With an older range map than the proxying node's, the watch could miss keys.
+        let routed = call.headers.get(HEADER_ROUTED);
+        let routed = routed.and_then(|generation| generation.to_str().ok()?.parse().ok());
+        if routed > Some(groups.node.settings().ranges.generation) {
+            groups.main.refresh_settings(true).await?;
+        }
+        open(groups, call).await
+    }
+}
+
+enum Opened {
+    Local {
+        feed: Box<Feed>,
+        term: u64,
+        revision: u64,
+    },
+    /// The events of another node, or of several groups.
+    Encoded(Response<Body>),
+}
+
+/// Opens the watch of the range that the request names, or else of `main`.
+async fn open(groups: &GroupRouter, call: &HttpCall) -> Result<Opened, ApiError> {
+    let group = groups.selected(call).await?;
+    if !group.has_store() {
+        let response = group.proxy_get(call).await?;
+        let closing = async move { group.closed().await };
+        let until_closed =
+            |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));
+        return Ok(Opened::Encoded(response.map(until_closed)));
+    }
+    let query = call.parameters()?;
+    let keys = parse_watch(&query, 0)?.keys;
+    let origin = call.origin();
+    let path = local_read_path(&query, "a watch")?;
+    let after = after(call, &query)?;
+    let follow = follows(&query)?;
+    let mut watch = parse_watch(&query, after.unwrap_or(0))?;
+    watch.keys = group.visible(origin, keys);
+    let fence = if call.names_range() {
+        RangeCheck::None
+    } else {
+        RangeCheck::Reroute
+    };
+    let subscribe = Subscribe {
+        path,
+        checks: path,
+        watch,
+        from_now: after.is_none(),
+        fence,
+    };
+    let (subscription, found) = subscribe
+        .execute(&Context {
+            groups,
+            group: &group,
+            origin,
+        })
+        .await?
+        .split();
+    let until = match path {
+        _ if !follow => Until::Revision(found.revision),
+        Some(_) => Until::LeaderIsLost,
+        None => Until::NodeStops,
+    };
+    Ok(Opened::Local {
+        feed: Box::new(Feed::new(group, subscription.map_err(compacted)?, until)),
+        term: found.term,
+        revision: found.revision,
+    })
+}
+
+/// The revision after which the watch starts, or `None` for the current revision.
+fn after(call: &HttpCall, query: &QueryParams) -> Result<Option<u64>, ApiError> {
+    let after = query.number("from")?.and_then(|from| from.checked_sub(1));
+    // The header wins, since a browser that reconnects adds it to the same URL.
+    let Some(last) = call.headers.get(HEADER_LAST_EVENT) else {
+        return Ok(after);
+    };
+    let last = last.to_str().ok().and_then(|text| text.parse().ok());
+    let message = "the Last-Event-ID header must be an event ID (a revision)";
+    last.map(Some)
+        .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, message))
+}
+
+fn follows(query: &QueryParams) -> Result<bool, ApiError> {
+    Ok(query.bytes("follow").is_none() || query.flag("follow")?)
+}
+
+/// Builds the watch from the query parameters.
+fn parse_watch(query: &QueryParams, after: u64) -> Result<Watch, ApiError> {
+    let check = |key| {
+        Command::delete(key)
+            .validate()
+            .map_err(|err| validation_error(&err))
+    };
+    let keys = match (query.bytes("key"), query.bytes("prefix")) {
+        (Some(key), None) => check(key).map(|()| Keys::One(key.into()))?,
+        (None, Some([])) => Keys::all(),
+        (None, Some(prefix)) => check(prefix).map(|()| Keys::prefix(prefix))?,
+        _ => {
+            let message = "a watch needs either key or prefix; an empty prefix matches every key";
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
+        }
+    };
+    let mut watch = Watch::new(keys, after);
+    watch.previous = query.flag("prev")?;
+    match query.text("only")? {
+        None => {}
+        Some("put") => watch.deletes = false,
+        Some("delete") => watch.puts = false,
+        Some(other) => {
+            let message = format!("only must be put or delete, not {other:?}");
+            return Err(ApiError::new(ErrorKind::BadParameter, message));
+        }
+    }
+    Ok(watch)
+}
+
+/// The error for resuming a watch in a range that has been merged away.
+fn range_is_gone() -> ApiError {
+    let message = "a watched range was removed along with its history, so the watch could miss \
+               changes. List the keys and start a new watch";
+    ApiError::new(ErrorKind::Compacted, message)
+}
+
+fn compacted(error: Compacted) -> ApiError {
+    let message = format!(
+        "{error}, so this watch could miss events. List the keys, then watch from the list's \
+         revision plus one"
+    );
+    ApiError::new(ErrorKind::Compacted, message)
+}

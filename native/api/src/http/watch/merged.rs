@@ -1,0 +1,253 @@
+//! A watch that spans ranges. It merges their groups' watches into one stream, each in revision
+//! order.
+//!
+//! An event ID lists the revision reached in each group. A group missing from a resumed ID is newer
+//! than that ID, so it is watched from its start. When a replica moves or its node stops, that
+//! group's watch continues on another replica.
+
+use super::source::{Source, Start};
+use super::stream::end;
+use super::{follows, range_is_gone};
+use crate::limits::{REQUEST_TIMEOUT, RETRY_DELAY};
+use crate::service::groups::{GroupRouter, across_ranges, old_map};
+use crate::{HttpCall, HttpResult};
+use axum::body::{Body, Bytes};
+use axum::http::header;
+use axum::response::IntoResponse;
+use futures_util::future::{BoxFuture, FutureExt, try_join_all};
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
+use raftwerk_kv::Keys;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use tokio::time::{Instant, sleep};
+
+/// The last revision that the client has received from each group.
+type Covered = BTreeMap<String, u64>;
+
+/// The watch of one group.
+struct GroupWatch {
+    groups: Arc<GroupRouter>,
+    call: HttpCall,
+    name: String,
+    follows: bool,
+    source: Option<Source>,
+}
+
+/// A group whose next event has started, or `None` if its watch has ended.
+type Started = Result<Option<(Start, GroupWatch)>, ApiError>;
+
+struct Merged {
+    groups: Arc<GroupRouter>,
+    keys: Keys,
+    parts: FuturesUnordered<BoxFuture<'static, Started>>,
+    /// The group whose event is being sent. The others wait until it is complete.
+    sending: Option<GroupWatch>,
+    has_ended: bool,
+    covered: Covered,
+}
+
+/// Opens the watches of these groups.
+pub async fn open(
+    groups: Arc<GroupRouter>,
+    call: HttpCall,
+    keys: Keys,
+    mut names: Vec<String>,
+) -> HttpResult {
+    let query = call.parameters()?;
+    let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
+        let reason = "the Last-Event-ID header must be an event ID, such as main:7,users:3";
+        id.to_str()
+            .ok()
+            .and_then(parse)
+            .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, reason))
+    });
+    let resumed = resumed.transpose()?;
+    let follows = follows(&query)?;
+    for name in resumed.iter().flat_map(Covered::keys) {
+        let found = groups.named(name.as_bytes(), false).await;
+        let may_be_gone = groups.node.settings().ranges.migration_count > 0;
+        found.map_err(|reason| match reason.kind() {
+            ErrorKind::NoSuchRange if may_be_gone => range_is_gone(),
+            _ => reason,
+        })?;
+    }
+    match (&resumed, &names[..]) {
+        // Every group starts at revision 1, but later revisions are not comparable across groups.
+        (None, [first_name, second_name, ..]) if query.number("from")? > Some(1) => {
+            return Err(across_ranges(first_name, second_name));
+        }
+        // The keys used to be in `main`, which may still have undelivered changes for them.
+        (Some(covered), [first, ..]) if covered.contains_key(MAIN) && first != MAIN => {
+            names.push(MAIN.into())
+        }
+        _ => {}
+    }
+    let parts = names.into_iter().map(|name| {
+        let mut call = call.part(&name);
+        if let Some(covered) = &resumed {
+            call.headers.insert(
+                HEADER_LAST_EVENT,
+                covered.get(&name).copied().unwrap_or(0).into(),
+            );
+        }
+        GroupWatch {
+            groups: Arc::clone(&groups),
+            call,
+            name,
+            follows,
+            source: None,
+        }
+        .next()
+    });
+    // Each group's first event gives its starting revision.
+    let started_parts = try_join_all(parts).await?;
+    let mut merged = Merged {
+        groups,
+        keys,
+        parts: FuturesUnordered::new(),
+        sending: None,
+        has_ended: false,
+        covered: Covered::new(),
+    };
+    let mut first = Bytes::new();
+    for (start, part) in started_parts.into_iter().flatten() {
+        first = merged.begin(start, part);
+    }
+    let rest = stream::try_unfold(merged, |mut merged| async {
+        io::Result::Ok(merged.next().await?.map(|chunk| (chunk, merged)))
+    });
+    let events = stream::iter([Ok(first)]).chain(rest);
+    Ok((
+        [(header::CONTENT_TYPE, EVENT_STREAM)],
+        Body::from_stream(events),
+    )
+        .into_response())
+}
+
+/// Parses an event ID. A bare number is a revision of `main`.
+fn parse(id: &str) -> Option<Covered> {
+    if let Ok(revision) = id.parse() {
+        return Some(Covered::from([(MAIN.to_string(), revision)]));
+    }
+    let pairs = id.split(',').map(|pair| {
+        let (name, revision) = pair.split_once(':')?;
+        Some((name.to_string(), revision.parse().ok()?))
+    });
+    pairs.collect()
+}
+
+impl Merged {
+    /// The next chunk of the response. An error in the middle of an event breaks the stream.
+    async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        if let Some(source) = self.sending.as_mut().and_then(|part| part.source.as_mut())
+            && let Some(chunk) = source.next_chunk().await?
+        {
+            return Ok(Some(chunk));
+        }
+        if let Some(part) = self.sending.take() {
+            self.parts.push(part.next().boxed());
+        }
+        while !self.has_ended {
+            let started = tokio::select! {
+                biased;
+                () = self.groups.main.closed() => Some(Err(ApiError::stopping())),
+                started = self.parts.next() => started,
+            };
+            let settings = self.groups.node.settings();
+            let owners = settings.ranges.owners(&self.keys);
+            let covers_all_keys = owners.iter().all(|name| self.covered.contains_key(*name));
+            let last = match started {
+                Some(Err(err)) => end(&err),
+                _ if !covers_all_keys => end(&old_map()),
+                Some(Ok(Some((start, part)))) => return Ok(Some(self.begin(start, part))),
+                Some(Ok(None)) => continue,
+                None => self.progress(None, 0),
+            };
+            self.has_ended = true;
+            return Ok(Some(last));
+        }
+        Ok(None)
+    }
+
+    /// Starts an event: returns its text up to the first change, or a complete progress event.
+    fn begin(&mut self, start: Start, part: GroupWatch) -> Bytes {
+        let name = part.name.clone();
+        let revision = start.revision;
+        self.covered.insert(name.clone(), revision);
+        if !start.has_changes {
+            self.parts.push(part.next().boxed());
+            return self.progress(Some(name), revision);
+        }
+        self.sending = Some(part);
+        let id = self.id();
+        let position = format!("\"range\":{},\"covered\":{}", json!(name), json!(id));
+        format!("id: {id}\ndata: {{\"revision\":{revision},{position},\"changes\":[").into()
+    }
+
+    fn progress(&self, range: Option<String>, revision: u64) -> Bytes {
+        let id = self.id();
+        let update = WatchUpdate {
+            revision,
+            changes: Vec::new(),
+            range,
+            covered: Some(id.clone()),
+        };
+        let data = serde_json::to_string(&update).unwrap_or_default();
+        format!("event: progress\nid: {id}\ndata: {data}\n\n").into()
+    }
+
+    fn id(&self) -> String {
+        let pairs = self.covered.iter();
+        Vec::from_iter(pairs.map(|(name, revision)| format!("{name}:{revision}"))).join(",")
+    }
+}
+
+impl GroupWatch {
+    /// Waits for the group's next event, reopening the watch after transient failures.
+    async fn next(mut self) -> Started {
+        let mut failing_since = None;
+        loop {
+            match self.read().await {
+                Ok(start) => return Ok(start.map(|start| (start, self))),
+                // This node chose the range, not the client, so its range map is outdated.
+                Err(err) if err.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
+                Err(err)
+                    if (err.kind().status() < 503 && err.kind() != ErrorKind::NotLeader)
+                        || err.kind() == ErrorKind::OldMap
+                        || failing_since.get_or_insert_with(Instant::now).elapsed()
+                            > REQUEST_TIMEOUT =>
+                {
+                    return Err(match err.kind() {
+                        ErrorKind::NotLeader => ApiError::no_leader(),
+                        _ => err,
+                    });
+                }
+                Err(_) => self.source = None,
+            }
+            sleep(RETRY_DELAY / 2).await;
+        }
+    }
+
+    /// The start of the next event, or `None` at the end of a watch with `follow=false`.
+    async fn read(&mut self) -> Result<Option<Start>, ApiError> {
+        let source = match &mut self.source {
+            Some(source) => source,
+            empty => empty.insert(Source::new(super::open(&self.groups, &self.call).await?)),
+        };
+        let start = source.start().await?;
+        if let Some(start) = start {
+            self.call
+                .headers
+                .insert(HEADER_LAST_EVENT, start.revision.into());
+        } else if self.follows {
+            return Err(ApiError::no_leader());
+        }
+        Ok(start)
+    }
+}

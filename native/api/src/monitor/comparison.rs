@@ -1,0 +1,344 @@
+//! Runs the replica comparisons of [`raftwerk_node::comparison`] for the groups that this node leads.
+//!
+//! Results are kept in the settings, so they survive restarts and elections, and every node reports them.
+
+mod results;
+
+pub use results::{LocalDivergences, local_problem, problems};
+
+use crate::forwarding::{ForwardedOperation, Forwarder};
+use crate::http::members::transfer_leadership;
+use crate::http::ranges::Ranges;
+use crate::monitor::health::local_groups;
+use crate::service::group::{GroupHandle, RequestContext};
+use crate::service::groups::GroupRouter;
+use crate::service::local_node::LocalNode;
+use futures_util::future::join_all;
+use raftwerk_channels::inbox::PriorityEvent;
+use raftwerk_core::NodeId;
+use raftwerk_net::background;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::comparison::{COMPARISON_LEVEL, GroupMember};
+use raftwerk_node::settings::Settings;
+use raftwerk_wire::client::health::HealthProblem;
+use raftwerk_wire::problem::ErrorKind;
+use results::{Misses, describe, divergences};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+/// The pause after a round is this multiple of its hashing time, so hashing uses about 1% of a core.
+const PAUSE_FACTOR: u32 = 100;
+/// The multiple while a problem is reported, so that a repair is noticed soon.
+const RECHECK_FACTOR: u32 = 5;
+const MIN_PAUSE: Duration = Duration::from_secs(10);
+const MAX_PAUSE: Duration = Duration::from_secs(3_600);
+
+/// For each attempt, how far ahead of the commit index to compare, at the current write rate.
+const LEAD_TIMES: [Duration; 3] = [
+    Duration::from_millis(100),
+    Duration::from_millis(500),
+    Duration::from_secs(2),
+];
+
+/// How long a replica waits to reach the index. Writes may stop before it does.
+const CAPTURE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long the leader waits for a connected replica's digest.
+const DIGEST_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// How often a leader checks whether its own replica has diverged.
+const STEP_DOWN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A node hashes one store at a time.
+static HASHING: Semaphore = Semaphore::const_new(1);
+
+/// Requests the digest of a replica's store at a log index.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct DigestRequest {
+    group: u32,
+    replica: u64,
+    index: u64,
+}
+
+/// The response to a [`DigestRequest`].
+#[derive(Serialize, Deserialize)]
+pub struct Digest {
+    digest: u64,
+    hashing_time: Duration,
+}
+
+/// Serves a [`DigestRequest`].
+pub async fn digest(main: &GroupHandle, request: DigestRequest) -> Result<Digest, ApiError> {
+    let unavailable = || {
+        let detail = "this node has no such replica, or it is not at the requested log index";
+        ApiError::new(ErrorKind::NotReady, detail)
+    };
+    let node = &main.node;
+    let inbox = if request.group == 0 {
+        (request.replica == node.id).then(|| Arc::clone(&main.local().inbox))
+    } else {
+        let settings = node.settings();
+        let range = settings.ranges.group(request.group);
+        let replica = range.and_then(|range| node.peers.groups.get(range.group).replica());
+        let replica = replica.filter(|replica| replica.id == request.replica);
+        replica.map(|replica| Arc::clone(&replica.inbox))
+    };
+    let (reply, captured) = oneshot::channel();
+    let inbox = inbox.ok_or_else(unavailable)?;
+    inbox.push_event(PriorityEvent::StoreAt(request.index, reply));
+    let Ok(Ok(store)) = timeout(CAPTURE_TIMEOUT, captured).await else {
+        return Err(unavailable());
+    };
+    let permit = HASHING.acquire().await;
+    let hashed = background::run(move || {
+        let _permit = permit;
+        let started = Instant::now();
+        Digest {
+            digest: store.content_digest(),
+            hashing_time: started.elapsed(),
+        }
+    });
+    hashed.await.map_err(|_| ApiError::stopping())
+}
+
+/// Compares replicas periodically, and moves leadership away from diverged ones. Never returns.
+pub async fn run(groups: &GroupRouter, ranges: &Ranges) {
+    tokio::join!(compare_periodically(groups), step_down(groups, ranges));
+}
+
+async fn compare_periodically(groups: &GroupRouter) {
+    let main = &*groups.main;
+    let node = &*groups.node;
+    let mut misses = Misses::default();
+    let mut delay = MIN_PAUSE;
+    loop {
+        sleep(delay).await;
+        let mut round = Round {
+            main,
+            forwarder: Forwarder::new(&node.peers, &main.local().inbox),
+            hashing_time: Duration::ZERO,
+            missed: Vec::new(),
+        };
+        let mut findings = Vec::new();
+        for group in local_groups(groups) {
+            if group.local().inbox.progress().is_leader() {
+                findings.extend(round.compare(&group).await);
+            }
+        }
+        misses.end_round(&round.missed);
+        findings.extend(misses.problems(&node.settings().ranges));
+        let is_reported = !findings.is_empty() || !problems(node).is_empty();
+        node.set_findings("comparison", findings);
+        delay = pause(round.hashing_time, is_reported);
+    }
+}
+
+fn pause(hashing_time: Duration, is_reported: bool) -> Duration {
+    let factor = if is_reported {
+        RECHECK_FACTOR
+    } else {
+        PAUSE_FACTOR
+    };
+    (hashing_time * factor).clamp(MIN_PAUSE, MAX_PAUSE)
+}
+
+/// A diverged leader would serve wrong reads to every node's clients, and spread its data in snapshots.
+async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
+    let node = &*groups.node;
+    loop {
+        sleep(STEP_DOWN_INTERVAL).await;
+        let divergences = divergences(node);
+        for group in local_groups(groups) {
+            let Some(diverged_ids) = divergences
+                .get(&group.number())
+                .map(|record| &record.replicas)
+            else {
+                continue;
+            };
+            if !diverged_ids.contains(&group.local().id)
+                || !group.local().inbox.progress().is_leader()
+            {
+                continue;
+            }
+            let members = group
+                .query_event_loop(PriorityEvent::Members)
+                .await
+                .unwrap_or_default();
+            let host = |id| node.peers.groups.node_of(group.number(), NodeId(id));
+            let successor = members
+                .iter()
+                .filter(|member| member.is_voter && !diverged_ids.contains(&member.id))
+                .filter(|member| node.peers.state(host(member.id)).0)
+                .max_by_key(|member| member.match_index);
+            let Some(to) = successor.map(|member| host(member.id)) else {
+                continue;
+            };
+            let transferred = match group.range {
+                // This also updates the map, because placement would move the leadership back.
+                Some(_) => {
+                    ranges
+                        .transfer(&group, RequestContext::NODE, Some(to))
+                        .await
+                }
+                None => transfer_leadership(&group, RequestContext::NODE, Some(to)).await,
+            };
+            if let Err(err) = transferred {
+                let detail = &err.problem().detail;
+                warn!("cannot transfer leadership from a diverged replica to node {to}: {detail}");
+                // Writes pause during each attempt.
+                sleep(MIN_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// One comparison of every group that this node leads.
+struct Round<'a> {
+    main: &'a GroupHandle,
+    forwarder: Forwarder,
+    hashing_time: Duration,
+    /// The group and node of each replica that did not return a digest.
+    missed: Vec<(u32, u64)>,
+}
+
+impl Round<'_> {
+    /// Returns the problems that could not be recorded in the settings.
+    async fn compare(&mut self, group: &GroupHandle) -> Vec<HealthProblem> {
+        let node = &*self.main.node;
+        let number = group.number();
+        let members = group
+            .query_event_loop(PriorityEvent::Members)
+            .await
+            .unwrap_or_default();
+        let digests = match &members[..] {
+            [] => return Vec::new(),
+            // The only replica is its own majority, whatever its digest is.
+            [only] => BTreeMap::from([(only.id, 0)]),
+            members => self.collect(group, members).await,
+        };
+        let recorded =
+            |settings: &Settings| settings.diverged.get(&number).cloned().unwrap_or_default();
+        let updated = |settings: &Settings| {
+            let mut divergence = recorded(settings);
+            divergence.update(&members, &digests);
+            divergence
+        };
+        let record = |settings: &mut Settings| {
+            let divergence = updated(settings);
+            settings.diverged.insert(number, divergence);
+            let exists = |group: u32| group == 0 || settings.ranges.group(group).is_some();
+            settings.diverged.retain(|group, _| exists(*group));
+            Ok(())
+        };
+        let settings = node.settings();
+        let found = updated(&settings);
+        let mut unrecorded = Vec::new();
+        if found != recorded(&settings) && self.main.change_settings(record).await.is_err() {
+            unrecorded = describe(node, number, &found);
+        }
+        if digests.len() > 1 && self.missed.iter().all(|(missed, _)| *missed != number) {
+            group.local().metrics.comparisons.inc();
+        }
+        unrecorded
+    }
+
+    /// Collects the replicas' digests at one log index. Returns the attempt with the most
+    /// responses.
+    async fn collect(
+        &mut self,
+        group: &GroupHandle,
+        members: &[GroupMember],
+    ) -> BTreeMap<u64, u64> {
+        let main = self.main;
+        let number = group.number();
+        let node = &*main.node;
+        let progress = group.local().inbox.progress();
+        let located = members.iter().map(|member| {
+            let host = node.peers.groups.node_of(number, NodeId(member.id));
+            (member.id, host)
+        });
+        let replicas = Vec::from_iter(located.filter(|(_, host)| {
+            let is_upgraded = node.peers.levels.of(*host) >= Some(COMPARISON_LEVEL);
+            *host == node.id || (is_upgraded && node.peers.state(*host).0)
+        }));
+        let mut best = BTreeMap::new();
+        for lead_time in LEAD_TIMES {
+            if replicas.len() < 2 || best.len() == replicas.len() || !progress.is_leader() {
+                break;
+            }
+            let before = progress.commit();
+            // Pick an index that no replica has passed yet, by extrapolating the current write
+            // rate.
+            sleep(lead_time).await;
+            let commit = progress.commit();
+            let index = commit + commit.saturating_sub(before);
+            let responses = Vec::from_iter(replicas.iter().map(|&(replica, host)| {
+                let request = DigestRequest {
+                    group: number,
+                    replica,
+                    index,
+                };
+                let remote = (host != node.id).then(|| {
+                    let envelope =
+                        main.envelope(RequestContext::NODE, ForwardedOperation::Digest(request));
+                    self.forwarder.send_to_node(host, envelope)
+                });
+                async move {
+                    let response = match remote {
+                        Some(response) => receive(node, host, response).await,
+                        None => digest(main, request).await.ok(),
+                    };
+                    Some((replica, response?))
+                }
+            }));
+            let responses = Vec::from_iter(join_all(responses).await.into_iter().flatten());
+            let times = responses.iter().map(|(_, digest)| digest.hashing_time);
+            self.hashing_time += times.max().unwrap_or_default().min(MAX_PAUSE);
+            if responses.len() > best.len() {
+                best = BTreeMap::from_iter(
+                    responses
+                        .iter()
+                        .map(|(id, response)| (*id, response.digest)),
+                );
+            }
+        }
+        if replicas.len() > 1 && progress.is_leader() {
+            let missed = replicas.iter().filter(|(id, _)| !best.contains_key(id));
+            self.missed.extend(missed.map(|(_, host)| (number, *host)));
+        }
+        best
+    }
+}
+
+/// Waits for a peer's digest for as long as the peer is connected.
+async fn receive(
+    node: &LocalNode,
+    peer: u64,
+    response: impl Future<Output = Result<bytes::Bytes, ApiError>>,
+) -> Option<Digest> {
+    let mut response = pin!(response);
+    let started = Instant::now();
+    while node.peers.state(peer).0 && started.elapsed() < DIGEST_TIMEOUT {
+        if let Ok(response) = timeout(Duration::from_secs(1), &mut response).await {
+            return serde_json::from_slice(&response.ok()?).ok();
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reported_replica_is_rechecked_sooner() {
+        let pauses = [false, true].map(|is_reported| pause(Duration::from_secs(10), is_reported));
+        assert_eq!(pauses.map(|pause| pause.as_secs()), [1_000, 50]);
+    }
+}

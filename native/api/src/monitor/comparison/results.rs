@@ -1,0 +1,165 @@
+//! Turns the results of replica comparisons into health problems.
+
+use crate::monitor::health::REPLICA_DIVERGED;
+use crate::service::local_node::LocalNode;
+use raftwerk_node::comparison::Divergence;
+use raftwerk_wire::client::health::HealthProblem;
+use raftwerk_wire::client::health::Severity::{Critical, Degraded};
+use raftwerk_wire::ranges::{MAIN, RangeMap};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+/// A replica is reported after this many consecutive rounds without its digest.
+const MAX_MISSES: u32 = 3;
+
+/// By group number.
+type Divergences = BTreeMap<u32, Divergence>;
+
+/// The latest divergence records that name a local replica. An older node drops all records when it
+/// writes the settings, and that must not make this node ready again.
+#[derive(Default)]
+pub struct LocalDivergences(Mutex<Divergences>);
+
+impl LocalDivergences {
+    /// Returns `recorded` plus any dropped local records. `is_local` takes a group and a replica
+    /// ID.
+    fn restore_dropped(
+        &self,
+        recorded: &Divergences,
+        is_local: impl Fn(u32, u64) -> bool,
+    ) -> Divergences {
+        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.extend(recorded.clone());
+        let all = kept.clone();
+        kept.retain(|group, record| record.replicas.iter().any(|id| is_local(*group, *id)));
+        all
+    }
+}
+
+/// For each group and node, the consecutive rounds in which a connected replica sent no digest.
+#[derive(Default)]
+pub(super) struct Misses(BTreeMap<(u32, u64), u32>);
+
+impl Misses {
+    pub fn end_round(&mut self, missed: &[(u32, u64)]) {
+        let count = |key: &(u32, u64)| (*key, self.0.get(key).map_or(1, |n| n.saturating_add(1)));
+        self.0 = missed.iter().map(count).collect();
+    }
+
+    pub fn problems(&self, map: &RangeMap) -> Vec<HealthProblem> {
+        let overdue = self.0.iter().filter(|(_, count)| **count >= MAX_MISSES);
+        let problems = overdue.map(|(&(group, host), _)| {
+            let message = format!(
+                "it repeatedly got no digest from the replica of {} on node {host}, so wrong data \
+                 there would go unnoticed",
+                name_of(map, group)
+            );
+            let remedy = "Check that node's CPU load and replication lag.";
+            Degraded.problem("replica_not_compared", &message, remedy)
+        });
+        problems.collect()
+    }
+}
+
+fn name_of(map: &RangeMap, group: u32) -> &str {
+    map.group(group).map_or(MAIN, |range| &range.name)
+}
+
+/// The node of a replica, unless the replica has left its range.
+fn host_of(map: &RangeMap, group: u32, replica: u64) -> Option<u64> {
+    match group {
+        0 => Some(replica),
+        _ => map.group(group)?.node_of(replica),
+    }
+}
+
+/// The divergences that this node knows of.
+pub(super) fn divergences(node: &LocalNode) -> Divergences {
+    let settings = node.settings();
+    let is_local = |group, replica| host_of(&settings.ranges, group, replica) == Some(node.id);
+    node.local_divergences
+        .restore_dropped(&settings.diverged, is_local)
+}
+
+/// The known divergences, each attributed to the node that hosts the replica.
+pub fn problems(node: &LocalNode) -> Vec<HealthProblem> {
+    let all = divergences(node).into_iter();
+    all.flat_map(|(group, divergence)| describe(node, group, &divergence))
+        .collect()
+}
+
+/// A problem of this node, if one of its replicas is known to hold wrong data.
+pub fn local_problem(node: &LocalNode) -> Option<HealthProblem> {
+    let all = divergences(node).into_iter();
+    let mut decided = all.flat_map(|(group, mut divergence)| {
+        divergence.undecided.clear();
+        describe(node, group, &divergence)
+    });
+    decided.find(|problem| problem.node == Some(node.id))
+}
+
+/// Converts a divergence to health problems, omitting replicas removed since the comparison.
+pub(super) fn describe(
+    node: &LocalNode,
+    group: u32,
+    divergence: &Divergence,
+) -> Vec<HealthProblem> {
+    let settings = node.settings();
+    let name = name_of(&settings.ranges, group);
+    let members = node.peers.roster.members().unwrap_or_default();
+    let problem = |replica: &u64| {
+        let host = host_of(&settings.ranges, group, *replica);
+        let host = host.filter(|host| members.contains(host))?;
+        let (finding, remedy) = if divergence.replicas.contains(replica) {
+            (
+                "the majority, so it may return wrong data",
+                "Stop the node, and replace it with a new ID and an empty data directory. Test its \
+                 RAM, and keep the old directory for a bug report.",
+            )
+        } else {
+            (
+                "another replica, and no majority shows which one is right",
+                "Start or upgrade any missing voters, so that the next comparison can decide. \
+                 Otherwise, back up each replica and compare the data.",
+            )
+        };
+        let message = format!("the replica of {name} on node {host} differs from {finding}");
+        Some(
+            Critical
+                .problem(REPLICA_DIVERGED, &message, remedy)
+                .on(host),
+        )
+    };
+    let replicas = divergence.replicas.union(&divergence.undecided);
+    replicas.filter_map(problem).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn three_consecutive_misses_are_reported() {
+        let mut misses = Misses::default();
+        let reported = [true, true, false, true, true, true, false].map(|is_missed| {
+            misses.end_round(&[(0, 2)][..usize::from(is_missed)]);
+            misses.problems(&RangeMap::default()).len()
+        });
+        assert_eq!(reported, [0, 0, 0, 0, 0, 1, 0]);
+    }
+
+    #[test]
+    fn dropped_record_persists_until_cleared() {
+        let local = LocalDivergences::default();
+        let known =
+            |recorded: &Divergences| local.restore_dropped(recorded, |_, replica| replica == 3);
+        let mut divergence = Divergence::default();
+        let cleared = Divergences::from([(0, divergence.clone())]);
+        divergence.replicas.insert(3);
+        let diverged = Divergences::from([(0, divergence)]);
+        assert_eq!(known(&diverged), diverged);
+        assert_eq!(known(&Divergences::new()), diverged);
+        assert_eq!(known(&cleared), cleared);
+        assert!(known(&Divergences::new()).is_empty());
+    }
+}

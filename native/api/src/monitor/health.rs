@@ -1,0 +1,356 @@
+//! Detects this node's health problems, and reports them to the log, metrics and the readiness probe.
+
+mod disk_probe;
+mod lag;
+mod startup;
+
+pub use startup::Startup;
+
+use crate::dns::DNS_RECORD_INVALID;
+use crate::http::ranges::{leaderless_ranges, range_advice};
+use crate::monitor::comparison;
+use crate::monitor::tasks::{self, TASK_FAILED};
+use crate::service::group::GroupHandle;
+use crate::service::groups::GroupRouter;
+use crate::service::local_node::LocalNode;
+use raftwerk_channels::progress::Progress;
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::shutdown::ShutdownPhase;
+use raftwerk_net::tls::Tls;
+use raftwerk_node::settings::Alarm;
+use raftwerk_wire::client::Status;
+use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
+use raftwerk_wire::client::health::{HealthProblem, PEER_CONFLICT, PEER_UNREACHABLE};
+use raftwerk_wire::newer::LEVEL;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{MAIN, REPLICAS};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+pub const DISK_STALLED: &str = "disk_stalled";
+pub const MEMORY_HIGH: &str = "memory_high";
+pub const REPLICA_DIVERGED: &str = "replica_diverged";
+const CERTIFICATE_REJECTED: &str = "certificate_rejected";
+const NOT_READY: &str = "not_ready";
+
+/// These are logged immediately, and in more detail, by the code that detects them.
+#[rustfmt::skip]
+const LOGGED_AT_SOURCE: [&str; 12] = [
+    "backup_failing", "certificate_expiring", CERTIFICATE_REJECTED, "data_directory_missing", "disk_full",
+    "log_damaged", "memory_full", "no_leader", "not_participating", PEER_CONFLICT, PEER_UNREACHABLE,
+    "range_no_leader",
+];
+
+/// The problems that have an alert of their own. Each has a gauge that is named after its kind.
+#[rustfmt::skip]
+const KIND_GAUGES: [(&str, &str); 6] = [
+    (CERTIFICATE_REJECTED, "1 while the node rejects its changed certificate files"),
+    (DISK_STALLED, "1 while an fsync is overdue or has failed"),
+    (DNS_RECORD_INVALID, "1 while the node's DNS server skips invalid records"),
+    (MEMORY_HIGH, "1 while the node uses over 70% of its memory limit, but is not full"),
+    (REPLICA_DIVERGED, "Number of replicas in the cluster whose stores differ from the others"),
+    (TASK_FAILED, "1 if a task has panicked or stopped since the node started"),
+];
+
+/// The complete status of this node, including its problems.
+pub async fn status(main: &GroupHandle) -> Result<Status, ApiError> {
+    let mut status = main.status().await?;
+    status.exclusion = main
+        .node
+        .peers
+        .records
+        .not_admitted()
+        .map(|reason| reason.to_string());
+    status.disk_full = main.local().inbox.progress().is_disk_full();
+    status.memory_full = main.node.is_memory_full();
+    status.insecure_warning = main.node.exposure_warning();
+    let tls = main.node.peers.client.certificates();
+    status.expiring = tls.map(Tls::expiring).unwrap_or_default();
+    status.leaderless_ranges = leaderless_ranges(&main.node);
+    status.range_advice = range_advice(&main.node);
+    status.used_ids = main.node.peers.roster.used_ids().0;
+    let levels = status.members.iter().map(|member| member.level);
+    let known = levels.filter(|level| *level > 0);
+    status.level = known.min().unwrap_or(LEVEL);
+    let cuts = main.node.peers.links.cuts();
+    for member in status
+        .members
+        .iter_mut()
+        .filter(|member| cuts.contains(&member.id))
+    {
+        member.connected = false;
+        member.last_error = Some("the link was cut through /v1/chaos".to_string());
+    }
+    let mut problems = status.all_problems();
+    problems.extend(detect(main));
+    problems.extend(voter_problems(&main.node, &status));
+    problems.extend(lifecycle_problem(&main.node));
+    problems.sort();
+    problems.dedup();
+    status.problems = problems;
+    Ok(status)
+}
+
+/// The groups that have a replica on this node.
+pub fn local_groups(groups: &GroupRouter) -> Vec<Arc<GroupHandle>> {
+    let settings = groups.node.settings();
+    let ranges = settings.ranges.groups();
+    let ranges = ranges.filter_map(|range| groups.with_replica(range.group));
+    [Arc::clone(&groups.main)]
+        .into_iter()
+        .chain(ranges)
+        .collect()
+}
+
+fn name_of(group: &GroupHandle) -> &str {
+    group.range.as_ref().map_or(MAIN, |range| &range.name)
+}
+
+fn lifecycle_problem(node: &LocalNode) -> Option<HealthProblem> {
+    let map = &node.settings().ranges;
+    let is_stopping = *node.phases.borrow() > ShutdownPhase::Serving;
+    let message = if is_stopping {
+        "it is shutting down"
+    } else if node.startup.is_behind(node.id, map, &node.reports()) {
+        "its range replicas have not caught up since it started"
+    } else {
+        return None;
+    };
+    let remedy = "Wait until it is ready before you stop another node.";
+    Some(Degraded.problem(NOT_READY, message, remedy).on(node.id))
+}
+
+/// Groups that would not survive one failure, although the cluster is meant to.
+fn voter_problems(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
+    const KIND: &str = "too_few_voters";
+    let voters = status
+        .members
+        .iter()
+        .filter(|member| member.kind == "voter")
+        .count();
+    // IDs are never reused, so they also count the members that were removed.
+    let used = status
+        .used_ids
+        .iter()
+        .map(|[first, last]| last.saturating_sub(*first).saturating_add(1));
+    let ids_ever_used = used.fold(0, u64::saturating_add);
+    let had_three =
+        ids_ever_used >= 3 || status.members.len().max(status.initial_members.len()) >= 3;
+    // Only an operator leaves a cluster with a single member, or starts it that way.
+    if (1..3).contains(&voters) && status.members.len() > 1 && had_three {
+        let count = if voters == 1 {
+            "one voter"
+        } else {
+            "two voters"
+        };
+        let message = format!("The cluster has only {count}, so it would not survive a failure");
+        let remedy = "Promote a learner with `raftwerk member promote`, or add a node first.";
+        return vec![Degraded.problem(KIND, &message, remedy)];
+    }
+    let view = node.handle.view();
+    let small = view.map.ranges.iter().filter(|range| {
+        let report = view.report(range.group);
+        voters >= REPLICAS && report.is_some_and(|report| report.voters.len() < REPLICAS)
+    });
+    let names = Vec::from_iter(small.map(|range| range.name.as_str())).join(", ");
+    let message = format!("These ranges have too few voters to survive a failure: {names}");
+    let remedy = "Wait for their replicas to be added, or see `raftwerk range list`.";
+    Vec::from_iter((!names.is_empty()).then(|| Degraded.problem(KIND, &message, remedy)))
+}
+
+/// The problems that no other field of the status implies.
+fn detect(main: &GroupHandle) -> Vec<HealthProblem> {
+    let node = &main.node;
+    let settings = main.node.settings();
+    let mut problems = Vec::from_iter(settings.alarms.iter().map(alarm_problem));
+    problems.extend(store_problem(node, MAIN, main.local().inbox.progress()));
+    for range in &settings.ranges.ranges {
+        if let Some(replica) = node.peers.groups.get(range.group).replica() {
+            problems.extend(store_problem(node, &range.name, replica.inbox.progress()));
+            if replica.inbox.progress().is_suspect() {
+                let message = format!("its replica of {} has lost log entries", range.name);
+                let remedy = "Check its disk. It recovers the entries from the leader.";
+                problems.push(
+                    Degraded
+                        .problem("log_damaged", &message, remedy)
+                        .on(node.id),
+                );
+            }
+        }
+    }
+    problems.extend(node.findings());
+    problems.extend(comparison::problems(node));
+    problems.extend(tasks::problem().map(|problem| problem.on(node.id)));
+    if let Some(err) = node.peers.client.certificates().and_then(Tls::reload_error) {
+        let message = format!("it rejected its changed certificate files: {err}");
+        let remedy = "It still uses the previous ones. Correct the files before you restart it.";
+        problems.push(
+            Warning
+                .problem(CERTIFICATE_REJECTED, &message, remedy)
+                .on(node.id),
+        );
+    }
+    if let Some(backups) = &node.backups
+        && backups
+            .is_unrestored
+            .load(std::sync::atomic::Ordering::Relaxed)
+    {
+        let message = format!(
+            "its backups go to {}, because --backup-dir holds those of an earlier cluster",
+            backups.unrestored_dir().display()
+        );
+        let remedy = "Restore the earlier cluster's backup, or move its files elsewhere.";
+        problems.push(
+            Warning
+                .problem("backup_unrestored", &message, remedy)
+                .on(node.id),
+        );
+    }
+    if let Some(backups) = &node.backups
+        && let Some(reason) = &*backups.failure.borrow()
+    {
+        let message = format!("its scheduled backup failed: {reason}");
+        let remedy = "Check that --backup-dir is writable and has free space.";
+        problems.push(
+            Warning
+                .problem("backup_failing", &message, remedy)
+                .on(node.id),
+        );
+    }
+    problems
+}
+
+fn alarm_problem((node, alarm): &(u64, Alarm)) -> HealthProblem {
+    match alarm {
+        Alarm::NoSpace => HealthProblem::nospace_alarm(Some(*node)),
+        Alarm::Corrupt => HealthProblem::corrupt_alarm(Some(*node)),
+    }
+}
+
+fn store_problem(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProblem> {
+    // A follower may not have applied the end of the restore yet.
+    let problem = if store.is_restoring() && store.is_leader() {
+        HealthProblem::unfinished_restore(name)
+    } else if node.quota_bytes.is_some_and(|quota| store.bytes() >= quota) {
+        Critical.problem(
+            "quota_exceeded",
+            &format!("{name} has reached --quota-bytes, so new data is rejected"),
+            &format!("Delete keys and run `raftwerk compact --range {name}`, or raise the quota."),
+        )
+    } else {
+        return None;
+    };
+    Some(problem.on(node.id))
+}
+
+/// The readiness conditions that follow a successful barrier. A full or restoring cluster must stay
+/// reachable through its load balancer, because the remedy is a client request.
+pub async fn check_ready(main: &GroupHandle) -> Result<(), ApiError> {
+    let node = &*main.node;
+    let settings = node.settings();
+    if let Some(alarm) = settings
+        .alarms
+        .iter()
+        .find(|alarm| alarm.1 == Alarm::Corrupt)
+    {
+        let detail = alarm_problem(alarm).to_string();
+        return Err(ApiError::new(ErrorKind::Corrupt, detail));
+    }
+    let not_ready = |detail: String| Err(ApiError::new(ErrorKind::NotReady, detail));
+    if let Some(problem) = hardware_problem(node) {
+        return not_ready(problem.to_string());
+    }
+    let startup = &node.startup;
+    let map = &settings.ranges;
+    if !startup.are_replicas_ready(Instant::now(), node.id, map, &node.reports()) {
+        return not_ready("this node's range replicas have not caught up; try another node".into());
+    }
+    if node.autoscales
+        && let Some(voter) = startup.voter_to_replace(node.id, &main.status().await?.members)
+    {
+        return not_ready(format!(
+            "this node is still a learner, and voter {voter} is unreachable; try another node"
+        ));
+    }
+    Ok(())
+}
+
+/// A diverged replica or a stalled disk on this node. Load balancers must send clients elsewhere.
+pub fn hardware_problem(node: &LocalNode) -> Option<HealthProblem> {
+    let mut findings = node.findings().into_iter();
+    comparison::local_problem(node)
+        .or_else(|| findings.find(|problem| problem.kind == DISK_STALLED))
+}
+
+/// Problem counts from the last check, so that a scrape never waits for the event loop.
+pub fn gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
+    let mut problems = node.problems.borrow().clone();
+    // The task that has failed may be the monitor.
+    problems.retain(|problem| problem.kind != TASK_FAILED);
+    problems.extend(tasks::problem());
+    let count = |severity| {
+        problems
+            .iter()
+            .filter(|problem| problem.severity == severity)
+            .count()
+    };
+    let mut gauges = vec![
+        (
+            "problems_critical",
+            "Health problems that make client requests fail or return wrong data",
+            count(Critical),
+        ),
+        (
+            "problems_degraded",
+            "Health problems known to this node that reduce fault tolerance",
+            count(Degraded),
+        ),
+        (
+            "problems_warning",
+            "Health problems that need action soon",
+            count(Warning),
+        ),
+    ];
+    for (kind, help) in KIND_GAUGES {
+        gauges.push((
+            kind,
+            help,
+            problems
+                .iter()
+                .filter(|problem| problem.kind == kind)
+                .count(),
+        ));
+    }
+    gauges
+}
+
+/// Runs the periodic checks. Never returns.
+pub async fn monitor(groups: &GroupRouter) {
+    tokio::join!(lag::run(groups, &groups.node.data), publish(&groups.main));
+}
+
+/// Updates the gauges, and logs each problem when it appears and when it is resolved.
+async fn publish(main: &GroupHandle) {
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let problems = match status(main).await {
+            _ if *main.node.phases.borrow() > ShutdownPhase::Serving => continue,
+            Ok(status) => status.problems,
+            Err(_) => HealthProblem::while_unresponsive(main.node.id, &main.node.problems.borrow()),
+        };
+        let before = main.node.problems.send_replace(problems.clone());
+        let should_log =
+            |problem: &&HealthProblem| !LOGGED_AT_SOURCE.contains(&problem.kind.as_str());
+        for problem in problems.iter().chain(&before).filter(should_log) {
+            if !before.contains(problem) {
+                warn!("{problem}");
+            } else if !problems.contains(problem) {
+                info!("resolved: {}", problem.message);
+            }
+        }
+    }
+}

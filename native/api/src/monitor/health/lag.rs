@@ -1,0 +1,146 @@
+//! Detects a disk, a store or a follower that has stopped keeping up.
+//!
+//! Each is sampled once per second. It is overdue if it has not reached its target from [`SECONDS`]
+//! samples ago.
+//! Nothing is sent to other nodes.
+
+use super::disk_probe::DiskProbe;
+use super::{DISK_STALLED, NOT_READY, local_groups, name_of};
+use crate::service::group::GroupHandle;
+use crate::service::groups::GroupRouter;
+use raftwerk_channels::inbox::PriorityEvent;
+use raftwerk_core::NodeId;
+use raftwerk_wire::client::health::HealthProblem;
+use raftwerk_wire::client::health::Severity::Degraded;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// How long progress may be overdue before it is reported.
+pub(super) const SECONDS: usize = 3;
+
+/// The recent values of a goal, such as the commit index, oldest first.
+#[derive(Default)]
+struct Goals([u64; SECONDS]);
+
+impl Goals {
+    /// Adds a sample. Returns the value that should have been reached by now.
+    fn sample(&mut self, goal: u64) -> u64 {
+        let due = std::mem::replace(&mut self.0[0], goal);
+        self.0.rotate_left(1);
+        due
+    }
+}
+
+#[derive(Default)]
+struct ReplicaGoals {
+    writes: Goals,
+    commit: Goals,
+    /// The term at the previous sample, if the replica was the leader.
+    led_term: Option<u64>,
+}
+
+/// What is overdue, by group name.
+#[derive(Default)]
+struct Overdue {
+    fsync: bool,
+    disk_error: Option<String>,
+    stores: Vec<String>,
+    followers: BTreeMap<u64, Vec<String>>,
+}
+
+/// Samples all local replicas once per second, and publishes the problems. Never returns.
+pub async fn run(groups: &GroupRouter, data: &Path) {
+    let mut replicas = BTreeMap::<(u32, u64), ReplicaGoals>::new();
+    let mut probe = DiskProbe::default();
+    loop {
+        sleep(Duration::from_secs(1)).await;
+        let mut previous = std::mem::take(&mut replicas);
+        let mut overdue = Overdue::default();
+        for group in local_groups(groups) {
+            let key = (group.number(), group.local().id);
+            let mut goals = previous.remove(&key).unwrap_or_default();
+            goals.sample(&group, &mut overdue).await;
+            replicas.insert(key, goals);
+        }
+        let is_idle = |goals: &ReplicaGoals| goals.writes.0[0] == goals.writes.0[SECONDS - 1];
+        let is_idle = replicas.values().all(is_idle);
+        overdue.fsync |= probe.tick(data, is_idle).await;
+        overdue.disk_error.clone_from(&probe.error);
+        groups.node.set_findings("lag", overdue.problems());
+    }
+}
+
+impl ReplicaGoals {
+    async fn sample(&mut self, group: &GroupHandle, overdue: &mut Overdue) {
+        let peers = &group.node.peers;
+        let progress = group.local().inbox.progress();
+        overdue.fsync |= self.writes.sample(progress.written()) > progress.synced();
+        let due = self.commit.sample(progress.commit());
+        if progress.applied() < due {
+            overdue.stores.push(name_of(group).to_string());
+        }
+        let led_term = progress.is_leader().then(|| progress.term());
+        // A new leader does not know its followers' progress yet.
+        if std::mem::replace(&mut self.led_term, led_term) != led_term || led_term.is_none() {
+            return;
+        }
+        for member in group
+            .query_event_loop(PriorityEvent::Members)
+            .await
+            .unwrap_or_default()
+        {
+            let host = peers.groups.node_of(group.number(), NodeId(member.id));
+            // A broken link is already a problem of its own.
+            if member.is_voter && member.match_index < due && peers.state(host).0 {
+                let names = overdue.followers.entry(host).or_default();
+                names.push(name_of(group).to_string());
+            }
+        }
+    }
+}
+
+impl Overdue {
+    fn problems(&self) -> Vec<HealthProblem> {
+        let mut problems = Vec::new();
+        if self.fsync || self.disk_error.is_some() {
+            let message = match &self.disk_error {
+                Some(err) => format!("a test write to its data directory failed: {err}"),
+                None => format!("an fsync has been pending for over {SECONDS} seconds"),
+            };
+            let remedy = "Check its disk, and replace the node if the disk has failed.";
+            problems.push(Degraded.problem(DISK_STALLED, &message, remedy));
+        }
+        if !self.stores.is_empty() {
+            let message = format!(
+                "it is over {SECONDS} seconds behind in applying the log of {}",
+                self.stores.join(", ")
+            );
+            let remedy = "Let it catch up before you stop another node, or check its CPU load.";
+            problems.push(Degraded.problem(NOT_READY, &message, remedy));
+        }
+        for (follower, names) in &self.followers {
+            let message = format!(
+                "its follower on node {follower} is over {SECONDS} seconds behind in {}",
+                names.join(", ")
+            );
+            let remedy = "Let that node catch up before you stop another, or check its disk and \
+                          network.";
+            problems.push(Degraded.problem("follower_lagging", &message, remedy));
+        }
+        problems
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_goal_is_due_three_samples_later() {
+        let mut goals = Goals::default();
+        let due = [10, 20, 30, 40, 40, 40, 40].map(|goal| goals.sample(goal));
+        assert_eq!(due, [0, 0, 0, 10, 20, 30, 40]);
+    }
+}

@@ -1,0 +1,196 @@
+//! Measures this node's memory ([`raftwerk_channels::memory`]), compacts its replicas to fit, and
+//! raises its [`MemoryAlarm`] if that is not enough.
+
+use crate::limits::{MEMORY_CHECK_INTERVAL, MEMORY_LIMIT_INTERVAL};
+use crate::monitor::health::MEMORY_HIGH;
+use crate::service::group::GroupHandle;
+use crate::service::groups::GroupRouter;
+use raftwerk_channels::memory::{HIGH_PERCENT, MemoryGauge, memory_limit, resident_memory};
+use raftwerk_channels::node::NodeInput;
+use raftwerk_kv::{COMPACTION_STEP, Command};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::MemoryUsage;
+use raftwerk_node::alarms::{AlarmChange, MemoryAlarm};
+use raftwerk_node::settings::Alarm;
+use raftwerk_wire::client::health::{HealthProblem, Severity};
+use raftwerk_wire::ranges::MAIN;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tracing::{info, warn};
+
+/// Measurements that fail for this long become a health problem.
+const UNMEASURED_GRACE: Duration = Duration::from_secs(3);
+
+/// Runs the memory monitor. Never returns.
+pub async fn run(groups: &GroupRouter) {
+    let main = &groups.main;
+    let (report, usage) = watch::channel(None);
+    // Separate loops, so that waiting for a leader never delays the measurements.
+    tokio::join!(
+        measure(main, report),
+        compact_as_follower(groups, usage),
+        sync_alarm(main)
+    );
+}
+
+/// Samples memory usage, and publishes it to the node, the compaction loop and the health report.
+async fn measure(main: &GroupHandle, report: watch::Sender<Option<MemoryUsage>>) {
+    let node = &main.node;
+    let mut gauge = node.memory_limit.borrow().map(MemoryGauge::new);
+    let mut limit_read = Instant::now();
+    let mut measured = Instant::now();
+    let mut ticks = interval(MEMORY_CHECK_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let mut limit = *node.memory_limit.borrow();
+        if limit_read.elapsed() >= MEMORY_LIMIT_INTERVAL {
+            limit_read = Instant::now();
+            if let Some(new) = memory_limit(node.memory_bytes).filter(|new| Some(*new) != limit) {
+                info!("the memory limit is now {} MiB", new >> 20);
+                limit = Some(new);
+                gauge = Some(MemoryGauge::new(new));
+                node.memory_limit.send_replace(limit);
+            }
+        }
+        let (Some(limit), Some(gauge)) = (limit, &mut gauge) else {
+            continue;
+        };
+        // This fails while the process is out of file descriptors, for example.
+        let Some(resident) = resident_memory() else {
+            if measured.elapsed() >= UNMEASURED_GRACE {
+                node.set_findings("memory", vec![unmeasured()]);
+            }
+            continue;
+        };
+        measured = Instant::now();
+        let mut data = main.local().inbox.progress().bytes();
+        let mut usage = MemoryUsage {
+            headroom: gauge.headroom(resident),
+            replicas: 1,
+            history: main.local().inbox.progress().history_bytes(),
+        };
+        for range in node.peers.groups.replicas() {
+            data += range.inbox.progress().bytes();
+            usage.history += range.inbox.progress().history_bytes();
+            usage.replicas += 1;
+        }
+        node.handle.send(NodeInput::Memory(usage));
+        report.send_replace(Some(usage));
+        let is_full = gauge.update(resident, data);
+        match (node.memory_full.swap(is_full, Relaxed), is_full) {
+            (false, true) => warn!(
+                "uses {} MiB of its {} MiB memory limit, so the cluster rejects new data. Delete \
+                 keys and run `raftwerk compact`, or add memory",
+                resident >> 20,
+                limit >> 20
+            ),
+            (true, false) => info!("memory usage is back below the alarm threshold"),
+            _ => {}
+        }
+        let warning = (gauge.is_high(resident) && !is_full).then(|| high_memory_problem(limit));
+        node.set_findings("memory", Vec::from_iter(warning));
+    }
+}
+
+fn high_memory_problem(limit: u64) -> HealthProblem {
+    let mebibytes = limit >> 20;
+    let message = format!("it uses over {HIGH_PERCENT}% of its {mebibytes} MiB memory limit");
+    let remedy =
+        "Delete keys and run `raftwerk compact`, or add memory, before writes are rejected.";
+    Severity::Warning.problem(MEMORY_HIGH, &message, remedy)
+}
+
+fn unmeasured() -> HealthProblem {
+    let message = "it cannot read /proc/self/status, so its memory limit is not enforced";
+    let remedy = "Check its open file limit, and that /proc is mounted.";
+    Severity::Warning.problem("memory_unmeasured", message, remedy)
+}
+
+/// A leader sizes the history by its own memory, so a follower that has less must request compactions.
+async fn compact_as_follower(
+    groups: &GroupRouter,
+    mut usage: watch::Receiver<Option<MemoryUsage>>,
+) {
+    while usage.changed().await.is_ok() {
+        // This is twice the leader's limit, so similar nodes leave the work to the leader.
+        let Some(usage) = usage
+            .borrow()
+            .filter(|latest| latest.history > latest.headroom)
+        else {
+            continue;
+        };
+        let settings = groups.node.settings();
+        // Failures are retried after the next measurement.
+        let _ = compact(groups, MAIN, usage).await;
+        for range in &settings.ranges.ranges {
+            let _ = compact(groups, &range.name, usage).await;
+        }
+    }
+}
+
+async fn compact(groups: &GroupRouter, name: &str, usage: MemoryUsage) -> Result<(), ApiError> {
+    let group = groups.named(name.as_bytes(), false).await?;
+    let leader = group.leader.borrow().leader;
+    if !group.has_store() || leader.is_none_or(|id| id == groups.node.id) {
+        return Ok(());
+    }
+    let store = group.store(false).await?;
+    let oldest = store.oldest_revision();
+    let bytes = store.history_bytes();
+    let excess = bytes.saturating_sub(usage.history_limit(bytes));
+    let revision = store.compaction_step(oldest..store.revision(), excess, 8 * COMPACTION_STEP);
+    if revision > oldest && !store.compacts_itself() {
+        drop(store);
+        group.execute(Command::Compact { revision }).await?;
+        group.local().metrics.forced_compactions.inc();
+    }
+    Ok(())
+}
+
+/// Raises or disarms this node's NOSPACE alarm to match its memory state.
+async fn sync_alarm(main: &GroupHandle) {
+    let node = &main.node;
+    let mut alarm = MemoryAlarm::default();
+    loop {
+        sleep(MEMORY_CHECK_INTERVAL).await;
+        // A failure is retried in the next round.
+        let _ = disarm_for_removed(main).await;
+        let is_raised = node.settings().alarms.contains(&(node.id, Alarm::NoSpace));
+        let Some(change) = alarm.next_action(node.is_memory_full(), is_raised) else {
+            continue;
+        };
+        let is_done = main
+            .set_no_space(change == AlarmChange::Raise)
+            .await
+            .is_ok();
+        if is_done && change == AlarmChange::Disarm {
+            alarm.disarmed();
+        }
+    }
+}
+
+/// A removed member cannot disarm its own NOSPACE alarm, so the leader does. If the cause was the quota,
+/// the next write raises the alarm again.
+async fn disarm_for_removed(main: &GroupHandle) -> Result<(), ApiError> {
+    let roster = &main.node.peers.roster;
+    let is_orphaned = |(id, alarm): &(u64, Alarm)| {
+        *alarm == Alarm::NoSpace
+            && roster.used_ids().contains(*id)
+            && roster
+                .members()
+                .is_some_and(|members| !members.contains(id))
+    };
+    if !main.local().inbox.progress().is_leader()
+        || !main.node.settings().alarms.iter().any(is_orphaned)
+    {
+        return Ok(());
+    }
+    main.change_settings(|settings| {
+        settings.alarms.retain(|alarm| !is_orphaned(alarm));
+        Ok(())
+    })
+    .await
+}

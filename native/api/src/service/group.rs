@@ -1,0 +1,198 @@
+//! A handle for one Raft group, wherever its leader and replicas are. `service` builds on it.
+//!
+//! | file                                        | content                                       |
+//! |---------------------------------------------|-----------------------------------------------|
+//! | `call`                                      | submits a request to the node                 |
+//! | `writes`, `reads`, `settings`, `status`     | the kinds of requests                         |
+//! | `origin`, `results`                         | who is asking, and typed results              |
+//! | `permissions`, `keys`, `siblings`, `alarms` | checks                                        |
+//! | `freshness`                                 | keeps permission checks current               |
+//! | `errors`, `recovery`                        | API errors, and advice for unavailable ranges |
+//! | `proxy`                                     | streams of a group without a local replica    |
+
+mod alarms;
+mod call;
+mod errors;
+mod freshness;
+mod keys;
+mod origin;
+mod permissions;
+mod proxy;
+mod reads;
+mod recovery;
+mod results;
+mod settings;
+mod siblings;
+mod status;
+mod writes;
+
+pub use errors::{RequestKind, rejection_error, stale_settings, too_old};
+pub use keys::RangeCheck;
+pub use origin::{RequestContext, Served};
+pub use reads::Located;
+pub use results::FromResult;
+pub use settings::{pre_write_error, settings_too_large};
+pub use status::unresponsive;
+
+use super::local_node::LocalNode;
+use crate::limits::WRITES_BYTES;
+use raftwerk_channels::inbox::Inbox;
+use raftwerk_channels::leadership::LeadershipReceiver;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::observe::Observer;
+use raftwerk_kv::Keys;
+use raftwerk_net::budget::Budget;
+use raftwerk_net::shutdown::{ShutdownPhase, reached};
+use raftwerk_node::access::Secret;
+use raftwerk_peers::groups::LocalReplica;
+use raftwerk_wire::ranges::KeyRange;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use tokio::sync::{Mutex, watch};
+
+/// A handle for one Raft group.
+pub(crate) struct GroupHandle {
+    pub node: Arc<LocalNode>,
+    /// The group's range, or `None` for `main`.
+    pub range: Option<RangeScope>,
+    /// Its leader, as far as this node knows.
+    pub leader: LeadershipReceiver,
+    /// The local replica. If there is none, every request is forwarded.
+    replica: Option<ReplicaHandle>,
+    /// The log index of the last forwarded write that this node has acknowledged.
+    acknowledged: AtomicU64,
+    /// Limits large writes from this node's clients. Their timeouts start once they are admitted.
+    large_writes: Budget,
+}
+
+/// The range of a group.
+pub struct RangeScope {
+    pub name: String,
+    keys: Keys,
+    number: u32,
+    was_recovered: bool,
+    /// The settings were confirmed after the range had reached this revision.
+    confirmed_revision: AtomicU64,
+    /// Held during such a confirmation, so that watches share it.
+    confirming: Mutex<()>,
+    /// The token secret when the range was last notified that authentication is enabled. Enabling
+    /// it again generates a new secret, and so requires a new notice.
+    announced: Mutex<Option<Secret>>,
+    main: Arc<GroupHandle>,
+}
+
+/// The replica of a group on this node.
+pub struct ReplicaHandle {
+    /// The replica's ID within its group.
+    pub id: u64,
+    pub inbox: Arc<Inbox>,
+    pub observer: Arc<Observer>,
+    pub metrics: Arc<Metrics>,
+    /// Closes when the replica leaves this node. `None` for `main`, which never does.
+    pub stopped: Option<watch::Receiver<()>>,
+}
+
+impl GroupHandle {
+    /// The group `main`.
+    pub fn for_main(
+        node: Arc<LocalNode>,
+        leader: LeadershipReceiver,
+        replica: ReplicaHandle,
+    ) -> GroupHandle {
+        GroupHandle {
+            node,
+            range: None,
+            leader,
+            replica: Some(replica),
+            acknowledged: AtomicU64::new(0),
+            large_writes: Budget::new(WRITES_BYTES),
+        }
+    }
+
+    /// The group of a range.
+    pub fn for_range(
+        main: &Arc<GroupHandle>,
+        range: &KeyRange,
+        replica: Option<&LocalReplica>,
+    ) -> GroupHandle {
+        GroupHandle {
+            node: Arc::clone(&main.node),
+            range: Some(RangeScope {
+                name: range.name.clone(),
+                keys: range.keys(),
+                number: range.group,
+                was_recovered: range.recoveries > 0,
+                confirmed_revision: AtomicU64::new(0),
+                confirming: Mutex::new(()),
+                announced: Mutex::new(None),
+                main: Arc::clone(main),
+            }),
+            leader: main.node.peers.groups.get(range.group).leader.subscribe(),
+            replica: replica.map(|local| ReplicaHandle {
+                id: local.id,
+                inbox: Arc::clone(&local.inbox),
+                observer: Arc::clone(&local.observer),
+                metrics: Arc::clone(&local.metrics),
+                stopped: Some(local.stopped.clone()),
+            }),
+            acknowledged: AtomicU64::new(0),
+            large_writes: Budget::new(WRITES_BYTES),
+        }
+    }
+
+    /// The group number, which is 0 for `main`.
+    pub fn number(&self) -> u32 {
+        self.range.as_ref().map_or(0, |range| range.number)
+    }
+
+    /// Whether this handle was created for the range's current bounds.
+    pub fn has_bounds_of(&self, range: &KeyRange) -> bool {
+        let (from, to) = match self.range.as_ref().map(|range| &range.keys) {
+            Some(Keys::Between(from, to)) => (from, &to[..]),
+            Some(Keys::From(from)) => (from, &[][..]),
+            _ => return false,
+        };
+        **from == *range.from.as_bytes() && to == range.to.as_bytes()
+    }
+
+    /// Whether this node believes that it leads the group.
+    pub fn is_leader(&self) -> bool {
+        self.leader.borrow().leader == Some(self.node.id)
+    }
+
+    /// Whether it has a replica on this node.
+    pub fn has_store(&self) -> bool {
+        self.replica.is_some()
+    }
+
+    /// Its replica on this node.
+    ///
+    /// # Panics
+    /// Unless it [has one](Group::has_store), as `main` always does.
+    pub fn local(&self) -> &ReplicaHandle {
+        self.replica
+            .as_ref()
+            .expect("a group without a replica forwards its requests")
+    }
+
+    /// Waits until client connections must close, or the local replica stops.
+    pub async fn closed(&self) {
+        let closing = reached(self.node.phases.clone(), ShutdownPhase::Closing);
+        let Some(mut ended) = self
+            .replica
+            .as_ref()
+            .and_then(|local| local.stopped.clone())
+        else {
+            return closing.await;
+        };
+        tokio::select! {
+            () = closing => {}
+            _ = ended.changed() => {}
+        }
+    }
+
+    /// The group `main`, which stores the settings.
+    fn main(&self) -> &GroupHandle {
+        self.range.as_ref().map_or(self, |range| &range.main)
+    }
+}

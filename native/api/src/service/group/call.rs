@@ -1,0 +1,167 @@
+//! Hands a request to the node, which routes, forwards and retries it. This is the only way into a
+//! replica, for requests from clients and from peers alike.
+
+use super::{GroupHandle, RequestContext, RequestKind, Served, rejection_error};
+use crate::forwarding::{ForwardedHead, ForwardedOperation, ForwardedRequest};
+use raftwerk_channels::call::{Completion, Envelope, Submission};
+use raftwerk_channels::inbox::ReadQuery;
+use raftwerk_core::{ReadPath, Refusal, Span};
+use raftwerk_net::budget::Reservation;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::forward::{Effect, Executor, RequestError};
+use raftwerk_node::node::{AttemptError, Call, LocalReplicaPolicy};
+use raftwerk_node::{AdminOutcome, AdminRequest, AdminResult, ReadSubject, Request};
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+impl GroupHandle {
+    /// The node's routing and retry policy for a request.
+    pub(super) fn prepare(&self, origin: RequestContext, request: Request) -> Call {
+        let mut call = Call::new(self.number(), request, origin.retry_window);
+        call.policy.executor = match call.policy.executor {
+            Executor::Local if self.has_store() => Executor::Local,
+            _ if origin.forwarded => Executor::LocalLeader,
+            Executor::Local => Executor::Any,
+            leader => leader,
+        };
+        if let Request::Write(_) = call.request {
+            call.settings = origin.unconfirmed_settings;
+            call.is_throttled = true;
+            call.is_anonymous = origin.caller.is_anonymous();
+            if origin.has_session {
+                call.policy.effect = Effect::Idempotent;
+            }
+        }
+        // A guarded request's other reads, such as those of the settings, use the local replica.
+        if !origin.leases.is_empty()
+            && let Request::Write(_)
+            | Request::Read {
+                path: Some(ReadPath::Leader),
+                ..
+            }
+            | Request::Read {
+                subject: ReadSubject::Renewal(_),
+                ..
+            } = call.request
+        {
+            call.guard = Some(Arc::new(self.lease_guard(origin)));
+        }
+        call.replica = self
+            .replica
+            .as_ref()
+            .map_or(LocalReplicaPolicy::None, |replica| {
+                LocalReplicaPolicy::Only(replica.id)
+            });
+        call.queue_for = Span(origin.queue_timeout().as_micros() as u64);
+        call
+    }
+
+    /// Submits a call and waits for its final result. A call that may be forwarded needs an envelope.
+    // Not an `async fn`, whose future would keep a copy of each argument.
+    pub(super) fn call(
+        &self,
+        origin: RequestContext,
+        call: Call,
+        query: ReadQuery,
+        envelope: Option<Envelope>,
+        memory: Reservation,
+    ) -> impl Future<Output = Result<Completion, ApiError>> + use<'_> {
+        let kind = RequestKind::of(&call.request);
+        let envelope = envelope.map(Arc::new);
+        let forwarded = origin.forwarded;
+        let queue_timeout = origin.queue_timeout();
+        let (mut submission, result) = Submission::new(call);
+        let pending = &mut submission.pending;
+        pending.query = query;
+        pending.memory = memory;
+        pending.envelope = envelope.as_ref().map(Arc::downgrade).unwrap_or_default();
+        async move {
+            // The node has only a weak reference, so dropping this future stops any forwarding.
+            let _envelope = envelope;
+            let inbox = &self.node.handle.inbox;
+            self.node.check_admitted(forwarded)?;
+            if let Some(waiting) = inbox.try_request(submission) {
+                let queued =
+                    Box::pin(timeout(queue_timeout, inbox.request_when_ready(*waiting))).await;
+                queued
+                    .map_err(|_| rejection_error(Refusal::Overloaded))?
+                    .map_err(|_| ApiError::stopping())?;
+            }
+            let stopped = |_| Err(RequestError::Failed(Box::new(AttemptError::Stopped(true))));
+            result.await.unwrap_or_else(stopped).map_err(|end| {
+                let error = self.explain(kind, end);
+                // Only the client's node adds advice, so that it appears once.
+                if forwarded {
+                    error
+                } else {
+                    self.with_advice(error)
+                }
+            })
+        }
+    }
+
+    /// The wire form of an operation that the receiver authorizes.
+    pub fn envelope(&self, origin: RequestContext, operation: ForwardedOperation) -> Envelope {
+        let lane = operation.lane();
+        let settings = &self.node.local_settings;
+        let current = settings.may_require_auth().then(|| settings.get());
+        let refreshed = current
+            .as_ref()
+            .map(|settings| settings.access.refreshed(origin.caller));
+        let head = ForwardedHead {
+            caller: refreshed.unwrap_or_else(|| origin.caller.clone()),
+            settings: current.map(|settings| settings.revision),
+            names_range: origin.has_explicit_range,
+            ticket: origin.ticket.cloned(),
+            operation,
+        };
+        Envelope {
+            lane,
+            is_large: false.into(),
+            head: Some(Box::new(head)),
+            message: ForwardedRequest {
+                settings: origin.unconfirmed_settings,
+                ..ForwardedRequest::default()
+            },
+        }
+    }
+
+    /// Changes the membership or transfers leadership. The leader builds the response with `describe`.
+    pub async fn administer<T: DeserializeOwned>(
+        &self,
+        origin: RequestContext<'_>,
+        request: AdminRequest,
+        operation: &ForwardedOperation,
+        describe: impl FnOnce(&GroupHandle, AdminResult) -> Result<T, ApiError>,
+    ) -> Result<Served<T>, ApiError> {
+        let mut call = self.prepare(origin, Request::Admin(request));
+        call.force = matches!(operation, ForwardedOperation::Change(change) if change.force);
+        let envelope = Some(self.envelope(origin, operation.clone()));
+        match self
+            .call(
+                origin,
+                call,
+                ReadQuery::Barrier,
+                envelope,
+                Reservation::default(),
+            )
+            .await?
+        {
+            Completion::Admin(AdminOutcome::Completed(end)) => Ok(Served {
+                node: self.node.id,
+                term: end.term,
+                revision: 0,
+                age_ms: None,
+                result: describe(self, end)?,
+            }),
+            Completion::Admin(AdminOutcome::Invalid(objection)) => {
+                Err(crate::http::members::rejection_error(objection))
+            }
+            Completion::Forwarded(node, reply) => {
+                Served::from_json(RequestKind::Change, node, &reply)
+            }
+            _ => unreachable!("a reply matches its request"),
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Converts call failures to API errors.
+
+use super::GroupHandle;
+use crate::service::groups::old_map;
+use raftwerk_core::{BadMembers, Refusal};
+use raftwerk_kv::StoreError;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::forward::RequestError;
+use raftwerk_node::node::AttemptError;
+use raftwerk_node::{AdminOutcome, ReadError, Reply, Request, WriteOutcome};
+use raftwerk_wire::problem::ErrorKind;
+
+/// The kind of a request, which determines what an unknown outcome means for the client.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum RequestKind {
+    Write,
+    /// A membership change or a leadership transfer.
+    Change,
+    Read,
+}
+
+impl RequestKind {
+    pub fn of(request: &Request) -> RequestKind {
+        match request {
+            Request::Write(_) => RequestKind::Write,
+            Request::Admin(_) => RequestKind::Change,
+            Request::Read { .. } => RequestKind::Read,
+            Request::Guarded(_, request) => RequestKind::of(request),
+        }
+    }
+
+    /// The error for a request that may have been executed.
+    pub fn outcome_unknown(self, message: &str) -> ApiError {
+        match self {
+            RequestKind::Write => ApiError::outcome_unknown(message),
+            RequestKind::Change => ApiError::change_unknown(message),
+            RequestKind::Read => ApiError::read_timeout(),
+        }
+    }
+
+    pub fn unreadable(self) -> ApiError {
+        self.outcome_unknown("cannot decode the leader's response")
+    }
+}
+
+impl GroupHandle {
+    /// The error for a failed call.
+    pub fn explain(&self, kind: RequestKind, end: RequestError<Box<AttemptError>>) -> ApiError {
+        let error = match end {
+            RequestError::Failed(failure) => self.error_of(kind, *failure),
+            RequestError::NoLeader => ApiError::no_leader(),
+            RequestError::NotLeader(leader) => {
+                ApiError::not_leader().leader(leader.and_then(|id| self.node.url(id)))
+            }
+        };
+        if error.kind().status() == 503 && self.node.settings().ranges.is_retired(self.number()) {
+            return old_map();
+        }
+        error
+    }
+
+    fn error_of(&self, kind: RequestKind, failure: AttemptError) -> ApiError {
+        match failure {
+            AttemptError::Replied(Reply::Write(outcome)) => self.write_error(outcome),
+            AttemptError::Replied(Reply::Read(Err(err))) => read_error(err),
+            AttemptError::Replied(Reply::Admin(AdminOutcome::Rejected(err))) => {
+                rejection_error(err)
+            }
+            AttemptError::Replied(_) => unreachable!("the node treats other replies as successes"),
+            AttemptError::Reported(problem) => ApiError::from_problem(problem),
+            AttemptError::TimedOut if kind == RequestKind::Change => {
+                kind.outcome_unknown("the change timed out")
+            }
+            AttemptError::TimedOut => kind.outcome_unknown("the write was not committed in time"),
+            AttemptError::ForwardTimedOut => {
+                kind.outcome_unknown("the leader did not respond in time")
+            }
+            AttemptError::LeaderDeposed => {
+                kind.outcome_unknown("a newer leader was elected meanwhile")
+            }
+            AttemptError::Stopped(true) if kind != RequestKind::Read => {
+                kind.outcome_unknown("this node stopped")
+            }
+            AttemptError::Stopped(_) => ApiError::stopping(),
+            AttemptError::Retired => old_map(),
+            AttemptError::NotAdmitted => self
+                .node
+                .check_admitted(false)
+                .err()
+                .unwrap_or_else(ApiError::no_leader),
+            AttemptError::StaleSettings => stale_settings(),
+        }
+    }
+
+    fn write_error(&self, outcome: WriteOutcome) -> ApiError {
+        match outcome {
+            // An applied write counts as a failure only if a restore is in progress.
+            WriteOutcome::Applied(_) if self.was_recovered() => self.awaiting_keys(),
+            WriteOutcome::Applied(_) => crate::http::txn::rejected(StoreError::Importing),
+            WriteOutcome::Rejected(reason) => rejection_error(reason),
+            // Retrying would resend the same corrupt bytes, so the client has to send the write
+            // again.
+            WriteOutcome::Corrupt => ApiError::new(
+                ErrorKind::Damaged,
+                "the write was corrupted in this node's memory. Nothing was done; try again",
+            ),
+            WriteOutcome::NoSpace => ApiError::new(
+                ErrorKind::NoSpace,
+                format!(
+                    "the leader's disk is full (node {}). Nothing was done. Free disk space, or \
+                     transfer leadership to another node",
+                    self.node.id
+                ),
+            ),
+            WriteOutcome::TooOld(member) => too_old(member),
+            WriteOutcome::StaleMap => old_map(),
+            WriteOutcome::Unauthorized => stale_settings(),
+            WriteOutcome::Lost => ApiError::new(
+                ErrorKind::Lost,
+                "the leader changed before the write was committed. The write did not happen; try \
+                 again",
+            ),
+            WriteOutcome::Unknown => ApiError::outcome_unknown(
+                "the leader changed before the write was known to be committed",
+            ),
+        }
+    }
+}
+
+/// A member cannot read the request's format.
+pub fn too_old(member: u64) -> ApiError {
+    let message = format!(
+        "node {member} runs a version that does not support this request. Nothing was done: \
+         upgrade it first"
+    );
+    ApiError::new(ErrorKind::TooOld, message)
+}
+
+/// The state that authorized a request may be outdated. The service repeats the request.
+pub fn stale_settings() -> ApiError {
+    ApiError::new(
+        ErrorKind::StaleSettings,
+        "permissions may have changed. Nothing was done; try again",
+    )
+}
+
+/// The API error for a rejected read.
+fn read_error(err: ReadError) -> ApiError {
+    match err {
+        // The request itself is valid, so use an error after which the client tries another node.
+        ReadError::Rejected(Refusal::UnknownMember) => {
+            let message = "this node is not a member: it was removed, or has not finished joining. \
+                       Try another node";
+            ApiError::new(ErrorKind::Removed, message)
+        }
+        ReadError::Rejected(err) => rejection_error(err),
+        ReadError::Starting => ApiError::starting(),
+        ReadError::Unauthorized => stale_settings(),
+    }
+}
+
+/// The API error for a rejection by the core.
+pub fn rejection_error(refusal: Refusal) -> ApiError {
+    match refusal {
+        Refusal::NotLeader { .. } => ApiError::no_leader(),
+        Refusal::Overloaded => ApiError::new(
+            ErrorKind::Overloaded,
+            "this node's request queue is full. Nothing was done; try again shortly",
+        ),
+        Refusal::TooLarge => {
+            let message = "the command is too large. Nothing was done";
+            ApiError::new(ErrorKind::TooLarge, message)
+        }
+        Refusal::Transferring => {
+            let message = "leadership is being transferred. Nothing was done; try again shortly";
+            ApiError::new(ErrorKind::Transferring, message)
+        }
+        Refusal::LeaderLost => {
+            let message = "the leader changed during the request. Nothing was changed; try again";
+            ApiError::new(ErrorKind::LeaderLost, message)
+        }
+        Refusal::TimedOut => {
+            let message = "timed out waiting for a quorum. Nothing was changed; try again";
+            ApiError::new(ErrorKind::NoMajority, message)
+        }
+        Refusal::Fenced => {
+            let message = "this node has stopped because of an error. Nothing was done; try \
+                       another node";
+            ApiError::new(ErrorKind::Fenced, message)
+        }
+        Refusal::ChangePending => {
+            let message = "another membership change is in progress. Nothing was changed; try \
+                       again later";
+            ApiError::new(ErrorKind::ChangePending, message)
+        }
+        Refusal::NotVoter => {
+            let message = "that node is not a voter, so it cannot lead. The leader has not changed";
+            ApiError::new(ErrorKind::NotVoter, message)
+        }
+        Refusal::NoTarget => {
+            let message = "no other voter has responded recently. The leader has not changed; try \
+                       again shortly";
+            ApiError::new(ErrorKind::NoTarget, message)
+        }
+        Refusal::Suspect => {
+            let message = "the target's log is damaged, so it cannot lead until it has recovered. \
+                       The leader has not changed";
+            ApiError::new(ErrorKind::Suspect, message)
+        }
+        Refusal::NotReady => {
+            let message = "the leader was just elected and cannot change the membership yet. \
+                       Nothing was changed; try again shortly";
+            ApiError::new(ErrorKind::NotReady, message)
+        }
+        Refusal::BadMembers(refusal) => ApiError::new(
+            ErrorKind::BadMembers,
+            match refusal {
+                BadMembers::NoVoters => "there would be no voter left. Nothing was changed",
+                BadMembers::TwoRoles(_) => {
+                    "a node cannot be both a voter and a learner. Nothing was changed"
+                }
+                BadMembers::Joint => {
+                    "only the leader can enter joint consensus. Nothing was changed"
+                }
+            },
+        ),
+        Refusal::Disabled => ApiError::new(
+            ErrorKind::Inapplicable,
+            "lease reads are disabled. Start every node with --lease-reads, or use another mode, \
+             such as read=quorum",
+        ),
+        Refusal::UnknownMember => ApiError::new(
+            ErrorKind::Inapplicable,
+            "the specified node is not a member of the cluster. Nothing was changed",
+        ),
+    }
+}

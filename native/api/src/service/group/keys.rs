@@ -1,0 +1,130 @@
+//! Checks that a request's keys still belong to its group, since the range map may change after
+//! routing.
+
+use super::{GroupHandle, RequestContext};
+use crate::HttpResult;
+use crate::service::groups::{old_map, wrong_range};
+use axum::body::Body;
+use axum::http::Response;
+use raftwerk_kv::{Keys, Store, StoreError};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::ranges::HEADER_RANGE;
+
+/// How `main` treats a read or watch of keys that belong to a range.
+#[derive(Clone, Copy)]
+pub enum RangeCheck {
+    /// No check beyond [`GroupHandle::check_map`].
+    None,
+    /// It fails with `old_map`, and is rerouted.
+    Reroute,
+    /// It fails with `wrong_range`, because an empty result would suggest that the keys do not exist.
+    Always,
+    /// The same once any keys have migrated, for a client that selected `main`.
+    AfterMigration,
+}
+
+impl RequestContext<'_> {
+    /// The error for keys that are migrating or have migrated.
+    pub(super) fn missing_keys_error(self, error: StoreError) -> ApiError {
+        match error {
+            StoreError::Moved if !self.has_explicit_range => old_map(),
+            _ => crate::http::txn::rejected(error),
+        }
+    }
+
+    /// Checks a read that may include migrated keys. A client that names a range may list the keys
+    /// that the range still has.
+    pub(super) fn check_read(
+        self,
+        missing: Option<StoreError>,
+        keys: &Keys,
+    ) -> Result<(), ApiError> {
+        match missing {
+            Some(StoreError::Moved) if self.has_explicit_range && !matches!(keys, Keys::One(_)) => {
+                Ok(())
+            }
+            Some(error) => Err(self.missing_keys_error(error)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl GroupHandle {
+    /// Applies `fence` to a read or watch of `keys`.
+    pub fn check_range(&self, fence: RangeCheck, keys: &Keys) -> Result<(), ApiError> {
+        let check = || self.check_claims(|| vec![keys.clone()]);
+        match fence {
+            RangeCheck::None => Ok(()),
+            RangeCheck::Reroute => check().map_err(|_| old_map()),
+            RangeCheck::AfterMigration if self.node.settings().ranges.migration_count == 0 => {
+                Ok(())
+            }
+            RangeCheck::Always | RangeCheck::AfterMigration => check(),
+        }
+    }
+
+    /// Rejects keys that belong to a range if this group is `main`.
+    pub fn check_claims(&self, keys: impl FnOnce() -> Vec<Keys>) -> Result<(), ApiError> {
+        let settings = self.node.settings();
+        if self.range.is_some() || settings.ranges.ranges.is_empty() {
+            return Ok(());
+        }
+        settings
+            .ranges
+            .claiming_range(&keys())
+            .map_or(Ok(()), |range| Err(wrong_range(range)))
+    }
+
+    /// Checks that keys routed to `main` still belong there. A client that selects `main` must not
+    /// mistake a migrated key for a missing one.
+    pub fn check_map<K: IntoIterator<Item = Keys>>(
+        &self,
+        origin: RequestContext,
+        keys: impl FnOnce() -> K,
+    ) -> Result<(), ApiError> {
+        if !origin.has_explicit_range {
+            let routed = || keys().into_iter().collect();
+            return self.check_claims(routed).map_err(|_| old_map());
+        }
+        if self.node.settings().ranges.migration_count == 0 {
+            return Ok(());
+        }
+        let is_single = |keys: &Keys| matches!(keys, Keys::One(_));
+        self.check_claims(|| keys().into_iter().filter(is_single).collect())
+    }
+
+    /// Checks that keys still belong to the store that was read. The map has to be at least as new.
+    pub fn check_store(
+        &self,
+        origin: RequestContext,
+        store: &Store,
+        keys: &Keys,
+    ) -> Result<(), ApiError> {
+        self.check_map(origin, || Some(keys.clone()))?;
+        origin.check_read(store.check_keys(keys).err(), keys)
+    }
+
+    /// The part of these keys that a request may see here.
+    pub fn visible(&self, origin: RequestContext, keys: Keys) -> Keys {
+        match &self.range {
+            Some(range) if !origin.has_explicit_range => {
+                let nothing = || Keys::Between(Default::default(), Default::default());
+                keys.overlap(&range.keys).unwrap_or_else(nothing)
+            }
+            _ => keys,
+        }
+    }
+
+    /// Adds the header that names the range to which the response's revision belongs.
+    pub fn with_range(&self, result: HttpResult) -> HttpResult {
+        let mut response: Response<Body> = result?;
+        if let Some(name) = self
+            .range
+            .as_ref()
+            .and_then(|range| range.name.parse().ok())
+        {
+            response.headers_mut().insert(HEADER_RANGE, name);
+        }
+        Ok(response)
+    }
+}

@@ -1,0 +1,162 @@
+//! The protocol-independent context of a request, and of its result.
+
+use super::RequestKind;
+use crate::HttpCall;
+use crate::auth::checks;
+use crate::auth::login::Credentials;
+use crate::forwarding::ForwardedResponse;
+use crate::limits::FORWARDED_QUEUE_WAIT;
+use crate::service::Requester;
+use crate::service::groups::Scope;
+use raftwerk_net::limits::QUEUE_WAIT;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::{Caller, LeaseTicket};
+use raftwerk_node::forward::RetryWindow;
+use raftwerk_wire::client::HEADER_SESSION;
+use raftwerk_wire::ranges::HEADER_RANGE;
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The caller, deadline and routing context of a request.
+#[derive(Clone, Copy)]
+pub struct RequestContext<'a> {
+    pub caller: &'a Caller,
+    /// Another node has forwarded the request, so this one must not.
+    pub forwarded: bool,
+    /// The client selected the group. Otherwise it was routed by key, with a map that may be outdated.
+    pub has_explicit_range: bool,
+    /// A write has a session and a sequence number.
+    pub has_session: bool,
+    /// The settings revision that authenticated the caller, unless it is confirmed to be current.
+    pub unconfirmed_settings: Option<u64>,
+    /// Another step of the request confirms the settings, so a read of a range does not.
+    pub skips_confirmation: bool,
+    /// The leases that the request changes. The leader checks that the caller may write their keys.
+    pub leases: &'a [i64],
+    /// Orders that check with those in the other groups that share the leases.
+    pub ticket: Option<&'a LeaseTicket>,
+    /// The client's deadline, if it sent one.
+    pub deadline: Option<Instant>,
+    pub retry_window: RetryWindow,
+}
+
+impl RequestContext<'static> {
+    /// This node itself, which has all permissions.
+    pub const NODE: RequestContext<'static> = RequestContext {
+        caller: &Caller::Supervisor,
+        forwarded: false,
+        has_explicit_range: true,
+        has_session: false,
+        unconfirmed_settings: None,
+        skips_confirmation: false,
+        leases: &[],
+        ticket: None,
+        deadline: None,
+        retry_window: RetryWindow::Short,
+    };
+}
+
+impl RequestContext<'_> {
+    /// How long the request may wait in a queue. If it has a deadline, the deadline ends it first.
+    pub(super) fn queue_timeout(self) -> Duration {
+        match self.deadline {
+            _ if self.forwarded => FORWARDED_QUEUE_WAIT,
+            Some(deadline) => deadline - Instant::now() + QUEUE_WAIT,
+            None => QUEUE_WAIT,
+        }
+    }
+}
+
+impl Requester for HttpCall {
+    fn scope(&self) -> Scope<'_> {
+        self.headers
+            .get(HEADER_RANGE)
+            .map_or(Scope::ByKeys, |name| Scope::Named(name.as_bytes()))
+    }
+
+    fn credentials(&self) -> Credentials {
+        checks::credentials(self.path(), &self.headers, self.remote.as_deref())
+    }
+
+    fn origin(&self) -> RequestContext<'_> {
+        RequestContext {
+            caller: &self.caller,
+            forwarded: self.forwarded(),
+            has_explicit_range: self.names_range() && !self.is_routed_to_range(),
+            // Routes without sessions reject the header, and the others also require the sequence
+            // number.
+            has_session: self.headers.contains_key(HEADER_SESSION),
+            unconfirmed_settings: self.unconfirmed,
+            ..RequestContext::NODE
+        }
+    }
+}
+
+/// A result, with the state of the node that served it.
+pub struct Served<T> {
+    pub result: T,
+    pub node: u64,
+    pub term: u64,
+    pub revision: u64,
+    /// For a stale read, an upper bound on its age in milliseconds, if one is known.
+    pub age_ms: Option<u64>,
+}
+
+impl<T> Served<T> {
+    /// A result from another node's response.
+    pub fn remote(node: u64, reply: &ForwardedResponse, result: T) -> Served<T> {
+        Served {
+            result,
+            node,
+            term: reply.term,
+            revision: reply.revision,
+            age_ms: reply.age_ms,
+        }
+    }
+
+    pub fn from_json(
+        kind: RequestKind,
+        node: u64,
+        reply: &ForwardedResponse,
+    ) -> Result<Served<T>, ApiError>
+    where
+        T: DeserializeOwned,
+    {
+        let result = serde_json::from_slice(&reply.result).map_err(|_| kind.unreadable())?;
+        Ok(Served::remote(node, reply, result))
+    }
+
+    /// The response that carries this encoded result to another node.
+    pub fn reply(&self, answer: Vec<u8>) -> ForwardedResponse {
+        ForwardedResponse {
+            result: answer.into(),
+            term: self.term,
+            revision: self.revision,
+            age_ms: self.age_ms,
+            ..ForwardedResponse::default()
+        }
+    }
+
+    /// Separates the result from its metadata.
+    pub fn split(self) -> (T, Served<()>) {
+        let metadata = self.with(());
+        (self.result, metadata)
+    }
+
+    /// The same metadata with another result.
+    pub fn with<U>(&self, result: U) -> Served<U> {
+        Served {
+            result,
+            node: self.node,
+            term: self.term,
+            revision: self.revision,
+            age_ms: self.age_ms,
+        }
+    }
+
+    pub fn map<U>(self, transform: impl FnOnce(T) -> U) -> Served<U> {
+        let (result, metadata) = self.split();
+        metadata.with(transform(result))
+    }
+}

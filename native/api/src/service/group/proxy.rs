@@ -1,0 +1,167 @@
+//! Proxies watches, backups and etcd calls to a node that hosts a replica. They share one HTTP/2
+//! connection per node, whose flow control keeps a slow client from delaying the others.
+
+use super::GroupHandle;
+use crate::auth::login::Authenticator;
+use crate::limits::{CONNECT_TIMEOUT, FORWARD_TIMEOUT};
+use crate::service::groups::{HEADER_ROUTED, set_routed_range};
+use crate::{HttpCall, HttpResult};
+use axum::http::{HeaderMap, HeaderValue, Request, header};
+use raftwerk_net::client::channel::{Requests, Responses};
+use raftwerk_net::limits::REQUEST_HEAD_BYTES;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::watch::HEADER_LAST_EVENT;
+use tokio::time::timeout;
+
+/// Largest error response that is read from a replica.
+const PROBLEM_BYTES: usize = 256 << 10;
+
+impl GroupHandle {
+    /// The best node for a request that any replica can serve. A request is never forwarded twice.
+    pub fn replica_host(&self, forwarded: bool) -> Result<u64, ApiError> {
+        let settings = self.node.settings();
+        let leader = self.leader.borrow().leader;
+        let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
+        let is_reachable = |node| node == self.node.id || self.node.peers.state(node).0;
+        let best = range
+            .and_then(|range| raftwerk_node::node::best_replica_node(range, leader, is_reachable));
+        best.ok_or_else(|| match settings.ranges.is_retired(self.number()) {
+            true => crate::old_map(),
+            false => self.with_advice(ApiError::no_leader()),
+        })
+    }
+
+    /// Proxies a `GET` with a streaming response.
+    pub async fn proxy_get(&self, call: &HttpCall) -> HttpResult {
+        let node = self.replica_host(call.forwarded())?;
+        check_size(&call.target, &self.proxy_headers(call))?;
+        self.node.check_admitted(false)?;
+        let opened = timeout(FORWARD_TIMEOUT, self.get_at(node, call)).await;
+        opened
+            .map_err(|_| self.with_advice(ApiError::no_leader()))?
+            .ok_or_else(|| self.unreachable())?
+    }
+
+    /// Opens a gRPC call at a replica. Retrying is safe, because no message has been sent yet.
+    pub async fn proxy_call(
+        &self,
+        forwarded: bool,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Result<(Requests, Responses), ApiError> {
+        let node = self.replica_host(forwarded)?;
+        check_size(path, headers)?;
+        self.node.check_admitted(false)?;
+        self.call_at(node, path, headers)
+            .await
+            .ok_or_else(|| self.unreachable())
+    }
+
+    /// A fresh token for `caller`. The request's own token may have expired when a watch reconnects.
+    pub fn proxy_token(&self, caller: &Caller) -> Option<HeaderValue> {
+        let token = Authenticator::proxy_token(&self.node.settings().access, caller);
+        token.ok()?.try_into().ok()
+    }
+
+    /// The service reroutes after either of these errors.
+    fn unreachable(&self) -> ApiError {
+        match self.node.settings().ranges.is_retired(self.number()) {
+            true => crate::old_map(),
+            false => ApiError::not_leader(),
+        }
+    }
+
+    async fn call_at(
+        &self,
+        node: u64,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Option<(Requests, Responses)> {
+        let (url, request) = self.proxy_request(node, path, headers.clone())?;
+        let channel = self.node.channel_to(node);
+        let opened = timeout(CONNECT_TIMEOUT, channel.call(&url, request)).await;
+        opened.ok()?.ok()
+    }
+
+    /// Returns `None` if the node is unreachable or stopping.
+    async fn get_at(&self, node: u64, call: &HttpCall) -> Option<HttpResult> {
+        let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
+        let channel = self.node.channel_to(node);
+        let response = channel.get(&url, request).await.ok()?;
+        if response.status().is_success() {
+            return Some(Ok(response));
+        }
+        let body = axum::body::to_bytes(response.into_body(), PROBLEM_BYTES).await;
+        let error = ApiError::from_problem(serde_json::from_slice(&body.ok()?).ok()?);
+        (error.kind() != ErrorKind::Stopping).then_some(Err(error))
+    }
+
+    fn proxy_request(
+        &self,
+        node: u64,
+        target: &str,
+        mut headers: HeaderMap,
+    ) -> Option<(PeerUrl, Request<()>)> {
+        let url = self.node.address(node)?;
+        headers.insert(HEADER_FORWARDED, self.node.id.into());
+        let mut request = Request::new(());
+        *request.uri_mut() = format!("http://{}{target}", url.authority).parse().ok()?;
+        *request.headers_mut() = headers;
+        Some((url, request))
+    }
+
+    fn proxy_headers(&self, call: &HttpCall) -> HeaderMap {
+        let token = self.proxy_token(&call.caller);
+        let mut headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
+        for name in [HEADER_LAST_EVENT, HEADER_RANGE, HEADER_ROUTED, "accept"] {
+            if let Some(value) = call.headers.get(name) {
+                headers.insert(name, value.clone());
+            }
+        }
+        if let Some(range) = &self.range
+            && !call.names_range()
+        {
+            set_routed_range(&mut headers, &range.name);
+        }
+        if let Some(routed) = headers.get_mut(HEADER_ROUTED) {
+            *routed = self.node.settings().ranges.generation.into();
+        }
+        headers
+    }
+}
+
+/// Oversized headers are a connection error in HTTP/2, which would end the streams of all other clients.
+fn check_size(target: &str, headers: &HeaderMap) -> Result<(), ApiError> {
+    /// For header names and the headers that are added later.
+    const OVERHEAD_BYTES: usize = 2 << 10;
+    // HPACK's Huffman code expands uncommon bytes to as many as 30 bits.
+    let is_common = |byte: &u8| byte.is_ascii_alphanumeric() || b"%&,-./:=_".contains(byte);
+    let values = headers.values().flat_map(HeaderValue::as_bytes);
+    let sizes = values
+        .chain(target.as_bytes())
+        .map(|byte| if is_common(byte) { 1 } else { 4 });
+    if sizes.sum::<usize>() + OVERHEAD_BYTES > REQUEST_HEAD_BYTES {
+        let message = "the URL and headers are too large to proxy. Nothing was done; use a node \
+                   that hosts a replica of the range";
+        return Err(ApiError::new(ErrorKind::BadRequest, message));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn longest_key_fits_but_expanding_headers_do_not() {
+        let target = format!("/v1/watch?key={}", "%FF".repeat(16 << 10));
+        assert!(check_size(&target, &HeaderMap::new()).is_ok());
+        let value = HeaderValue::from_bytes(&[0xff; 20_000]).unwrap();
+        assert!(check_size("/", &HeaderMap::from_iter([(header::ACCEPT, value)])).is_err());
+    }
+}

@@ -1,0 +1,249 @@
+//! Reads of one group. They check no permissions, but leave the settings current enough for a check.
+//!
+//! The leader serves `read=leader` and `read=lease`. All other reads use the local replica, and are
+//! forwarded only if there is none.
+
+use super::{GroupHandle, RequestContext, RequestKind, Served, results};
+use crate::forwarding::ForwardedOperation;
+use crate::limits::{HEALTH_TIMEOUT, LEADERLESS_TIMEOUT};
+use crate::service::groups::old_map;
+use raftwerk_channels::call::Completion;
+use raftwerk_channels::inbox::ReadQuery;
+use raftwerk_channels::inbox::reply::{QueryResult, ReadResult, TimeToLive};
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Keys, Store, StoreError};
+use raftwerk_net::background;
+use raftwerk_net::budget::Reservation;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::forward::Executor;
+use raftwerk_node::{ReadSubject, Request};
+use raftwerk_wire::problem::ErrorKind;
+use serde::de::DeserializeOwned;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::time::timeout;
+
+/// Where an operation on the whole store runs.
+pub enum Located<T> {
+    /// On this node, on this copy of the store.
+    Local(Served<Box<Store>>),
+    /// Another node has run it, with this result.
+    Remote(Served<T>),
+}
+
+impl GroupHandle {
+    /// Runs a query. Without a `path`, the result may be stale. Another node returns at most a page of keys.
+    pub async fn read(
+        &self,
+        origin: RequestContext<'_>,
+        path: Option<ReadPath>,
+        query: &ReadQuery,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        let settings_before = self.settings_before_read();
+        let found = self.read_unconfirmed(origin, path, query).await?;
+        self.confirm_read(origin, path, found.node, settings_before)
+            .await?;
+        Ok(found)
+    }
+
+    /// [`GroupHandle::read`] without the read of `main` that confirms the settings.
+    pub(super) async fn read_unconfirmed(
+        &self,
+        origin: RequestContext<'_>,
+        path: Option<ReadPath>,
+        query: &ReadQuery,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        let result = {
+            let subject = query.subject();
+            let mut call = self.prepare(origin, Request::Read { path, subject });
+            // Splits and moves start replicas on running nodes, which clients should not notice.
+            call.falls_back = path.is_none() && self.range.is_some();
+            let envelope = match call.policy.executor {
+                Executor::Local | Executor::LocalLeader | Executor::Direct => None,
+                Executor::Leader | Executor::Any => Some(self.query_envelope(origin, path, query)?),
+            };
+            self.call(
+                origin,
+                call,
+                query.clone(),
+                envelope,
+                Reservation::default(),
+            )
+        };
+        match result.await? {
+            Completion::Read(found) => self.served(origin, query.keys().as_ref(), found),
+            Completion::Forwarded(node, reply) => results::decode(query, node, &reply),
+            _ => unreachable!("a reply matches its request"),
+        }
+    }
+
+    /// The path for a read of the local replica. A read that is not `fresh` still sees the writes that this
+    /// node has acknowledged.
+    pub async fn local_path(&self, fresh: bool) -> Option<ReadPath> {
+        if !fresh {
+            self.catch_up().await;
+        }
+        fresh.then_some(ReadPath::Follower)
+    }
+
+    /// A copy of the local store. See [`GroupHandle::local_path`] for `fresh`.
+    pub async fn store(&self, fresh: bool) -> Result<Store, ApiError> {
+        Ok(self
+            .copy(RequestContext::NODE, self.local_path(fresh).await)
+            .await?
+            .result)
+    }
+
+    /// A copy of the local store. It shares the store's data, so it is cheap.
+    pub async fn copy(
+        &self,
+        origin: RequestContext<'_>,
+        path: Option<ReadPath>,
+    ) -> Result<Served<Store>, ApiError> {
+        let found = Box::pin(self.read(origin, path, &ReadQuery::All)).await?;
+        Ok(found.typed::<Box<Store>>().map(|store| *store))
+    }
+
+    /// A possibly stale copy of the local store, which needs no leader.
+    pub async fn store_now(&self) -> Option<Store> {
+        Some(
+            timeout(HEALTH_TIMEOUT, self.copy(RequestContext::NODE, None))
+                .await
+                .ok()?
+                .ok()?
+                .result,
+        )
+    }
+
+    /// Waits until the local replica has applied every write that completed before this call.
+    pub async fn barrier(&self, origin: RequestContext<'_>) -> Result<(), ApiError> {
+        Box::pin(self.read(origin, Some(ReadPath::Follower), &ReadQuery::Barrier))
+            .await
+            .map(drop)
+    }
+
+    /// Waits briefly for the local replica to apply the forwarded writes that this node has acknowledged.
+    pub async fn catch_up(&self) {
+        let applied = self
+            .replica
+            .as_ref()
+            .map(|replica| replica.inbox.progress().applied());
+        if applied.is_some_and(|applied| applied < self.acknowledged.load(Relaxed)) {
+            let _ = Box::pin(timeout(
+                LEADERLESS_TIMEOUT,
+                self.barrier(RequestContext::NODE),
+            ))
+            .await;
+        }
+    }
+
+    /// Asks the leader for the remaining TTL of a lease.
+    pub async fn lease_time(
+        &self,
+        origin: RequestContext<'_>,
+        lease: i64,
+    ) -> Result<TimeToLive, ApiError> {
+        Ok(
+            Box::pin(self.read(origin, Some(ReadPath::Leader), &ReadQuery::LeaseTime(lease)))
+                .await?
+                .typed()
+                .result,
+        )
+    }
+
+    /// Returns the store if this node serves the read. Otherwise the node that does runs `operation`.
+    pub async fn locate<T: DeserializeOwned>(
+        &self,
+        origin: RequestContext<'_>,
+        path: Option<ReadPath>,
+        operation: &ForwardedOperation,
+    ) -> Result<Located<T>, ApiError> {
+        let call = self.prepare(
+            origin,
+            Request::Read {
+                path,
+                subject: ReadSubject::Store,
+            },
+        );
+        let before = self.settings_before_read();
+        let envelope = Some(self.envelope(origin, operation.clone()));
+        let result = self.call(
+            origin,
+            call,
+            ReadQuery::All,
+            envelope,
+            Reservation::default(),
+        );
+        let (server, found) = match result.await? {
+            Completion::Read(found) => {
+                let found = self.served(origin, None, found)?.typed();
+                (self.node.id, Located::Local(found))
+            }
+            Completion::Forwarded(node, reply) => {
+                let found = Served::from_json(RequestKind::Read, node, &reply)?;
+                (node, Located::Remote(found))
+            }
+            _ => unreachable!("a reply matches its request"),
+        };
+        self.confirm_read(origin, path, server, before).await?;
+        Ok(found)
+    }
+
+    /// Runs an operation on another node, for a group without a local replica. That node reads by
+    /// `path`.
+    pub async fn run_remotely<T: DeserializeOwned>(
+        &self,
+        origin: RequestContext<'_>,
+        path: Option<ReadPath>,
+        operation: &ForwardedOperation,
+    ) -> Result<Served<T>, ApiError> {
+        match self.locate(origin, path, operation).await? {
+            Located::Remote(found) => Ok(found),
+            Located::Local(_) => unreachable!("there is no local replica"),
+        }
+    }
+
+    /// Runs a function on an up-to-date copy of the store, off the event loop. A node without a replica
+    /// forwards `operation`, which must compute the same result.
+    pub async fn compute<T: DeserializeOwned + Send + 'static>(
+        &self,
+        origin: RequestContext<'_>,
+        operation: &ForwardedOperation,
+        function: impl FnOnce(&Store) -> T + Send + 'static,
+    ) -> Result<Served<T>, ApiError> {
+        match self
+            .locate(origin, Some(ReadPath::Follower), operation)
+            .await?
+        {
+            Located::Remote(found) => Ok(found),
+            Located::Local(found) => background::run(move || found.map(|store| function(&store)))
+                .await
+                .map_err(|_| ApiError::stopping()),
+        }
+    }
+
+    /// Rejects a local result that a migration, restore or snapshot makes unreliable.
+    fn served(
+        &self,
+        origin: RequestContext<'_>,
+        keys: Option<&Keys>,
+        found: ReadResult,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        keys.map_or(Ok(()), |keys| origin.check_read(found.missing, keys))?;
+        match found.result {
+            QueryResult::AllWithLog(None) => {
+                let message = "this node is installing a snapshot; try again shortly";
+                Err(ApiError::new(ErrorKind::Starting, message))
+            }
+            _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
+            QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
+            QueryResult::Undecided(err) => Err(crate::http::txn::rejected(err)),
+            result => Ok(Served {
+                result,
+                node: self.node.id,
+                term: found.term,
+                revision: found.revision,
+                age_ms: found.age_ms,
+            }),
+        }
+    }
+}

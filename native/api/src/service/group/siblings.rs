@@ -1,0 +1,106 @@
+//! Rejects requests that select one side of a split for the keys of the other side.
+//!
+//! Earlier releases accepted such keys. Those that exist can still be read and deleted.
+
+use super::{GroupHandle, RequestContext};
+use crate::service::groups::wrong_range;
+use raftwerk_channels::inbox::ReadQuery;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Command, Keys, Operation, Range, RangeResult, StoreError, Transaction, keys_of};
+use raftwerk_net::problem::ApiError;
+
+impl GroupHandle {
+    /// Checks every key that a write reads or changes.
+    pub async fn check_sibling_write(&self, command: &Command) -> Result<(), ApiError> {
+        if self.range.is_none() {
+            return Ok(());
+        }
+        for keys in keys_of(command) {
+            if !self.sibling_parts(&keys).is_empty() {
+                Box::pin(self.reject_sibling(&keys, may_put(command, &keys))).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a read. One that overlaps the range's bounds returns the keys that the range has.
+    pub async fn check_sibling_read(&self, keys: &Keys) -> Result<(), ApiError> {
+        let is_outside = self
+            .range
+            .as_ref()
+            .is_some_and(|range| range.keys.overlap(keys).is_none());
+        if is_outside && !self.sibling_parts(keys).is_empty() {
+            Box::pin(self.reject_sibling(keys, false)).await?;
+        }
+        Ok(())
+    }
+
+    /// Rejects keys that belong to a sibling range, unless the request only touches ones already
+    /// stored here.
+    async fn reject_sibling(&self, keys: &Keys, is_set: bool) -> Result<(), ApiError> {
+        // A merge may have just given these keys to this range.
+        self.main().refresh_settings(true).await?;
+        let parts = self.sibling_parts(keys);
+        let Some(first) = parts.first() else {
+            return Ok(());
+        };
+        for part in &parts {
+            if !is_set && self.count_keys(part.clone()).await? > 0 {
+                return Ok(());
+            }
+        }
+        let map = &self.node.settings().ranges;
+        Err(wrong_range(map.name_of(map.group_of(first.first()))))
+    }
+
+    /// Counts keys with a linearizable read.
+    pub async fn count_keys(&self, keys: Keys) -> Result<u64, ApiError> {
+        let count = ReadQuery::Range(Range {
+            count_only: true,
+            ..Range::of(keys)
+        });
+        let found = self
+            .read(RequestContext::NODE, Some(ReadPath::Leader), &count)
+            .await?;
+        let found: Result<RangeResult, StoreError> = found.typed().result;
+        Ok(found.map_err(crate::http::txn::rejected)?.count)
+    }
+
+    /// The parts of `keys` that belong to this range's siblings.
+    fn sibling_parts(&self, keys: &Keys) -> Vec<Keys> {
+        let inside = self
+            .range
+            .as_ref()
+            .and_then(|range| range.keys.overlap(keys));
+        if inside.as_ref() == Some(keys) {
+            return Vec::new();
+        }
+        let map = &self.node.settings().ranges;
+        let siblings = map
+            .group(self.number())
+            .map(|range| map.sibling_keys(range));
+        siblings
+            .iter()
+            .flatten()
+            .filter_map(|part| part.overlap(keys))
+            .collect()
+    }
+}
+
+/// Whether a command that names these keys may set one of them.
+fn may_put(command: &Command, keys: &Keys) -> bool {
+    match command {
+        Command::Delete { .. } | Command::CompareAndSet { value: None, .. } => false,
+        Command::Transaction(transaction) => txn_puts(transaction, keys),
+        _ => true,
+    }
+}
+
+fn txn_puts(transaction: &Transaction, keys: &Keys) -> bool {
+    let mut operations = transaction.success.iter().chain(&transaction.failure);
+    operations.any(|operation| match operation {
+        Operation::Put(put) => matches!(keys, Keys::One(key) if *key == put.key),
+        Operation::Transaction(inner) => txn_puts(inner, keys),
+        Operation::Range(_) | Operation::Delete { .. } => false,
+    })
+}

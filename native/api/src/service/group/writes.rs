@@ -1,0 +1,144 @@
+//! Proposes encoded entries to a group. The service has already checked the keys that they name.
+
+use super::permissions::guarded_leases;
+use super::{GroupHandle, RequestContext, rejection_error};
+use crate::forwarding::{ForwardedOperation, applied_write};
+use raftwerk_channels::call::{Completion, Envelope, Lane};
+use raftwerk_channels::inbox::ReadQuery;
+use raftwerk_core::{Payload, Refusal};
+use raftwerk_kv::{Command, CommandResult, Request, StoreError};
+use raftwerk_net::budget::Reservation;
+use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::time::timeout;
+
+impl GroupHandle {
+    /// Writes an entry unless an alarm forbids it. On [`Lane::PagedWrites`], a remote leader returns only
+    /// the first page of the keys that it reads.
+    pub async fn write(
+        &self,
+        origin: RequestContext<'_>,
+        entry: Payload,
+        lane: Lane,
+    ) -> Result<AppliedWrite, ApiError> {
+        self.check_alarms(&entry).await?;
+        unless_moved(origin, self.propose(origin, entry, lane).await?)
+    }
+
+    /// Writes the entry of a client's command, if the caller may write the keys of its leases.
+    pub async fn write_command(
+        &self,
+        origin: RequestContext<'_>,
+        command: &Command,
+        entry: Payload,
+        lane: Lane,
+    ) -> Result<AppliedWrite, ApiError> {
+        let leases = &guarded_leases(command);
+        if leases.is_empty() || (origin.ticket.is_none() && self.node.is_root(origin.caller)) {
+            return self.write(origin, entry, lane).await;
+        }
+        let origin = RequestContext { leases, ..origin };
+        Box::pin(self.guarded(origin, || self.write(origin, entry.clone(), lane))).await
+    }
+
+    /// Writes an entry regardless of alarms.
+    pub async fn write_despite_alarms(
+        &self,
+        origin: RequestContext<'_>,
+        entry: Payload,
+    ) -> Result<AppliedWrite, ApiError> {
+        unless_moved(origin, self.propose(origin, entry, Lane::Small).await?)
+    }
+
+    /// Executes a valid command of this node, and waits until this node has applied it, too.
+    ///
+    /// # Errors
+    /// The write failed. The error says whether it may still commit.
+    pub async fn execute(&self, command: Command) -> Result<CommandResult, ApiError> {
+        let request = Request::from(command).encode().into();
+        let applied = self
+            .write_despite_alarms(RequestContext::NODE, request)
+            .await?;
+        self.catch_up().await;
+        Ok(applied.result)
+    }
+
+    /// Appends an entry to the log, and returns the store's response even if the keys have migrated.
+    pub async fn propose(
+        &self,
+        origin: RequestContext<'_>,
+        entry: Payload,
+        lane: Lane,
+    ) -> Result<AppliedWrite, ApiError> {
+        self.confirm_anonymous(origin.caller).await?;
+        let mut memory = Reservation::default();
+        if entry.len() > BUDGET_SMALL && !origin.forwarded {
+            let admitted = Box::pin(timeout(
+                origin.queue_timeout(),
+                self.large_writes.wait(entry.len()),
+            ));
+            memory = admitted
+                .await
+                .map_err(|_| rejection_error(Refusal::Overloaded))?;
+        }
+        let result = {
+            let call = self.prepare(origin, raftwerk_node::Request::Write(entry));
+            let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, lane));
+            self.call(origin, call, ReadQuery::Barrier, envelope, memory)
+        };
+        match result.await? {
+            Completion::Written(applied) => match applied.result {
+                CommandResult::Deleted { revision: 1, .. }
+                | CommandResult::LeasesRevoked { revision: 1, .. }
+                    if self.was_recovered() =>
+                {
+                    Err(self.awaiting_keys())
+                }
+                _ => Ok(applied),
+            },
+            Completion::Forwarded(leader, reply) => {
+                self.acknowledged.fetch_max(reply.index, Relaxed);
+                applied_write(leader, &reply)
+            }
+            _ => unreachable!("a reply matches its request"),
+        }
+    }
+
+    fn write_envelope(&self, origin: RequestContext, lane: Lane) -> Envelope {
+        let paged = lane == Lane::PagedWrites;
+        if paged || !self.has_checked(origin) {
+            return Envelope {
+                lane,
+                ..self.envelope(origin, ForwardedOperation::Write { paged })
+            };
+        }
+        let mut envelope = Envelope {
+            lane,
+            ..Envelope::default()
+        };
+        envelope.message.anonymous = origin.caller.is_anonymous();
+        envelope.message.settings = origin.unconfirmed_settings;
+        envelope
+    }
+
+    /// Only the leader can check the keys of a lease, and only a node with the store can check the quota.
+    fn has_checked(&self, origin: RequestContext) -> bool {
+        let needs_no_store = || self.node.quota_bytes.is_none() && self.node.is_root(origin.caller);
+        origin.leases.is_empty() && (self.has_store() || needs_no_store())
+    }
+}
+
+fn unless_moved(origin: RequestContext, applied: AppliedWrite) -> Result<AppliedWrite, ApiError> {
+    match applied.result {
+        CommandResult::Rejected(err @ (StoreError::Sealed | StoreError::Moved)) => {
+            Err(origin.missing_keys_error(err))
+        }
+        // The session remembers that this write was rejected (`Command::void`).
+        CommandResult::Rejected(StoreError::NoSuchMigration) if origin.has_session => {
+            Err(crate::http::txn::rejected(StoreError::Moved))
+        }
+        _ => Ok(applied),
+    }
+}

@@ -1,0 +1,275 @@
+//! Finds a request's group: the one that it selects, or else the one that owns its keys.
+//!
+//! With an outdated range map the request fails with `old_map`, and `service` routes it again.
+
+use super::group::{GroupHandle, RequestContext};
+use super::local_node::LocalNode;
+use crate::HttpCall;
+use crate::auth::checks::Users;
+use crate::service::Context;
+use axum::http::{HeaderMap, HeaderValue};
+use raftwerk_kv::Keys;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Marks a range that a node selected. A client that selects a range sees its whole store, including
+/// keys outside its bounds, which routed requests must not see. Between nodes, the value is the range
+/// map's generation.
+pub const HEADER_ROUTED: &str = "raftwerk-routed";
+
+/// Marks a request as routed to `range` by a node.
+pub fn set_routed_range(headers: &mut HeaderMap, range: &str) {
+    headers.insert(
+        HEADER_RANGE,
+        HeaderValue::from_str(range).expect("range names are valid header values"),
+    );
+    headers.insert(HEADER_ROUTED, HeaderValue::from(1));
+}
+
+/// 503: the request was routed with an outdated range map.
+pub fn old_map() -> ApiError {
+    ApiError::new(
+        ErrorKind::OldMap,
+        "the range map changed during the request. Nothing was done; try again",
+    )
+}
+
+/// 409: a request that needs one revision touches two ranges.
+pub fn across_ranges(first: &str, second: &str) -> ApiError {
+    let message = format!(
+        "the request spans the ranges {first} and {second}, which have independent revisions. \
+         Nothing was done; send a separate request for the keys of each range, or merge the \
+         ranges"
+    );
+    ApiError::new(ErrorKind::AcrossRanges, message)
+}
+
+/// How a request selects its group.
+#[derive(Clone, Copy)]
+pub(crate) enum Scope<'a> {
+    /// The group that owns its keys, or `main` if it has none.
+    ByKeys,
+    Named(&'a [u8]),
+    /// An etcd call stays in the group that it started in.
+    Group(&'a Arc<GroupHandle>),
+}
+
+impl HttpCall {
+    /// Whether the request names a range.
+    pub fn names_range(&self) -> bool {
+        self.headers.contains_key(HEADER_RANGE)
+    }
+
+    /// Whether a node routed the request to a range other than `main`.
+    pub fn is_routed_to_range(&self) -> bool {
+        self.headers.contains_key(HEADER_ROUTED)
+            && self
+                .headers
+                .get(HEADER_RANGE)
+                .is_some_and(|name| name != MAIN)
+    }
+
+    /// A copy of the request, routed to one range.
+    pub fn part(&self, range: &str) -> HttpCall {
+        let mut part = self.clone();
+        set_routed_range(&mut part.headers, range);
+        part
+    }
+}
+
+/// Handles for all Raft groups, whether or not they have a local replica.
+pub(crate) struct GroupRouter {
+    pub node: Arc<LocalNode>,
+    pub main: Arc<GroupHandle>,
+    pub users: Arc<Users>,
+    /// Cached handles, keyed by group number and whether they use a local replica.
+    ranges: Mutex<BTreeMap<(u32, bool), Arc<GroupHandle>>>,
+}
+
+impl GroupRouter {
+    pub fn new(main: Arc<GroupHandle>, users: Arc<Users>) -> GroupRouter {
+        GroupRouter {
+            node: Arc::clone(&main.node),
+            main,
+            users,
+            ranges: Mutex::default(),
+        }
+    }
+
+    /// The handle for a range. A replica that is being added or removed may lag far behind, so it
+    /// serves only requests that other nodes forwarded to it.
+    pub fn for_range(&self, range: &KeyRange, forwarded: bool) -> Arc<GroupHandle> {
+        let is_serving = range.serving_on(self.node.id).is_some();
+        let replica = self
+            .node
+            .peers
+            .groups
+            .get(range.group)
+            .replica()
+            .filter(|_| is_serving || forwarded);
+        let key = (range.group, replica.is_some());
+        let mut cache = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(cached) = cache.get(&key)
+            && cached.has_bounds_of(range)
+            && replica
+                .as_ref()
+                .is_none_or(|local| local.id == cached.local().id)
+        {
+            return Arc::clone(cached);
+        }
+        let created = Arc::new(GroupHandle::for_range(
+            &self.main,
+            range,
+            replica.as_deref(),
+        ));
+        let settings = self.node.settings();
+        cache.retain(|(group, _), _| !settings.ranges.is_retired(*group));
+        cache.insert(key, Arc::clone(&created));
+        created
+    }
+
+    /// The group of a range, if it has a replica on this node.
+    pub fn with_replica(&self, number: u32) -> Option<Arc<GroupHandle>> {
+        let group = self.for_range(self.node.settings().ranges.group(number)?, true);
+        group.has_store().then_some(group)
+    }
+
+    /// The group with this name.
+    pub async fn named(&self, name: &[u8], forwarded: bool) -> Result<Arc<GroupHandle>, ApiError> {
+        let name = String::from_utf8_lossy(name);
+        if name == MAIN {
+            return Ok(Arc::clone(&self.main));
+        }
+        if self.node.settings().ranges.named(&name).is_none() {
+            Box::pin(self.main.refresh_settings(true)).await?;
+        }
+        let group = self
+            .node
+            .settings()
+            .ranges
+            .named(&name)
+            .map(|range| self.for_range(range, forwarded));
+        group.ok_or_else(|| {
+            let message = format!("there is no range {name:?}; `raftwerk range list` shows them");
+            ApiError::new(ErrorKind::NoSuchRange, message)
+        })
+    }
+
+    /// The group that an HTTP request selects, or else `main`.
+    pub async fn selected(&self, call: &HttpCall) -> Result<Arc<GroupHandle>, ApiError> {
+        let name = call
+            .headers
+            .get(HEADER_RANGE)
+            .map_or(MAIN.as_bytes(), HeaderValue::as_bytes);
+        self.named(name, call.forwarded()).await
+    }
+
+    /// The group that owns all of these keys.
+    pub fn owner(
+        &self,
+        forwarded: bool,
+        keys: &dyn Fn() -> Vec<Keys>,
+    ) -> Result<Arc<GroupHandle>, ApiError> {
+        let settings = self.node.settings();
+        let map = &settings.ranges;
+        let keys = if map.ranges.is_empty() {
+            Vec::new()
+        } else {
+            keys()
+        };
+        match map.route(&keys) {
+            Ok(None) => Ok(Arc::clone(&self.main)),
+            _ if forwarded => Err(old_map()),
+            Ok(Some(range)) => Ok(self.for_range(range, false)),
+            Err((first, second)) => Err(across_ranges(first, second)),
+        }
+    }
+
+    /// The group with this number in `map`, or `main` if there is none.
+    pub fn numbered(&self, map: &RangeMap, number: u32) -> Arc<GroupHandle> {
+        let range = map.group(number).map(|range| self.for_range(range, false));
+        range.unwrap_or_else(|| Arc::clone(&self.main))
+    }
+}
+
+/// For operations that may span groups.
+impl Context<'_> {
+    fn is_selected(&self) -> bool {
+        self.origin.has_explicit_range || self.group.range.is_some()
+    }
+
+    /// The selected group, or else the one that owns all of these keys.
+    pub fn single(&self, keys: &Keys) -> Result<Arc<GroupHandle>, ApiError> {
+        if self.is_selected() {
+            return Ok(Arc::clone(self.group));
+        }
+        self.groups
+            .owner(self.origin.forwarded, &|| vec![keys.clone()])
+    }
+
+    /// One of the [`Context::parts`], and the origin for reading its share of the keys.
+    pub async fn part(
+        &self,
+        name: &str,
+    ) -> Result<(Arc<GroupHandle>, RequestContext<'_>), ApiError> {
+        let group = self.groups.named(name.as_bytes(), false).await?;
+        let names_range = group.range.is_none();
+        Ok((
+            group,
+            RequestContext {
+                has_explicit_range: names_range,
+                ..self.origin
+            },
+        ))
+    }
+
+    /// Checks after a merged read that its `parts` still have all the keys.
+    pub async fn check_parts(
+        &self,
+        keys: &Keys,
+        fresh: bool,
+        parts: &[String],
+    ) -> Result<(), ApiError> {
+        let is_unchanged = self.parts(keys, fresh).await? == parts;
+        is_unchanged.then_some(()).ok_or_else(old_map)
+    }
+
+    /// The groups whose results a list or watch has to merge. Empty if no merging is needed.
+    pub async fn parts(&self, keys: &Keys, fresh: bool) -> Result<Vec<String>, ApiError> {
+        let owners = || -> Vec<String> {
+            self.groups
+                .node
+                .settings()
+                .ranges
+                .owners(keys)
+                .into_iter()
+                .map(str::to_string)
+                .collect()
+        };
+        if self.is_selected() || self.origin.forwarded || owners() == [MAIN] {
+            return Ok(Vec::new());
+        }
+        // A range that this node does not know yet may have taken some of `main`'s keys.
+        if fresh && owners()[0] == MAIN {
+            self.groups.main.refresh_settings(true).await?;
+        }
+        Ok(owners())
+    }
+}
+
+/// 409: the request must select this range.
+pub fn wrong_range(range: &str) -> ApiError {
+    let message = format!(
+        "these keys are in range {range}, which has its own revisions, sessions and leases. \
+         Nothing was done; select it with --range {range}, the Raftwerk-Range header or an \
+         --etcd-range port"
+    );
+    ApiError::from_problem(Problem {
+        range: Some(range.to_string()),
+        ..Problem::new(ErrorKind::WrongRange, message)
+    })
+}

@@ -1,0 +1,560 @@
+//! Renews and revokes leases that key migrations have copied to other groups.
+//!
+//! The lease log in `main` (`raftwerk_kv::LeaseLog`) decides whether such a lease is alive. The copies are
+//! visited to check permissions and to delete their keys before the response. A lease that has lost a copy
+//! cannot be renewed. Its other copies expire by TTL, because its holder may rely on their keys until then.
+//! While a member is too old for the lease log, every copy is updated directly.
+//!
+//! A user without the `root` role needs permission for the keys of every copy, so each copy's leader has to
+//! respond. Attachments and revocations are ordered across groups by a [`LeaseTicket`].
+//!
+//! Each function fails with `old_map` if a migration interferes. The caller may then retry.
+
+use super::group::{GroupHandle, RequestContext, Served, pre_write_error};
+use super::groups::{GroupRouter, old_map};
+use crate::http::leases::random_id;
+use raftwerk_channels::call::Lane;
+use raftwerk_channels::inbox::ReadQuery;
+use raftwerk_core::{Payload, ReadPath};
+use raftwerk_kv::{Command, CommandResult, Lease, LeaseStep, Request, SharedLease};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
+use raftwerk_node::access::{Caller, LEASE_GUARD_LEVEL, LeaseTicket, TicketStep, leases_of};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{CopySearch, RangeMap};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The timeout for each copy during a renewal, which must finish well within the shortest TTL.
+const RENEWAL_SCOPE: SearchScope = SearchScope::Within(Duration::from_millis(500));
+/// The timeout for each copy when root revokes a lease.
+const ROOT_SCOPE: SearchScope = SearchScope::Within(Duration::from_secs(2));
+
+const KEYS_REMAIN: &str =
+    "the lease has ended, but its keys may remain until their range is available";
+
+/// Which copies a search has to reach.
+#[derive(Clone, Copy)]
+enum SearchScope {
+    All,
+    /// The copies that respond within this timeout. If permissions apply, all copies.
+    Within(Duration),
+}
+
+/// A successful revocation.
+pub struct Revoked {
+    pub leader: u64,
+    pub revision: u64,
+}
+
+impl GroupRouter {
+    /// Checks permissions for the keys that the leases of a write have in other groups. Returns the ticket
+    /// for the write, if it needs one.
+    pub async fn check_copies(
+        &self,
+        group: &GroupHandle,
+        caller: &Caller,
+        command: &Command,
+    ) -> Result<Option<Box<LeaseTicket>>, ApiError> {
+        let leases = leases_of(command);
+        if leases.is_empty()
+            || !self.node.local_settings.may_require_auth()
+            || self.was_never_sharded()
+        {
+            return Ok(None);
+        }
+        let ticket = new_ticket(caller);
+        let mut first_term = None;
+        for lease in leases {
+            if Box::pin(self.has_copies(group, lease)).await? {
+                let term = Box::pin(self.prepare_attachment(group, &ticket, lease)).await?;
+                first_term.get_or_insert(term);
+            }
+        }
+        // Even without a reservation, the ticket fails the write if a migration shares a lease first.
+        let term = first_term.unwrap_or_default();
+        Ok(Some(Box::new(
+            ticket.with_step(TicketStep::Attach { term }),
+        )))
+    }
+
+    /// Reserves a shared lease in `group`, and checks the other groups. Returns the reservation's term.
+    async fn prepare_attachment(
+        &self,
+        group: &GroupHandle,
+        ticket: &LeaseTicket,
+        id: i64,
+    ) -> Result<u64, ApiError> {
+        let is_root = self.node.is_root(&ticket.user);
+        if !is_root {
+            // A user who is denied must not cancel the reservations of others.
+            let query = ReadQuery::LeaseToChange(id);
+            self.search(group, as_user(&ticket.user), query, SearchScope::All)
+                .await?;
+        }
+        let reserved = take_step(group, &ticket.with_step(TicketStep::Reserve), id).await?;
+        if !is_root {
+            self.check_all_copies(group, ticket, id).await?;
+        }
+        take_step(&self.main, &ticket.with_step(TicketStep::Check), id).await?;
+        let main = self.main.store(true).await?;
+        if let Some(lease) = reserved.result.and_then(|lease| lease.shared())
+            && main.lease_log().is_some_and(|log| log.has_ended(lease))
+        {
+            // The write then finds no lease, instead of adding a key that is about to be deleted.
+            let release = shared_entry(LeaseStep::Release, lease);
+            let released = group
+                .write_despite_alarms(RequestContext::NODE, release)
+                .await;
+            released.map_err(|_| group.with_advice(ApiError::no_leader()))?;
+        }
+        Ok(reserved.term)
+    }
+
+    /// Runs the ticket's `Check` step at the leader of each copy.
+    async fn check_all_copies(
+        &self,
+        group: &GroupHandle,
+        ticket: &LeaseTicket,
+        id: i64,
+    ) -> Result<(CopySearch, RangeMap), ApiError> {
+        let origin = RequestContext {
+            ticket: Some(&ticket.with_step(TicketStep::Check)),
+            ..as_user(&ticket.user)
+        };
+        let query = ReadQuery::LeaseToChange(id);
+        let (search, map) = self.search(group, origin, query, SearchScope::All).await?;
+        // A migration may have moved keys to a group that was already checked, or made another copy.
+        self.main.refresh_settings(true).await?;
+        let progress = |map: &RangeMap| {
+            (
+                map.migration_count,
+                map.migration.as_ref().map(|state| state.phase),
+            )
+        };
+        if progress(&self.node.settings().ranges) != progress(&map) {
+            return Err(old_map());
+        }
+        Ok((search, map))
+    }
+
+    /// The group that renews or revokes a lease of `group`. If that is unavailable, any copy will do.
+    pub async fn serving_lease(&self, group: &Arc<GroupHandle>, lease: i64) -> Arc<GroupHandle> {
+        let query = ReadQuery::LeaseToChange(lease);
+        if self.is_leaderless(group)
+            && let Ok((search, map)) =
+                Box::pin(self.search(group, RequestContext::NODE, query, RENEWAL_SCOPE)).await
+            && let Some(other) = search.found().first()
+        {
+            return self.numbered(&map, *other);
+        }
+        Arc::clone(group)
+    }
+
+    /// Whether a renewal has to check other groups before it restarts the TTL. To save ordinary leases a
+    /// round trip, this trusts a local replica that knows of no copies.
+    pub async fn may_lack_copy(&self, group: &GroupHandle, id: i64) -> Result<bool, ApiError> {
+        if self.was_never_sharded() {
+            return Ok(false);
+        }
+        if group.has_store()
+            && let Some(store) = Box::pin(group.store_now()).await
+            && store.shared_lease(id).is_none()
+        {
+            return Ok(false);
+        }
+        Box::pin(self.has_copies(group, id)).await
+    }
+
+    /// Renews a shared lease. Returns false if it has ended or lost a copy.
+    pub async fn renew_copies(
+        &self,
+        group: &GroupHandle,
+        caller: &Caller,
+        id: i64,
+    ) -> Result<bool, ApiError> {
+        let query = ReadQuery::LeaseToChange(id);
+        let (mut search, mut map) = self
+            .search(group, as_user(caller), query, RENEWAL_SCOPE)
+            .await?;
+        // If it has just ended, the next attempt reports that.
+        let lease = search.lease().ok_or_else(old_map)?;
+        // A copy whose expiry `main` rejected during an upgrade revokes itself, and the lease log cannot
+        // stop that. So the first renewal also restarts the copies, which fails if one is being revoked.
+        if !search.has_gap() && !Box::pin(self.is_logged(lease)).await {
+            let renewal = self.search(
+                group,
+                RequestContext::NODE,
+                ReadQuery::KeepAlive(id),
+                RENEWAL_SCOPE,
+            );
+            (search, map) = Box::pin(renewal).await?;
+        }
+        if !search.has_gap() {
+            match self.log(LeaseStep::Renew, lease).await? {
+                Some(true) => return Ok(true),
+                Some(false) => {}
+                None => {
+                    (search, map) = self
+                        .search(
+                            group,
+                            as_user(caller),
+                            ReadQuery::KeepAlive(id),
+                            SearchScope::All,
+                        )
+                        .await?;
+                    if search.awaits_activation(&map) {
+                        return Err(old_map());
+                    }
+                    if !search.has_gap() {
+                        return Ok(true);
+                    }
+                }
+            }
+        }
+        if search.has_gap() {
+            // A copy is gone, unless a migration only makes it seem so.
+            self.main.refresh_settings(true).await?;
+            if search.overlaps_migration(&map)
+                || self.node.settings().ranges.migration_count != map.migration_count
+            {
+                return Err(old_map());
+            }
+            let main = self.main.store(true).await?;
+            if !main.lease_log().is_some_and(|log| log.has_ended(lease)) {
+                return Ok(false);
+            }
+        }
+        Box::pin(self.revoke_copies(group, RequestContext::NODE.caller, id)).await?;
+        Ok(false)
+    }
+
+    /// Revokes a lease, shared or not. Returns `None` if it does not exist.
+    pub async fn revoke_lease(
+        &self,
+        group: &GroupHandle,
+        origin: RequestContext<'_>,
+        id: i64,
+    ) -> Result<Option<Revoked>, ApiError> {
+        if self.has_copies(group, id).await? {
+            return Box::pin(self.revoke_copies(group, origin.caller, id)).await;
+        }
+        let (existed, revoked) = write(group, origin, &revocation(id)).await?;
+        Ok(existed.then_some(revoked))
+    }
+
+    /// Revokes a shared lease: checks permissions at each copy, ends the lease in the lease log, and
+    /// then deletes the copies. Returns `None` if the lease had already ended.
+    async fn revoke_copies(
+        &self,
+        group: &GroupHandle,
+        caller: &Caller,
+        id: i64,
+    ) -> Result<Option<Revoked>, ApiError> {
+        let find = |scope| async move {
+            let (search, map) = self
+                .search(group, as_user(caller), ReadQuery::LeaseToChange(id), scope)
+                .await?;
+            // Sealed keys could not be deleted before the response.
+            if search.overlaps_migration(&map) {
+                return Err(old_map());
+            }
+            Ok((search, map))
+        };
+        // An unavailable copy may have keys that the caller must not delete.
+        let is_root = self.node.is_root(caller);
+        let (mut search, mut map) = find(if is_root {
+            ROOT_SCOPE
+        } else {
+            SearchScope::All
+        })
+        .await?;
+        let lease = search.lease().ok_or_else(old_map)?;
+        let entry = shared_entry(LeaseStep::Release, lease);
+        group.check_alarms(&entry).await?;
+        let was_alive = if is_root {
+            self.log(LeaseStep::Revoke, lease).await?
+        } else {
+            let ticket = new_ticket(caller);
+            let term = take_step(&self.main, &ticket, id).await?.term;
+            (search, map) = Box::pin(self.check_all_copies(group, &ticket, id)).await?;
+            if search.lease() != Some(lease) || search.overlaps_migration(&map) {
+                return Err(old_map());
+            }
+            Box::pin(self.log_revocation(&ticket.with_step(TicketStep::Revoke { term }), lease))
+                .await?
+        };
+        if let Some(was_alive) = was_alive {
+            let revoked = self.delete_ended_copies(&search, &map, entry).await?;
+            return Ok(was_alive.then_some(revoked));
+        }
+        (search, map) = find(SearchScope::All).await?;
+        Box::pin(self.release_copies(&search, &map, caller, lease)).await
+    }
+
+    /// Deletes the copies of a lease whose end is logged, without waiting for them to read the lease log.
+    async fn delete_ended_copies(
+        &self,
+        search: &CopySearch,
+        map: &RangeMap,
+        entry: Payload,
+    ) -> Result<Revoked, ApiError> {
+        // The client's group comes last: it leads to the others on a retry, and its revision is returned.
+        let mut last = Err(old_map());
+        for number in search.found().iter().rev() {
+            let group = self.numbered(map, *number);
+            last = match Box::pin(group.write_despite_alarms(RequestContext::NODE, entry.clone()))
+                .await
+            {
+                Ok(applied) => outcome(&applied),
+                // The group deletes its copy when it next reads the lease log.
+                Err(_) => Err(ApiError::new(ErrorKind::OutcomeUnknown, KEYS_REMAIN)),
+            };
+            group.catch_up().await;
+        }
+        Ok(last?.1)
+    }
+
+    /// Deletes each copy with the caller's permissions, because a member is too old for the lease log. The
+    /// end is logged too if that member has been upgraded meanwhile.
+    async fn release_copies(
+        &self,
+        search: &CopySearch,
+        map: &RangeMap,
+        caller: &Caller,
+        lease: SharedLease,
+    ) -> Result<Option<Revoked>, ApiError> {
+        // As above, the client's group comes last.
+        let mut last = None;
+        for number in search.found().iter().rev() {
+            let group = self.numbered(map, *number);
+            match Box::pin(self.release_copy(&group, caller, lease)).await {
+                Ok(released) => last = Some(released),
+                Err(error) if last.is_none() => return Err(error),
+                Err(error) => return Err(partly_revoked(&error)),
+            }
+            group.catch_up().await;
+        }
+        let (existed, revoked) = last.ok_or_else(old_map)?;
+        let end = async {
+            // A migration may have made another copy, whose keys nobody has checked.
+            self.main.refresh_settings(true).await?;
+            let settings = self.node.settings();
+            if search.overlaps_migration(&settings.ranges)
+                || settings.ranges.migration_count != map.migration_count
+            {
+                return Err(old_map());
+            }
+            self.log(LeaseStep::Revoke, lease).await
+        };
+        let was_alive = end.await.map_err(|error| partly_revoked(&error))?;
+        Ok(was_alive.unwrap_or(existed).then_some(revoked))
+    }
+
+    async fn release_copy(
+        &self,
+        group: &GroupHandle,
+        caller: &Caller,
+        lease: SharedLease,
+    ) -> Result<(bool, Revoked), ApiError> {
+        // An older leader has no guard, and accepts a release only from a node.
+        let leader = group.leader.borrow().leader;
+        let level = leader.and_then(|leader| self.node.peers.levels.of(leader));
+        let origin = match level {
+            Some(..LEASE_GUARD_LEVEL) => RequestContext::NODE,
+            _ => RequestContext {
+                caller,
+                ..RequestContext::NODE
+            },
+        };
+        let release = Command::SharedLeases {
+            step: LeaseStep::Release,
+            leases: vec![lease],
+        };
+        match write(group, origin, &release).await {
+            Err(error) if error.kind() == ErrorKind::TooOld => {
+                write(group, origin, &revocation(lease.id)).await
+            }
+            result => result,
+        }
+    }
+
+    /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
+    async fn log(&self, step: LeaseStep, lease: SharedLease) -> Result<Option<bool>, ApiError> {
+        let entry = shared_entry(step, lease);
+        log_result(Box::pin(self.main.write_despite_alarms(RequestContext::NODE, entry)).await)
+    }
+
+    /// Like [`GroupRouter::log`], if the ticket's reservation still holds.
+    async fn log_revocation(
+        &self,
+        ticket: &LeaseTicket,
+        lease: SharedLease,
+    ) -> Result<Option<bool>, ApiError> {
+        let origin = RequestContext {
+            ticket: Some(ticket),
+            ..RequestContext::NODE
+        };
+        let command = Command::SharedLeases {
+            step: LeaseStep::Revoke,
+            leases: vec![lease],
+        };
+        let entry = shared_entry(LeaseStep::Revoke, lease);
+        let write = self
+            .main
+            .write_command(origin, &command, entry, Lane::Small);
+        log_result(write.await)
+    }
+
+    async fn is_logged(&self, lease: SharedLease) -> bool {
+        let main = self.main.store_now().await;
+        main.is_some_and(|main| main.lease_log().is_some_and(|log| log.contains(lease)))
+    }
+
+    async fn has_copies(&self, group: &GroupHandle, lease: i64) -> Result<bool, ApiError> {
+        // Only a restore can have brought a shared lease here, so the leader need not be asked.
+        if self.was_never_sharded() {
+            let store = self.main.store_now().await;
+            return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
+        }
+        Ok(group
+            .lease_time(RequestContext::NODE, lease)
+            .await?
+            .has_copies)
+    }
+
+    /// Sends a query to each group that has a copy, where the caller's permissions are checked.
+    async fn search(
+        &self,
+        first: &GroupHandle,
+        origin: RequestContext<'_>,
+        query: ReadQuery,
+        scope: SearchScope,
+    ) -> Result<(CopySearch, RangeMap), ApiError> {
+        self.main.refresh_settings(true).await?;
+        let map = self.node.settings().ranges.clone();
+        let origin = RequestContext {
+            skips_confirmation: true,
+            ..origin
+        };
+        // A replica that lags may lack a key, so only the leader can approve another user.
+        let is_root = self.node.is_root(origin.caller);
+        let scope = if is_root { scope } else { SearchScope::All };
+        let mut search = CopySearch::new(first.number());
+        while let Some(number) = search.next_group() {
+            if map.is_retired(number) {
+                return Err(old_map());
+            }
+            let group = self.numbered(&map, number);
+            let read =
+                || Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
+            let found = match scope {
+                SearchScope::Within(_) if self.is_leaderless(&group) => None,
+                SearchScope::Within(limit) if number != first.number() => {
+                    let found = timeout(limit, read()).await.ok();
+                    found.filter(|found| {
+                        !found.as_ref().is_err_and(|err| err.kind().status() >= 500)
+                    })
+                }
+                _ => Some(read().await.map_err(pre_write_error)),
+            };
+            match found {
+                Some(found) => {
+                    search.on_response(&map, found?.typed::<Option<Lease>>().result.as_ref())
+                }
+                None => search.skip(&map),
+            }
+        }
+        Ok((search, map))
+    }
+
+    /// Whether a group is a range whose leader has not reported recently.
+    pub fn is_leaderless(&self, group: &GroupHandle) -> bool {
+        group.range.is_some() && self.node.handle.view().report(group.number()).is_none()
+    }
+
+    fn was_never_sharded(&self) -> bool {
+        let map = &self.node.settings().ranges;
+        map.ranges.is_empty() && map.migration_count == 0
+    }
+}
+
+fn as_user(caller: &Caller) -> RequestContext<'_> {
+    RequestContext {
+        caller,
+        ..RequestContext::NODE
+    }
+}
+
+fn new_ticket(user: &Caller) -> LeaseTicket {
+    LeaseTicket {
+        id: random_id().cast_unsigned(),
+        user: user.clone(),
+        step: TicketStep::Reserve,
+    }
+}
+
+/// Takes a ticket's step without checking any key. In `main`, the ID may belong to an unrelated lease.
+async fn take_step(
+    group: &GroupHandle,
+    ticket: &LeaseTicket,
+    id: i64,
+) -> Result<Served<Option<Lease>>, ApiError> {
+    let origin = RequestContext {
+        ticket: Some(ticket),
+        ..RequestContext::NODE
+    };
+    let read = group.read_checked(origin, Some(ReadPath::Leader), ReadQuery::LeaseToChange(id));
+    Ok(Box::pin(read).await.map_err(pre_write_error)?.typed())
+}
+
+fn log_result(applied: Result<AppliedWrite, ApiError>) -> Result<Option<bool>, ApiError> {
+    match applied.map(|applied| applied.result) {
+        Ok(CommandResult::Compared { succeeded, .. }) => Ok(Some(succeeded)),
+        Ok(_) => Err(ApiError::unexpected_result()),
+        Err(error) if error.kind() == ErrorKind::TooOld => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn shared_entry(step: LeaseStep, lease: SharedLease) -> Payload {
+    let leases = vec![lease];
+    Request::from(Command::SharedLeases { step, leases })
+        .encode()
+        .into()
+}
+
+fn revocation(lease: i64) -> Command {
+    let leases = vec![lease];
+    Command::RevokeLeases { leases }
+}
+
+/// Writes a command that deletes a lease, if the caller may write its keys.
+async fn write(
+    group: &GroupHandle,
+    origin: RequestContext<'_>,
+    command: &Command,
+) -> Result<(bool, Revoked), ApiError> {
+    let entry = Request::from(command.clone()).encode().into();
+    outcome(&Box::pin(group.write_command(origin, command, entry, Lane::Small)).await?)
+}
+
+/// The error once a copy has been deleted. It must not tell the client that nothing was done.
+fn partly_revoked(cause: &ApiError) -> ApiError {
+    let message = format!(
+        "the lease may have been revoked in only some of its ranges ({}). It cannot be renewed, \
+         and any remaining keys expire with its TTL",
+        cause.problem().kind
+    );
+    ApiError::new(ErrorKind::OutcomeUnknown, message)
+}
+
+/// The result of a revocation, and whether the group had the lease.
+fn outcome(applied: &AppliedWrite) -> Result<(bool, Revoked), ApiError> {
+    let CommandResult::LeasesRevoked { count, revision } = applied.result else {
+        return Err(ApiError::unexpected_result());
+    };
+    let leader = applied.leader;
+    Ok((count > 0, Revoked { leader, revision }))
+}

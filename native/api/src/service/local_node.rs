@@ -1,0 +1,242 @@
+//! The node-wide state that the API shares across all Raft groups.
+
+use crate::forwarding::connection_pool::ConnectionPool;
+use crate::http::backup::Backups;
+use crate::http::backup::pins::Pins;
+use crate::monitor::comparison::LocalDivergences;
+use crate::monitor::health::Startup;
+use crate::{ApiOptions, NodeChannels, NodeInfo};
+use raftwerk_channels::memory::memory_limit;
+use raftwerk_channels::node::NodeHandle;
+use raftwerk_channels::settings::LocalSettings;
+use raftwerk_channels::stats::Activity;
+use raftwerk_core::Span;
+use raftwerk_net::client::channel::Channel;
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::shutdown::ShutdownPhases;
+use raftwerk_node::access::{Caller, Permissions};
+use raftwerk_node::admission::Exclusion;
+use raftwerk_node::settings::Settings;
+use raftwerk_peers::Peers;
+use raftwerk_wire::access::AccessError;
+use raftwerk_wire::client::MemberStatus;
+use raftwerk_wire::client::health::HealthProblem;
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::ranges::LeaderReport;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use tokio::sync::watch;
+
+/// The state that all groups on this node share.
+pub struct LocalNode {
+    pub id: u64,
+    /// The id of the cluster.
+    pub cluster: String,
+    /// The scheduled backups, if `--backup-dir` is set.
+    pub backups: Option<Arc<Backups>>,
+    /// The store copies that this node retains for cluster-wide backups.
+    pub pins: Arc<Pins>,
+    pub own_url: PeerUrl,
+    pub peers: Arc<Peers>,
+    /// The settings of the cluster, as far as this node knows them.
+    pub local_settings: Arc<LocalSettings>,
+    /// A handle to the `Node` state machine in the event loop.
+    pub handle: Arc<NodeHandle>,
+    /// Request statistics since the last metrics sample.
+    pub activity: Arc<Activity>,
+    pub phases: ShutdownPhases,
+    pub watch_progress_ms: Option<u64>,
+    /// The result of the last health check.
+    pub problems: watch::Sender<Vec<HealthProblem>>,
+    /// The latest result of each background check.
+    findings: watch::Sender<BTreeMap<&'static str, Vec<HealthProblem>>>,
+    /// `--data`.
+    pub data: PathBuf,
+    /// `--expect` is given, so the cluster adds and removes members by itself.
+    pub autoscales: bool,
+    /// How long a confirmation of the range map lasts.
+    pub confirmed_for: Span,
+    /// The readiness conditions that apply only after a start.
+    pub startup: Startup,
+    /// The comparisons that this node's replicas have failed.
+    pub local_divergences: LocalDivergences,
+    pub quota_bytes: Option<u64>,
+    /// `--memory-bytes`.
+    pub memory_bytes: Option<u64>,
+    /// The limit in effect, which follows the cgroup by default.
+    pub memory_limit: watch::Sender<Option<u64>>,
+    pub memory_full: AtomicBool,
+    /// The warning for a node that other machines can reach, with authentication disabled and enabled.
+    exposure_warning: [Option<String>; 2],
+    pool: ConnectionPool,
+}
+
+impl LocalNode {
+    pub fn new(options: &ApiOptions, info: &NodeInfo, shared: &NodeChannels) -> LocalNode {
+        LocalNode {
+            id: info.id,
+            cluster: info.cluster.to_string(),
+            backups: options.backup_schedule().map(|schedule| {
+                Arc::new(Backups::new(
+                    schedule,
+                    &info.cluster.to_string(),
+                    info.id,
+                    &info.data,
+                ))
+            }),
+            pins: Arc::new(Pins::new(&shared.node)),
+            problems: watch::Sender::default(),
+            findings: watch::Sender::default(),
+            data: info.data.clone(),
+            autoscales: info.autoscales,
+            confirmed_for: info.confirmed_for,
+            startup: Startup::default(),
+            local_divergences: LocalDivergences::default(),
+            watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
+            quota_bytes: options.bounds.quota(),
+            memory_bytes: options.bounds.memory_bytes,
+            memory_limit: watch::Sender::new(memory_limit(options.bounds.memory_bytes)),
+            memory_full: AtomicBool::new(false),
+            exposure_warning: info.exposure_warnings.clone(),
+            pool: ConnectionPool::new(shared.peers.client.clone()),
+            own_url: info.own_url.clone(),
+            peers: Arc::clone(&shared.peers),
+            local_settings: Arc::clone(&shared.settings),
+            handle: Arc::clone(&shared.node),
+            activity: Arc::clone(&shared.activity),
+            phases: shared.phases.clone(),
+        }
+    }
+
+    /// Whether the node has reached its memory limit.
+    pub fn is_memory_full(&self) -> bool {
+        self.memory_full.load(Relaxed)
+    }
+
+    /// Replaces the problems that a background check has found. They concern this node by default.
+    pub fn set_findings(&self, check: &'static str, mut problems: Vec<HealthProblem>) {
+        for problem in &mut problems {
+            problem.node.get_or_insert(self.id);
+        }
+        self.findings
+            .send_modify(|all| drop(all.insert(check, problems)));
+    }
+
+    /// The problems that all background checks have found.
+    pub fn findings(&self) -> Vec<HealthProblem> {
+        self.findings.borrow().values().flatten().cloned().collect()
+    }
+
+    /// The address of any node.
+    pub fn address(&self, node: u64) -> Option<raftwerk_wire::peer_url::PeerUrl> {
+        if node == self.id {
+            Some(self.own_url.clone())
+        } else {
+            self.peers.links.url(node).or_else(|| self.added_at(node))
+        }
+    }
+
+    /// The URL with which a current member was added.
+    fn added_at(&self, member: u64) -> Option<PeerUrl> {
+        let mut url = PeerUrl::parse(self.settings().member_urls.get(&member)?).ok()?;
+        url.tls |= self.own_url.tls;
+        let members = self.peers.roster.members()?;
+        members.contains(&member).then_some(url)
+    }
+
+    /// The URL of a node.
+    pub fn url(&self, id: u64) -> Option<String> {
+        self.address(id).map(|url| url.to_string())
+    }
+
+    /// Every known node, with its URL.
+    pub fn known_nodes(&self) -> Vec<(u64, String)> {
+        let mut ids: Vec<u64> = self.peers.links.ids().chain([self.id]).collect();
+        ids.sort_unstable();
+        let known = ids.into_iter().filter_map(|id| Some((id, self.url(id)?)));
+        known.collect()
+    }
+
+    /// The channel over which streams are proxied to a node.
+    pub fn channel_to(&self, node: u64) -> Arc<Channel> {
+        self.pool
+            .channel(node, |other| self.address(other).is_some())
+    }
+
+    /// Adds the URLs of the members, and whether they are connected.
+    pub fn add_peer_status(&self, members: &mut [MemberStatus]) {
+        for member in members {
+            member.url = self.url(member.id).unwrap_or_default();
+            member.level = self.peers.levels.of(member.id).unwrap_or_default();
+            let (connected, error) = if member.id == self.id {
+                (true, None)
+            } else {
+                self.peers.state(member.id)
+            };
+            member.connected = connected;
+            member.last_error = member.last_error.take().or(error);
+        }
+    }
+
+    /// A warning if other machines can reach this node and it lacks TLS or authentication.
+    pub fn exposure_warning(&self) -> Option<String> {
+        self.exposure_warning[usize::from(self.settings().access.enabled)].clone()
+    }
+
+    /// Checks that this node is admitted to its cluster.
+    ///
+    /// # Errors
+    /// The reason that it is not. A forwarded request gets 421 instead, so its sender tries another node.
+    pub fn check_admitted(&self, forwarded: bool) -> Result<(), ApiError> {
+        match self.peers.records.not_admitted() {
+            None => Ok(()),
+            Some(_) if forwarded => Err(ApiError::not_leader()),
+            Some(reason) => Err(not_admitted_error(&reason)),
+        }
+    }
+
+    /// The settings as they are applied on this node.
+    #[must_use]
+    pub fn settings(&self) -> Arc<Settings> {
+        self.local_settings.get()
+    }
+
+    /// The recent reports from range leaders.
+    pub fn reports(&self) -> Vec<LeaderReport> {
+        self.handle.view().reports.clone()
+    }
+
+    /// Checks a caller's current permissions.
+    pub fn authorize(
+        &self,
+        caller: &Caller,
+        check: impl FnOnce(Permissions) -> Result<(), AccessError>,
+    ) -> Result<(), AccessError> {
+        if !self.local_settings.may_require_auth() {
+            return Ok(());
+        }
+        check(self.settings().access.permissions(caller)?)
+    }
+
+    /// Whether a caller has all permissions, as everybody does while authentication is disabled.
+    pub fn is_root(&self, caller: &Caller) -> bool {
+        self.authorize(caller, |permissions| permissions.root())
+            .is_ok()
+    }
+
+    /// Returns when a caller has lost the role `root`.
+    pub async fn no_longer_root(&self, caller: &Caller) {
+        let mut changes = self.local_settings.subscribe();
+        while self.is_root(caller) && changes.changed().await.is_ok() {}
+    }
+}
+
+/// The error for a request to a node that is not admitted to its cluster.
+pub(crate) fn not_admitted_error(reason: &Exclusion) -> ApiError {
+    ApiError::new(
+        reason.kind(),
+        format!("{reason}. Nothing was done; try another node"),
+    )
+}
