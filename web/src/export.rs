@@ -10,7 +10,7 @@ pub use image::{escape, theme_colors};
 pub use logs::Colors;
 pub use menu::buttons;
 
-use crate::display::DisplayOptions;
+use crate::stage::display::DisplayOptions;
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, EventView};
 

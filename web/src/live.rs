@@ -20,7 +20,9 @@
 mod aggregator;
 mod backfill;
 mod clients;
+pub mod console;
 mod cursor;
+pub mod data;
 mod flights;
 mod history;
 pub mod http;
@@ -35,7 +37,7 @@ mod shared_view;
 mod socket;
 pub mod timeline_data;
 
-use crate::action::{Action, READ_ONLY_IN_PAST};
+use crate::app::action::{Action, READ_ONLY_IN_PAST};
 use crate::text::t;
 use aggregator::Aggregator;
 use clients::ClientTable;
@@ -449,7 +451,7 @@ fn page_began() -> u64 {
 /// Now on the clock of the timeline, microseconds.
 #[must_use]
 pub fn browser_now() -> u64 {
-    BEGUN + (crate::driver::real_now() * 1_000.0) as u64
+    BEGUN + (crate::playground::driver::real_now() * 1_000.0) as u64
 }
 
 /// Sends one fault at a time, so that a heal cannot overtake the partition before it.

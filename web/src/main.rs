@@ -2,66 +2,33 @@
 //!
 //! It renders the same view types for simulated and real nodes, and never computes protocol state.
 //!
-//! `app` owns the state and performs actions. `stage`, `transport`, `timeline` and the panels
-//! render it. `driver` owns the simulated history, and `live` the connection to a real cluster.
+//! | Module | Role |
+//! |---|---|
+//! | `app` | Owns the state, performs actions and lays out the page |
+//! | `playground` | Drives the simulated cluster and its history |
+//! | `live` | Connects to a real cluster, and holds the console |
+//! | `stage` | Draws the nodes, clients and messages |
+//! | `panels` | Show logs, events and node details beside the stage |
+//! | `ranges` | Shows key ranges and their replicas |
+//! | `learn` | The story, lessons and challenges |
+//! | `widgets` | Components that several views share |
+//! | `export` | Saves a run as an image, a table or a file |
+//! | `text` | The message catalog |
 
-mod action;
 mod app;
-mod challenges;
-mod checks;
-mod cluster;
-mod console;
-mod course;
-mod data;
-mod debug_api;
-mod display;
-mod display_mode;
-mod driver;
-mod event_list;
-mod expandable;
-mod explanation;
 mod export;
-mod figure;
-mod figure2;
-mod files;
-mod frame_loop;
-mod help;
-mod host;
-mod inspector;
-mod kv_panel;
-mod lanes;
-mod lessons;
+mod learn;
 mod live;
-mod logs;
-mod media;
-mod membership;
-mod message;
-mod narration;
-mod page;
-mod palette;
-mod panel;
-mod panes;
-mod playback_controls;
+mod panels;
+mod playground;
 mod ranges;
-mod replicas;
-mod rules;
-mod run_controls;
-mod settings;
-mod share;
-mod shortcuts;
-mod size;
-mod spacetime;
-mod speed;
 mod stage;
-mod story;
 #[cfg(test)]
 mod style_scopes;
 mod text;
-mod timeline;
-mod topbar;
-mod units;
-mod url_state;
-mod view_prop;
+mod widgets;
+
+use widgets::panes;
 
 fn main() {
     let Some(root) = web_sys::window()

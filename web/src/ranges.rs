@@ -20,6 +20,7 @@ mod link;
 mod link_v1;
 mod lists;
 mod remote;
+pub mod replicas;
 mod ring;
 mod script;
 mod simulation;
@@ -35,7 +36,7 @@ pub use remote::{Remote, change};
 pub use script::{LESSONS, lesson_named};
 pub use state::State;
 
-use crate::action::{Action, Selection};
+use crate::app::action::{Action, Selection};
 use crate::stage::node::NodeModel;
 use crate::text::{self, t};
 use raftwerk_core::trace::Role;
@@ -196,7 +197,7 @@ impl Scene {
 
     /// The class for the color of a group's term. The term of `main` is not reported.
     fn color(&self, owner: Owner) -> &'static str {
-        crate::palette::term_class(self.term(owner).unwrap_or(0))
+        crate::widgets::palette::term_class(self.term(owner).unwrap_or(0))
     }
 
     fn term(&self, owner: Owner) -> Option<u64> {

@@ -1,6 +1,6 @@
 //! The web UI's part of the message catalog (see [`raftwerk_wire::text`]), and the reader's language.
 
-use crate::media::storage;
+use crate::app::media::storage;
 use raftwerk_wire::text::{Catalog, set_language};
 pub use raftwerk_wire::text::{LANGUAGES, in_english, language, t};
 use std::cell::RefCell;

@@ -2,9 +2,9 @@
 //! props and re-render all of them.
 
 use super::{App, Msg};
-use crate::action::Action;
-use crate::files::OpenResult;
-use crate::frame_loop::Shared;
+use crate::app::action::Action;
+use crate::app::files::OpenResult;
+use crate::app::frame_loop::Shared;
 use raftwerk_wire::view::EventView;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -37,7 +37,7 @@ impl Callbacks {
             file: link.callback(Msg::File),
             lookup: Callback::from(move |id| {
                 let event = shared.borrow().cluster().find_event(id);
-                event.map(|event| crate::replicas::current_replicas().event(event))
+                event.map(|event| crate::ranges::replicas::current_replicas().event(event))
             }),
         }
     }

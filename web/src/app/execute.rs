@@ -2,12 +2,12 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::action::{Action, FaultSupport, LessonCommand, Selection};
-use crate::display_mode::DisplayMode;
-use crate::driver::Undo;
+use crate::app::action::{Action, FaultSupport, LessonCommand, Selection};
+use crate::app::display_mode::DisplayMode;
+use crate::app::page::Page;
 use crate::live::SeekOutcome;
-use crate::page::Page;
-use crate::replicas;
+use crate::playground::driver::Undo;
+use crate::ranges::replicas;
 use crate::text::{self, t};
 use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
@@ -70,7 +70,7 @@ impl App {
             Action::Unlock(true) => self.lock.unlocked = true,
             Action::Unlock(false) => self.lock.engage(),
             Action::Confirm => self.confirm(ctx),
-            Action::StartLoad => crate::console::failover_test::start_load(),
+            Action::StartLoad => crate::live::console::failover_test::start_load(),
             Action::Replay(action) => self.control_replay(ctx, action),
             Action::Inspect => self.open_tab(Tab::Inspect),
             Action::MoveNode { node, at } => Rc::make_mut(&mut self.stage.layout).put(node, at),

@@ -1,7 +1,7 @@
 //! Exports the picture, the events or an embed code.
 
 use super::App;
-use crate::display_mode;
+use crate::app::display_mode;
 use crate::export::{self, Export, MAX_EVENTS};
 use crate::text::t;
 use yew::prelude::*;
@@ -28,7 +28,10 @@ impl App {
             Export::Text | Export::Json | Export::ShiViz => {
                 let events = self.shared.borrow().cluster().recent_events(MAX_EVENTS);
                 crate::text::in_english(|| {
-                    export::save_events(format, &crate::replicas::current_replicas().events(events))
+                    export::save_events(
+                        format,
+                        &crate::ranges::replicas::current_replicas().events(events),
+                    )
                 })
             }
             Export::Print => match web_sys::window().map(|window| window.print()) {

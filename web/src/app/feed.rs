@@ -1,12 +1,14 @@
 //! Snapshots of the cluster for rendering: the stage's after each event, and a complete one whenever
 //! something visible changes, but at least a few times a second.
 
-use crate::cluster::Cluster;
-use crate::driver::real_now;
-use crate::frame_loop::Shared;
+use crate::app::cluster::Cluster;
+use crate::app::debug_api;
+use crate::app::frame_loop::Shared;
 use crate::live::timeline_data::LiveTimeline;
-use crate::narration::{self, Line, Sources};
-use crate::{debug_api, replicas, timeline};
+use crate::panels::narration::{self, Line, Sources};
+use crate::playground::driver::real_now;
+use crate::ranges::replicas;
+use crate::widgets::timeline;
 use raftwerk_sim::{BranchInfo, Landmark, Timeline};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView, NodeCard};
 use std::rc::Rc;

@@ -2,9 +2,9 @@
 
 use super::views::View;
 use super::{App, Tab, panels};
-use crate::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
-use crate::shortcuts::resolve::{KeyCommand, KeyContext, read};
-use crate::shortcuts::{self, dom};
+use crate::app::action::{Action, FaultSupport, LessonCommand, LivePage, Selection};
+use crate::app::shortcuts::resolve::{KeyCommand, KeyContext, read};
+use crate::app::shortcuts::{self, dom};
 use crate::text::t;
 use wasm_bindgen::{JsCast, prelude::Closure};
 
@@ -133,9 +133,9 @@ impl App {
         match self.lesson_view() {
             Some(lesson) if !lesson.is_on_branch => LessonCommand::Return,
             Some(lesson) if lesson.status == LessonStatus::Finished => {
-                let next =
-                    crate::course::after(&lesson.id).map(|next| LessonCommand::Start(next.id));
-                let of_rule = || crate::rules::next(&lesson.id).map(|(.., course)| course);
+                let next = crate::learn::course::after(&lesson.id)
+                    .map(|next| LessonCommand::Start(next.id));
+                let of_rule = || crate::learn::rules::next(&lesson.id).map(|(.., course)| course);
                 next.or_else(of_rule).unwrap_or(LessonCommand::Continue)
             }
             Some(lesson) if self.router.ranges && lesson.task.is_some() => LessonCommand::Continue,

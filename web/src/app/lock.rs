@@ -1,8 +1,8 @@
 //! The lock that guards changes to a real cluster, and the dialog that confirms them.
 
 use super::App;
-use crate::action::{Action, READ_ONLY_IN_PAST};
-use crate::console::failover_test;
+use crate::app::action::{Action, READ_ONLY_IN_PAST};
+use crate::live::console::failover_test;
 use crate::live::requests::executor_description;
 use crate::ranges::consequences;
 use crate::text::t;

@@ -1,9 +1,9 @@
 //! Popovers, dialogs and toasts, which appear above any view.
 
 use super::{App, Msg};
-use crate::action::Action;
-use crate::driver::Undo;
-use crate::help::Help;
+use crate::app::action::Action;
+use crate::app::help::Help;
+use crate::playground::driver::Undo;
 use crate::text::t;
 use gloo_timers::callback::Timeout;
 use yew::prelude::*;

@@ -1,18 +1,18 @@
 //! The tabs of the side card, and their panels.
 
 use super::{App, Msg};
-use crate::checks::Checks;
-use crate::event_list::Events;
-use crate::figure2::Figure2Panel;
-use crate::inspector::Inspector;
-use crate::kv_panel::KvPanel;
-use crate::logs::Logs;
-use crate::media::storage;
-use crate::narration::NarrationFeed;
-use crate::panel::PanelProps;
-use crate::panes::{self, Pane};
-use crate::shortcuts::{self, Shortcut};
+use crate::app::media::storage;
+use crate::app::shortcuts::{self, Shortcut};
+use crate::panels::checks::Checks;
+use crate::panels::event_list::Events;
+use crate::panels::figure2::Figure2Panel;
+use crate::panels::inspector::Inspector;
+use crate::panels::kv_panel::KvPanel;
+use crate::panels::logs::Logs;
+use crate::panels::narration::NarrationFeed;
+use crate::panels::panel::PanelProps;
 use crate::text::t;
+use crate::widgets::panes::{self, Pane};
 use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
 use yew::prelude::*;

@@ -1,9 +1,9 @@
 //! Display preferences and the window size.
 
 use super::{App, Msg};
-use crate::action::Theme;
-use crate::media::{self, Media};
-use crate::shortcuts;
+use crate::app::action::Theme;
+use crate::app::media::{self, Media};
+use crate::app::shortcuts;
 use yew::Context;
 
 pub struct Preferences {

@@ -2,14 +2,14 @@
 //! group.
 
 use super::{App, Msg, panels};
-use crate::action::{Action, LessonCommand, Mode, Selection};
-use crate::display_mode::DisplayMode;
-use crate::driver::Driver;
-use crate::files::OpenedFile;
+use crate::app::action::{Action, LessonCommand, Mode, Selection};
+use crate::app::display_mode::DisplayMode;
+use crate::app::files::OpenedFile;
+use crate::app::page::Page;
 use crate::live::Live;
-use crate::page::Page;
+use crate::playground::driver::Driver;
+use crate::ranges::replicas;
 use crate::ranges::{self, Link, lesson_named};
-use crate::replicas;
 use crate::text::t;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::scenario::LessonView;

@@ -1,14 +1,14 @@
 //! Opens, closes and saves slow-motion replays, and renders their controls.
 
 use super::{App, Msg, Tab};
-use crate::action::{Action, FaultSupport, LivePage, ReplayAction, Selection};
+use crate::app::action::{Action, FaultSupport, LivePage, ReplayAction, Selection};
+use crate::app::files;
+use crate::app::media::storage;
 use crate::export::save;
-use crate::files;
 use crate::live::Live;
 use crate::live::replay::capture::is_replayed;
 use crate::live::replay::file::Contents;
 use crate::live::replay::{AtEnd, Player, Replay, ReplayError};
-use crate::media::storage;
 use crate::text::t;
 use raftwerk_sim::Action as SimAction;
 use std::rc::Rc;
@@ -182,7 +182,7 @@ impl App {
     pub(super) fn replay_caption(&self) -> Option<Html> {
         let replay = Rc::clone(self.shared.borrow().replay.as_ref()?.replay());
         let phase = |(name, micros): (&str, u64)| {
-            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::panel::format_duration(micros) }</b></span> }
+            html! { <span data-micros={micros.to_string()}>{ name }{ " " }<b>{ crate::panels::panel::format_duration(micros) }</b></span> }
         };
         let gaps = replay.gap_notes().join(" ");
         Some(html! { <>

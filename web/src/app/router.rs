@@ -3,13 +3,13 @@
 use super::ranges::connect;
 use super::views::View;
 use super::{App, Tab};
-use crate::action::{Mode, Selection};
-use crate::display_mode::DisplayMode;
-use crate::host::Host;
+use crate::app::action::{Mode, Selection};
+use crate::app::display_mode::DisplayMode;
+use crate::app::host::Host;
+use crate::app::page::{self, Page};
+use crate::app::url_state;
 use crate::live::Live;
-use crate::page::{self, Page};
 use crate::text;
-use crate::url_state;
 use yew::prelude::*;
 
 pub struct Router {

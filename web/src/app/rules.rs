@@ -1,10 +1,10 @@
 //! Runs with a disabled rule: their banners, and replaying them with the rule enabled.
 
 use super::App;
-use crate::action::Action;
-use crate::checks::Banner;
-use crate::files::OpenedFile;
-use crate::rules;
+use crate::app::action::Action;
+use crate::app::files::OpenedFile;
+use crate::learn::rules;
+use crate::panels::checks::Banner;
 use crate::text::t;
 use yew::prelude::*;
 

@@ -2,16 +2,16 @@
 
 use super::App;
 use super::views::View;
-use crate::action::Action;
-use crate::host;
-use crate::lessons::LessonStrip;
-use crate::page::Page;
-use crate::playback_controls::{self, Labels, SpeedMenu};
-use crate::settings::{RunSettings, Settings};
+use crate::app::action::Action;
+use crate::app::host;
+use crate::app::page::Page;
+use crate::app::settings::{RunSettings, Settings};
+use crate::app::topbar::TopBar;
+use crate::learn::lessons::LessonStrip;
 use crate::text::{self, t};
-use crate::timeline::TimelineBar;
-use crate::topbar::TopBar;
-use crate::view_prop::ViewProp;
+use crate::widgets::playback_controls::{self, Labels, SpeedMenu};
+use crate::widgets::timeline::TimelineBar;
+use crate::widgets::view_prop::ViewProp;
 use std::rc::Rc;
 use yew::prelude::*;
 

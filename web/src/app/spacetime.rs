@@ -2,8 +2,8 @@
 //! drawing it replays parts of the run.
 
 use super::{App, Tab};
-use crate::spacetime::SpaceTime;
-use crate::timeline::NodeLanes;
+use crate::panels::spacetime::SpaceTime;
+use crate::widgets::timeline::NodeLanes;
 use yew::prelude::*;
 
 impl App {
@@ -29,7 +29,7 @@ impl App {
     }
 
     pub(super) fn spacetime(&self, large: bool) -> Html {
-        let nodes = crate::replicas::current_replicas()
+        let nodes = crate::ranges::replicas::current_replicas()
             .lanes()
             .unwrap_or_else(|| self.members());
         html! {

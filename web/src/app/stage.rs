@@ -2,11 +2,11 @@
 
 use super::views::View;
 use super::{App, Tab};
-use crate::action::{FaultSupport, Selection};
-use crate::display::DisplayOptions;
+use crate::app::action::{FaultSupport, Selection};
+use crate::stage::display::DisplayOptions;
 use crate::stage::layout::Layout;
 use crate::stage::{Repair, Stage};
-use crate::view_prop::ViewProp;
+use crate::widgets::view_prop::ViewProp;
 use std::rc::Rc;
 use yew::prelude::*;
 

@@ -11,10 +11,10 @@ mod workspace;
 pub use console::ConsoleState;
 
 use super::App;
-use crate::display_mode::DisplayMode;
-use crate::logs::Logs;
-use crate::page::Page;
-use crate::panel::PanelProps;
+use crate::app::display_mode::DisplayMode;
+use crate::app::page::Page;
+use crate::panels::logs::Logs;
+use crate::panels::panel::PanelProps;
 use yew::prelude::*;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 //! shape's computed style is written out as attributes.
 
 use super::logs::{self, Colors};
-use crate::display::DisplayOptions;
+use crate::stage::display::DisplayOptions;
 use raftwerk_wire::view::ClusterView;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;

@@ -1,8 +1,8 @@
 //! The logs as SVG, including the columns that are scrolled out of sight.
 
 use super::image::escape;
-use crate::display::{DisplayOptions, truncate};
-use crate::logs::entry::{self, CommittedLog, Status};
+use crate::panels::logs::entry::{self, CommittedLog, Status};
+use crate::stage::display::{DisplayOptions, truncate};
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition};
 use std::fmt::Write;
@@ -144,7 +144,7 @@ fn text(out: &mut String, (x, y): (f64, f64), size: u32, fill: &str, text: &str)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::logs::entry::tests::node;
+    use crate::panels::logs::entry::tests::node;
 
     #[test]
     fn every_log_has_a_row_with_its_commit_index() {

@@ -1,10 +1,10 @@
 //! The export buttons in the Share popover.
 
 use super::Export;
-use crate::action::Action;
-use crate::display_mode::DisplayMode;
-use crate::host::Host;
-use crate::shortcuts::{self, Shortcut};
+use crate::app::action::Action;
+use crate::app::display_mode::DisplayMode;
+use crate::app::host::Host;
+use crate::app::shortcuts::{self, Shortcut};
 use crate::text::t;
 use yew::prelude::*;
 

@@ -515,5 +515,4 @@ fn event_key(node: u64, boot: u64, view: &EventView) -> (u64, u64, u64) {
 }
 
 #[cfg(test)]
-#[path = "fold_tests.rs"]
 mod tests;

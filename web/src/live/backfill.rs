@@ -92,5 +92,4 @@ pub fn event(report: &Report) -> Option<Event> {
 }
 
 #[cfg(test)]
-#[path = "recall_tests.rs"]
 mod tests;

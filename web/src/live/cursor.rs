@@ -3,7 +3,7 @@
 
 use super::aggregator::Aggregator;
 use super::overview::nearest_mark;
-use crate::action::Action;
+use crate::app::action::Action;
 use crate::text::t;
 
 /// How far the keys for a small step of time go (microseconds).

@@ -333,5 +333,4 @@ impl NodeHistory {
 }
 
 #[cfg(test)]
-#[path = "past_tests.rs"]
 mod tests;

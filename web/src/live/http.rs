@@ -4,7 +4,7 @@ use super::requests::{
     Outcome, Reply, Request, check_expected_value, conditional_write, describe_problem, initial,
     no_response_outcome, parse_outcome,
 };
-use crate::host::Host;
+use crate::app::host::Host;
 use raftwerk_sim::Op;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
 use raftwerk_wire::observe::Chaos;

@@ -3,7 +3,7 @@
 
 use super::history::{LiveHistory, NodeHistory, RETENTION, State};
 use super::node::SILENCE_TIMEOUT;
-use crate::narration::node_list;
+use crate::panels::narration::node_list;
 use crate::text::t;
 use raftwerk_core::trace::{Cause, Kind, Role};
 use raftwerk_sim::LandmarkKind;

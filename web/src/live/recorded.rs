@@ -6,7 +6,7 @@ mod check;
 use super::aggregator::Aggregator;
 use super::cursor::{Cursor, SeekOutcome};
 use super::{BEAT, Inner, Live, backfill, browser_now};
-use crate::action::Action;
+use crate::app::action::Action;
 use crate::text::t;
 use gloo_timers::callback::Interval;
 use raftwerk_sim::{decode, strip_code_fence};

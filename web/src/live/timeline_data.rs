@@ -1,7 +1,7 @@
 //! The last minutes of a live cluster, in the form that the timeline and the charts draw.
 
 use super::overview::{MarkKind, Overview, Span, SpanState};
-use crate::panel::format_coarse;
+use crate::panels::panel::format_coarse;
 use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{Landmark, LandmarkKind, Lane, Timeline};

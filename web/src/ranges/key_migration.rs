@@ -2,7 +2,7 @@
 
 use super::labels::action_label;
 use super::{RangesProps, Scene, Section};
-use crate::action::Action;
+use crate::app::action::Action;
 use crate::text::t;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{KeyMigration, KeyRange, MigrationEvent, MigrationPhase, RangeChange};

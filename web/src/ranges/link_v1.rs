@@ -89,8 +89,8 @@ fn is_ready(state: &State, action: &Event) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::action::LessonCommand;
-    use crate::driver::{Driver, Sharded};
+    use crate::app::action::LessonCommand;
+    use crate::playground::driver::{Driver, Sharded};
     use crate::ranges::Link;
     use raftwerk_sim::encode_token;
 

@@ -2,7 +2,7 @@
 
 use super::RangesProps;
 use super::state::write;
-use crate::action::{Action, Selection};
+use crate::app::action::{Action, Selection};
 use crate::text::{self, t};
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{Health, RangeChange};

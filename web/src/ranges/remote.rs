@@ -3,13 +3,13 @@
 
 use super::Scene;
 use super::state::{REACHES_LEADER_AGE, REPLICATION_TICKS, Write, animate_migration};
-use crate::action::Action;
-use crate::console::stats;
-use crate::driver::real_now;
+use crate::app::action::Action;
 use crate::live::Live;
+use crate::live::console::stats;
 use crate::live::http::{RANGES, send};
 use crate::live::requests::{Request, describe_problem};
-use crate::replicas::Replicas;
+use crate::playground::driver::real_now;
+use crate::ranges::replicas::Replicas;
 use raftwerk_wire::ranges::{RangeChange, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use std::cell::RefCell;

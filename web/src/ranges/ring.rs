@@ -2,7 +2,7 @@
 //! the ranges it hosts. Replicas are colored by term. Angles are in turns, clockwise from the top.
 
 use super::{Owner, RangesProps, ReplicaRole, owner_name};
-use crate::action::{Action, Selection};
+use crate::app::action::{Action, Selection};
 use crate::stage::node::{self, NodeModel};
 use crate::text::t;
 use raftwerk_wire::ranges::KeyRange;

@@ -135,8 +135,8 @@ pub static LESSONS: [Lesson; 2] = [
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::action::LessonCommand;
-    use crate::driver::{Driver, Sharded};
+    use crate::app::action::LessonCommand;
+    use crate::playground::driver::{Driver, Sharded};
     use crate::ranges::Link;
 
     #[test]

@@ -2,10 +2,10 @@
 
 use super::ring::ellipsize;
 use super::{Owner, RangesProps, ReplicaRole, Section, owner_name};
-use crate::action::Action;
+use crate::app::action::Action;
 use crate::stage::node;
 use crate::text::t;
-use crate::units::{counted, format_size};
+use crate::widgets::units::{counted, format_size};
 use yew::prelude::*;
 
 impl RangesProps {

@@ -2,7 +2,7 @@
 
 use super::labels::action_label;
 use super::{Scene, State};
-use crate::replicas::Replicas;
+use crate::ranges::replicas::Replicas;
 use crate::text::{self, t};
 use raftwerk_sim::ranges::TICK;
 use raftwerk_sim::scenario::{LessonStatus, LessonView, Task};

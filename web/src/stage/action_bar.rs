@@ -2,7 +2,7 @@
 
 use super::headline::Suggestion;
 use super::{Msg, Stage, StageProps, menus, partition};
-use crate::action::{Action, FaultSupport, Selection};
+use crate::app::action::{Action, FaultSupport, Selection};
 use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;

@@ -1,8 +1,8 @@
 //! The clients below the nodes: what each is waiting for, or how its last operation ended.
 
 use super::geometry::Rect;
-use crate::action::{Action, Selection};
-use crate::display::{DisplayOptions, Mention, truncate};
+use crate::app::action::{Action, Selection};
+use crate::stage::display::{DisplayOptions, Mention, truncate};
 use crate::text::t;
 use raftwerk_wire::view::{ClientView, ClusterView, OperationView};
 use yew::prelude::*;

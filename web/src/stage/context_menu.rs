@@ -3,7 +3,7 @@
 use super::menu::{Item, Menu};
 use super::menus::{self, Target};
 use super::{Msg, Stage};
-use crate::action::{Action, READ_ONLY_IN_PAST, Selection};
+use crate::app::action::{Action, READ_ONLY_IN_PAST, Selection};
 use crate::text::t;
 use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;

@@ -1,12 +1,12 @@
 //! What a message in flight looks like.
 
 use super::geometry::{Endpoints, Point};
-use crate::display::truncate;
 use crate::export::escape;
-use crate::logs::entry;
-use crate::message::Message;
-use crate::palette::term_class;
+use crate::panels::logs::entry;
+use crate::stage::display::truncate;
+use crate::stage::message::Message;
 use crate::text::t;
+use crate::widgets::palette::term_class;
 use raftwerk_wire::view::{AppendRejection, ClusterView, NodeView};
 use std::fmt::Write;
 use yew::Html;

@@ -7,10 +7,10 @@ mod repair;
 pub use repair::Repair;
 
 use super::menus::{self, condition, is_cut};
-use crate::display::DisplayOptions;
-use crate::logs::entry::{self, CommittedLog, Status};
-use crate::membership;
-use crate::narration::node_list;
+use crate::panels::logs::entry::{self, CommittedLog, Status};
+use crate::panels::narration::node_list;
+use crate::stage::display::DisplayOptions;
+use crate::stage::membership;
 use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition, NodeView};
@@ -406,7 +406,7 @@ mod tests {
     #[test]
     fn the_headline_follows_a_partition() {
         let mut setup = Setup::playground(5, 1);
-        setup.switches = crate::settings::preset(setup.switches, false);
+        setup.switches = crate::app::settings::preset(setup.switches, false);
         let mut history = History::new(setup);
         let headline = |history: &History| {
             let repair = Repair::of(&history.recent_events(400), &history.recent_faults(1));

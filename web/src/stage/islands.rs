@@ -2,7 +2,7 @@
 
 use super::geometry::{Geometry, Rect};
 use super::menus::{condition, is_cut};
-use crate::membership;
+use crate::stage::membership;
 use crate::text::t;
 use raftwerk_wire::view::{ClusterView, NodeCondition, PartitionView};
 use yew::prelude::*;

@@ -3,8 +3,8 @@
 use super::geometry::{Endpoints, Point};
 use super::menus::Target;
 use super::{Stage, StageProps};
-use crate::action::{Action, Selection};
-use crate::message;
+use crate::app::action::{Action, Selection};
+use crate::stage::message;
 use wasm_bindgen::JsCast;
 use web_sys::Element;
 

@@ -7,7 +7,7 @@ use super::geometry::{Endpoints, Geometry};
 use super::glyph::Glyph;
 use super::route::{Route, dead_end};
 use super::sprite::{Motion, Sprite};
-use crate::message::{self, Message};
+use crate::stage::message::{self, Message};
 use raftwerk_wire::view::ClusterView;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};

@@ -1,7 +1,7 @@
 //! The menu beside a node, link or message: its name, its fields and its actions.
 
-use crate::action::Action;
-use crate::shortcuts::{self, Shortcut};
+use crate::app::action::Action;
+use crate::app::shortcuts::{self, Shortcut};
 use yew::prelude::*;
 
 /// Maximum width of a menu in CSS pixels.

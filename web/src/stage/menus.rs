@@ -2,11 +2,11 @@
 
 use super::menu::{Content, Item};
 use super::partition;
-use crate::action::{Action, Selection};
-use crate::cluster::Capabilities;
-use crate::membership::{self, MemberKind};
-use crate::message::{self, Message};
-use crate::shortcuts::Shortcut;
+use crate::app::action::{Action, Selection};
+use crate::app::cluster::Capabilities;
+use crate::app::shortcuts::Shortcut;
+use crate::stage::membership::{self, MemberKind};
+use crate::stage::message::{self, Message};
 use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Action as SimAction;

@@ -1,7 +1,7 @@
 //! Choosing the sides of a partition.
 
 use super::menus;
-use crate::action::Action;
+use crate::app::action::Action;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::ClusterView;
 

@@ -3,7 +3,7 @@
 use super::gesture::{self, Outcome};
 use super::menus::{self, Target};
 use super::{Msg, Stage, partition};
-use crate::action::{Action, Selection};
+use crate::app::action::{Action, Selection};
 use gloo_timers::callback::Timeout;
 use raftwerk_sim::Action as SimAction;
 use web_sys::{Element, PointerEvent};

@@ -1,7 +1,7 @@
 //! The key and value that Write and Read send.
 
-use crate::action::Action;
-use crate::cluster::Capabilities;
+use crate::app::action::Action;
+use crate::app::cluster::Capabilities;
 use crate::text::t;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;

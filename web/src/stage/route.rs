@@ -4,7 +4,7 @@ use super::geometry::{Endpoints, Geometry, Point, Segment};
 use super::glyph::{Glyph, HEIGHT, Shape};
 use super::links::CLOG_POSITION;
 use super::menus::condition;
-use crate::message::Message;
+use crate::stage::message::Message;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use std::collections::BTreeMap;
 

@@ -3,8 +3,8 @@
 use super::geometry::{Endpoints, Point};
 use super::glyph::Glyph;
 use super::route::Route;
-use crate::message::Message;
-use crate::palette::term_class;
+use crate::stage::message::Message;
+use crate::widgets::palette::term_class;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, SvgGraphicsElement, SvgTransform};
 

@@ -1,7 +1,7 @@
 //! The stage's toolbar: a tool that moves nodes, and a button that returns them to the ring.
 
-use crate::action::Action;
-use crate::shortcuts::{self, Shortcut};
+use crate::app::action::Action;
+use crate::app::shortcuts::{self, Shortcut};
 use crate::text::t;
 use yew::prelude::*;
 

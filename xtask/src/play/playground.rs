@@ -1,5 +1,5 @@
 //! What answers on the port of `cargo xtask play` until the real server does: the page, with a tag that
-//! says how far the real nodes are. The page fetches itself again to read that tag (`web/src/host.rs`).
+//! says how far the real nodes are. The page fetches itself again to read that tag (`web/src/app/host.rs`).
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

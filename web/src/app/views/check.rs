@@ -4,8 +4,8 @@
 
 use super::workspace::Cards;
 use crate::app::{App, Tab};
-use crate::playback_controls::{self, Labels};
 use crate::text::t;
+use crate::widgets::playback_controls::{self, Labels};
 use yew::prelude::*;
 
 impl App {

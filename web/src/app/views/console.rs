@@ -1,13 +1,13 @@
 //! The tabs of Live: Cluster, Data and Metrics. Ranges has a view of its own, which the playground shares.
 
 use super::workspace::Cards;
-use crate::action::{FaultSupport, LivePage};
+use crate::app::action::{FaultSupport, LivePage};
 use crate::app::{App, Tab};
-use crate::console::failover_test::FailoverTest;
-use crate::console::stats::{self, Access, CachedStats};
-use crate::console::{Console, health};
-use crate::data::{Data, DataLocation};
 use crate::live::Live;
+use crate::live::console::failover_test::FailoverTest;
+use crate::live::console::stats::{self, Access, CachedStats};
+use crate::live::console::{Console, health};
+use crate::live::data::{Data, DataLocation};
 use crate::live::replay::Player;
 use crate::text::t;
 use std::rc::Rc;

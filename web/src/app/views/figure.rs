@@ -3,15 +3,15 @@
 //! In a presentation, the playback controls appear only under the pointer.
 
 use super::View;
-use crate::action::Action;
+use crate::app::action::Action;
+use crate::app::display_mode::{self, DisplayMode};
+use crate::app::shortcuts::{self, Shortcut};
 use crate::app::{App, Msg};
-use crate::display::emphasize_names;
-use crate::display_mode::{self, DisplayMode};
-use crate::figure::Figure;
-use crate::playback_controls::{self, Labels};
+use crate::learn::figure::Figure;
 use crate::ranges::Section;
-use crate::shortcuts::{self, Shortcut};
+use crate::stage::display::emphasize_names;
 use crate::text::t;
+use crate::widgets::playback_controls::{self, Labels};
 use raftwerk_wire::explain::explain;
 use yew::prelude::*;
 

@@ -1,15 +1,15 @@
 //! What surrounds every tab of Live: the status in the header, the notice below it, and the footer.
 
-use crate::action::{Action, LivePage, Mode};
 use crate::app::App;
-use crate::console::identity::Identity;
-use crate::console::stats::Access;
+use crate::app::action::{Action, LivePage, Mode};
+use crate::app::shortcuts::{self, Shortcut};
 use crate::live::Live;
-use crate::panel::{format_coarse, format_duration};
-use crate::playback_controls::{self, Labels};
-use crate::shortcuts::{self, Shortcut};
+use crate::live::console::identity::Identity;
+use crate::live::console::stats::Access;
+use crate::panels::panel::{format_coarse, format_duration};
 use crate::text::{self, t};
-use crate::timeline::TimelineBar;
+use crate::widgets::playback_controls::{self, Labels};
+use crate::widgets::timeline::TimelineBar;
 use yew::prelude::*;
 
 impl App {
@@ -71,7 +71,7 @@ impl App {
             (Access::KeysOnly, _) => t!("console.keys_only").into(),
             (Access::Root, Some(node)) => html! { <>
                 { t!("console.server_lost", node) }
-                { crate::console::other_consoles(&known, node) }
+                { crate::live::console::other_consoles(&known, node) }
             </> },
             _ if live.is_saved_replay() && self.replays.is_site_example => {
                 t!("replay.on_site").into()

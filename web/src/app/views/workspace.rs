@@ -1,12 +1,12 @@
 //! The frame of every view of a run: stage card, logs card, side card and timeline.
 
 use super::View;
-use crate::action::Action;
+use crate::app::action::Action;
+use crate::app::settings;
 use crate::app::{App, Tab};
-use crate::panes::{Edge, Pane};
 use crate::ranges::Section;
-use crate::settings;
 use crate::text::t;
+use crate::widgets::panes::{Edge, Pane};
 use yew::prelude::*;
 
 /// The contents of the frame.

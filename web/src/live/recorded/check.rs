@@ -1,10 +1,10 @@
 //! The parts of a recording that `raftwerk check` adds: the broken rule and a caption for each step.
 
 use super::{END, Playback, Recorded};
-use crate::action::Action;
-use crate::figure2::{Figure2, RuleHighlight};
+use crate::app::action::Action;
 use crate::live::Live;
 use crate::live::flights::TRAVEL_TIME;
+use crate::panels::figure2::{Figure2, RuleHighlight};
 use raftwerk_wire::recording::{Caption, FailedCheck};
 use yew::prelude::*;
 

@@ -1,11 +1,11 @@
 //! Plays a [`Replay`]. To the rest of the UI, it is a cluster that cannot be changed.
 
 use super::Replay;
-use crate::action::{Action, FaultSupport, READ_ONLY_IN_PAST};
-use crate::cluster::{Capabilities, Cluster};
-use crate::driver::Undo;
+use crate::app::action::{Action, FaultSupport, READ_ONLY_IN_PAST};
+use crate::app::cluster::{Capabilities, Cluster};
 use crate::live::SeekOutcome;
-use crate::narration::is_narrated;
+use crate::panels::narration::is_narrated;
+use crate::playground::driver::Undo;
 use crate::text::t;
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::{Action as SimAction, Landmark};

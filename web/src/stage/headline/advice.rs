@@ -1,7 +1,7 @@
 //! The next step to suggest.
 
 use super::{Situation, Suggestion, Tried};
-use crate::logs::entry;
+use crate::panels::logs::entry;
 use crate::stage::menus;
 use crate::text::t;
 use raftwerk_wire::view::OperationView;

@@ -1,0 +1,185 @@
+//! The simulator as a [`Cluster`].
+
+use super::{Capabilities, Cluster};
+use crate::app::action::{Action, FaultSupport};
+use crate::live::SeekOutcome;
+use crate::playground::driver::{Driver, Model, Undo};
+use crate::ranges::replicas::{self, Replicas};
+use crate::text::t;
+use raftwerk_sim::{Action as SimAction, BranchInfo, Landmark, Timeline};
+use raftwerk_wire::view::{ClusterView, EntryView, EventView};
+use std::rc::Rc;
+
+const LISTED_EVENTS: usize = 400;
+
+/// A [`Driver`] of any model, as the frame loop and the playback controls use it.
+pub trait Playback: Cluster {
+    fn frame(&mut self, real_ms: f64) -> bool;
+    fn undo(&mut self, undo: Undo);
+    fn status(&self) -> Status;
+    fn hash(&self) -> u64;
+    fn timeline(&self) -> Timeline;
+    fn branches(&self) -> Vec<BranchInfo>;
+    fn replicas(&self) -> Replicas;
+    /// The last `limit` client requests up to a position, oldest first.
+    fn requests(&self, until: u64, limit: usize) -> Vec<Landmark>;
+    /// The last writes, including those that were overwritten.
+    fn recent_writes(&self) -> Vec<EntryView>;
+}
+
+/// The state of the playback controls.
+pub struct Status {
+    pub speed: i32,
+    pub skips_idle: bool,
+    pub skipping: bool,
+    pub branch: usize,
+    /// The numbers of the current and the last event.
+    pub position: (u64, u64),
+}
+
+impl<M: Model> Playback for Driver<M> {
+    fn frame(&mut self, real_ms: f64) -> bool {
+        self.frame(real_ms)
+    }
+
+    fn undo(&mut self, undo: Undo) {
+        self.undo(undo);
+    }
+
+    fn status(&self) -> Status {
+        let history = self.history();
+        Status {
+            speed: self.speed(),
+            skips_idle: self.skips_idle(),
+            skipping: self.skipping(),
+            branch: history.branch(),
+            position: (history.position(), history.end()),
+        }
+    }
+
+    fn hash(&self) -> u64 {
+        self.history().hash()
+    }
+
+    fn timeline(&self) -> Timeline {
+        self.history().timeline()
+    }
+
+    fn branches(&self) -> Vec<BranchInfo> {
+        self.history().branches()
+    }
+
+    fn replicas(&self) -> Replicas {
+        self.replicas.clone()
+    }
+
+    fn requests(&self, until: u64, limit: usize) -> Vec<Landmark> {
+        M::requests(self, until, limit)
+    }
+
+    fn recent_writes(&self) -> Vec<EntryView> {
+        self.history().recent_writes()
+    }
+}
+
+impl<M: Model> Cluster for Driver<M> {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::SIMULATED
+    }
+
+    fn supported_faults(&self) -> FaultSupport {
+        FaultSupport::All
+    }
+
+    fn time(&self) -> f64 {
+        self.playhead()
+    }
+
+    fn is_running(&self) -> bool {
+        self.playing()
+    }
+
+    fn is_past(&self) -> bool {
+        false
+    }
+
+    fn is_recording(&self) -> bool {
+        false
+    }
+
+    fn link_time(&self) -> Option<u64> {
+        None
+    }
+
+    fn seek_link_time(&self, _: u64) -> SeekOutcome {
+        SeekOutcome::NotHandled
+    }
+
+    fn stage_view(&self) -> Rc<ClusterView> {
+        self.view()
+    }
+
+    fn full_view(&self) -> ClusterView {
+        M::full_view(self)
+    }
+
+    fn listed_events(&self) -> Vec<EventView> {
+        self.recent_events(LISTED_EVENTS)
+    }
+
+    fn recent_events(&self, limit: usize) -> Vec<EventView> {
+        self.history().recent_events(limit)
+    }
+
+    fn recent_faults(&self, limit: usize) -> Vec<Landmark> {
+        self.history().recent_faults(limit)
+    }
+
+    fn find_event(&self, id: u64) -> Option<EventView> {
+        self.history().event(id)
+    }
+
+    fn position_at(&self, time: u64) -> u64 {
+        let history = self.history();
+        history.position_of_time(time).min(history.position())
+    }
+
+    fn is_notable(&self, event: &EventView) -> bool {
+        crate::panels::narration::is_narrated(&event.event.kind)
+    }
+
+    fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {
+        let replicas = replicas::current_replicas();
+        M::intervene(self, replicas.translate_action(action)?).map_err(|err| replicas.text(&err))
+    }
+
+    fn navigate(&mut self, action: &Action) -> SeekOutcome {
+        use Action::{Back, Forward, NextLandmark, PreviousLandmark, Seek, Start};
+        if matches!(
+            action,
+            Back | Forward | PreviousLandmark | NextLandmark | Seek(_) | Start
+        ) {
+            self.play(false);
+        }
+        match *action {
+            Back => _ = self.back(),
+            Forward => _ = self.forward(),
+            PreviousLandmark => _ = self.previous_landmark(),
+            NextLandmark if self.next_landmark() => {}
+            NextLandmark => return SeekOutcome::Failed(t!("app.no-landmark")),
+            Seek(position) => self.seek(position),
+            Start => self.seek(0),
+            Action::End => self.seek_end(),
+            Action::BackTime => self.shift(-M::TIME_STEP),
+            Action::ForwardTime => self.shift(M::TIME_STEP),
+            Action::SeekTime(time) => self.seek_time(time),
+            Action::Branch(branch) => self.switch(branch),
+            Action::TogglePlay => self.play(!self.playing()),
+            Action::Play(on) => self.play(on),
+            Action::Speed(notch) => self.set_speed(notch),
+            Action::SkipIdle(on) => self.set_skip_idle(on),
+            _ => return SeekOutcome::NotHandled,
+        }
+        SeekOutcome::Moved
+    }
+}

@@ -1,0 +1,160 @@
+//! Opens saved runs and recordings from the file picker, drag and drop, or the server.
+
+use crate::live::http::send;
+use crate::live::recorded::{self, MAX_RECORDING_BYTES};
+use crate::live::requests::Request;
+use crate::ranges::Link;
+use crate::text::t;
+use js_sys::Uint8Array;
+use raftwerk_sim::{Recording, too_large_message};
+use raftwerk_wire::recording::ClusterRecording;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::prelude::Closure;
+use wasm_bindgen_futures::JsFuture;
+use web_sys::{DragEvent, File};
+use yew::Callback;
+
+/// The parsed contents of a file.
+pub enum OpenedFile {
+    /// A run of the playground.
+    Run(Box<Recording>),
+    /// A run of the Ranges view.
+    Ranges(Box<Link>),
+    /// A recording of a live cluster's recent history.
+    LiveHistory(Box<ClusterRecording>),
+}
+
+/// The result of opening a file. The error is a message for the user.
+pub type OpenResult = Result<OpenedFile, String>;
+
+/// Reads a file.
+pub fn open(file: &File, done: Callback<OpenResult>) {
+    let size = file.size() as usize;
+    if size > MAX_RECORDING_BYTES {
+        return done.emit(Err(too_large_message(size)));
+    }
+    let bytes = JsFuture::from(file.array_buffer());
+    wasm_bindgen_futures::spawn_local(async move {
+        done.emit(match bytes.await {
+            Ok(bytes) => parse(&Uint8Array::new(&bytes).to_vec()),
+            Err(_) => Err(t!("app.unreadable-file").to_string()),
+        });
+    });
+}
+
+/// Installs a permanent handler that opens files dropped on the page.
+pub fn accept(done: &Callback<OpenResult>) {
+    let Some(document) = web_sys::window().and_then(|window| window.document()) else {
+        return;
+    };
+    let done = done.clone();
+    let handler = Closure::<dyn Fn(DragEvent)>::new(move |event: DragEvent| {
+        let Some(data) = event.data_transfer() else {
+            return;
+        };
+        if !data.types().includes(&"Files".into(), 0) {
+            return;
+        }
+        // Otherwise the browser would navigate to the file.
+        event.prevent_default();
+        let files = data.files().filter(|_| event.type_() == "drop");
+        if let Some(file) = files.and_then(|files| files.get(0)) {
+            open(&file, done.clone());
+        }
+    });
+    let handler = handler.into_js_value();
+    for name in ["dragover", "drop"] {
+        let _ = document.add_event_listener_with_callback(name, handler.unchecked_ref());
+    }
+}
+
+/// Opens a file from the page's server.
+pub fn fetch(path: &'static str, done: Callback<OpenResult>) {
+    wasm_bindgen_futures::spawn_local(async move {
+        let request = Request {
+            method: "GET",
+            path: path.to_string(),
+            body: None,
+        };
+        done.emit(match send(&request).await {
+            Ok(reply) if reply.status == 200 => parse(reply.body.as_bytes()),
+            _ => Err(t!("app.no-recording").to_string()),
+        });
+    });
+}
+
+fn parse(bytes: &[u8]) -> OpenResult {
+    if let Some(past) = recorded::read(bytes) {
+        past.map(OpenedFile::LiveHistory)
+    } else if let Some(link) = Link::from_file(bytes) {
+        Ok(OpenedFile::Ranges(Box::new(link?)))
+    } else {
+        Ok(OpenedFile::Run(Box::new(Recording::from_file(bytes)?)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::playground::driver::Driver;
+
+    const RANGES: &str = r#"{"version": 2, "ranges": {
+        "setup": {"lesson": "scaling", "guided": true},
+        "branches": [{"from": null, "end": 9, "deeds": [{"event": 1, "at": 25000, "what": "j"}]}],
+        "here": {"event": 4, "at": 100000}
+    }}"#;
+
+    fn ranges(bytes: &[u8]) -> Link {
+        match parse(bytes).unwrap() {
+            OpenedFile::Ranges(link) => *link,
+            _ => panic!("not a ranges run"),
+        }
+    }
+
+    #[test]
+    fn a_ranges_run_opens_from_json_or_a_pasted_link() {
+        let link = ranges(RANGES.as_bytes());
+        let driver = Driver::of_link(&link);
+        assert_eq!((link.lesson(), driver.history().position()), ("scaling", 4));
+        assert_eq!(driver.state().cluster.nodes().count(), 4);
+
+        let encoded = link.to_token().unwrap();
+        let (start, rest) = encoded.split_at(9);
+        for text in [
+            link.to_file(),
+            format!("```json\n{RANGES}\n```"),
+            format!("<http://localhost/?ranges#ranges={start}\r\n{rest}>"),
+        ] {
+            assert_eq!(ranges(text.as_bytes()), link);
+            let marked = format!("\u{feff}{text}");
+            let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+            assert_eq!(ranges(&utf16), link);
+        }
+    }
+
+    #[test]
+    fn an_invalid_ranges_file_is_rejected_with_the_reason() {
+        for (old, new, reason) in [
+            (": 2,", ": 3,", "cannot play"),
+            ("scaling", "other", "unknown lesson"),
+            (r#""event": 1,"#, "", "event number"),
+            (r#""event": 4,"#, "", "event number"),
+            (r#""j""#, r#""q""#, "unknown action"),
+            (": 9,", ": 99999,", "too many events"),
+            ("}}", "", "line 4"),
+        ] {
+            let error = parse(RANGES.replace(old, new).as_bytes()).err().unwrap();
+            assert!(error.contains(reason), "{old}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_ranges_link_in_a_remark_does_not_change_the_file_type() {
+        let mut run = Recording::new(crate::app::url_state::default_setup());
+        let text = r#"{"ranges": 1} /#ranges=2"#.to_string();
+        run.branches[0].remarks = vec![raftwerk_sim::Remark { event: 0, text }];
+        assert!(
+            matches!(parse(run.to_file().as_bytes()), Ok(OpenedFile::Run(read)) if *read == run)
+        );
+    }
+}

@@ -1,0 +1,75 @@
+//! The help dialog: keyboard shortcuts and the stage's legend.
+
+mod legend;
+
+use crate::app::action::Action;
+use crate::app::cluster::Capabilities;
+use crate::app::shortcuts::{KEYS, Shortcut, ShortcutRow};
+use crate::text::t;
+use yew::prelude::*;
+
+/// Props of [`Help`].
+#[derive(Properties, PartialEq)]
+pub struct HelpProps {
+    /// Determines which shortcuts are available.
+    pub caps: Capabilities,
+    /// Whether the Ranges view is open. It has fewer shortcuts and its own legend.
+    pub ranges: bool,
+    /// Whether single-character shortcuts are enabled.
+    pub character_keys: bool,
+    /// Receives the action that closes the dialog.
+    pub dispatch: Callback<Action>,
+}
+
+/// The help dialog.
+#[function_component]
+pub fn Help(props: &HelpProps) -> Html {
+    let close = props
+        .dispatch
+        .reform(|_: MouseEvent| Action::ShowHelp(false));
+    let button = use_node_ref();
+    {
+        let button = button.clone();
+        use_effect_with((), move |()| {
+            if let Some(button) = button.cast::<web_sys::HtmlElement>() {
+                let _ = button.focus();
+            }
+        });
+    }
+    let caps = props.caps;
+    let is_available = |row: &ShortcutRow| !props.ranges || row.keys[0].1.is_for_ranges();
+    let key = |row: &ShortcutRow| match row.description(caps).filter(|_| is_available(row)) {
+        Some(_) if props.ranges && caps.replay && row.keys[0].1 == Shortcut::BackTime => {
+            html! { <><dt>{ row.key_labels() }</dt><dd>{ t!("help.range_step") }</dd></> }
+        }
+        Some(what) => html! { <><dt>{ row.key_labels() }</dt><dd>{ what }</dd></> },
+        None => html! {},
+    };
+    let section = |(name, rows): &(&'static str, &[ShortcutRow])| {
+        html! { <section>
+            <h3>{ t!(name) }</h3>
+            <dl class="keys">{ for rows.iter().map(key) }</dl>
+        </section> }
+    };
+    html! {
+        <div class="dialog wide" role="dialog" aria-modal="true" aria-label={t!("help.help")}>
+            <div class="row between">
+                <h2>{ t!("help.title") }</h2>
+                <button ref={button} onclick={close}>{ t!("common.close") }</button>
+            </div>
+            if !props.character_keys {
+                <p class="soft">{ t!("help.letters_off") }</p>
+            }
+            <div class="columns">
+                <div class="parts">{ for KEYS.iter().filter(|(_, rows)| rows.iter().any(is_available)).map(section) }</div>
+                <div>
+                    <h3>{ t!("help.legend") }</h3>
+                    <dl class="signs">if props.ranges { { crate::ranges::legend() } } else { { legend::all() } }</dl>
+                    <p class="soft" hidden={props.ranges}>
+                        { t!("help.gestures") }
+                    </p>
+                </div>
+            </div>
+        </div>
+    }
+}

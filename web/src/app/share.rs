@@ -1,0 +1,153 @@
+//! Sharing what is shown: its link, what there is to say about this moment, and files.
+
+use crate::app::action::Action;
+use crate::app::cluster::Capabilities;
+use crate::app::files::{self, OpenResult};
+use crate::app::shortcuts::{self, Shortcut};
+use crate::text::t;
+use raftwerk_sim::MAX_REMARK;
+use wasm_bindgen_futures::JsFuture;
+use web_sys::{HtmlInputElement, HtmlTextAreaElement};
+use yew::prelude::*;
+
+/// Some programs cut longer links (characters).
+const LONG: usize = 2_000;
+
+/// Props of [`Share`].
+#[derive(Properties, PartialEq)]
+pub struct ShareProps {
+    /// The link, if the run fits into one.
+    pub link: Option<AttrValue>,
+    /// The remark at this moment.
+    pub remark: AttrValue,
+    /// This moment, as it is printed.
+    pub moment: AttrValue,
+    /// Whose moment it is.
+    pub caps: Capabilities,
+    /// Whether it is that of a recording, which is a file already.
+    pub recorded: bool,
+    /// Whether it is that of the ranges, whose runs always fit into a link and have no remarks.
+    pub ranges: bool,
+    /// Whether the page shows a run or a cluster. Other pages only have a link.
+    pub has_run: bool,
+    /// What to do.
+    pub dispatch: Callback<Action>,
+    /// What to do with a file.
+    pub on_file: Callback<OpenResult>,
+}
+
+/// The panel below *Share*.
+#[function_component]
+pub fn Share(props: &ShareProps) -> Html {
+    let playground = props.has_run && props.caps.replay && !props.ranges;
+    let input = use_node_ref();
+    html! {
+        <section id="share" class="popover" aria-label={t!("share.title")}>
+            if !props.recorded {
+                <h2>{ "Link" }</h2>
+                { link(props) }
+            }
+            if playground {
+                <h2>{ t!("share.note-at", time = props.moment) }</h2>
+                { remark(props) }
+            }
+            if props.has_run && (props.caps.replay || !props.ranges) {
+                <h2>{ t!("share.file") }</h2>
+                { file(props, input) }
+            }
+            if props.has_run { { crate::export::buttons(&props.dispatch) } }
+        </section>
+    }
+}
+
+fn link(props: &ShareProps) -> Html {
+    let Some(link) = &props.link else {
+        return html! { <p>{ t!("share.too-long") }</p> };
+    };
+    let copy = props.dispatch.reform(|_: MouseEvent| Action::CopyLink);
+    let select = |event: FocusEvent| event.target_unchecked_into::<HtmlInputElement>().select();
+    let about = if !props.caps.replay {
+        t!("live.link_hint")
+    } else if link.len() > LONG {
+        t!("share.long-link")
+    } else {
+        t!("share.link-hint")
+    };
+    html! { <>
+        <div class="row">
+            <input id="share-link" class="mono" readonly=true value={link.clone()} onfocus={select}
+                aria-label="Link" />
+            <button id="copy-link" class="primary" title={shortcuts::tooltip(t!("share.copy-link"), Shortcut::CopyLink)}
+                onclick={copy}>{ t!("share.copy") }</button>
+        </div>
+        if props.has_run { <p class="soft">{ about }</p> }
+    </> }
+}
+
+fn remark(props: &ShareProps) -> Html {
+    let onchange = props.dispatch.reform(|event: Event| {
+        Action::Remark(event.target_unchecked_into::<HtmlTextAreaElement>().value())
+    });
+    html! {
+        <textarea id="share-remark" rows="2" maxlength={MAX_REMARK.to_string()} {onchange}
+            value={props.remark.clone()} aria-label={t!("share.note")}
+            placeholder={t!("share.note-hint")} />
+    }
+}
+
+fn file(props: &ShareProps, input: NodeRef) -> Html {
+    let save = props.dispatch.reform(|_: MouseEvent| Action::SaveRun);
+    let choose = {
+        let input = input.clone();
+        Callback::from(move |_: MouseEvent| {
+            if let Some(input) = input.cast::<HtmlInputElement>() {
+                input.click();
+            }
+        })
+    };
+    let done = props.on_file.clone();
+    let onchange = Callback::from(move |event: Event| {
+        let input = event.target_unchecked_into::<HtmlInputElement>();
+        if let Some(file) = input.files().and_then(|files| files.get(0)) {
+            files::open(&file, done.clone());
+        }
+        // The same file can be chosen again.
+        input.set_value("");
+    });
+    html! { <>
+        <div class="row">
+            if props.caps.replay {
+                <button id="save-run" onclick={save}>{ t!("share.save") }</button>
+            } else if !props.recorded {
+                <a id="save-past" href="v1/past" download="raftwerk-recording.json">
+                    { t!("recording.save") }</a>
+            }
+            <button onclick={choose}>{ t!("share.open") }</button>
+            <input id="open-run" type="file" hidden=true ref={input} {onchange} />
+        </div>
+        <p class="soft">{ t!("share.drop") }</p>
+    </> }
+}
+
+/// Whether the browser lets this page copy: only where it came over a secure connection, or from this
+/// computer.
+#[must_use]
+pub fn can_copy() -> bool {
+    web_sys::window().is_some_and(|window| window.is_secure_context())
+}
+
+/// Puts a link on the clipboard, and says so.
+pub fn copy(link: &str, act: Callback<Action>) {
+    let Some(window) = web_sys::window().filter(|_| can_copy()) else {
+        let text = t!("share.no-clipboard");
+        return act.emit(Action::Toast(text.to_string()));
+    };
+    let copied = JsFuture::from(window.navigator().clipboard().write_text(link));
+    wasm_bindgen_futures::spawn_local(async move {
+        let text = match copied.await {
+            Ok(_) => t!("share.copied"),
+            Err(_) => t!("share.copy-failed"),
+        };
+        act.emit(Action::Toast(text.to_string()));
+    });
+}

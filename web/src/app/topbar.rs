@@ -1,0 +1,75 @@
+//! The header, which is the same on every page. Live adds the cluster's status and its lock.
+
+use crate::app::action::{Action, Mode};
+use crate::app::host::Host;
+use crate::app::page::Page;
+use crate::text::t;
+use yew::prelude::*;
+
+const SHARE_ICON: &str = "M12 15V4M8 8 12 4 16 8M7 11H5V20H19V11H17";
+const SETTINGS_ICON: &str = "M4 7H13M17 7H20M4 17H7M11 17H20M13 7a2 2 0 1 0 4 0a2 2 0 1 0-4 0M7 17a2 2 0 1 0 4 0a2 2 0 1 0-4 0";
+
+#[derive(Properties, PartialEq)]
+pub struct TopBarProps {
+    /// The action of the link to mark as current.
+    pub current: Action,
+    pub host: Host,
+    /// A live cluster's status, tabs and lock.
+    pub live: Option<Html>,
+    /// Whether the Share and Settings popovers are open.
+    pub sharing: bool,
+    pub settings: bool,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
+    pub on_settings: Callback<bool>,
+    pub dispatch: Callback<Action>,
+}
+
+#[function_component]
+pub fn TopBar(props: &TopBarProps) -> Html {
+    let link = |id: &'static str, name: Html, title: Option<&'static str>, action: Action| {
+        let current = (action == props.current).then_some("page");
+        html! { <button {id} {title} aria-current={current} onclick={props.dispatch.reform(move |_| action.clone())}>{ name }</button> }
+    };
+    let toggle = |id: &'static str,
+                  name: &'static str,
+                  icon: &'static str,
+                  is_open: bool,
+                  onclick: Callback<MouseEvent>| {
+        html! {
+            <button {id} class="opens" aria-expanded={is_open.to_string()} aria-label={name} {onclick}>
+                <svg viewBox="0 0 24 24" aria-hidden="true"><path d={icon} /></svg><span>{ name }</span>
+            </button>
+        }
+    };
+    let (sharing, settings) = (props.sharing, props.settings);
+    let why_no_live = props
+        .host
+        .status_message()
+        .filter(|_| !props.host.has_live() && props.host != Host::Site);
+    html! {
+        <header class="topbar" lang={props.lang}>
+            <nav aria-label={t!("bar.pages")}>
+                { link("story-open", html! { <>{ logo() }<span>{ "Raftwerk" }</span></> }, Some(t!("bar.story")), Action::OpenPage(Page::Story)) }
+                { link("lessons-open", t!("bar.learn").into(), None, Action::OpenPage(Page::Lessons)) }
+                { link("challenges-open", t!("bar.challenges").into(), None, Action::OpenPage(Page::Challenges)) }
+                { link("mode-playground", t!("bar.playground").into(), None, Action::Mode(Mode::Playground)) }
+                { link("mode-live", "Live".into(), why_no_live, Action::Mode(Mode::Live)) }
+            </nav>
+            if let Some(status) = props.live.clone() { <div class="live-status">{ status }</div> }
+            { toggle("share-open", t!("share.title"), SHARE_ICON, sharing, props.dispatch.reform(move |_| Action::Share(!sharing))) }
+            { toggle("settings-open", t!("settings.title"), SETTINGS_ICON, settings, props.on_settings.reform(move |_| !settings)) }
+        </header>
+    }
+}
+
+fn logo() -> Html {
+    html! {
+        <svg class="logo" viewBox="0 0 32 32" aria-hidden="true">
+            <path class="ring" d="M16 5.5 26 12.8 22.2 24.5H9.8L6 12.8Z" />
+            <circle class="lead" cx="16" cy="5.5" r="4.4" />
+            <circle cx="26" cy="12.8" r="3.1" /><circle cx="22.2" cy="24.5" r="3.1" />
+            <circle cx="9.8" cy="24.5" r="3.1" /><circle cx="6" cy="12.8" r="3.1" />
+        </svg>
+    }
+}

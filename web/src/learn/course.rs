@@ -1,0 +1,178 @@
+//! The Learn and Challenges pages: cards with a picture, grouped into tracks, with progress and search.
+
+mod card;
+mod search;
+mod thumbnail;
+
+pub use card::Entry;
+
+use crate::app::action::{Action, ReplayAction};
+use crate::app::page::Page;
+use crate::learn::lessons;
+use crate::text::t;
+use card::{Track, card};
+use web_sys::HtmlInputElement;
+use yew::prelude::*;
+
+/// The lesson after this one in the course.
+pub fn after(id: &str) -> Option<Entry> {
+    let mut rest = card::lessons().into_iter().skip_while(|it| it.id != id);
+    rest.nth(1)
+}
+
+/// Props of [`Learn`].
+#[derive(Properties, PartialEq)]
+pub struct LearnProps {
+    /// The current language, so that a change redraws the page.
+    pub lang: &'static str,
+    /// Receives the reader's actions.
+    pub dispatch: Callback<Action>,
+}
+
+/// The Learn page.
+#[function_component]
+pub fn Learn(props: &LearnProps) -> Html {
+    let query = use_state(String::new);
+    let oninput = {
+        let query = query.clone();
+        move |event: InputEvent| {
+            query.set(event.target_unchecked_into::<HtmlInputElement>().value());
+        }
+    };
+    let (act, all, done) = (&props.dispatch, card::lessons(), lessons::done());
+    let is_searching = !query.trim().is_empty();
+    let found = is_searching.then(|| {
+        let others = card::rules().into_iter().chain(card::challenges());
+        search::find(&query, all.iter().cloned().chain(others).collect())
+    });
+    let summary = found.as_ref().map(|found| match found.len() {
+        0 => t!("course.no_results").to_string(),
+        count => t!("course.results", count),
+    });
+    html! {
+        <div id="lessons" class="course">
+            <header>
+                <div>
+                    <h1>{ t!("course.title") }</h1>
+                    <p class="lead">{ t!("course.about") }</p>
+                </div>
+                { next_button(act, &all, &done) }
+            </header>
+            <input id="course-search" type="search" maxlength="200" autocomplete="off" {oninput}
+                value={(*query).clone()} aria-label={t!("course.search")} placeholder={t!("course.search_hint")} />
+            <p id="course-found" role="status">{ summary }</p>
+            if let Some(found) = found {
+                <ol class="cards">{ for found.iter().map(|entry| card(act, entry, &done)) }</ol>
+            } else {
+                { for Track::ALL.map(|one| track(act, one, &all, &done)) }
+                { crate::panels::figure2::credit() }
+            }
+        </div>
+    }
+}
+
+/// The Challenges page.
+pub fn challenges(act: &Callback<Action>) -> Html {
+    let (all, done) = (card::challenges(), lessons::done());
+    html! {
+        <div id="challenges" class="course">
+            <header>
+                <div>
+                    <h1>{ t!("challenge.list") }</h1>
+                    <p class="lead">{ t!("challenge.about") }</p>
+                </div>
+                { next_button(act, &all, &done) }
+            </header>
+            <section>
+                <div class="track"><h2>{ t!("challenge.order") }</h2>{ progress(&all, &done) }</div>
+                <ol class="cards">{ for all.iter().map(|entry| card(act, entry, &done)) }</ol>
+            </section>
+        </div>
+    }
+}
+
+/// A link to the first entry that is not done.
+fn next_button(act: &Callback<Action>, entries: &[Entry], done: &[String]) -> Option<Html> {
+    let next = entries.iter().find(|entry| !done.contains(&entry.id))?;
+    let title = &next.title;
+    let label = if entries.iter().any(|entry| done.contains(&entry.id)) {
+        t!("course.continue", title)
+    } else {
+        t!("course.start", title)
+    };
+    Some(html! {
+        <a id="course-next" href={next.href()} onclick={lessons::open(act, &next.id)}>{ label }</a>
+    })
+}
+
+fn progress(entries: &[Entry], done: &[String]) -> Html {
+    let count = entries.len();
+    let done = entries.iter().filter(|it| done.contains(&it.id)).count();
+    html! {
+        <label class="progress">
+            { t!("course.progress", done, count) }
+            <progress max={count.to_string()} value={done.to_string()} />
+        </label>
+    }
+}
+
+fn track(act: &Callback<Action>, track: Track, all: &[Entry], done: &[String]) -> Html {
+    let entries = Vec::from_iter(all.iter().filter(|it| it.track() == Some(track)).cloned());
+    let (title, about) = match track {
+        Track::Basics => (t!("course.basics"), t!("course.basics_about")),
+        Track::Paper => (t!("course.paper"), t!("course.paper_about")),
+        Track::Systems => (t!("course.systems"), t!("course.systems_about")),
+    };
+    let is_first = track == Track::Basics;
+    html! {
+        <section>
+            <div class="track"><h2>{ title }</h2><p>{ about }</p>{ progress(&entries, done) }</div>
+            <ol class="cards">
+                if is_first { { story_card(act) } }
+                if track == Track::Systems { { failover_card(act) } }
+                { for entries.iter().map(|entry| card(act, entry, done)) }
+                if is_first { { rules_card(act, done) } }
+            </ol>
+        </section>
+    }
+}
+
+fn story_card(act: &Callback<Action>) -> Html {
+    let onclick = lessons::follow(act, Action::OpenPage(Page::Story));
+    html! {
+        <li><a id="to-story" href="?story" {onclick}>
+            <div class="thumbnail">{ thumbnail::story() }</div>
+            <h3>{ t!("course.story") }</h3>
+            <p>{ t!("course.story_about") }</p>
+            <span class="facts">{ t!("course.story_facts") }</span>
+        </a></li>
+    }
+}
+
+fn failover_card(act: &Callback<Action>) -> Html {
+    let onclick = lessons::follow(act, Action::Replay(ReplayAction::Example));
+    html! {
+        <li><a id="to-failover" href="?mode=live" {onclick}>
+            <div class="thumbnail">{ thumbnail::failover() }</div>
+            <h3>{ t!("replay.example") }</h3>
+            <p>{ t!("replay.example_about") }</p>
+            <span class="facts">{ t!("replay.example_facts") }</span>
+        </a></li>
+    }
+}
+
+/// The link to Break a rule. A build without mutants has none.
+fn rules_card(act: &Callback<Action>, done: &[String]) -> Option<Html> {
+    let files = crate::learn::rules::all();
+    let (first, count) = (files.first()?, files.len());
+    let done = files.iter().filter(|it| done.contains(&it.id)).count();
+    let onclick = lessons::follow(act, Action::OpenPage(Page::Rules));
+    Some(html! {
+        <li class="wide"><a id="rules-open" href="?break" {onclick}>
+            <div class="thumbnail" aria-hidden="true">{ crate::learn::rules::source(first) }</div>
+            <h3>{ t!("course.rules") }</h3>
+            <p>{ t!("rules.title") }</p>
+            <span class="facts">{ t!("course.progress", done, count) }</span>
+        </a></li>
+    })
+}

@@ -1,0 +1,113 @@
+//! Lessons: the scenarios in `static/scenarios`, which are also golden tests, played with captions.
+//!
+//! This module looks lessons up and tracks which are completed. Captions come from the scenario
+//! file, but the simulation determines the correct answer to each question.
+
+mod strip;
+
+pub use strip::LessonStrip;
+
+use crate::app::action::{Action, LessonCommand};
+use crate::app::media::storage;
+use crate::text::t;
+use raftwerk_sim::scenario::ScenarioFile;
+use std::sync::Arc;
+use yew::prelude::*;
+
+/// The JSON of each scenario.
+const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+/// Released versions of lessons whose runs have since changed. Old links need them.
+const EARLIER: &[&str] = include!(concat!(env!("OUT_DIR"), "/earlier.rs"));
+
+/// The local storage key for the completed lessons.
+const DONE_KEY: &str = "raftwerk-lessons";
+
+thread_local! {
+    static ALL: Vec<Arc<ScenarioFile>> = {
+        let files = SCENARIOS.iter().filter_map(|text| ScenarioFile::parse_trusted(text).ok());
+        files.map(Arc::new).collect()
+    };
+}
+
+/// Every lesson.
+pub fn all() -> Vec<Arc<ScenarioFile>> {
+    ALL.with(Clone::clone)
+}
+
+/// Finds a lesson, rule scenario or challenge by ID.
+///
+/// # Errors
+/// The ID is unknown.
+pub fn find(id: &str) -> Result<Arc<ScenarioFile>, String> {
+    let found = all().into_iter().find(|file| file.id == id);
+    let found = found
+        .or_else(|| crate::learn::rules::find(id))
+        .or_else(|| crate::learn::challenges::find(id));
+    found.ok_or_else(|| t!("lesson.unknown", id))
+}
+
+/// Every version of a lesson that a link may refer to, current version first.
+pub fn versions(id: &str) -> impl Iterator<Item = Arc<ScenarioFile>> {
+    let earlier = EARLIER
+        .iter()
+        .filter_map(|text| ScenarioFile::parse_trusted(text).ok());
+    let earlier = earlier.flat_map(|file| [file.solution(), file.without_mutant(), Some(file)]);
+    let earlier = earlier.flatten().filter(move |file| file.id == id);
+    let earlier = earlier.map(Arc::new);
+    find(id).into_iter().chain(earlier)
+}
+
+/// The IDs of the lessons completed in this browser.
+pub fn done() -> Vec<String> {
+    let stored = storage().and_then(|storage| storage.get_item(DONE_KEY).ok().flatten());
+    let ids = stored.unwrap_or_default();
+    ids.split_whitespace().map(str::to_string).collect()
+}
+
+/// Marks a lesson as completed.
+pub fn finish(id: &str) {
+    let mut ids = done();
+    if !ids.iter().any(|done| done == id) {
+        ids.push(id.to_string());
+        if let Some(storage) = storage() {
+            let _ = storage.set_item(DONE_KEY, &ids.join(" "));
+        }
+    }
+}
+
+/// A scenario's text in the current language.
+#[must_use]
+pub fn text<'a>(file: &'a ScenarioFile, key: &str) -> &'a str {
+    file.text(crate::text::language(), key).unwrap_or_default()
+}
+
+/// The click handler for a link to a lesson.
+pub fn open(act: &Callback<Action>, id: &str) -> Callback<MouseEvent> {
+    follow(act, Action::Lesson(LessonCommand::Start(id.to_string())))
+}
+
+/// The click handler for a link within the app. A modified click is left to the browser.
+pub fn follow(act: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
+    let act = act.clone();
+    Callback::from(move |event: MouseEvent| {
+        if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {
+            event.prevent_default();
+            act.emit(action.clone());
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_lesson_has_all_languages() {
+        assert_eq!(all().len(), SCENARIOS.len());
+        for file in all() {
+            for (code, _) in crate::text::LANGUAGES {
+                assert!(file.texts.contains_key(code), "{} in {code}", file.id);
+            }
+        }
+    }
+}

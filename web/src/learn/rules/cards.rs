@@ -1,0 +1,46 @@
+//! The "Break a rule" page.
+
+use super::source::source;
+use super::{all, text};
+use crate::app::action::Action;
+use crate::app::page::Page;
+use crate::learn::lessons;
+use crate::text::t;
+use raftwerk_sim::scenario::ScenarioFile;
+use yew::prelude::*;
+
+/// A card for each rule that can be disabled.
+pub fn cards(act: &Callback<Action>) -> Html {
+    let files = all();
+    let done = lessons::done();
+    let cards = files
+        .iter()
+        .map(|file| card(act, file, done.contains(&file.id)));
+    let learn = lessons::follow(act, Action::OpenPage(Page::Lessons));
+    html! {
+        <div id="rules">
+            <a id="to-learn" href="?lessons" onclick={learn}>{ t!("course.title") }</a>
+            <h1>{ t!("rules.title") }</h1>
+            <p class="lead">{ t!("rules.about") }</p>
+            <ol>{ for cards }</ol>
+        </div>
+    }
+}
+
+fn card(act: &Callback<Action>, file: &ScenarioFile, is_done: bool) -> Html {
+    let onclick = lessons::open(act, &file.id);
+    html! {
+        <li>
+            <h2>
+                { text(file, "title") }
+                if is_done { <span role="img" aria-label={t!("lesson.done")}>{ " \u{2713}" }</span> }
+            </h2>
+            <p class="harm">{ text(file, "harm") }</p>
+            { source(file) }
+            <a href={format!("?break={}", file.id)} data-rule={file.id.clone()} {onclick}>
+                { t!("rules.break") }
+                <span class="visually-hidden">{ ": " }{ text(file, "title") }</span>
+            </a>
+        </li>
+    }
+}

@@ -1,0 +1,67 @@
+//! The extra content of a rule scenario: the source diff at its start, and the checks' verdict at
+//! its end. For other lessons, these functions render nothing.
+
+use super::source::source;
+use super::{ALL, scenario_for, text};
+use crate::app::action::LessonCommand;
+use crate::text::t;
+use raftwerk_sim::scenario::{LessonStatus, LessonView, WITHOUT_MUTANT_SUFFIX};
+use raftwerk_wire::view::ClusterView;
+use yew::prelude::*;
+
+/// The source diff, shown at the first caption of a run with a disabled rule.
+pub fn opening(lesson: &LessonView) -> Html {
+    let file = scenario_for(&lesson.id).filter(|file| file.id == lesson.id);
+    let file = file.filter(|_| lesson.is_on_branch && lesson.caption_number.0 == 1);
+    file.map(|file| source(&file)).unwrap_or_default()
+}
+
+/// The checks' verdict on this run, shown once it has finished.
+pub fn ending(lesson: &LessonView, view: &ClusterView) -> Html {
+    let is_finished = lesson.is_on_branch && lesson.status == LessonStatus::Finished;
+    if !is_finished || scenario_for(&lesson.id).is_none() {
+        return html! {};
+    }
+    verdict(view)
+}
+
+/// The guarantee that was violated, if any.
+pub fn verdict(view: &ClusterView) -> Html {
+    let Some(violation) = &view.violation else {
+        let holds = t!("rules.checks_hold");
+        return html! { <p id="verdict" data-holds="true"><b>{ holds }</b></p> };
+    };
+    // Beginners get a simpler statement than the list of checks has.
+    let guarantee = match violation.check.as_str() {
+        "Leader completeness" => t!("rules.leader_completeness"),
+        "Read freshness" => t!("rules.read_freshness"),
+        other => raftwerk_sim::describe_check(other).map_or(other, |(_, statement)| statement),
+    };
+    html! {
+        <p id="verdict" data-holds="false" data-check={violation.check.clone()}>
+            <b>{ t!("rules.violated") }</b>{ " " }
+            <q>{ guarantee }</q>
+        </p>
+    }
+}
+
+/// The button after a rule scenario: its element ID, label and command. It replays with the rule
+/// enabled, or continues to the next rule.
+#[must_use]
+pub fn next(id: &str) -> Option<(&'static str, String, LessonCommand)> {
+    let file = scenario_for(id)?;
+    if file.id == id {
+        let label = t!("rules.keep");
+        return Some((
+            "rule-keep",
+            label.into(),
+            LessonCommand::Start(format!("{id}{WITHOUT_MUTANT_SUFFIX}")),
+        ));
+    }
+    let next = ALL.with(|all| {
+        let index = all.iter().position(|other| other.id == file.id)?;
+        all.get((index + 1) % all.len()).cloned()
+    })?;
+    let label = t!("rules.next", title = text(&next, "title"));
+    Some(("rule-next", label, LessonCommand::Start(next.id.clone())))
+}

@@ -1,0 +1,200 @@
+//! The story's cover: a cluster under a steady write load, whose nodes crash when tapped.
+
+use super::is_on_screen;
+use crate::app::action::{Action, Selection};
+use crate::app::cluster::Capabilities;
+use crate::playground::driver::Driver;
+use crate::stage::display::DisplayOptions;
+use crate::stage::layout::Layout;
+use crate::stage::{SharedLayer, Stage, menus};
+use crate::text::t;
+use crate::widgets::view_prop::ViewProp;
+use gloo_timers::callback::Interval;
+use raftwerk_sim::{Action as SimAction, Op};
+use raftwerk_wire::view::{ClusterView, NodeCondition};
+use std::rc::Rc;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::prelude::Closure;
+use web_sys::Element;
+use yew::prelude::*;
+
+/// Twice the playground's speed, so that a failover takes a few seconds.
+const SPEED: i32 = 3;
+/// The simulated time between writes (microseconds).
+const WRITE_INTERVAL: u64 = 200_000;
+/// How often a stopped cover checks whether it is back on screen (milliseconds).
+const POLL_INTERVAL_MS: u32 = 250;
+
+#[derive(Properties, PartialEq)]
+pub struct CoverProps {
+    pub place: Element,
+    pub lang: &'static str,
+    pub reduced_motion: bool,
+}
+
+pub enum Msg {
+    Act(Action),
+    Frame(f64),
+    Poll,
+}
+
+pub struct Cover {
+    driver: Driver,
+    value: u64,
+    next_write: u64,
+    layer: SharedLayer,
+    layout: Rc<Layout>,
+    act: Callback<Action>,
+    on_frame: Closure<dyn FnMut(f64)>,
+    requested_frame: Option<i32>,
+    last_frame: f64,
+    _poll: Interval,
+}
+
+impl Component for Cover {
+    type Message = Msg;
+    type Properties = CoverProps;
+
+    fn create(ctx: &Context<Self>) -> Cover {
+        let mut setup = crate::app::url_state::default_setup();
+        // Give up early, so that writes resume soon after a failover.
+        setup.client_timeouts.attempt = WRITE_INTERVAL;
+        let mut driver = Driver::new(setup);
+        driver.skip_first_election();
+        driver.set_speed(SPEED);
+        let (frames, polls) = (ctx.link().clone(), ctx.link().clone());
+        let mut cover = Cover {
+            driver,
+            value: 0,
+            next_write: 0,
+            layer: SharedLayer::default(),
+            layout: Rc::default(),
+            act: ctx.link().callback(Msg::Act),
+            on_frame: Closure::new(move |time| frames.send_message(Msg::Frame(time))),
+            requested_frame: None,
+            last_frame: 0.0,
+            _poll: Interval::new(POLL_INTERVAL_MS, move || polls.send_message(Msg::Poll)),
+        };
+        // Start with a value on every node.
+        cover.write();
+        while cover.driver.history().now() < cover.next_write && cover.driver.forward() {}
+        cover.driver.play(!ctx.props().reduced_motion);
+        cover
+    }
+
+    fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
+        let changed = match msg {
+            Msg::Act(Action::Intervene(fault @ (SimAction::Crash(_) | SimAction::Restart(_)))) => {
+                self.driver.play(true);
+                self.driver.act(fault).is_ok()
+            }
+            Msg::Act(Action::TogglePlay) => {
+                self.driver.play(!self.driver.playing());
+                true
+            }
+            Msg::Act(_) | Msg::Poll => false,
+            Msg::Frame(time) => {
+                self.requested_frame = None;
+                self.driver.set_reduced_motion(ctx.props().reduced_motion);
+                let changed = self
+                    .driver
+                    .frame(time - std::mem::replace(&mut self.last_frame, time));
+                if changed {
+                    self.write();
+                } else {
+                    self.layer.0.borrow_mut().place(self.driver.playhead());
+                }
+                changed
+            }
+        };
+        if self.requested_frame.is_none()
+            && self.driver.playing()
+            && is_on_screen(&ctx.props().place)
+        {
+            let on_frame = self.on_frame.as_ref().unchecked_ref();
+            self.requested_frame =
+                web_sys::window().and_then(|window| window.request_animation_frame(on_frame).ok());
+        }
+        changed
+    }
+
+    fn view(&self, ctx: &Context<Self>) -> Html {
+        let mut view = self.driver.view();
+        // The story has not introduced clients yet.
+        let cluster = Rc::make_mut(&mut view);
+        cluster.clients.clear();
+        cluster.client_flights.clear();
+        self.layer.0.borrow_mut().set_now(self.driver.playhead());
+        let timers = menus::newest_leader(&view).is_none();
+        let look = DisplayOptions {
+            values: true,
+            terms: false,
+            details: false,
+            timers,
+            ..DisplayOptions::default()
+        };
+        let caption = caption(&view);
+        html! { <>
+            <Stage view={ViewProp(view)} display={look} selection={Selection::Nothing} caps={Capabilities::SIMULATED}
+                actions=false tap_crashes=true past=false reduced_motion={ctx.props().reduced_motion} menu=0 large=true
+                layout={self.layout.clone()} move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()}
+                dispatch={self.act.clone()} />
+            <figcaption>
+                <span role="status">{ caption }</span>
+                <button onclick={self.act.reform(|_| Action::TogglePlay)}>
+                    { if self.driver.playing() { t!("common.pause") } else { t!("common.play") } }</button>
+            </figcaption>
+        </> }
+    }
+
+    fn destroy(&mut self, _: &Context<Self>) {
+        if let (Some(frame), Some(window)) = (self.requested_frame, web_sys::window()) {
+            let _ = window.cancel_animation_frame(frame);
+        }
+    }
+}
+
+impl Cover {
+    /// Sends the next write, if one is due and the previous one has finished.
+    fn write(&mut self) {
+        let view = self.driver.view();
+        let Some(leader) = menus::newest_leader(&view).filter(|_| view.now >= self.next_write)
+        else {
+            return;
+        };
+        let next = self.value % 9 + 1;
+        let op = Op::Put {
+            key: "x".into(),
+            value: next.to_string(),
+        };
+        if self
+            .driver
+            .act(SimAction::Request {
+                client: 1,
+                node: leader.id,
+                op,
+            })
+            .is_ok()
+        {
+            self.value = next;
+            self.next_write = view.now + WRITE_INTERVAL;
+        }
+    }
+}
+
+fn caption(view: &ClusterView) -> &'static str {
+    let down = view
+        .nodes
+        .iter()
+        .filter(|card| card.condition == NodeCondition::Crashed)
+        .count();
+    if 2 * down > view.nodes.len() {
+        t!("story.cover_stopped")
+    } else if menus::newest_leader(view).is_none() {
+        t!("story.cover_electing")
+    } else if down > 0 {
+        t!("story.cover_survived")
+    } else {
+        t!("story.cover_running")
+    }
+}

@@ -1,0 +1,124 @@
+//! Shows the health that the server reports. The console judges nothing itself.
+
+use super::stats::{Access, CachedStats};
+use crate::app::action::Action;
+use crate::text::t;
+use raftwerk_sim::Action as SimAction;
+use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE, Severity};
+use raftwerk_wire::metrics::ClusterMetrics;
+use raftwerk_wire::view::{ClusterView, NodeCondition};
+use yew::prelude::*;
+
+/// The cluster's health, or the reason why it is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Health {
+    Healthy,
+    Warning,
+    Degraded,
+    Critical,
+    Connecting,
+    NoContact,
+    SignedIn,
+    SignedOut,
+}
+
+impl Health {
+    #[must_use]
+    pub fn of(known: &CachedStats) -> Health {
+        let Some(figures) = known.current() else {
+            return match known.access {
+                Access::Expired => Health::SignedOut,
+                Access::KeysOnly => Health::SignedIn,
+                Access::Root if known.stats.is_some() => Health::NoContact,
+                Access::Root => Health::Connecting,
+            };
+        };
+        match figures.problems.first().map(|worst| worst.severity) {
+            None => Health::Healthy,
+            Some(Severity::Warning) => Health::Warning,
+            Some(Severity::Degraded) => Health::Degraded,
+            Some(Severity::Critical) => Health::Critical,
+        }
+    }
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Health::Healthy => t!("health.healthy"),
+            Health::Warning => t!("health.warning"),
+            Health::Degraded => t!("health.degraded"),
+            Health::Critical => t!("health.critical"),
+            Health::Connecting => t!("health.connecting"),
+            Health::NoContact => t!("health.no_contact"),
+            Health::SignedIn => t!("health.signed_in"),
+            Health::SignedOut => t!("health.signed_out"),
+        }
+    }
+}
+
+/// A problem as a sentence. The server writes it in English.
+#[must_use]
+pub fn sentence(problem: &HealthProblem) -> String {
+    let message = problem.message.trim_end_matches('.');
+    match (problem.node, message.split_once(' ')) {
+        (Some(node), Some(("it", rest))) => format!("S{node} {rest}."),
+        (Some(node), Some(("its", rest))) => format!("S{node}'s {rest}."),
+        (Some(node), _) => format!("S{node}: {message}."),
+        (None, _) => format!("{message}."),
+    }
+}
+
+/// The most severe problem and its remedy. `undoable` is the cluster, if the user can undo faults in it.
+pub fn summary(
+    known: &CachedStats,
+    undoable: Option<&ClusterView>,
+    act: &Callback<Action>,
+) -> Html {
+    let (health, figures) = (Health::of(known), known.current());
+    let worst = figures.and_then(|figures| figures.problems.first());
+    let (state, title) = match (worst, health) {
+        (Some(worst), Health::Critical) => ("grave", sentence(worst)),
+        (Some(worst), _) => ("warning", sentence(worst)),
+        (None, Health::Healthy) => ("well", t!("health.all_well").to_string()),
+        (None, _) => ("unknown", t!("health.unknown", reason = health.name())),
+    };
+    let details = [
+        worst.map(|worst| worst.remedy.replace('`', "")),
+        figures.and_then(tolerance),
+    ];
+    let details = Vec::from_iter(details.into_iter().flatten()).join(" ");
+    let undo = figures.zip(undoable).and_then(|(figures, view)| {
+        let (label, action) = figures.problems.iter().find_map(|it| undo(it, view))?;
+        let onclick = act.reform(move |_| Action::Intervene(action.clone()));
+        Some(html! { <button id="remedy" {onclick}>{ label }</button> })
+    });
+    html! {
+        <section id="health" class="card" data-state={state} aria-label={t!("health.name")}>
+            <i />
+            <p><strong>{ title }</strong>{ " " }<span>{ details }</span></p>
+            { undo }
+        </section>
+    }
+}
+
+fn tolerance(figures: &ClusterMetrics) -> Option<String> {
+    Some(match figures.spare_voters? {
+        0 => t!("health.no_spare").to_string(),
+        // A range has fewer replicas, and may tolerate fewer failures.
+        count if figures.ranges.len() > 1 => t!("health.spare_in_main", count),
+        count => t!("health.spare", count),
+    })
+}
+
+/// The button that undoes the injected fault behind a problem.
+fn undo(problem: &HealthProblem, view: &ClusterView) -> Option<(String, SimAction)> {
+    if problem.kind == PEER_UNREACHABLE && !view.cuts.is_empty() {
+        return Some((t!("stage.heal").to_string(), SimAction::Heal));
+    }
+    let node = problem.node?;
+    match view.nodes.iter().find(|card| card.id == node)?.condition {
+        NodeCondition::Crashed => Some((t!("health.restart", node), SimAction::Restart(node))),
+        NodeCondition::Frozen => Some((t!("health.thaw", node), SimAction::Thaw(node))),
+        _ => None,
+    }
+}

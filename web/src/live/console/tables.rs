@@ -1,0 +1,277 @@
+//! The table of nodes, and the lists of alarms, ranges, leases, watchers and users.
+
+use super::health::sentence;
+use super::stats::sign_in;
+use super::{ConsoleProps, console_url};
+use crate::app::action::Action;
+use crate::live::data::DataLocation;
+use crate::text::t;
+use crate::widgets::units::{DASH, format_size, grouped};
+use raftwerk_core::trace::Role;
+use raftwerk_wire::explain::role_name;
+use raftwerk_wire::metrics::{
+    ClusterMetrics, LeaseMetrics, MAX_COUNTED, NodeMetrics, RangeMetrics,
+};
+use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
+use yew::prelude::*;
+
+/// A table whose first column names its rows.
+fn table(id: &'static str, heads: &[&'static str], rows: Vec<Html>) -> Html {
+    html! {
+        <table {id}>
+            <thead><tr>{ for heads.iter().map(|head| html! { <th scope="col">{ *head }</th> }) }</tr></thead>
+            <tbody>{ rows }</tbody>
+        </table>
+    }
+}
+
+fn row(class: &'static str, name: Html, cells: &[impl Into<Html> + Clone]) -> Html {
+    html! {
+        <tr {class}>
+            <th scope="row">{ name }</th>
+            { for cells.iter().map(|cell| html! { <td>{ Into::<Html>::into(cell.clone()) }</td> }) }
+        </tr>
+    }
+}
+
+fn button(name: String, action: Action, props: &ConsoleProps) -> Html {
+    let onclick = props.dispatch.reform(move |_| action.clone());
+    html! { <button class="link" {onclick}>{ name }</button> }
+}
+
+/// The table of nodes. Role and lag are those of the moment shown.
+pub fn nodes(props: &ConsoleProps) -> Option<Html> {
+    let newest = newest_report(&props.view)?;
+    let statistics = props.stats.stats.as_ref().map_or(&[][..], |it| &it.nodes);
+    let unknown = NodeMetrics::default();
+    let text = |text: String| Html::from(if text.is_empty() { DASH } else { &text });
+    let bytes = |bytes: u64| {
+        text(if bytes > 0 {
+            format_size(bytes)
+        } else {
+            String::new()
+        })
+    };
+    let node_row = |card: &NodeCard| {
+        let node = statistics
+            .iter()
+            .find(|node| node.id == card.id)
+            .unwrap_or(&unknown);
+        let (class, role) = match (card.condition, &card.view) {
+            (NodeCondition::Crashed, _) => ("absent", t!("console.down")),
+            (NodeCondition::Frozen, _) => ("absent", t!("console.frozen")),
+            (NodeCondition::Unknown, _) | (_, None) => ("absent", t!("console.no_contact")),
+            _ if newest.learners.contains(&card.id) => ("", t!("console.learner")),
+            (_, Some(view)) if view.role == Role::Leader => ("leader", role_name(view.role)),
+            (_, Some(view)) => ("", role_name(view.role)),
+        };
+        let address = text(node.url.trim_start_matches("http://").to_string());
+        let cells = [
+            role.into(),
+            match console_url(node) {
+                Some(href) => html! { <a {href} title={t!("console.open_node")}>{ address }</a> },
+                None => address,
+            },
+            text(match node.older {
+                true => t!("console.older", version = node.version),
+                false => node.version.clone(),
+            }),
+            text(lag(newest, card).map(grouped).unwrap_or_default()),
+            bytes(node.disk_used),
+            bytes(node.disk_free),
+            bytes(node.memory),
+        ];
+        row(class, format!("S{}", card.id).into(), &cells)
+    };
+    let heads = [
+        t!("console.node"),
+        t!("console.role"),
+        t!("console.address"),
+        "Version",
+        t!("console.lag"),
+        t!("console.disk"),
+        t!("console.free"),
+        t!("console.memory"),
+    ];
+    Some(html! {
+        <section class="node-table card" aria-label={t!("settings.nodes")} tabindex="0">
+            { table("nodes", &heads, props.view.nodes.iter().map(node_row).collect()) }
+        </section>
+    })
+}
+
+/// The report that is most likely the leader's.
+fn newest_report(view: &ClusterView) -> Option<&NodeView> {
+    let reports = view
+        .nodes
+        .iter()
+        .filter_map(|card| Some((card.condition, card.view.as_ref()?)));
+    // A node may have stopped in a term that no other knows.
+    let newest = reports.max_by_key(|(condition, report)| {
+        let is_leader = report.role == Role::Leader;
+        (
+            *condition == NodeCondition::Up,
+            report.term,
+            is_leader,
+            report.commit,
+        )
+    });
+    Some(newest?.1)
+}
+
+/// How many committed entries a node lacks. The leader's matchIndex is preferred, because the reports of
+/// two nodes are from different moments.
+fn lag(leader: &NodeView, card: &NodeCard) -> Option<u64> {
+    let peer = leader.peers.iter().find(|peer| peer.id == card.id);
+    let matched = peer.map(|peer| peer.matched).filter(|matched| *matched > 0);
+    let last = matched.or_else(|| Some(card.view.as_ref()?.log.last))?;
+    Some(leader.commit.saturating_sub(last))
+}
+
+/// A list under its heading.
+fn list(id: &'static str, title: &'static str, count: String, body: Html) -> Html {
+    html! {
+        <section {id} class="card" aria-label={title}>
+            <h2>{ title }<span>{ count }</span></h2>
+            <div tabindex="0" role="group" aria-label={t!("console.list", title)}>{ body }</div>
+        </section>
+    }
+}
+
+/// Lines of a name and a remark, and perhaps a `last` sentence; `none` if there are no lines.
+fn lines(all: Vec<(Html, String)>, none: &'static str, last: Option<&'static str>) -> Html {
+    if all.is_empty() {
+        return html! { <p class="soft">{ none }</p> };
+    }
+    let one = |(name, remark): (Html, String)| html! { <li><span>{ name }</span><small>{ remark }</small></li> };
+    html! { <>
+        <ul>{ for all.into_iter().map(one) }</ul>
+        if let Some(last) = last { <p class="soft">{ last }</p> }
+    </> }
+}
+
+/// What else an operator asks about.
+pub fn lists(props: &ConsoleProps, figures: &ClusterMetrics) -> Html {
+    let watches = figures
+        .nodes
+        .iter()
+        .map(|node| node.watches)
+        .fold(0, u64::saturating_add);
+    let leases = figures.leases.iter().map(|one| lease(one, props)).collect();
+    let more = figures.lease_count > figures.leases.len() as u64;
+    let leases = lines(
+        leases,
+        t!("console.no_leases"),
+        more.then_some(t!("console.more_leases")),
+    );
+    let named = |(name, remark): (&String, String)| (html! { <code>{ name }</code> }, remark);
+    let watched = figures.watched.iter();
+    let listed = watched
+        .clone()
+        .map(|(_, count)| *count)
+        .fold(0, u64::saturating_add);
+    let watched = watched.map(|(keys, count)| named((keys, t!("console.watcher_count", count))));
+    let none = if watches == 0 {
+        t!("console.no_watchers")
+    } else {
+        t!("console.watched_unknown")
+    };
+    let watched = lines(
+        watched.collect(),
+        none,
+        (listed < watches).then_some(t!("console.truncated")),
+    );
+    let users = figures
+        .users
+        .iter()
+        .map(|(name, roles)| named((name, roles.clone())));
+    let more = figures.user_count > figures.users.len() as u64;
+    let users = lines(
+        users.collect(),
+        t!("console.auth_disabled"),
+        more.then_some(t!("console.more_users")),
+    );
+    let enabled = match (figures.users_enabled, figures.user_count) {
+        (true, count) => grouped(count),
+        (false, 0) => t!("settings.off").to_string(),
+        (false, count) => t!("console.users_not_enabled", count = grouped(count)),
+    };
+    let signed_out = html! { <>
+        <p class="soft">{ t!("console.sign_in_for_lists") }</p>
+        { sign_in(&props.dispatch) }
+    </> };
+    html! {
+        <div class="lists">
+            { ranges(props, &figures.ranges) }
+            { alarms(figures) }
+            if figures.hidden {
+                { list("signed-out", t!("console.hidden_lists"), String::new(), signed_out) }
+            } else {
+                { list("leases", "Leases", at_least(figures.lease_count), leases) }
+                { list("watchers", t!("console.watchers"), grouped(watches), watched) }
+                { list("users", t!("console.users"), enabled, users) }
+            }
+        </div>
+    }
+}
+
+/// A count that may have stopped at its limit.
+fn at_least(count: u64) -> String {
+    grouped(count) + if count < MAX_COUNTED as u64 { "" } else { "+" }
+}
+
+fn lease(lease: &LeaseMetrics, props: &ConsoleProps) -> (Html, String) {
+    let key = |key: &String| {
+        let spot = DataLocation::read(None, Some(key.clone()))?;
+        Some(button(key.clone(), Action::Browse(spot), props))
+    };
+    let more = lease.count.saturating_sub(lease.keys.len() as u64);
+    let name = html! { <>
+        <code>{ &lease.name }</code>
+        { for lease.keys.iter().filter_map(key) }
+        if more > 0 { <small>{ t!("console.keys_total", count = at_least(lease.count)) }</small> }
+    </> };
+    (name, format!("{} s", grouped(lease.seconds)))
+}
+
+fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
+    let one = |range: &RangeMetrics| {
+        let cells = [
+            crate::panels::panel::node_or_dash(Some(range.leader).filter(|leader| *leader > 0)),
+            grouped(range.keys),
+            format_size(range.bytes),
+            grouped(range.writes),
+            grouped(range.reads),
+        ];
+        let name = button(
+            range.name.clone(),
+            Action::ShowGroup(range.name.clone()),
+            props,
+        );
+        row("", name, &cells)
+    };
+    let heads = [
+        t!("console.range"),
+        "Leader",
+        t!("console.keys"),
+        t!("console.size"),
+        t!("console.writes"),
+        t!("console.reads"),
+    ];
+    let rows = table("range-figures", &heads, ranges.iter().map(one).collect());
+    list(
+        "range-list",
+        t!("bar.ranges"),
+        grouped(ranges.len() as u64),
+        rows,
+    )
+}
+
+/// Every problem that the server reports.
+fn alarms(figures: &ClusterMetrics) -> Html {
+    let problems = figures.problems.iter();
+    let all = problems.map(|it| (Html::from(sentence(it)), it.remedy.replace('`', "")));
+    let body = lines(all.collect(), t!("console.no_alarms"), None);
+    let count = grouped(figures.problems.len() as u64);
+    list("alarms", t!("console.alarms"), count, body)
+}

@@ -1,0 +1,358 @@
+//! The event list: one sentence per event, newest first, grouped by term. Clicking a line seeks to
+//! it.
+//!
+//! Heartbeats and other routine events are collapsed into a count. A live cluster commits
+//! constantly and reports only a sample of its commits, so those are routine too, and are omitted
+//! without a count.
+
+use crate::app::action::{Action, Selection};
+use crate::live;
+use crate::panels::panel::PanelProps;
+use crate::text::t;
+use crate::widgets::palette::term_class;
+use raftwerk_core::trace::{Cause, Kind, Timer};
+use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_wire::explain::explain;
+use raftwerk_wire::recording::{EventPriority, priority};
+use raftwerk_wire::view::EventView;
+use std::mem::discriminant;
+use web_sys::HtmlSelectElement;
+use yew::prelude::*;
+
+const MAX_LINES: usize = 160;
+
+/// One line of the list.
+enum Line<'a> {
+    Term(u64),
+    Event(&'a EventView),
+    Fault(&'a Landmark),
+    Collapsed(usize),
+}
+
+/// Which events get a line.
+#[derive(Clone, Copy, PartialEq)]
+enum Filter {
+    All,
+    /// Routine events are collapsed into a count.
+    Collapsed,
+    /// Routine events are omitted, and so are all but the last of a node's repeated attempts.
+    Notable,
+}
+
+/// The event list, with its filters.
+#[function_component]
+pub fn Events(props: &PanelProps) -> Html {
+    let node_filter = use_state(|| None::<u64>);
+    let show_routine = use_state(|| false);
+    let on_node_change = {
+        let node_filter = node_filter.clone();
+        Callback::from(move |event: yew::Event| {
+            let select = event.target_unchecked_into::<HtmlSelectElement>();
+            node_filter.set(select.value().parse().ok());
+        })
+    };
+    let on_routine_change = {
+        let show_routine = show_routine.clone();
+        Callback::from(move |_: yew::Event| show_routine.set(!*show_routine))
+    };
+    // The filtered node may not exist after switching to another run.
+    let known = |id: &u64| props.view.nodes.iter().any(|card| card.id == *id);
+    let node_filter = (*node_filter).filter(known);
+    let faults: &[Landmark] = if node_filter.is_none() {
+        &props.faults
+    } else {
+        &[]
+    };
+    let filter = match (*show_routine, props.caps.reported) {
+        (true, _) => Filter::All,
+        (false, false) => Filter::Collapsed,
+        (false, true) => Filter::Notable,
+    };
+    let lines = lines(&props.events, faults, node_filter, filter);
+    html! {
+        <section class="events panel" aria-label={t!("events.events")}>
+            <h2 class="visually-hidden">{ t!("events.events") }</h2>
+            <div class="head">
+                <label>{ t!("events.node") }{ " " }
+                    <select id="events-node" onchange={on_node_change}>
+                        <option value="" selected={node_filter.is_none()}>{ t!("events.all") }</option>
+                        { for props.view.nodes.iter().map(|card| html! {
+                            <option value={card.id.to_string()} selected={node_filter == Some(card.id)}>
+                                { format!("S{}", card.id) }</option>
+                        }) }
+                    </select>
+                </label>
+                <label class="check">
+                    <input type="checkbox" id="events-routine" checked={*show_routine} onchange={on_routine_change} />
+                    { t!("events.show_routine") }
+                </label>
+            </div>
+            if lines.is_empty() {
+                <p class="empty">{ empty_message(props) }</p>
+            } else {
+                { list(props, &lines) }
+            }
+        </section>
+    }
+}
+
+fn empty_message(props: &PanelProps) -> &'static str {
+    match (props.events.is_empty(), props.caps.reported) {
+        (true, false) => t!("events.none"),
+        (true, true) => t!("events.no_reports"),
+        (false, false) => t!("events.no_recent_events_node"),
+        (false, true) => t!("events.only_routine"),
+    }
+}
+
+/// Builds the list, newest first, with a heading wherever the term changes. Each fault appears
+/// between the events before it and its consequences.
+fn lines<'a>(
+    events: &'a [EventView],
+    faults: &'a [Landmark],
+    node_filter: Option<u64>,
+    filter: Filter,
+) -> Vec<Line<'a>> {
+    let mut lines: Vec<Line<'a>> = Vec::new();
+    let mut term = None;
+    let wanted = |event: &&EventView| node_filter.is_none_or(|node| event.event.node.0 == node);
+    let mut faults = faults.iter().rev().peekable();
+    for event in events.iter().rev().filter(wanted) {
+        if lines.len() >= MAX_LINES {
+            break;
+        }
+        let repeats = |line: &Line| matches!(line, Line::Event(later) if is_repeated(event, later));
+        if filter == Filter::Notable
+            && (live::is_routine(&event.event.kind) || lines.iter().any(repeats))
+        {
+            continue;
+        }
+        if term != Some(event.event.term.0) {
+            term = Some(event.event.term.0);
+            lines.push(Line::Term(event.event.term.0));
+        }
+        while let Some(fault) = faults.next_if(|fault| fault.position > event.step) {
+            lines.push(Line::Fault(fault));
+        }
+        if filter != Filter::Collapsed || !is_routine(event) {
+            lines.push(Line::Event(event));
+        } else if let Some(Line::Collapsed(count)) = lines.last_mut() {
+            *count += 1;
+        } else {
+            lines.push(Line::Collapsed(1));
+        }
+    }
+    // In an idle cluster, every event before a fault may have been routine.
+    if filter == Filter::Notable && lines.len() < MAX_LINES && faults.peek().is_some() {
+        if lines.is_empty() {
+            lines.push(Line::Term(
+                events.last().map_or(0, |last| last.event.term.0),
+            ));
+        }
+        lines.extend(faults.map(Line::Fault));
+    }
+    lines
+}
+
+/// Whether `later` repeats `event`, as the events of an isolated node do.
+fn is_repeated(event: &EventView, later: &EventView) -> bool {
+    let identity =
+        |EventView { event, .. }: &EventView| (event.node, event.term, discriminant(&event.kind));
+    priority(&event.event.kind) != EventPriority::Milestone && identity(event) == identity(later)
+}
+
+/// Whether an event is frequent and decides nothing, such as a heartbeat.
+fn is_routine(event: &EventView) -> bool {
+    if event.event.kind.is_landmark() {
+        return false;
+    }
+    let by_heartbeat = event.event.cause == Cause::Timer(Timer::Heartbeat);
+    match &event.event.kind {
+        Kind::AcceptedAppend { new, .. } => *new == 0,
+        Kind::Persisted { .. }
+        | Kind::HeldForDisk { .. }
+        | Kind::Released { .. }
+        | Kind::Matched { .. }
+        | Kind::Applying { .. }
+        | Kind::ChangedPace { .. }
+        | Kind::Ignored { .. } => true,
+        _ => by_heartbeat,
+    }
+}
+
+fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
+    let mut groups: Vec<(u64, Vec<Html>)> = Vec::new();
+    for (at, line) in lines.iter().enumerate() {
+        let html = match line {
+            Line::Term(term) => {
+                groups.push((*term, Vec::new()));
+                continue;
+            }
+            Line::Event(event) => event_item(props, event),
+            Line::Fault(mark) => fault(props, mark),
+            Line::Collapsed(count) => {
+                let text = t!("events.folded", count);
+                html! { <li key={format!("f{at}")} class="folded">{ text }</li> }
+            }
+        };
+        if let Some((_, items)) = groups.last_mut() {
+            items.push(html);
+        }
+    }
+    let group = |(at, (term, items)): (usize, (u64, Vec<Html>))| {
+        html! {
+            <div key={at} class="term-group">
+                <h3>
+                    <i class={classes!("swatch", term_class(term))} />{ t!("events.term", term) }
+                </h3>
+                <ol>{ items }</ol>
+            </div>
+        }
+    };
+    html! { <>{ for groups.into_iter().enumerate().map(group) }</> }
+}
+
+fn event_item(props: &PanelProps, event: &EventView) -> Html {
+    let act = props.dispatch.clone();
+    let (step, node) = (event.step, event.event.node.0);
+    let landmark = event.event.kind.is_landmark();
+    let time = format_event_time(props, event.event.at.0);
+    let onclick = Callback::from(move |_: MouseEvent| {
+        act.emit(Action::Seek(step));
+        act.emit(Action::Select(Selection::Node(node)));
+    });
+    html! {
+        <li key={event.id}>
+            <button class={classes!("step", landmark.then_some("landmark"))} {onclick}
+                data-step={step.to_string()}>
+                <span>{ explain(&event.event).what }</span><span class="when">{ time }</span>
+            </button>
+        </li>
+    }
+}
+
+/// Formats a simulated time, or an age on a live cluster.
+pub fn format_event_time(props: &PanelProps, time: u64) -> String {
+    props.caps.timestamp(props.view.now, time)
+}
+
+/// Renders an injected fault, with an explanation if it has one.
+fn fault(props: &PanelProps, mark: &Landmark) -> Html {
+    let link = match mark.action {
+        Some(SimAction::Clog { from, to } | SimAction::Unclog { from, to }) => {
+            Some(Selection::Link(from, to))
+        }
+        _ => None,
+    };
+    let (act, step) = (props.dispatch.clone(), mark.position);
+    let onclick = Callback::from(move |_: MouseEvent| {
+        act.emit(Action::Seek(step));
+        if let Some(link) = link {
+            act.emit(Action::Select(link));
+        }
+    });
+    let meaning = mark.action.as_ref().and_then(SimAction::explanation);
+    html! {
+        <li key={format!("x{step}")}>
+            <button class="step fault" {onclick} data-step={step.to_string()}>
+                <span>{ sentence(&mark.text) }
+                    if let Some(meaning) = meaning { <small>{ meaning }</small> }</span>
+                <span class="when">{ format_event_time(props, mark.time) }</span>
+            </button>
+        </li>
+    }
+}
+
+/// Capitalizes `text` and adds a period.
+pub fn sentence(text: &str) -> String {
+    let mut rest = text.chars();
+    let first = rest.next().map(|c| c.to_ascii_uppercase().to_string());
+    format!("{}{}.", first.unwrap_or_default(), rest.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::trace::Event;
+    use raftwerk_core::{Index, NodeId, Term, Time, WriteSeq};
+
+    fn event(id: u64, node: u64, term: u64, kind: Kind) -> EventView {
+        let (node, term) = (NodeId(node), Term(term));
+        let event = Event {
+            node,
+            at: Time(id),
+            term,
+            cause: Cause::Boot,
+            kind,
+        };
+        EventView {
+            id,
+            step: id,
+            cause: None,
+            event,
+        }
+    }
+
+    #[test]
+    fn routine_events_collapse_under_term_headings() {
+        let disk = || Kind::Persisted {
+            seq: WriteSeq(1),
+            durable: Index(1),
+        };
+        let won = || Kind::BecameLeader {
+            votes: vec![NodeId(1)],
+        };
+        let events = [
+            event(1, 1, 1, won()),
+            event(2, 1, 2, disk()),
+            event(3, 2, 2, disk()),
+        ];
+        let listed = lines(&events, &[], None, Filter::Collapsed);
+        assert!(matches!(
+            listed.as_slice(),
+            [
+                Line::Term(2),
+                Line::Collapsed(2),
+                Line::Term(1),
+                Line::Event(_)
+            ]
+        ));
+        assert_eq!(lines(&events, &[], Some(2), Filter::All).len(), 2);
+        let notable = lines(&events, &[], None, Filter::Notable);
+        assert!(matches!(
+            notable.as_slice(),
+            [Line::Term(1), Line::Event(_)]
+        ));
+    }
+
+    #[test]
+    fn faults_are_interleaved_with_events() {
+        let won = |id, term| {
+            let votes = vec![NodeId(1)];
+            event(id, 1, term, Kind::BecameLeader { votes })
+        };
+        let clog = SimAction::Clog { from: 1, to: 2 };
+        let fault = Landmark {
+            time: 2,
+            position: 2,
+            kind: raftwerk_sim::LandmarkKind::Fault,
+            text: clog.to_string(),
+            action: Some(clog),
+        };
+        let (events, faults) = ([won(1, 1), won(3, 2)], [fault]);
+        let listed = lines(&events, &faults, None, Filter::Collapsed);
+        assert!(matches!(
+            listed.as_slice(),
+            [
+                Line::Term(2),
+                Line::Event(_),
+                Line::Term(1),
+                Line::Fault(_),
+                Line::Event(_)
+            ]
+        ));
+        let alone = lines(&[], &faults, None, Filter::Notable);
+        assert!(matches!(alone.as_slice(), [Line::Term(_), Line::Fault(_)]));
+        assert_eq!(sentence(&faults[0].text), "S1 to S2 is clogged.");
+    }
+}

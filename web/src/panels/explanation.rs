@@ -1,0 +1,240 @@
+//! The Why panel. It explains an event: what happened, the comparison that decided it, the rule,
+//! and the chain of causes back to a timer, a client request or a boot. The text comes from
+//! `wire::explain`.
+
+use crate::app::action::{Action, Selection};
+use crate::live;
+use crate::panels::event_list::{format_event_time, sentence};
+use crate::panels::panel::PanelProps;
+use crate::ranges::replicas::nodes_of;
+use crate::text::t;
+use raftwerk_core::trace::Cause;
+use raftwerk_sim::{Action as SimAction, Landmark};
+use raftwerk_wire::explain::{cause, explain};
+use raftwerk_wire::view::EventView;
+use yew::prelude::*;
+
+/// The maximum number of causes shown.
+const MAX_CAUSES: usize = 12;
+
+/// The Why panel.
+#[function_component]
+pub fn WhyPanel(props: &PanelProps) -> Html {
+    let pinned = use_state(|| None::<EventView>);
+    let newest = newest(props);
+    {
+        // Unpin the event when the selection changes.
+        let pinned = pinned.clone();
+        use_effect_with(props.selection, move |_| pinned.set(None));
+    }
+    // In the playground, a pinned event is explained only while the playhead is on it.
+    let current_step = props.events.last().map(|event| event.step);
+    let chosen = (*pinned)
+        .clone()
+        .filter(|event| !props.caps.replay || current_step == Some(event.step));
+    let is_chosen = chosen.is_some();
+    let since = newest.as_ref().map_or(0, |event| event.step);
+    if let Some(fault) = fault_after(props, since).filter(|_| !is_chosen) {
+        return fault_panel(props, fault);
+    }
+    let Some(event) = chosen.or(newest) else {
+        return html! {
+            <section class="why panel" aria-labelledby="why-title">
+                <h2 id="why-title">{ t!("why.why") }</h2>
+                <p class="soft">{ empty_message(props) }</p>
+            </section>
+        };
+    };
+    let explanation = explain(&event.event);
+    let unpin = {
+        let pinned = pinned.clone();
+        Callback::from(move |_: MouseEvent| pinned.set(None))
+    };
+    html! {
+        <section class="why panel" aria-labelledby="why-title" data-event={event.id.to_string()}>
+            <div class="head">
+                <h2 id="why-title">{ title(props, is_chosen) }</h2>
+                <span class="when">{ format_event_time(props, event.event.at.0) }</span>
+                if is_chosen {
+                    <button class="quiet small" onclick={unpin}>{ t!("why.latest") }</button>
+                }
+            </div>
+            <p class="what">{ explanation.what }</p>
+            if let Some(compared) = explanation.compared { <p class="compared">{ compared }</p> }
+            <p class="rule">{ explanation.rule }</p>
+            { chain(props, &event, &pinned) }
+        </section>
+    }
+}
+
+#[derive(Properties, PartialEq)]
+pub struct CausesProps {
+    pub event: EventView,
+    pub panel: PanelProps,
+}
+
+/// The chain of causes of one event, without the rest of the panel.
+#[function_component]
+pub fn Causes(props: &CausesProps) -> Html {
+    chain(&props.panel, &props.event, &use_state(|| None))
+}
+
+/// The selected node, or the node that holds the selected entry.
+fn subject(props: &PanelProps) -> Option<u64> {
+    match props.selection {
+        Selection::Node(node) | Selection::Entry { node, .. } => Some(node),
+        _ => None,
+    }
+}
+
+/// The event to explain: the selected node's latest, or else the latest overall.
+fn newest(props: &PanelProps) -> Option<EventView> {
+    let node = subject(props);
+    // On a running live cluster, routine events change too fast to read, so skip them.
+    let is_notable = |EventView { event, .. }: &&EventView| {
+        node.is_none_or(|node| event.node.0 == node) && !live::is_routine(&event.kind)
+    };
+    let is_running = !props.caps.replay && !props.past;
+    if let Some(event) = props.events.iter().rfind(is_notable).filter(|_| is_running) {
+        return Some(event.clone());
+    }
+    match node {
+        Some(node) => props.card(node).and_then(|card| card.last_event.clone()),
+        None => props.events.last().cloned(),
+    }
+}
+
+/// The last fault after `step` that affects the selected node, if any. Faults are not trace events.
+fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
+    let concerns = |fault: &&Landmark| match (subject(props), fault.action.clone()) {
+        (Some(node), Some(mut action)) => nodes_of(&mut action).iter().any(|id| **id == node),
+        (node, _) => node.is_none(),
+    };
+    let fault = props.faults.iter().rfind(concerns);
+    fault.filter(|fault| fault.position > step)
+}
+
+/// Explains a fault. It has no chain of causes, because the user or a lesson injected it.
+fn fault_panel(props: &PanelProps, fault: &Landmark) -> Html {
+    let meaning = fault.action.as_ref().and_then(SimAction::explanation);
+    html! {
+        <section class="why panel" aria-labelledby="why-title">
+            <div class="head">
+                <h2 id="why-title">{ title(props, false) }</h2>
+                <span class="when">{ format_event_time(props, fault.time) }</span>
+            </div>
+            <p class="what">{ sentence(&fault.text) }</p>
+            if let Some(meaning) = meaning { <p class="compared">{ meaning }</p> }
+            if props.caps.replay {
+                <p class="rule">{ t!("why.injected") }</p>
+            }
+        </section>
+    }
+}
+
+fn empty_message(props: &PanelProps) -> &'static str {
+    match (props.caps.replay, props.selection) {
+        (true, Selection::Node(_)) => t!("why.no_node_events"),
+        (false, Selection::Node(_)) => {
+            t!("why.no_node_reports")
+        }
+        (true, _) => t!("events.none"),
+        (false, _) => t!("events.no_reports"),
+    }
+}
+
+fn title(props: &PanelProps, pinned: bool) -> String {
+    match props.selection {
+        _ if pinned => t!("why.why_event").to_string(),
+        Selection::Node(node) | Selection::Entry { node, .. } => {
+            t!("why.last_event_on_node", node)
+        }
+        _ => t!("why.why_last_event").to_string(),
+    }
+}
+
+/// The chain of causes, most recent first. The last line names the input that started it.
+fn chain(
+    props: &PanelProps,
+    event: &EventView,
+    pinned: &UseStateHandle<Option<EventView>>,
+) -> Html {
+    let mut steps = Vec::new();
+    let mut current = event.clone();
+    let mut truncation_note = None;
+    while let Some(id) = current.cause {
+        if is_root_cause(&current, || props.event(id)) {
+            break;
+        }
+        if steps.len() >= MAX_CAUSES {
+            truncation_note = Some(t!("why.more"));
+            break;
+        }
+        match props.event(id) {
+            Some(earlier) => {
+                steps.push(earlier.clone());
+                current = earlier;
+            }
+            None => {
+                truncation_note = Some(t!("why.expired"));
+                break;
+            }
+        }
+    }
+    let end = truncation_note.map_or_else(
+        || t!("why.because", cause = cause(&current.event.cause)),
+        ToString::to_string,
+    );
+    html! {
+        <ol class="chain" aria-label={t!("why.causes")}>
+            { for steps.into_iter().map(|step| cause_item(props, step, pinned)) }
+            <li class="end">{ end }</li>
+        </ol>
+    }
+}
+
+/// Whether an event starts a chain: a timer, a client or a boot caused it, and the preceding event
+/// belongs to a different input.
+fn is_root_cause(event: &EventView, before: impl FnOnce() -> Option<EventView>) -> bool {
+    let is_external = matches!(
+        event.event.cause,
+        Cause::Timer(_) | Cause::Client(_) | Cause::Boot
+    );
+    let same_input = |before: EventView| {
+        let (before, event) = (before.event, &event.event);
+        (before.node, before.at, before.cause) == (event.node, event.at, event.cause)
+    };
+    is_external && !before().is_some_and(same_input)
+}
+
+/// One cause. Clicking it pins that event, and seeks to it in the playground.
+fn cause_item(
+    props: &PanelProps,
+    event: EventView,
+    pinned: &UseStateHandle<Option<EventView>>,
+) -> Html {
+    let text = explain(&event.event).what;
+    let act = props.dispatch.clone();
+    let caps = props.caps;
+    let pinned = pinned.clone();
+    let key = event.id;
+    let step = event.step;
+    let time = format_event_time(props, event.event.at.0);
+    let hint = match caps.replay {
+        true => t!("why.go_moment"),
+        false => t!("why.explain_event"),
+    };
+    let onclick = Callback::from(move |_: MouseEvent| {
+        pinned.set(Some(event.clone()));
+        if caps.replay {
+            act.emit(Action::Seek(step));
+        }
+    });
+    html! {
+        <li {key}>
+            <button class="step" {onclick} title={hint}>
+                <span>{ text }</span><span class="when">{ time }</span>
+            </button>
+        </li>
+    }
+}

@@ -1,0 +1,296 @@
+//! Maps trace events to the rules of Figure 2. Every value comes from the run.
+
+use super::RuleHighlight;
+use crate::stage::menus::newest_leader;
+use crate::text::t;
+use raftwerk_core::trace::{
+    CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role, VoteRefusal,
+};
+use raftwerk_core::{NodeId, Term};
+use raftwerk_wire::explain::explain;
+use raftwerk_wire::view::{ClusterView, EventView};
+
+/// Heartbeats do not displace another rule until it is this old (microseconds).
+const LINGER: u64 = 100_000;
+
+/// The rules that fired in the latest step that fired any, optionally on one node only.
+pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Vec<RuleHighlight> {
+    let leader = newest_leader(view).filter(|leader| node.is_none_or(|node| node == leader.id));
+    let mut start = events.len();
+    for step in events
+        .chunk_by(|a, b| (a.step, a.event.node) == (b.step, b.event.node))
+        .rev()
+    {
+        start -= step.len();
+        let first = &step[0].event;
+        if leader.is_some() && view.now.saturating_sub(first.at.0) > LINGER {
+            break;
+        }
+        if node.is_some_and(|node| node != first.node.0) {
+            continue;
+        }
+        // With pre-vote, a timeout does not make the node a candidate.
+        let pre_vote = step
+            .iter()
+            .position(|view| matches!(view.event.kind, Kind::StartedPreVote { .. }));
+        let step = &step[pre_vote.unwrap_or(0)..];
+        let marks = Vec::from_iter(step.iter().filter_map(|view| mark(view, &events[..start])));
+        if !marks.is_empty() {
+            return marks;
+        }
+    }
+    // Heartbeats leave no trace events.
+    Vec::from_iter(leader.map(|leader| RuleHighlight {
+        rule: "Leaders 1".to_string(),
+        detail: t!(
+            "figure2.heartbeat",
+            node = leader.id,
+            term = leader.term,
+            commit = leader.commit
+        ),
+        broken: false,
+    }))
+}
+
+/// Every rule that fired, newest first, optionally on one node only.
+pub fn history(
+    events: &[EventView],
+    node: Option<u64>,
+) -> impl Iterator<Item = (&EventView, RuleHighlight)> {
+    let wanted = events
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(move |(_, view)| node.is_none_or(|node| node == view.event.node.0));
+    wanted.filter_map(|(at, view)| {
+        // With pre-vote, a timeout does not make the node a candidate.
+        let next = events.get(at + 1).map(|next| &next.event.kind);
+        let is_pre_vote = matches!(next, Some(Kind::StartedPreVote { .. }));
+        Some((view, mark(view, &events[..at]).filter(|_| !is_pre_vote)?))
+    })
+}
+
+/// The rule that an event applied, given the events before it.
+pub fn mark(
+    EventView { event, cause, .. }: &EventView,
+    earlier: &[EventView],
+) -> Option<RuleHighlight> {
+    let (node, term) = (event.node, event.term);
+    let what = || explain(event).what;
+    let compared = || explain(event).compared.unwrap_or_default();
+    let what_and_compared = || format!("{} {}", what(), compared());
+    let (rule, detail) = match &event.kind {
+        Kind::Booted { .. } => ("Persistent state", what()),
+        Kind::Applying { to, .. } => ("All Servers 1", format!("{node}: lastApplied = {to}")),
+        Kind::BecameFollower {
+            reason: FollowerReason::HigherTerm { mine, theirs, .. },
+            ..
+        } => (
+            "All Servers 2",
+            format!("{node}: currentTerm {mine} → {theirs}"),
+        ),
+        Kind::BecameFollower {
+            was: Role::Candidate,
+            reason: FollowerReason::LeaderSpoke { .. },
+        } => ("Candidates 3", what()),
+        Kind::FoundLeader { .. } => ("Followers 1", what()),
+        Kind::ElectionTimedOut { .. } if was_candidate(event, earlier) => ("Candidates 4", what()),
+        Kind::ElectionTimedOut { .. } => ("Followers 2", what()),
+        Kind::StartedElection { last, .. } => (
+            "Candidates 1",
+            format!(
+                "{node}: currentTerm = {term}, votedFor = {node}, lastLogIndex = {}, lastLogTerm = {}",
+                last.index, last.term
+            ),
+        ),
+        Kind::CountedVote {
+            pre: false,
+            from,
+            yes,
+            need,
+            ..
+        } if yes < need && *from != node => ("Candidates 2", what_and_compared()),
+        Kind::BecameLeader { .. } => ("Candidates 2", what()),
+        Kind::GrantedVote { pre: false, to, .. } => (
+            "RequestVote 2",
+            format!("{node}: votedFor = {to}. {}", compared()),
+        ),
+        Kind::RefusedVote {
+            pre: false, reason, ..
+        } => match reason {
+            VoteRefusal::OlderTerm { .. } => ("RequestVote 1", what()),
+            VoteRefusal::VotedFor(_) | VoteRefusal::LogBehind { .. } | VoteRefusal::Leading => {
+                ("RequestVote 2", what_and_compared())
+            }
+            _ => (t!("figure2.extension"), what()),
+        },
+        Kind::Ignored {
+            from,
+            reason: IgnoreReason::StaleTerm { theirs, .. },
+        } => (
+            stale_rule(*from, *theirs, *cause, earlier)?,
+            format!("{from} → {node}: {}", compared()),
+        ),
+        Kind::RefusedAppend { .. } => ("AppendEntries 2", compared()),
+        Kind::CutLog { .. } => ("AppendEntries 3", what_and_compared()),
+        Kind::AcceptedAppend { .. } => ("AppendEntries 4", what_and_compared()),
+        Kind::Committed {
+            from,
+            to,
+            reason: CommitReason::Leader(_),
+        } => (
+            "AppendEntries 5",
+            format!("{node}: commitIndex {from} → {to}"),
+        ),
+        Kind::AppendedCommand { .. } => ("Leaders 2", what()),
+        Kind::Matched { peer, to } => ("Leaders 3", format!("{node}: matchIndex[{peer}] = {to}")),
+        Kind::Backtracked { .. } => ("Leaders 3", what()),
+        Kind::Committed {
+            from,
+            to,
+            reason: CommitReason::Quorum { .. },
+        } => (
+            "Leaders 4",
+            format!("{node}: commitIndex {from} → {to}. {}", compared()),
+        ),
+        Kind::CommitWithheld { .. } => ("Leaders 4", what()),
+        Kind::MembershipInForce { id, .. } | Kind::MembershipCommitted { id } if id.term.0 == 0 => {
+            return None;
+        }
+        kind if kind.is_landmark() => (t!("figure2.extension"), what()),
+        _ => return None,
+    };
+    Some(RuleHighlight {
+        rule: rule.to_string(),
+        detail,
+        broken: false,
+    })
+}
+
+/// The trace does not record a node's role when it times out.
+fn was_candidate(event: &Event, earlier: &[EventView]) -> bool {
+    let mut node_events = earlier
+        .iter()
+        .rev()
+        .filter(|view| view.event.node == event.node);
+    node_events.find_map(|view| match view.event.kind {
+        Kind::StartedElection { .. } => Some(true),
+        Kind::BecameFollower { .. } | Kind::Booted { .. } | Kind::StartedPreVote { .. } => {
+            Some(false)
+        }
+        _ => None,
+    }) == Some(true)
+}
+
+/// The trace does not record a stale message's type, so infer it from the sender's role in that term.
+fn stale_rule(
+    sender: NodeId,
+    term: Term,
+    cause: Option<u64>,
+    earlier: &[EventView],
+) -> Option<&'static str> {
+    // Leaders and candidates also send rejections, which no rule covers.
+    let sent_by = earlier.iter().rfind(|view| Some(view.id) == cause);
+    if sent_by.is_some_and(|view| {
+        matches!(
+            view.event.kind,
+            Kind::RefusedVote { .. } | Kind::GrantedVote { .. } | Kind::Ignored { .. }
+        )
+    }) {
+        return None;
+    }
+    let events = earlier.iter().rev().map(|view| &view.event);
+    events
+        .filter(|event| event.term == term)
+        .find_map(|event| match event.kind {
+            Kind::AcceptedAppend { leader, .. } if leader == sender => Some("AppendEntries 1"),
+            Kind::BecameLeader { .. } if event.node == sender => Some("AppendEntries 1"),
+            Kind::StartedElection { .. } if event.node == sender => Some("RequestVote 1"),
+            _ => None,
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_sim::scenario::{Advance, Lesson};
+
+    fn marks_of(id: &str) -> Vec<RuleHighlight> {
+        let (mut lesson, mut history) =
+            Lesson::begin(crate::learn::lessons::find(id).unwrap()).unwrap();
+        let mut marks = Vec::new();
+        while lesson.advance(&mut history, u64::MAX) != Advance::Uncontrolled {
+            lesson.perform_task();
+            marks.extend(latest(
+                &history.view(history.now()),
+                &history.recent_events(200),
+                None,
+            ));
+        }
+        marks
+    }
+
+    /// An election in which these nodes time out at once.
+    fn election(nodes: &[u64]) -> Vec<RuleHighlight> {
+        let mut setup = raftwerk_sim::Setup::playground(3, 1);
+        setup.switches = crate::learn::lessons::find("figure-8")
+            .unwrap()
+            .setup()
+            .unwrap()
+            .switches;
+        let mut history = raftwerk_sim::History::new(setup);
+        let mut marks = Vec::new();
+        for &node in nodes {
+            history.act(raftwerk_sim::Action::TimeOut(node), 0).unwrap();
+        }
+        // Without a second rejection, the loser stays a candidate until it hears from the winner.
+        history
+            .act(raftwerk_sim::Action::Cut { from: 3, to: 2 }, 0)
+            .unwrap();
+        history
+            .act(raftwerk_sim::Action::Cut { from: 2, to: 3 }, 0)
+            .unwrap();
+        while history.run_until(500_000, 1) == 1 {
+            marks.extend(latest(
+                &history.view(history.now()),
+                &history.recent_events(200),
+                None,
+            ));
+        }
+        marks
+    }
+
+    #[test]
+    fn the_lessons_fire_the_rules_of_the_figure() {
+        let lessons = [
+            "figure-8",
+            "two-leaders",
+            "split-vote",
+            "cried-term",
+            "long-log-high-term",
+        ];
+        let marks = [
+            lessons.map(marks_of).concat(),
+            election(&[1, 2, 2]),
+            election(&[1, 2]),
+        ]
+        .concat();
+        let rules = super::super::BOXES.iter().flat_map(|(_, rules)| *rules);
+        let unseen = rules
+            .map(|rule| rule.0)
+            .filter(|name| marks.iter().all(|mark| mark.rule != *name));
+        assert_eq!(Vec::from_iter(unseen), ["State", "Arguments"]);
+        let denied = |mark: &RuleHighlight| {
+            mark.rule == "RequestVote 2" && mark.detail.contains("lastLogTerm 1 (S1) < 2 (S3)")
+        };
+        assert!(marks.iter().any(denied));
+    }
+
+    #[test]
+    fn pre_votes_are_not_attributed_to_the_figure() {
+        let mut marks = marks_of("pre-vote");
+        marks.retain(|mark| mark.detail.contains("pre-vote"));
+        assert!(!marks.is_empty());
+        assert!(marks.iter().all(|mark| mark.rule == "Not in Figure 2"));
+    }
+}

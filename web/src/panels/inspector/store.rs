@@ -1,0 +1,106 @@
+//! The keys of a node's state machine, with a filter.
+
+use crate::live::http;
+use crate::text::t;
+use crate::widgets::expandable::ExpandableText;
+use raftwerk_wire::view::{ItemView, StoreView};
+use web_sys::HtmlInputElement;
+use yew::prelude::*;
+
+/// Props of [`StorePane`].
+#[derive(Properties, PartialEq)]
+pub struct StoreProps {
+    /// The node's key-value store.
+    pub store: StoreView,
+    pub node: u64,
+    /// Whether the node is live. Live nodes truncate long values in their reports.
+    pub live: bool,
+}
+
+/// The filterable key table.
+#[function_component]
+pub fn StorePane(props: &StoreProps) -> Html {
+    let filter = use_state(String::new);
+    let oninput = {
+        let filter = filter.clone();
+        Callback::from(move |event: InputEvent| {
+            filter.set(event.target_unchecked_into::<HtmlInputElement>().value());
+        })
+    };
+    let store = &props.store;
+    let shown: Vec<&ItemView> = store
+        .items
+        .iter()
+        .filter(|item| item.key.contains(filter.as_str()) || item.value.contains(filter.as_str()))
+        .collect();
+    let note = if store.keys == 0 {
+        t!("inspector.no_keys_yet").to_string()
+    } else if store.keys > store.items.len() {
+        t!(
+            "inspector.first_keys",
+            shown = store.items.len(),
+            count = store.keys
+        )
+    } else {
+        String::new()
+    };
+    html! {
+        <div class="store">
+            <div class="head">
+                <h3>{ t!("inspector.keys", node = props.node) }</h3>
+                <span class="when" title={t!("inspector.about_revision")}>
+                    { t!("inspector.revision", revision = store.revision) }</span>
+            </div>
+            if store.items.len() > 3 {
+                <input class="filter" type="search" placeholder={t!("inspector.filter")} aria-label={t!("inspector.filter_keys")}
+                    value={(*filter).clone()} {oninput} />
+            }
+            if !note.is_empty() { <p class="soft">{ note }</p> }
+            if !shown.is_empty() { { table(props, &shown) } }
+        </div>
+    }
+}
+
+/// If a live node truncated this value, returns a callback that fetches all of it.
+fn fetch(props: &StoreProps, item: &ItemView) -> Option<Callback<Callback<AttrValue>>> {
+    let (key, node) = (item.key.clone(), props.node);
+    let is_truncated = props.live && item.is_value_truncated();
+    let is_key_truncated = item.is_key_truncated();
+    is_truncated.then(|| {
+        Callback::from(move |done: Callback<AttrValue>| {
+            if is_key_truncated {
+                let message = t!("inspector.key_truncated");
+                return done.emit(message.into());
+            }
+            let key = key.clone();
+            wasm_bindgen_futures::spawn_local(async move {
+                done.emit(http::value(key, node).await.into());
+            });
+        })
+    })
+}
+
+fn table(props: &StoreProps, items: &[&ItemView]) -> Html {
+    let row = |item: &&ItemView| {
+        html! {
+            <tr key={item.key.clone()}>
+                <th scope="row"><ExpandableText text={item.key.clone()} /></th>
+                <td class="value"><ExpandableText text={item.value.clone()} fetch={fetch(props, item)} /></td>
+                <td>{ item.mod_revision }</td>
+                <td>{ item.version }</td>
+            </tr>
+        }
+    };
+    html! {
+        <div class="scroll">
+            <table>
+                <thead><tr>
+                    <th scope="col">{ t!("inspector.key") }</th><th scope="col">{ t!("inspector.value") }</th>
+                    <th scope="col" title={t!("inspector.mod_revision")}>{ t!("inspector.rev") }</th>
+                    <th scope="col" title={t!("inspector.version")}>{ t!("inspector.ver") }</th>
+                </tr></thead>
+                <tbody>{ for items.iter().map(row) }</tbody>
+            </table>
+        </div>
+    }
+}

@@ -1,0 +1,362 @@
+//! The Clients panel: a form for key-value requests, and their results.
+//!
+//! In the playground a request is a recorded action. In Live mode it is an HTTP request to the
+//! chosen node. A write that gets no response is shown as having an unknown outcome.
+
+mod results;
+
+pub use results::operations;
+
+use crate::app::action::{Action, Selection};
+use crate::app::cluster::Capabilities;
+use crate::app::shortcuts::{self, Shortcut};
+use crate::panels::panel::PanelProps;
+use crate::stage::menus::likely_leader;
+use crate::text::t;
+use raftwerk_sim::{Action as SimAction, Op};
+use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::view::ClusterView;
+use std::cell::RefCell;
+use std::rc::Rc;
+use web_sys::{HtmlInputElement, HtmlSelectElement};
+use yew::prelude::*;
+
+/// The form's inputs. They are uncontrolled, and are read on submit.
+#[derive(Clone, Default, PartialEq)]
+struct Form {
+    client: NodeRef,
+    node: NodeRef,
+    key: NodeRef,
+    value: NodeRef,
+    expect: NodeRef,
+    read: NodeRef,
+}
+
+/// The form's contents, preserved while another tab is shown.
+#[derive(Clone)]
+struct Draft {
+    op: String,
+    client: u64,
+    key: String,
+    value: String,
+    expect: String,
+}
+
+thread_local! {
+    static DRAFT: RefCell<Draft> = RefCell::new(Draft {
+        op: "put".to_string(),
+        client: 1,
+        key: "x".to_string(),
+        value: "1".to_string(),
+        expect: String::new(),
+    });
+}
+
+fn update_draft(change: impl FnOnce(&mut Draft)) {
+    DRAFT.with_borrow_mut(change);
+}
+
+/// The selected operation and client, with their change handlers.
+struct Selectors {
+    op: UseStateHandle<String>,
+    on_op_change: Callback<yew::Event>,
+    client: UseStateHandle<u64>,
+    on_client_change: Callback<yew::Event>,
+}
+
+impl Selectors {
+    /// The selected client, or the first one if the current run does not have it.
+    fn client(&self, view: &ClusterView) -> u64 {
+        let all = || view.clients.iter().map(|client| client.id);
+        let chosen = all().find(|id| *id == *self.client);
+        chosen.or_else(|| all().next()).unwrap_or(*self.client)
+    }
+}
+
+#[hook]
+fn use_selectors(selection: Selection) -> Selectors {
+    let op = use_state(|| DRAFT.with_borrow(|draft| draft.op.clone()));
+    let client = use_state(|| DRAFT.with_borrow(|draft| draft.client));
+    let on_op_change = {
+        let op = op.clone();
+        Callback::from(move |event: yew::Event| {
+            let chosen = event.target_unchecked_into::<HtmlSelectElement>().value();
+            update_draft(|draft| draft.op.clone_from(&chosen));
+            op.set(chosen);
+        })
+    };
+    let on_client_change = {
+        let client = client.clone();
+        Callback::from(move |event: yew::Event| {
+            let chosen = event.target_unchecked_into::<HtmlSelectElement>().value();
+            let chosen = chosen.parse().unwrap_or(1);
+            update_draft(|draft| draft.client = chosen);
+            client.set(chosen);
+        })
+    };
+    {
+        // Follow the app's selection when it is a client.
+        let client = client.clone();
+        use_effect_with(selection, move |selection| {
+            if let Selection::Client(id) = selection {
+                client.set(*id);
+            }
+        });
+    }
+    Selectors {
+        op,
+        on_op_change,
+        client,
+        on_client_change,
+    }
+}
+
+/// The form's inputs, restored from the draft whenever the form appears.
+#[hook]
+fn use_form(shown: bool) -> Rc<Form> {
+    let form = use_memo((), |()| Form::default());
+    {
+        let form = form.clone();
+        use_effect_with(shown, move |_| {
+            let draft = DRAFT.with_borrow(Clone::clone);
+            let texts = [draft.key, draft.value, draft.expect];
+            let fields = [&form.key, &form.value, &form.expect];
+            for (field, text) in fields.into_iter().zip(texts) {
+                if let Some(input) = field.cast::<HtmlInputElement>() {
+                    input.set_value(&text);
+                }
+            }
+        });
+    }
+    form
+}
+
+/// The Clients panel.
+#[function_component]
+pub fn KvPanel(props: &PanelProps) -> Html {
+    let form = use_form(!props.view.clients.is_empty());
+    let chosen = use_selectors(props.selection);
+    let error = use_state(|| None::<String>);
+    if props.view.clients.is_empty() {
+        return html! {
+            <section class="kv panel">
+                <p class="empty">{ t!("kv.no-clients") }</p>
+            </section>
+        };
+    }
+    let op = &chosen.op;
+    let client = chosen.client(&props.view);
+    let mut clients = props.view.clients.iter();
+    let is_busy = clients.any(|other| other.id == client && other.current.is_some());
+    let onsubmit = submit(props, &form, &chosen, &error);
+    let oninput = {
+        let form = form.clone();
+        Callback::from(move |_: InputEvent| save_draft(&form))
+    };
+    html! {
+        <section class="kv panel" aria-label={t!("panel.clients")}>
+            <form {onsubmit} {oninput} autocomplete="off">
+                { selectors(props, &form, &chosen) }
+                { text_fields(&form, op) }
+                <div class="send">
+                    <button id="kv-send" class="primary" type="submit" disabled={is_busy || props.past}>
+                        { t!("kv.send") }</button>
+                    <span class="soft">
+                        if is_busy {
+                            { t!("kv.busy", client) }
+                        } else {
+                            { op_hint(op) }
+                        }
+                    </span>
+                </div>
+                if let Some(reason) = &*error { <p class="wrong" role="alert">{ reason }</p> }
+            </form>
+            { results::list(props) }
+        </section>
+    }
+}
+
+/// The submit handler. It sends the request or shows a validation error.
+fn submit(
+    props: &PanelProps,
+    form: &Rc<Form>,
+    chosen: &Selectors,
+    error: &UseStateHandle<Option<String>>,
+) -> Callback<SubmitEvent> {
+    let form = form.clone();
+    let op = chosen.op.clone();
+    let error = error.clone();
+    let act = props.dispatch.clone();
+    let view = props.view.clone();
+    let client = chosen.client(&view);
+    let caps = props.caps;
+    Callback::from(move |event: SubmitEvent| {
+        event.prevent_default();
+        match parse_form(&form, &op, client, &view, caps) {
+            Ok(action) => {
+                error.set(None);
+                act.emit(Action::Intervene(action));
+                increment_value(&form);
+                save_draft(&form);
+            }
+            Err(reason) => error.set(Some(reason)),
+        }
+    })
+}
+
+/// The dropdowns for client, operation, node and read mode.
+fn selectors(props: &PanelProps, form: &Form, chosen: &Selectors) -> Html {
+    let (op, client) = (chosen.op.as_str(), chosen.client(&props.view));
+    let clients = props.view.clients.iter().map(|other| {
+        html! {
+            <option value={other.id.to_string()} selected={other.id == client}>
+                { format!("{} {}", t!("client.name"), other.id) }</option>
+        }
+    });
+    let nodes = props.view.nodes.iter().map(|card| {
+        html! { <option value={card.id.to_string()}>{ format!("S{}", card.id) }</option> }
+    });
+    let ops = [
+        ("put", "put"),
+        ("get", "get"),
+        ("delete", "delete"),
+        ("cas", t!("kv.cas")),
+    ];
+    let shortcuts = [
+        (t!("kv.write"), Shortcut::Write),
+        (t!("kv.read"), Shortcut::Read),
+    ];
+    let shortcuts = shortcuts
+        .map(|(label, key)| shortcuts::tooltip(label, key))
+        .join(", ");
+    html! { <>
+        <label class="c2">{ "Client" }
+            <select id="kv-client" ref={form.client.clone()} onchange={chosen.on_client_change.clone()}>
+                { for clients }
+            </select>
+        </label>
+        <label class="c4">{ "Operation" }
+            <select id="kv-op" onchange={chosen.on_op_change.clone()} title={shortcuts}>
+                { for ops.iter().map(|(value, name)| html! {
+                    <option value={*value} selected={*value == op}>{ *name }</option>
+                }) }
+            </select>
+        </label>
+        <label class="c2">{ t!("kv.node") }
+            <select id="kv-node" ref={form.node.clone()} title={t!("kv.node-hint")}>
+                <option value="" selected={true}>{ t!("kv.leader") }</option>
+                { for nodes }
+            </select>
+        </label>
+        <label class="c2" hidden={op != "get"}>{ t!("kv.read") }
+            <select id="kv-read" ref={form.read.clone()}
+                title={shortcuts::tooltip(t!("kv.read-mode"), Shortcut::ReadMode)}>
+                <option value="leader" selected={true}>{ t!("kv.leader") }</option>
+                <option value="follower">{ t!("kv.follower") }</option>
+                <option value="quorum">{ t!("kv.quorum") }</option>
+                <option value="lease">{ "lease" }</option>
+                <option value="stale">{ t!("kv.stale") }</option>
+            </select>
+        </label>
+    </> }
+}
+
+fn text_fields(form: &Form, op: &str) -> Html {
+    let (width, no_value) = match op {
+        "put" => ("c2", false),
+        "cas" => ("c6", false),
+        _ => ("c2", true),
+    };
+    html! { <>
+        <label class={if op == "delete" { "c4" } else { "c2" }}>{ t!("kv.key") }
+            <input id="kv-key" ref={form.key.clone()}
+                spellcheck="false" autocapitalize="off" />
+        </label>
+        <label class="c2" hidden={op != "cas"}>{ t!("kv.expect") }
+            <input id="kv-expect" ref={form.expect.clone()} placeholder={t!("kv.absent")} spellcheck="false" autocapitalize="off" />
+        </label>
+        <label class={width} hidden={no_value}>{ t!("kv.value") }
+            <input id="kv-value" ref={form.value.clone()}
+                spellcheck="false" autocapitalize="off" />
+        </label>
+    </> }
+}
+
+fn op_hint(op: &str) -> &'static str {
+    match op {
+        "cas" => t!("kv.cas-hint"),
+        "delete" => t!("kv.delete-hint"),
+        "get" => t!("kv.get-hint"),
+        _ => "",
+    }
+}
+
+/// The value of a text input.
+fn text(field: &NodeRef) -> String {
+    field
+        .cast::<HtmlInputElement>()
+        .map_or_else(String::new, |input| input.value())
+}
+
+fn save_draft(form: &Form) {
+    update_draft(|draft| {
+        draft.key = text(&form.key);
+        draft.value = text(&form.value);
+        draft.expect = text(&form.expect);
+    });
+}
+
+/// Builds and validates a request from the form.
+fn parse_form(
+    form: &Form,
+    op: &str,
+    client: u64,
+    view: &ClusterView,
+    caps: Capabilities,
+) -> Result<SimAction, String> {
+    let choice = |field: &NodeRef| {
+        field
+            .cast::<HtmlSelectElement>()
+            .map_or_else(String::new, |select| select.value())
+    };
+    let (key, value) = (text(&form.key), text(&form.value));
+    let expect = Some(text(&form.expect)).filter(|text| !text.is_empty());
+    let op = match op {
+        "get" => {
+            let mode = ReadMode::parse(&choice(&form.read)).unwrap_or_default();
+            Op::Get { key, mode }
+        }
+        "delete" => Op::Delete { key },
+        "cas" => Op::CompareAndSet { key, expect, value },
+        _ => Op::Put { key, value },
+    };
+    crate::stage::request::validate(&op)?;
+    let node = choice(&form.node).parse().ok();
+    let node = node.or_else(|| default_node(view, client, caps));
+    let node = node.ok_or(t!("kv.no-node"))?;
+    Ok(SimAction::Request { client, node, op })
+}
+
+/// The node that a client contacts by default: its last known leader. Otherwise, simulated clients
+/// are spread over the nodes, and live clients use the likely leader.
+fn default_node(view: &ClusterView, client: u64, caps: Capabilities) -> Option<u64> {
+    let known_leader = view.clients.iter().find(|other| other.id == client);
+    let known_leader = known_leader.and_then(|client| client.leader);
+    let fallback = || match (caps.reported, u64::try_from(view.nodes.len())) {
+        (false, Ok(count)) if count > 0 => {
+            let at = usize::try_from((client - 1) % count).ok()?;
+            view.nodes.get(at).map(|card| card.id)
+        }
+        _ => likely_leader(view),
+    };
+    known_leader.or_else(fallback)
+}
+
+/// Increments a numeric value after each request, so that successive writes are distinguishable.
+fn increment_value(form: &Form) {
+    if let Some(input) = form.value.cast::<HtmlInputElement>()
+        && let Ok(number) = input.value().parse::<u32>()
+    {
+        input.set_value(&number.saturating_add(1).to_string());
+    }
+}

@@ -1,0 +1,215 @@
+//! Every node's log, aligned by index, with its commitIndex and the resulting state machine.
+//!
+//! Only the columns near the visible ones are rendered. The logs follow the newest entry until the
+//! user scrolls. A hidden table gives screen readers the same information.
+
+pub mod entry;
+mod ghosts;
+mod grid;
+mod keyboard;
+mod row;
+mod summary;
+
+use crate::app::action::{Action, Selection};
+use crate::panels::narration::node_list;
+use crate::panels::panel::PanelProps;
+use crate::playground::driver::real_now;
+use crate::stage::display::truncate;
+use crate::stage::menus::leaders;
+use crate::text::t;
+use crate::widgets::palette::term_class;
+use crate::widgets::size::use_size;
+use entry::CommittedLog;
+use ghosts::Ghosts;
+use grid::Grid;
+use raftwerk_core::trace::Kind;
+use raftwerk_wire::view::{EventView, LostEntry};
+use row::Rows;
+use std::collections::BTreeSet;
+use web_sys::Element;
+use yew::prelude::*;
+
+/// From this row height on, a cell has its term on a second line.
+const TWO_LINE_MIN_HEIGHT: f64 = 36.0;
+/// Below these column widths, a cell abbreviates its term, and then shows nothing but the term.
+const FULL_TERM_MIN_WIDTH: f64 = 50.0;
+const LABEL_MIN_WIDTH: f64 = 34.0;
+
+/// The Logs panel: one row per node, one column per log index.
+#[function_component]
+pub fn Logs(props: &PanelProps) -> Html {
+    let frame = use_node_ref();
+    let scroller = use_node_ref();
+    let size = use_size(&frame);
+    // The scroll offset that the user chose. `None` follows the newest entry.
+    let scrolled = use_state_eq(|| None::<f64>);
+    let ghosts = use_mut_ref(Ghosts::default)
+        .borrow_mut()
+        .update(&props.view, real_now());
+    let grid = Grid::new(&props.view, &props.display, size);
+    let end = grid.end_offset();
+    // A scroll event arrives after its cause, by which time a new entry may have moved the end.
+    let auto_scroll_offset = use_mut_ref(|| 0);
+    use_effect_with((end, scrolled.is_none()), {
+        let scroller = scroller.clone();
+        let auto_scroll_offset = auto_scroll_offset.clone();
+        move |(end, follows)| {
+            if let Some(element) = scroller.cast::<Element>().filter(|_| *follows) {
+                element.set_scroll_left(end.round() as i32);
+                *auto_scroll_offset.borrow_mut() = element.scroll_left();
+            }
+        }
+    });
+    let onscroll = {
+        let scrolled = scrolled.clone();
+        move |event: Event| {
+            let left = event.target_unchecked_into::<Element>().scroll_left();
+            let is_by_user = scrolled.is_some() || left != *auto_scroll_offset.borrow();
+            scrolled.set(
+                Some(f64::from(left)).filter(|left| is_by_user && end - left > grid.pitch / 2.0),
+            );
+        }
+    };
+    let leaders = leaders(&props.view);
+    let selected = leaders
+        .iter()
+        .find(|node| props.selection == Selection::Node(node.id));
+    let rows = Rows {
+        props,
+        grid,
+        offset: scrolled.map_or(end, |offset| offset.min(end)),
+        committed: CommittedLog::of(&props.view),
+        leader: selected.or(leaders.first()).copied(),
+        ghosts: if props.reduced_motion {
+            Vec::new()
+        } else {
+            ghosts
+        },
+    };
+    let look = &props.display;
+    let cards = || props.view.nodes.iter();
+    let mut entries = cards()
+        .filter_map(|card| card.view.as_ref())
+        .flat_map(|node| &node.log.entries);
+    // As in the paper's figures, where a cell is little more than its term.
+    let is_about_terms = look.is_lesson
+        && look.terms
+        && look.key.is_none()
+        && entries.all(|entry| entry.kind != "members");
+    let class = classes!(
+        "logs",
+        props.large.then_some("large"),
+        is_about_terms.then_some("by-term"),
+        (props.reduced_motion || props.caps.reported).then_some("still"),
+        (grid.row < TWO_LINE_MIN_HEIGHT).then_some("one-line"),
+        (grid.pitch < FULL_TERM_MIN_WIDTH).then_some("short-term"),
+        (look.terms
+            && (grid.pitch < LABEL_MIN_WIDTH || is_about_terms && grid.row < TWO_LINE_MIN_HEIGHT))
+            .then_some("term-only"),
+    );
+    let style = format!(
+        "--pitch:{:.3}px;--row:{}px;--scale:{:.2};--columns:{};--rows:{}",
+        grid.pitch,
+        grid.row,
+        grid.scale,
+        grid.columns(),
+        props.view.nodes.len()
+    );
+    let lost = props
+        .view
+        .lost
+        .as_ref()
+        .map(|lost| lost_note(lost, &props.events));
+    let follow = scrolled.is_some().then(|| {
+        let scrolled = scrolled.clone();
+        html! { <button id="logs-latest" onclick={move |_| scrolled.set(None)}>{ t!("logs.jump_latest") }</button> }
+    });
+    html! {
+        <section {class} {style} role="group" aria-label={t!("logs.logs")} lang={look.lang}>
+            if !props.large { <div class="logs-head"><h2>{ t!("logs.logs") }</h2>{ lost.clone() }{ follow }</div> }
+            <div class="log-table">
+                <div class="log-names"><span class="log-ruler" />{ Html::from_iter(cards().map(|card| rows.name(card))) }</div>
+                <div class="log-frame" ref={frame}>
+                    <div class="log-scroll" ref={scroller} {onscroll} tabindex="0" role="application"
+                        aria-label={t!("logs.logs_arrow_keys_move")} onclick={select_entry(props)} onkeydown={keyboard::onkeydown(props)}>
+                        <div class="log-grid">{ rows.ruler() }{ Html::from_iter(cards().map(|card| rows.entries(card))) }</div>
+                    </div>
+                </div>
+                // Live clusters, and lessons that only fill logs, have too many keys to list.
+                if !props.caps.reported && look.clients {
+                    <div class="log-states">
+                        <span class="log-ruler">{ t!("logs.state") }</span>{ Html::from_iter(cards().map(|card| rows.state(card))) }
+                    </div>
+                }
+            </div>
+            if let Some(lost) = lost.filter(|_| props.large) { { lost } } else { { legend(props) } }
+            { summary::table(&props.view) }
+        </section>
+    }
+}
+
+/// Whether entries that are not on disk yet are marked. In the playground, the mark would only flicker.
+fn marks_unsynced(props: &PanelProps) -> bool {
+    props.display.commits && (props.display.details || props.display.is_lesson)
+}
+
+fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
+    let act = props.dispatch.clone();
+    let entry = |event: MouseEvent| {
+        let cell = event
+            .target_dyn_into::<Element>()?
+            .closest("[data-entry]")
+            .ok()??;
+        let number = |name: &str| cell.get_attribute(name)?.parse().ok();
+        let node = number("data-log")?;
+        let index = number("data-entry")?;
+        Some(Selection::Entry { node, index })
+    };
+    Callback::from(move |event| {
+        if let Some(selection) = entry(event) {
+            act.emit(Action::Select(selection));
+        }
+    })
+}
+
+fn legend(props: &PanelProps) -> Html {
+    let look = &props.display;
+    let key = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
+    html! {
+        <div class={classes!("legend", term_class(0))} aria-hidden="true">
+            { key("key committed", if look.commits { t!("logs.known_committed") } else { t!("logs.agreed") }) }
+            { key("key", t!("logs.not_yet")) }
+            { key("key conflict", t!("logs.conflict")) }
+            if look.commits { { key("commit-index", "commitIndex") } }
+            if marks_unsynced(props) { { key("wavy", t!("logs.not_disk")) } }
+            if look.details {
+                { key("marker applied", "lastApplied") }{ key("marker match", "matchIndex") }{ key("marker next", "nextIndex") }
+            }
+        </div>
+    }
+}
+
+/// An overwritten write, struck out. Without it, repaired logs would show no sign of the loss.
+fn lost_note(lost: &LostEntry, events: &[EventView]) -> Html {
+    let index = lost.entry.index;
+    let term = lost.entry.term;
+    let deleted = events.iter().filter_map(|view| match view.event.kind {
+        Kind::CutLog {
+            at, mine, removed, ..
+        } if (at.0..at.0 + removed).contains(&index) && mine.0 == term => Some(view.event.node.0),
+        _ => None,
+    });
+    let nodes = Vec::from_iter(BTreeSet::from_iter(deleted));
+    let note = if lost.committed {
+        t!("logs.lost", index)
+    } else if nodes.is_empty() {
+        t!("logs.discarded", index)
+    } else {
+        t!("logs.discarded_by", index, nodes = node_list(&nodes))
+    };
+    html! {
+        <p class="lost-write" data-committed={lost.committed.to_string()}>
+            <s translate="no">{ truncate(entry::label(&lost.entry), 12) }</s>{ " " }{ note }
+        </p>
+    }
+}

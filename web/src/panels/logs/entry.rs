@@ -1,0 +1,194 @@
+//! One log entry: its label, and whether it is committed.
+
+use crate::stage::display::DisplayOptions;
+use crate::text::t;
+use crate::widgets::palette::term_class;
+use raftwerk_wire::view::{ClusterView, CommandView, EntryView, NodeCard, NodeCondition, NodeView};
+use std::collections::BTreeMap;
+use yew::prelude::*;
+
+/// An entry's short label, such as `x=1`, `no-op` or `config`.
+#[must_use]
+pub fn label(entry: &EntryView) -> &str {
+    match (&entry.command, entry.kind.as_str()) {
+        (Some(CommandView::Write(label)), _) => label,
+        (Some(CommandView::Session), _) => t!("entry.session"),
+        (Some(CommandView::JointConfiguration), _) => t!("entry.joint"),
+        (None, "noop") => "no-op",
+        (None, "members") => t!("entry.config"),
+        (None, _) => &entry.text,
+    }
+}
+
+/// Whether this entry is a client write, as opposed to an internal entry of Raft or the store.
+#[must_use]
+pub fn is_write(entry: &EntryView) -> bool {
+    entry.kind == "command" && entry.command != Some(CommandView::Session)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// The node knows that the entry is committed.
+    Committed,
+    /// The node does not know whether the entry is committed.
+    Pending,
+    /// A different entry is committed at this index or an earlier one, so this one will be overwritten.
+    Conflicting,
+}
+
+impl Status {
+    #[must_use]
+    pub fn class(self) -> &'static str {
+        match self {
+            Status::Committed => "committed",
+            Status::Pending => "pending",
+            Status::Conflicting => "pending conflict",
+        }
+    }
+
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        match self {
+            Status::Committed => t!("logs.known_committed_here"),
+            Status::Pending => t!("logs.not_known_committed_here"),
+            Status::Conflicting => t!("logs.conflict"),
+        }
+    }
+}
+
+/// The terms of the entries that any node knows to be committed, by index.
+pub struct CommittedLog(BTreeMap<u64, u64>);
+
+impl CommittedLog {
+    #[must_use]
+    pub fn of(view: &ClusterView) -> CommittedLog {
+        let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
+        let mut terms = BTreeMap::new();
+        for node in nodes() {
+            let known = node
+                .log
+                .entries
+                .iter()
+                .filter(|entry| entry.index <= node.commit);
+            terms.extend(known.map(|entry| (entry.index, entry.term)));
+        }
+        // Crashes erase commitIndex, but a committed entry is still in a majority of the logs.
+        for entry in nodes().flat_map(|node| &node.log.entries) {
+            let holds = |node: &&NodeView| node.log.entries.contains(entry);
+            let is_unknown = entry.index <= view.committed && !terms.contains_key(&entry.index);
+            if is_unknown && 2 * nodes().filter(holds).count() > view.nodes.len() {
+                terms.insert(entry.index, entry.term);
+            }
+        }
+        CommittedLog(terms)
+    }
+
+    /// A node's entries with their status.
+    pub fn statuses<'a>(
+        &'a self,
+        card: &'a NodeCard,
+        look: &DisplayOptions,
+    ) -> impl Iterator<Item = (&'a EntryView, Status)> + use<'a> {
+        // A crashed node has no commitIndex, and a first lesson has not introduced it.
+        let uses_cluster_commit = card.condition == NodeCondition::Crashed || !look.commits;
+        let commit = card.view.as_ref().map_or(0, |node| node.commit);
+        let mut has_diverged = false;
+        card.view
+            .iter()
+            .flat_map(|node| &node.log.entries)
+            .map(move |entry| {
+                let committed = self.0.get(&entry.index);
+                has_diverged |= committed.is_some_and(|term| *term != entry.term);
+                // The initial configuration has term 0, and is committed by definition.
+                let status = match entry.index <= commit || entry.term == 0 {
+                    true => Status::Committed,
+                    false if has_diverged => Status::Conflicting,
+                    false if uses_cluster_commit && committed.is_some() => Status::Committed,
+                    false => Status::Pending,
+                };
+                (entry, status)
+            })
+    }
+}
+
+/// The classes of an entry's cell.
+#[must_use]
+pub fn class(entry: &EntryView, status: Status) -> Classes {
+    classes!(
+        "cell",
+        term_class(entry.term),
+        status.class(),
+        is_write(entry).then_some("write")
+    )
+}
+
+/// The contents of an entry's cell. The style sheet shortens the term in narrow cells.
+pub fn contents(entry: &EntryView, shows_term: bool) -> Html {
+    html! { <>
+        <span translate="no">{ label(entry) }</span>
+        if shows_term { <small><span>{ t!("common.term") }{ " " }</span>{ entry.term }</small> }
+    </> }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+    use raftwerk_wire::view::LogView;
+
+    pub fn running(view: NodeView) -> NodeCard {
+        NodeCard {
+            id: view.id,
+            condition: NodeCondition::Up,
+            view: Some(view),
+            age: 0,
+            last_event: None,
+        }
+    }
+
+    /// A running node whose log has entries of these terms.
+    pub fn node(id: u64, commit: u64, terms: &[u64]) -> NodeCard {
+        let entry = |(index, term): (u64, &u64)| EntryView {
+            index,
+            term: *term,
+            ..EntryView::default()
+        };
+        let log = LogView {
+            last: terms.len() as u64,
+            last_term: terms.last().copied().unwrap_or(0),
+            first_shown: 1,
+            entries: (1..).zip(terms).map(entry).collect(),
+        };
+        let view = NodeView {
+            id,
+            commit,
+            log,
+            ..NodeView::default()
+        };
+        running(view)
+    }
+
+    #[test]
+    fn isolated_leader_write_conflicts() {
+        use Status::{Committed, Conflicting, Pending};
+        let view = ClusterView {
+            nodes: vec![
+                node(1, 2, &[1, 2, 2]),
+                node(2, 1, &[1, 2]),
+                node(3, 1, &[1, 1, 1]),
+            ],
+            committed: 2,
+            ..ClusterView::default()
+        };
+        let committed = CommittedLog::of(&view);
+        let row = |at: usize| {
+            Vec::from_iter(
+                committed
+                    .statuses(&view.nodes[at], &DisplayOptions::default())
+                    .map(|(_, status)| status),
+            )
+        };
+        assert_eq!(row(0), [Committed, Committed, Pending]);
+        assert_eq!(row(1), [Committed, Pending]);
+        assert_eq!(row(2), [Committed, Conflicting, Conflicting]);
+    }
+}

@@ -1,0 +1,154 @@
+//! The columns and rows of the logs, and how large they are.
+
+use crate::stage::display::DisplayOptions;
+use raftwerk_wire::view::{ClusterView, NodeView};
+use std::ops::RangeInclusive;
+
+/// The preferred distance between columns, and the same where the logs are narrow.
+const PITCH: f64 = 57.0;
+const NARROW_PITCH: f64 = 54.0;
+const NARROW: f64 = 300.0;
+/// A lesson's columns shrink this far before its logs scroll: with labels, and with terms only.
+const MIN_PITCH: f64 = 47.0;
+const MIN_TERM_PITCH: f64 = 22.0;
+/// The range of row heights at scale 1.
+const ROW: (f64, f64) = (17.0, 50.0);
+/// The height of the ruler and the scroll bar together.
+const CHROME: f64 = 24.0;
+/// Logs for an audience are scaled up from this width.
+const NATURAL_WIDTH: f64 = 440.0;
+/// Columns rendered on each side of the visible ones.
+const MARGIN: u64 = 6;
+/// Browsers limit the width of an element.
+const MAX_COLUMNS: u64 = 20_000;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Grid {
+    /// The index of the first column.
+    pub first: u64,
+    /// The last index in any log.
+    pub last: u64,
+    /// How many columns are visible at once.
+    pub visible: u64,
+    /// The distance between columns, in CSS pixels.
+    pub pitch: f64,
+    /// The distance between rows.
+    pub row: f64,
+    /// The factor by which text is enlarged.
+    pub scale: f64,
+}
+
+impl Grid {
+    /// Fits a whole number of columns, and all rows, into a width and height.
+    #[must_use]
+    pub fn new(view: &ClusterView, look: &DisplayOptions, (width, height): (f64, f64)) -> Grid {
+        let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
+        let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
+        let starts = nodes()
+            .filter(|node| !node.log.entries.is_empty())
+            .map(|node| node.log.first_shown);
+        let first = starts
+            .chain(nodes().filter_map(compacted_through))
+            .min()
+            .unwrap_or(1);
+        let first = first.max(last.saturating_sub(MAX_COLUMNS)).clamp(1, last);
+        let row = (height - CHROME) / view.nodes.len().max(1) as f64;
+        let scale = (width / NATURAL_WIDTH).min(row / ROW.1).clamp(1.0, 2.0);
+        // The last commitIndex marker is to the right of the last column.
+        let width = (width - 4.0).max(NARROW_PITCH);
+        let preferred = if width < NARROW {
+            NARROW_PITCH
+        } else {
+            PITCH * scale
+        };
+        let smallest = match (look.is_lesson, &look.key) {
+            (false, _) => preferred,
+            (true, Some(_)) => MIN_PITCH,
+            (true, None) => MIN_TERM_PITCH,
+        };
+        let columns = |pitch: f64| (width / pitch).round().max(1.0) as u64;
+        let visible = (last - first + 1)
+            .min(columns(smallest))
+            .max(columns(preferred));
+        Grid {
+            first,
+            last,
+            visible,
+            pitch: width / visible as f64,
+            row: row.clamp(ROW.0, ROW.1 * scale).floor(),
+            scale,
+        }
+    }
+
+    /// The number of columns, including empty ones that fill the visible width.
+    #[must_use]
+    pub fn columns(self) -> u64 {
+        (self.last - self.first + 1).max(self.visible)
+    }
+
+    /// The scroll offset at which the last entry is in the last visible column.
+    #[must_use]
+    pub fn end_offset(self) -> f64 {
+        (self.columns() - self.visible) as f64 * self.pitch
+    }
+
+    /// The first visible index at a scroll offset.
+    #[must_use]
+    pub fn index_at(self, offset: f64) -> u64 {
+        self.first + (offset / self.pitch).round() as u64
+    }
+
+    /// The indexes to render at a scroll offset.
+    #[must_use]
+    pub fn window(self, offset: f64) -> RangeInclusive<u64> {
+        let left = self.index_at(offset);
+        let right = (left + self.visible + MARGIN).min(self.first + self.columns() - 1);
+        left.saturating_sub(MARGIN).max(self.first)..=right
+    }
+
+    /// The style that puts an element in an index's column.
+    #[must_use]
+    pub fn at(self, index: u64) -> String {
+        format!("--at:{}", index.saturating_sub(self.first))
+    }
+}
+
+/// The last index that a node has replaced with a snapshot, if everything after it is shown.
+#[must_use]
+pub fn compacted_through(node: &NodeView) -> Option<u64> {
+    let last = node.first.checked_sub(1).filter(|last| *last > 0)?;
+    let is_adjacent = node.log.entries.is_empty() || node.log.first_shown == node.first;
+    (node.snapshot.is_some() && is_adjacent).then_some(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::panels::logs::entry::tests::node;
+
+    fn grid(entries: usize, is_lesson: bool) -> Grid {
+        let view = ClusterView {
+            nodes: vec![node(1, 0, &vec![1; entries])],
+            ..ClusterView::default()
+        };
+        let look = DisplayOptions {
+            is_lesson,
+            ..DisplayOptions::default()
+        };
+        Grid::new(&view, &look, (400.0, 280.0))
+    }
+
+    #[test]
+    fn columns_keep_their_width_except_to_fit_a_lesson() {
+        assert_eq!(grid(1, false).pitch, grid(40, false).pitch);
+        assert_eq!(grid(12, true).visible, 12);
+        assert_eq!(grid(12, true).end_offset(), 0.0);
+    }
+
+    #[test]
+    fn only_columns_near_the_visible_ones_are_rendered() {
+        let long = grid(10_000, false);
+        let window = long.window(long.end_offset());
+        assert!(window.contains(&10_000) && window.count() < 30);
+    }
+}

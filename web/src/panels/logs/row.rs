@@ -1,0 +1,231 @@
+//! One node's row in the log grid: its label, its entries and commitIndex, and its state machine's
+//! value.
+
+use super::entry::{self, CommittedLog, Status};
+use super::ghosts::Ghost;
+use super::grid::{Grid, compacted_through};
+use crate::app::action::{Action, Selection};
+use crate::panels::panel::{PanelProps, format_coarse, report_age};
+use crate::stage::display::Mention;
+use crate::stage::node::{CROWN, condition_attribute};
+use crate::text::t;
+use crate::widgets::palette::term_class;
+use raftwerk_core::trace::Role;
+use raftwerk_wire::view::{CommandView, EntryView, NodeCard, NodeCondition, NodeView};
+use yew::prelude::*;
+
+/// Renders the rows of the log grid from the state that they share.
+pub struct Rows<'a> {
+    pub props: &'a PanelProps,
+    pub grid: Grid,
+    /// The scroll offset in CSS pixels.
+    pub offset: f64,
+    pub committed: CommittedLog,
+    /// The leader whose nextIndex and matchIndex are marked.
+    pub leader: Option<&'a NodeView>,
+    pub ghosts: Vec<Ghost>,
+}
+
+impl Rows<'_> {
+    /// The row of index numbers above the logs.
+    pub fn ruler(&self) -> Html {
+        let tick = |index: u64| {
+            let is_highlighted = self.props.display.highlights(&Mention::Index(index));
+            // Label every other index if the numbers would overlap.
+            let is_labelled =
+                f64::from(index.ilog10() + 2) * 7.0 < self.grid.pitch || index.is_multiple_of(2);
+            html! {
+                <span key={index} class={classes!("tick", is_highlighted.then_some("named"))} style={self.grid.at(index)}>
+                    if is_labelled { { index } }</span>
+            }
+        };
+        html! { <div class="log-ruler">{ for self.grid.window(self.offset).map(tick) }</div> }
+    }
+
+    /// The row's label: the node's name, with a crown if it is the leader.
+    pub fn name(&self, card: &NodeCard) -> Html {
+        let (props, id) = (self.props, card.id);
+        let leader = card
+            .view
+            .as_ref()
+            .filter(|node| card.condition == NodeCondition::Up && node.role == Role::Leader);
+        let is_highlighted = props.display.highlights(&Mention::Node(id))
+            || leader.is_some() && props.display.highlights(&Mention::Leader);
+        let alias = props
+            .names
+            .get((id as usize).wrapping_sub(1))
+            .filter(|name| !name.is_empty());
+        html! {
+            <button key={id} class={classes!("log-name", self.row_class(card), is_highlighted.then_some("named"))} tabindex="-1"
+                title={props.caps.reported.then(|| report_age(card))} onclick={props.on_click(Action::Select(Selection::Node(id)))}>
+                <b>{ format!("S{id}") }</b>
+                if let Some(alias) = alias { <small>{ format!("({alias})") }</small> }
+                if let Some(node) = leader {
+                    <svg class={term_class(node.term)} viewBox="-13 -10 26 17" role="img" aria-label={t!("role.leader")}>
+                        <path d={CROWN} /></svg>
+                }
+            </button>
+        }
+    }
+
+    /// The value in a node's state machine.
+    pub fn state(&self, card: &NodeCard) -> Html {
+        let text = match card.condition {
+            NodeCondition::Crashed => t!("logs.down").to_string(),
+            _ => self
+                .props
+                .display
+                .value(card)
+                .unwrap_or("\u{2013}".to_string()),
+        };
+        html! {
+            <span key={card.id} class={classes!("log-state", self.row_class(card))} data-state={card.id.to_string()}
+                title={text.clone()} translate="no">{ text }</span>
+        }
+    }
+
+    fn row_class(&self, card: &NodeCard) -> Classes {
+        let is_selected = self.props.selection == Selection::Node(card.id);
+        classes!(
+            condition_attribute(card.condition),
+            is_selected.then_some("selected")
+        )
+    }
+
+    /// One node's log: its visible entries, snapshot, index markers and just-removed entries.
+    pub fn entries(&self, card: &NodeCard) -> Html {
+        let (grid, look) = (self.grid, &self.props.display);
+        let window = grid.window(self.offset);
+        let slot = |index: u64| {
+            let is_highlighted = look.highlights(&Mention::Index(index));
+            html! { <i key={index} class={classes!("slot", is_highlighted.then_some("named"))} style={grid.at(index)} /> }
+        };
+        let entries = self
+            .committed
+            .statuses(card, look)
+            .filter(|(entry, _)| window.contains(&entry.index));
+        let ghost = |ghost: &Ghost| {
+            let removed = &ghost.entry;
+            html! {
+                <span key={format!("{}-{}", removed.index, removed.term)} aria-hidden="true"
+                    class={classes!(entry::class(removed, Status::Conflicting), "ghost")} style={grid.at(removed.index)}>
+                    { entry::contents(removed, look.terms) }</span>
+            }
+        };
+        // New entries slide in from the row of the node's leader.
+        let position = |id: u64| self.props.view.nodes.iter().position(|card| card.id == id);
+        let leader = card.view.as_ref().and_then(|node| position(node.leader?));
+        let from = leader
+            .zip(position(card.id))
+            .map_or(0, |(leader, follower)| leader as i64 - follower as i64);
+        html! {
+            <div key={card.id} class={classes!("log-row", self.row_class(card))} data-row={card.id.to_string()}
+                style={format!("--from:{from}")}>
+                <span>{ for window.clone().map(slot) }</span>
+                if let Some(node) = &card.view {
+                    { self.snapshot(node) }
+                    <span>{ for entries.map(|(entry, status)| self.cell(node, entry, status)) }</span>
+                    { self.markers(card, node) }
+                    { self.scrolled_away_note(card, node) }
+                }
+                <span>{ for self.ghosts.iter().filter(|ghost| ghost.node == card.id).map(ghost) }</span>
+            </div>
+        }
+    }
+
+    fn cell(&self, node: &NodeView, entry: &EntryView, status: Status) -> Html {
+        let props = self.props;
+        let index = entry.index;
+        let term = entry.term;
+        let is_unsynced = index > node.disk.durable && super::marks_unsynced(props);
+        let lost = props.view.lost.as_ref().filter(|lost| lost.committed);
+        let replaces_lost =
+            lost.is_some_and(|lost| lost.entry.index == index && lost.entry.term != term);
+        let is_highlighted = props.display.highlights_value(entry::label(entry))
+            || props.display.key.is_none() && props.display.highlights(&Mention::Term(term));
+        let class = classes!(
+            entry::class(entry, status),
+            is_unsynced.then_some("unsynced"),
+            replaces_lost.then_some("replaces-lost"),
+            is_highlighted.then_some("named"),
+            (props.selection
+                == Selection::Entry {
+                    node: node.id,
+                    index
+                })
+            .then_some("selected"),
+        );
+        let state = if is_unsynced {
+            t!("logs.not_disk_yet")
+        } else {
+            status.description()
+        };
+        let text = match entry.command {
+            Some(CommandView::Session) => entry::label(entry),
+            _ => &entry.text,
+        };
+        let title = format!("{}: {}, {state}", t!("logs.index_term", index, term), text);
+        html! {
+            <span key={format!("{index}-{term}")} {class} {title} style={self.grid.at(index)} data-entry={index.to_string()}
+                data-log={node.id.to_string()} data-term={term.to_string()}>
+                { entry::contents(entry, props.display.terms) }
+            </span>
+        }
+    }
+
+    /// A capsule in place of the entries that a snapshot has replaced.
+    fn snapshot(&self, node: &NodeView) -> Option<Html> {
+        let last = compacted_through(node).filter(|last| *last >= self.grid.first)?;
+        let snapshot = node.snapshot?;
+        let title = t!(
+            "logs.snapshot_range",
+            last,
+            node = node.id,
+            index = snapshot.last,
+            term = snapshot.last_term
+        );
+        Some(html! {
+            <span class={classes!("snapshot", term_class(snapshot.last_term))} {title}
+                style={format!("--span:{}", last + 1 - self.grid.first)}>{ t!("inspector.snapshot") }</span>
+        })
+    }
+
+    /// commitIndex and, with details, lastApplied and the leader's nextIndex and matchIndex.
+    fn markers(&self, card: &NodeCard, node: &NodeView) -> Html {
+        let grid = self.grid;
+        let look = &self.props.display;
+        let id = card.id;
+        let is_running = card.condition != NodeCondition::Crashed;
+        let peer = self
+            .leader
+            .and_then(|leader| leader.peers.iter().find(|peer| peer.id == id));
+        let marker = |class: &'static str, index: u64, title: String| {
+            html! { if index >= grid.first { <i class={classes!("marker", class)} style={grid.at(index)} {title} /> } }
+        };
+        html! { <>
+            if is_running && look.commits && node.commit + 1 >= grid.first {
+                <i class="commit-index" style={grid.at(node.commit + 1)} data-commit={node.commit.to_string()}
+                    title={t!("logs.commit_index", node = id, index = node.commit)} />
+            }
+            if look.details {
+                if is_running { { marker("applied", node.applied, t!("logs.last_applied", node = id, index = node.applied)) } }
+                if let Some(peer) = peer {
+                    { marker("match", peer.matched, t!("logs.match_index", node = id, index = peer.matched)) }
+                    { marker("next", peer.next, t!("logs.next_index", node = id, index = peer.next)) }
+                }
+            }
+        </> }
+    }
+
+    /// A note for a log that ends left of the visible columns, where an empty row would look like data loss.
+    fn scrolled_away_note(&self, card: &NodeCard, node: &NodeView) -> Option<Html> {
+        let (left, last) = (self.grid.index_at(self.offset), node.log.last);
+        (1..left).contains(&last).then(|| {
+            let text = match self.props.caps.reported {
+                true => t!("logs.last_report", last, age = format_coarse(card.age)),
+                false => t!("logs.ends_at", last),
+            };
+            html! { <span class="earlier" style={self.grid.at(left)}>{ text }</span> }
+        })
+    }
+}

@@ -1,0 +1,467 @@
+//! One sentence for each meaningful event, in the reader's language.
+//!
+//! Sentences come from four sources: trace events, faults, client requests and their results. Entries
+//! are named by their label (`x=1`) where it is known. Consecutive events that differ only in their
+//! node, such as three followers storing one entry, share a sentence.
+
+mod entries;
+mod feed;
+
+pub use feed::NarrationFeed;
+
+use crate::panels::event_list::sentence;
+use crate::panels::figure2::{self, RuleHighlight};
+use crate::stage::display::truncate;
+use crate::text::t;
+use entries::Label;
+use raftwerk_core::LogId;
+use raftwerk_core::trace::{CommitReason, Event, FollowerReason, IgnoreReason, Kind, Role};
+use raftwerk_sim::{Action as SimAction, Landmark, Op};
+use raftwerk_wire::explain::explain;
+use raftwerk_wire::view::{ClusterView, EntryView, EventView, OperationView};
+use std::collections::{BTreeMap, BTreeSet};
+
+const MAX_LINES: usize = 40;
+/// Longer results are truncated. The Clients tab shows them in full.
+const MAX_RESULT_CHARS: usize = 80;
+
+/// One sentence of the feed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Line {
+    /// Where [`Action::Seek`](crate::app::action::Action::Seek) finds it.
+    pub position: u64,
+    pub time: u64,
+    pub text: String,
+    /// The trace event behind it, for "Why?".
+    pub event: Option<EventView>,
+    /// The rule of Figure 2 that fired.
+    pub rule: Option<RuleHighlight>,
+    pub is_fault: bool,
+}
+
+/// What [`narrate`] reads. Lists are ordered oldest first.
+pub struct Sources<'a> {
+    /// The cluster now, with its logs.
+    pub view: &'a ClusterView,
+    pub events: &'a [EventView],
+    /// Faults and client requests.
+    pub actions: &'a [Landmark],
+    /// Recent writes, including those that no log contains any more.
+    pub writes: &'a [EntryView],
+    /// Which events get a sentence.
+    pub is_notable: &'a dyn Fn(&EventView) -> bool,
+    /// The position of the last event at or before a time.
+    pub position_at: &'a dyn Fn(u64) -> u64,
+}
+
+/// Whether a simulated event gets a sentence. Step and Back stop at these.
+#[must_use]
+pub fn is_narrated(kind: &Kind) -> bool {
+    match kind {
+        Kind::AppendedCommand { .. } | Kind::ReadConfirmed { .. } => true,
+        Kind::Ignored { reason, .. } => matches!(reason, IgnoreReason::StaleTerm { .. }),
+        // The initial configuration.
+        Kind::MembershipInForce { id, .. } | Kind::MembershipCommitted { id } => id.term.0 > 0,
+        kind => kind.is_landmark(),
+    }
+}
+
+/// The latest sentences, newest first.
+#[must_use]
+pub fn narrate(sources: &Sources) -> Vec<Line> {
+    let narrator = Narrator::new(sources);
+    let mut items = Vec::new();
+    items.extend(
+        sources
+            .actions
+            .iter()
+            .map(|action| (action.position, Item::Action(action))),
+    );
+    let events = sources
+        .events
+        .iter()
+        .enumerate()
+        .filter(|(at, _)| narrator.has_own_sentence(*at));
+    items.extend(events.map(|(at, event)| (event.step, Item::Event(at))));
+    for client in &sources.view.clients {
+        let results = client.done.iter().filter_map(|op| Some((op, op.ended?)));
+        items.extend(
+            results.map(|(op, ended)| ((sources.position_at)(ended), Item::Result(client.id, op))),
+        );
+    }
+    // Older actions would appear to have had no effect.
+    let oldest = sources.events.first().filter(|event| event.id > 1);
+    items.retain(|(position, _)| {
+        oldest.is_none_or(|event| *position >= event.step) || sources.events.len() < MAX_LINES
+    });
+    items.sort_by_key(|(position, _)| *position);
+    // Every follower learns of every commit, so keep those events only at the end of the feed.
+    let is_routine = |item: &Item| matches!(item, Item::Event(at) if is_follower_commit(&sources.events[*at].event.kind));
+    let latest = items.iter().rposition(|(_, item)| !is_routine(item));
+    let trailing_commits = items.split_off(latest.map_or(0, |at| at + 1));
+    items.retain(|(_, item)| !is_routine(item));
+    items.extend(trailing_commits);
+    let is_same = |(_, a): &(u64, Item), (_, b): &(u64, Item)| match (a, b) {
+        (Item::Event(a), Item::Event(b)) => {
+            shares_sentence(&sources.events[*a].event, &sources.events[*b].event)
+        }
+        _ => false,
+    };
+    items
+        .chunk_by(is_same)
+        .rev()
+        .take(MAX_LINES)
+        .map(|group| narrator.line(group))
+        .collect()
+}
+
+/// "S1", "S1 and S2", or "S1, S2 and S3".
+#[must_use]
+pub fn node_list(nodes: &[u64]) -> String {
+    join(nodes.iter().map(|node| format!("S{node}")).collect())
+}
+
+fn join(mut names: Vec<String>) -> String {
+    match names.pop() {
+        Some(last) if !names.is_empty() => t!("common.and", first = names.join(", "), last),
+        only => only.unwrap_or_default(),
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Item<'a> {
+    Action(&'a Landmark),
+    /// An index into [`Sources::events`].
+    Event(usize),
+    Result(u64, &'a OperationView),
+}
+
+fn is_follower_commit(kind: &Kind) -> bool {
+    matches!(
+        kind,
+        Kind::Committed {
+            reason: CommitReason::Leader(_),
+            ..
+        }
+    )
+}
+
+/// Whether two events report the same fact about different nodes, and so can be merged.
+fn shares_sentence(a: &Event, b: &Event) -> bool {
+    use Kind::{AcceptedAppend, Committed, GrantedVote};
+    let is_alike = match (&a.kind, &b.kind) {
+        (
+            AcceptedAppend { last, new, .. },
+            AcceptedAppend {
+                last: l, new: n, ..
+            },
+        ) => (last, new) == (l, n),
+        (
+            GrantedVote { to, pre: false, .. },
+            GrantedVote {
+                to: other,
+                pre: false,
+                ..
+            },
+        ) => to == other,
+        (Kind::Ignored { .. }, Kind::Ignored { .. }) => a.kind == b.kind,
+        (Committed { to, .. }, Committed { to: other, .. }) => {
+            to == other && is_follower_commit(&a.kind) && is_follower_commit(&b.kind)
+        }
+        _ => false,
+    };
+    is_alike && a.term == b.term && a.node != b.node
+}
+
+struct Narrator<'a> {
+    sources: &'a Sources<'a>,
+    /// Every entry whose label is known, by index and term.
+    labels: BTreeMap<(u64, u64), Label<'a>>,
+}
+
+impl<'a> Narrator<'a> {
+    fn new(sources: &'a Sources<'a>) -> Narrator<'a> {
+        let logs = sources
+            .view
+            .nodes
+            .iter()
+            .filter_map(|card| card.view.as_ref());
+        let entries = logs
+            .flat_map(|node| &node.log.entries)
+            .chain(sources.writes);
+        let mut labels =
+            BTreeMap::from_iter(entries.map(|entry| ((entry.index, entry.term), Label::of(entry))));
+        for view in sources.events {
+            if let Kind::AppendedNoop { id } = view.event.kind {
+                labels.insert(key(id), Label::NoOp);
+            }
+        }
+        Narrator { sources, labels }
+    }
+
+    /// The events that one input caused on the same node as the event `at`.
+    fn sibling_events(&self, at: usize) -> impl Iterator<Item = &'a Kind> {
+        let events = self.sources.events;
+        let is_sibling = move |other: &&EventView| {
+            (other.step, other.event.node) == (events[at].step, events[at].event.node)
+        };
+        let before = events[..at].iter().rev().take_while(is_sibling);
+        before
+            .chain(events[at..].iter().take_while(is_sibling))
+            .map(|view| &view.event.kind)
+    }
+
+    /// False for an event that is routine, or that a sibling's sentence covers.
+    fn has_own_sentence(&self, at: usize) -> bool {
+        let event = &self.sources.events[at];
+        let is_covered = |sibling: &Kind| {
+            matches!(
+                (&event.event.kind, sibling),
+                (Kind::ElectionTimedOut { .. }, Kind::StartedElection { .. })
+                    | (Kind::AcceptedAppend { .. }, Kind::CutLog { .. })
+                    | (
+                        Kind::Committed { .. },
+                        Kind::CutLog { .. } | Kind::AcceptedAppend { new: 1.., .. }
+                    )
+            )
+        };
+        (self.sources.is_notable)(event) && !self.sibling_events(at).any(is_covered)
+    }
+
+    /// Builds the feed line for a non-empty group of items that share a sentence.
+    fn line(&self, group: &[(u64, Item)]) -> Line {
+        let (position, last) = group[group.len() - 1];
+        let line = |time: u64, text: String| Line {
+            position,
+            time,
+            text,
+            event: None,
+            rule: None,
+            is_fault: false,
+        };
+        match last {
+            Item::Action(action) => Line {
+                is_fault: !matches!(action.action, Some(SimAction::Request { .. })),
+                ..line(action.time, self.action(action))
+            },
+            Item::Result(client, op) => {
+                line(op.ended.unwrap_or(op.started), self.result(client, op))
+            }
+            Item::Event(at) => {
+                let events = self.sources.events;
+                let node = |(_, item): &(u64, Item)| match item {
+                    Item::Event(at) => Some(events[*at].event.node.0),
+                    _ => None,
+                };
+                let nodes = Vec::from_iter(BTreeSet::from_iter(group.iter().filter_map(node)));
+                let text = self
+                    .event(at, &nodes)
+                    .unwrap_or_else(|| explain(&events[at].event).what);
+                Line {
+                    event: Some(events[at].clone()),
+                    rule: figure2::rule_of(&events[at], &events[..at]),
+                    ..line(events[at].event.at.0, text)
+                }
+            }
+        }
+    }
+
+    /// A client's display name. It omits the number if only the first client has been used.
+    fn client(&self, id: u64) -> String {
+        let mut others = self
+            .sources
+            .view
+            .clients
+            .iter()
+            .filter(|client| client.id != 1);
+        if id == 1 && others.all(|client| client.current.is_none() && client.done.is_empty()) {
+            t!("narration.the_client").to_string()
+        } else {
+            format!("{} {id}", t!("client.name"))
+        }
+    }
+
+    /// The sentence for a client request or an injected fault.
+    fn action(&self, action: &Landmark) -> String {
+        match &action.action {
+            Some(SimAction::Request { client, node, op }) => {
+                let client = self.client(*client);
+                let label = op.label();
+                match op {
+                    Op::Get { .. } => t!("narration.read_request", client, label, node),
+                    _ => t!("narration.write_request", client, label, node),
+                }
+            }
+            Some(SimAction::Partition(groups)) => {
+                let listed = groups.concat();
+                let all = self.sources.view.nodes.iter().map(|card| card.id);
+                let rest = Vec::from_iter(all.filter(|id| !listed.contains(id)));
+                let sides = groups.iter().chain([&rest]).filter(|side| !side.is_empty());
+                match &Vec::from_iter(sides.map(|side| node_list(side)))[..] {
+                    [first, second] => t!("narration.partition", first, second),
+                    sides => t!("narration.shatter", count = sides.len()),
+                }
+            }
+            Some(SimAction::Heal) => t!("narration.heal").to_string(),
+            _ => sentence(&action.text),
+        }
+    }
+
+    /// The sentence for a finished operation. Only reads have a `mode`.
+    fn result(&self, client: u64, op: &OperationView) -> String {
+        let client = self.client(client);
+        let label = &op.label;
+        let node = op.node;
+        let result = truncate(
+            op.read
+                .as_ref()
+                .or(op.answer.as_ref())
+                .map_or("", String::as_str),
+            MAX_RESULT_CHARS,
+        );
+        match (op.outcome.as_deref(), op.mode.is_some()) {
+            (Some("ok"), false) => t!("narration.written", client, label, node),
+            (Some("ok"), true) => t!("narration.read", client, result, node),
+            (Some("unknown"), false) => t!("narration.unknown", client, label),
+            _ => t!("narration.failed", client, label, result),
+        }
+    }
+
+    /// The sentence for an event that `nodes` share. `None` uses the general explanation.
+    fn event(&self, at: usize, nodes: &[u64]) -> Option<String> {
+        let Event {
+            node, term, kind, ..
+        } = &self.sources.events[at].event;
+        let node = node.0;
+        let term = term.0;
+        let count = nodes.len();
+        let nodes = node_list(nodes);
+        Some(match kind {
+            Kind::StartedElection { .. } => {
+                let waited = self.sibling_events(at).find_map(|kind| match kind {
+                    Kind::ElectionTimedOut { waited, .. } => Some(waited.0 / 1_000),
+                    _ => None,
+                });
+                t!("narration.election", node, ms = waited?, term)
+            }
+            Kind::GrantedVote { to, pre: false, .. } => {
+                t!("narration.vote", nodes, count, to, term)
+            }
+            Kind::MembershipInForce {
+                id,
+                members,
+                rolled_back: false,
+            } if members.is_joint() => {
+                t!("narration.joint", node, index = id.index)
+            }
+            Kind::BecameLeader { votes } => {
+                let voters = Vec::from_iter(
+                    votes
+                        .iter()
+                        .map(|voter| voter.0)
+                        .filter(|voter| *voter != node),
+                );
+                if voters.is_empty() {
+                    return None;
+                }
+                t!(
+                    "narration.elected",
+                    node,
+                    term,
+                    voters = node_list(&voters),
+                    count = voters.len()
+                )
+            }
+            Kind::BecameFollower {
+                was: Role::Leader,
+                reason: FollowerReason::HigherTerm { from, .. },
+            } => {
+                t!("narration.deposed", node, term, from)
+            }
+            Kind::Ignored {
+                from,
+                reason: IgnoreReason::StaleTerm { theirs, .. },
+            } => t!(
+                "narration.stale_term",
+                nodes,
+                count,
+                from,
+                stale = theirs.0,
+                term
+            ),
+            Kind::AppendedCommand { id, .. } => {
+                let entry = self.label(id.index.0, id.term.0);
+                let index = id.index;
+                if self.is_retry(at, *id) {
+                    t!("narration.retried", node, entry, index)
+                } else {
+                    t!("narration.appended", node, entry, index)
+                }
+            }
+            Kind::AcceptedAppend { last, new, .. } => {
+                let entries =
+                    self.entry_names(at, (last.0 + 1).saturating_sub(*new as u64), last.0);
+                let stored = t!("narration.stored", nodes, count, entries);
+                self.replication_progress(at, last.0)
+                    .map_or(stored.clone(), |copies| format!("{stored} {copies}"))
+            }
+            Kind::CutLog {
+                at: index,
+                mine,
+                removed,
+                ..
+            } => {
+                let entry = match removed {
+                    0 | 1 => self.label(index.0, mine.0),
+                    _ => t!(
+                        "narration.and_later",
+                        entry = self.label(index.0, mine.0),
+                        count = removed - 1
+                    ),
+                };
+                let last = self.sibling_events(at).find_map(|kind| match kind {
+                    Kind::AcceptedAppend { last, .. } => Some(last.0),
+                    _ => None,
+                });
+                let entries = self.entry_names(at, index.0, last.unwrap_or(index.0));
+                t!("narration.overwritten", node, entry, index, entries)
+            }
+            Kind::Committed { from, to, reason } => match reason {
+                CommitReason::Quorum { matched } => {
+                    let entries = self.entry_names(at, from.0 + 1, to.0);
+                    let holders = matched.iter().filter(|(_, index)| index >= to);
+                    let (leader_ack, others): (Vec<u64>, _) =
+                        holders.map(|(id, _)| id.0).partition(|id| *id == node);
+                    let names = others.iter().map(|id| format!("S{id}"));
+                    let itself = leader_ack
+                        .iter()
+                        .map(|_| t!("narration.itself").to_string());
+                    let names = Vec::from_iter(names.chain(itself));
+                    let count = names.len();
+                    let all = matched.len();
+                    t!(
+                        "narration.committed",
+                        node,
+                        entries,
+                        count,
+                        all,
+                        nodes = join(names)
+                    )
+                }
+                CommitReason::Leader(_) => {
+                    let entry = self.entry_names(at, to.0, to.0);
+                    t!("narration.learned", nodes, count, entry, index = to)
+                }
+                CommitReason::Snapshot(_) => return None,
+            },
+            _ => return None,
+        })
+    }
+}
+
+fn key(id: LogId) -> (u64, u64) {
+    (id.index.0, id.term.0)
+}
+
+#[cfg(test)]
+mod tests;

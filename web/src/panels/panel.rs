@@ -1,0 +1,180 @@
+//! The props and formatting helpers that all panels share.
+//!
+//! Panels display what the core, the simulator or a live node reported, and compute no protocol
+//! state. They emit [`Action`]s, which only the app performs.
+
+use crate::app::action::{Action, FaultSupport, Selection};
+use crate::app::cluster::Capabilities;
+use crate::stage::display::DisplayOptions;
+use crate::text::t;
+use raftwerk_sim::Landmark;
+use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
+use std::rc::Rc;
+use yew::prelude::*;
+
+/// Props of every panel.
+#[derive(Clone, Properties)]
+pub struct PanelProps {
+    /// The displayed cluster state.
+    pub view: Rc<ClusterView>,
+    /// Recent events, oldest first.
+    #[prop_or_default]
+    pub events: Rc<Vec<EventView>>,
+    /// Recently injected or healed faults, oldest first.
+    #[prop_or_default]
+    pub faults: Rc<Vec<Landmark>>,
+    #[prop_or_default]
+    pub selection: Selection,
+    /// What the displayed cluster supports.
+    pub caps: Capabilities,
+    /// Whether changes to the live cluster are unlocked.
+    #[prop_or_default]
+    pub unlocked: bool,
+    /// The faults that the cluster supports.
+    pub supported: FaultSupport,
+    /// Whether a live cluster is shown at an earlier time.
+    #[prop_or_default]
+    pub past: bool,
+    /// Reduced motion.
+    #[prop_or_default]
+    pub reduced_motion: bool,
+    /// Whether the panel is enlarged for a presentation.
+    #[prop_or_default]
+    pub large: bool,
+    /// Display options for the logs.
+    #[prop_or_default]
+    pub display: DisplayOptions,
+    /// Looks up events that are too old for `events`.
+    #[prop_or_default]
+    pub lookup: Option<Callback<u64, Option<EventView>>>,
+    /// The node names from a figure in the paper, indexed by node ID minus one.
+    #[prop_or_default]
+    pub names: Rc<Vec<String>>,
+    /// Receives the user's actions.
+    pub dispatch: Callback<Action>,
+}
+
+/// Views are compared by identity, because each new view is a new allocation. Callbacks are not
+/// compared, because all of an app's callbacks are equivalent.
+impl PartialEq for PanelProps {
+    fn eq(&self, other: &PanelProps) -> bool {
+        Rc::ptr_eq(&self.view, &other.view)
+            && Rc::ptr_eq(&self.events, &other.events)
+            && self.selection == other.selection
+            && self.caps == other.caps
+            && self.supported == other.supported
+            && (self.unlocked, self.past) == (other.unlocked, other.past)
+            && self.reduced_motion == other.reduced_motion
+            && self.large == other.large
+            && self.display == other.display
+    }
+}
+
+impl PanelProps {
+    /// Finds a node by ID.
+    #[must_use]
+    pub fn card(&self, id: u64) -> Option<&NodeCard> {
+        self.view.nodes.iter().find(|card| card.id == id)
+    }
+
+    /// Why the live cluster cannot be changed right now, if it cannot.
+    #[must_use]
+    pub fn lock(&self) -> Option<&'static str> {
+        self.caps.lock_reason(self.unlocked, self.past)
+    }
+
+    /// Finds an event by ID.
+    #[must_use]
+    pub fn event(&self, id: u64) -> Option<EventView> {
+        let known = self.events.iter().find(|event| event.id == id).cloned();
+        known.or_else(|| self.lookup.as_ref().and_then(|lookup| lookup.emit(id)))
+    }
+
+    /// A click handler that emits `action`.
+    #[must_use]
+    pub fn on_click(&self, action: Action) -> Callback<MouseEvent> {
+        let act = self.dispatch.clone();
+        Callback::from(move |_| act.emit(action.clone()))
+    }
+}
+
+/// Formats a duration in milliseconds or seconds.
+#[must_use]
+pub fn format_duration(micros: u64) -> String {
+    match micros {
+        0..10_000 => format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100),
+        10_000..1_000_000 => format!("{} ms", micros / 1_000),
+        1_000_000..100_000_000 => {
+            format!("{}.{} s", micros / 1_000_000, micros % 1_000_000 / 100_000)
+        }
+        _ => format!("{} s", micros / 1_000_000),
+    }
+}
+
+/// Formats a simulated time as seconds with three decimals.
+#[must_use]
+pub fn format_time(micros: u64) -> String {
+    format!("{}.{:03} s", micros / 1_000_000, micros % 1_000_000 / 1_000)
+}
+
+/// Formats the age of a live event.
+#[must_use]
+pub fn ago(now: u64, then: u64) -> String {
+    format!("{} ago", format_coarse(now.saturating_sub(then)))
+}
+
+/// Formats a duration with low precision.
+#[must_use]
+pub fn format_coarse(micros: u64) -> String {
+    match micros {
+        0..10_000_000 => format!("{}.{} s", micros / 1_000_000, micros % 1_000_000 / 100_000),
+        10_000_000..120_000_000 => format!("{} s", micros / 1_000_000),
+        _ => format!("{} min", micros / 60_000_000),
+    }
+}
+
+/// Describes the age of a live node's last report.
+#[must_use]
+pub fn report_age(card: &NodeCard) -> String {
+    if card.view.is_some() {
+        match card.age {
+            0..=crate::live::STALE_AFTER => "reported just now".to_string(),
+            age => format!("last report {} ago", format_coarse(age)),
+        }
+    } else {
+        "no report yet".to_string()
+    }
+}
+
+/// A node's name, or a dash.
+#[must_use]
+pub fn node_or_dash(node: Option<u64>) -> String {
+    node.map_or_else(|| "\u{2013}".to_string(), |node| format!("S{node}"))
+}
+
+/// A button that selects a node.
+pub fn node_link(props: &PanelProps, node: u64) -> Html {
+    let onclick = props.on_click(Action::Select(Selection::Node(node)));
+    html! { <button class="link" {onclick}>{ format!("S{node}") }</button> }
+}
+
+/// A button that selects a client.
+pub fn client_link(props: &PanelProps, client: u64) -> Html {
+    let onclick = props.on_click(Action::Select(Selection::Client(client)));
+    html! { <button class="link" {onclick}>{ format!("{} {client}", t!("client.name")) }</button> }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_formats() {
+        assert_eq!(format_duration(1_250), "1.2 ms");
+        assert_eq!(format_duration(128_400), "128 ms");
+        assert_eq!(format_duration(1_284_000), "1.2 s");
+        assert_eq!(format_time(1_284_900), "1.284 s");
+        assert_eq!(ago(900_000, 700_000), "0.2 s ago");
+        assert_eq!(format_coarse(300_000_000), "5 min");
+    }
+}

@@ -1,0 +1,518 @@
+//! Paints the space-time diagram: node lanes colored by term, messages, events and markers.
+//!
+//! It uses a canvas because thousands of DOM elements would be too slow. Routine messages such as
+//! heartbeats are batched into a single stroke.
+
+use super::glyphs;
+use super::scene::{Arrow, MARGIN, Scene};
+use super::search::Hit;
+use super::target::HitTarget;
+use crate::export::{Colors, theme_colors};
+use crate::panels::panel::format_duration;
+use crate::stage::message::Message;
+use crate::text::t;
+use raftwerk_core::trace::{Kind, Role};
+use raftwerk_sim::{LandmarkKind, Span};
+use raftwerk_wire::view::NodeCondition;
+use std::f64::consts::TAU;
+use wasm_bindgen::{JsCast, JsValue};
+use web_sys::{CanvasRenderingContext2d, HtmlCanvasElement, Path2d};
+
+/// Above this many visible messages, glyphs would overlap and are omitted.
+const MAX_GLYPHS: usize = 300;
+/// The typical width of a character in CSS pixels.
+const CHAR_WIDTH: f64 = 6.5;
+/// The scale at which message glyphs are drawn.
+const GLYPH_SCALE: f64 = 0.68;
+/// The minimum distance between time labels in pixels.
+const TIME_LABEL_SPACING: f64 = 46.0;
+
+/// The items to highlight.
+#[derive(Default)]
+pub struct Emphasis<'a> {
+    /// The hovered and selected items.
+    pub targets: [Option<HitTarget>; 2],
+    /// The search results.
+    pub search_hits: &'a [Hit],
+}
+
+/// Draws on one canvas.
+pub struct Painter {
+    canvas: HtmlCanvasElement,
+    context: CanvasRenderingContext2d,
+    colors: Colors,
+    /// The background color, used to detect a theme change.
+    background: String,
+    /// The color of violations.
+    danger: String,
+    path_cache: Vec<(&'static str, Path2d)>,
+    dashes: JsValue,
+}
+
+impl Painter {
+    /// Returns `None` if the canvas has no 2D context.
+    #[must_use]
+    pub fn new(canvas: HtmlCanvasElement) -> Option<Painter> {
+        let pen = canvas.get_context("2d").ok()??.dyn_into().ok()?;
+        Some(Painter {
+            canvas,
+            context: pen,
+            colors: Colors::default(),
+            background: String::new(),
+            danger: String::new(),
+            path_cache: Vec::new(),
+            dashes: js_sys::Array::of2(&3.into(), &4.into()).into(),
+        })
+    }
+
+    fn css_color(&self, name: &str) -> String {
+        let style = web_sys::window()
+            .and_then(|window| window.get_computed_style(&self.canvas).ok().flatten());
+        let value = style.and_then(|style| style.get_property_value(name).ok());
+        value.unwrap_or_default().trim().to_string()
+    }
+
+    /// Reloads the colors and returns true if the theme has changed. This forces a style
+    /// recalculation, so do not call it on every frame.
+    pub fn has_new_theme(&mut self) -> bool {
+        let changed = self.css_color("--paper") != self.background;
+        if changed {
+            self.load_colors();
+        }
+        changed
+    }
+
+    /// Reads the current theme's colors.
+    fn load_colors(&mut self) {
+        let window = web_sys::window();
+        let found = window.and_then(|window| theme_colors(&window, &window.document()?));
+        self.colors = found.unwrap_or_default();
+        self.danger = self.css_color("--danger");
+        self.background = self.css_color("--paper");
+    }
+
+    /// Draws the visible part of the diagram, scaled by `zoom`.
+    pub fn draw(&mut self, scene: &Scene<'_>, emphasis: &Emphasis<'_>, zoom: f64) {
+        if self.background.is_empty() {
+            self.load_colors();
+        }
+        let ratio = zoom * web_sys::window().map_or(1.0, |window| window.device_pixel_ratio());
+        let (width, height) = scene.size;
+        let pixels = ((width * ratio) as u32, (height * ratio) as u32);
+        if (self.canvas.width(), self.canvas.height()) != pixels {
+            self.canvas.set_width(pixels.0);
+            self.canvas.set_height(pixels.1);
+        }
+        let context = self.context.clone();
+        let _ = context.set_transform(ratio, 0.0, 0.0, ratio, 0.0, 0.0);
+        context.clear_rect(0.0, 0.0, width, height);
+        context.set_font("11px system-ui, sans-serif");
+        self.lanes(scene, emphasis);
+        self.time_axis(scene);
+        self.each_span(scene, |span, x, extent| self.term(span, x, extent));
+        self.messages(scene, emphasis);
+        self.dots(scene, emphasis);
+        self.marks(scene, emphasis);
+    }
+
+    /// Starts a new path with this stroke style.
+    fn begin_stroke(&self, color: &str, width: f64, alpha: f64) {
+        self.context.set_stroke_style_str(color);
+        self.context.set_line_width(width);
+        self.context.set_global_alpha(alpha);
+        self.context.begin_path();
+    }
+
+    fn line(&self, from: (f64, f64), to: (f64, f64)) {
+        self.context.move_to(from.0, from.1);
+        self.context.line_to(to.0, to.1);
+    }
+
+    /// Draws text with an outline, so that it is legible on any background.
+    fn outlined_text(&self, text: &str, (x, y): (f64, f64), color: &str) {
+        self.begin_stroke(&self.colors.paper, 4.0, 1.0);
+        let _ = self.context.stroke_text(text, x, y);
+        self.context.set_fill_style_str(color);
+        let _ = self.context.fill_text(text, x, y);
+    }
+
+    fn lanes(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
+        for lane in &scene.timeline.lanes {
+            let x = scene.x(lane.node);
+            if emphasis.targets.contains(&Some(HitTarget::Node(lane.node))) {
+                self.context.set_global_alpha(0.12);
+                self.context.set_fill_style_str(&self.colors.soft);
+                let width = scene.pitch().min(44.0);
+                self.context
+                    .fill_rect(x - width / 2.0, 0.0, width, scene.size.1);
+            }
+        }
+        self.each_span(scene, |span, x, extent| self.span(span, x, extent));
+        if scene.clients {
+            let x = scene.x(0);
+            self.begin_stroke(&self.colors.soft, 1.0, 0.6);
+            self.line((x, 0.0), (x, scene.size.1));
+            self.context.stroke();
+        }
+        self.context.set_global_alpha(1.0);
+    }
+
+    /// Calls `draw` with the x position and vertical extent of each visible span of constant node state.
+    fn each_span(&self, scene: &Scene<'_>, draw: impl Fn(&Span, f64, (f64, f64))) {
+        for lane in &scene.timeline.lanes {
+            let x = scene.x(lane.node);
+            let last = lane.spans.len().saturating_sub(1);
+            let first = lane.spans.partition_point(|span| scene.y(span.to) < 0.0);
+            for (at, span) in lane.spans.iter().enumerate().skip(first.min(last)) {
+                let top = scene.y(span.from);
+                if top > scene.size.1 {
+                    break;
+                }
+                // The last span is open-ended. An overlay hides the part after the playhead.
+                let bottom = if at == last {
+                    scene.size.1
+                } else {
+                    scene.y(span.to)
+                };
+                draw(span, x, (top.max(-20.0), bottom.min(scene.size.1 + 20.0)));
+            }
+        }
+    }
+
+    /// Labels a span with its term, at the top of its visible part.
+    fn term(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
+        let top = top.max(0.0);
+        if bottom - top > 16.0 {
+            let position = (x + 10.0, top + 13.0);
+            self.outlined_text(&span.term.to_string(), position, &self.colors.ink);
+        }
+    }
+
+    /// Draws one span of a lane: wide for a leader, dashed for a candidate, unfilled for a stopped node.
+    fn span(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
+        let (pen, (fill, _)) = (&self.context, self.colors.for_term(span.term));
+        let is_up = span.condition == NodeCondition::Up;
+        let half_width = match span.role {
+            _ if !is_up => 5.0,
+            Role::Leader => 7.0,
+            Role::Candidate | Role::PreCandidate => 5.0,
+            Role::Follower => 2.5,
+        };
+        pen.set_global_alpha(1.0);
+        if is_up {
+            pen.set_fill_style_str(fill);
+            pen.fill_rect(x - half_width, top, 2.0 * half_width, bottom - top);
+        }
+        let crashed = matches!(
+            span.condition,
+            NodeCondition::Crashed | NodeCondition::Unknown
+        );
+        if crashed {
+            // Align the hatching to a fixed grid, so that it stays still during scrolling.
+            self.begin_stroke(&self.colors.soft, 1.0, 0.8);
+            let mut y = top - (top + 20.0).rem_euclid(6.0);
+            while y < bottom {
+                self.line((x - half_width, y + 5.0), (x + half_width, y));
+                self.line((x - half_width, y), (x + half_width, y + 5.0));
+                y += 6.0;
+            }
+            pen.stroke();
+        }
+        if half_width > 3.0 {
+            let dashed = !is_up && !crashed || is_up && span.role != Role::Leader;
+            if dashed {
+                let _ = pen.set_line_dash(&self.dashes);
+            }
+            self.begin_stroke(
+                &self.colors.ink,
+                if dashed { 1.0 } else { 1.5 },
+                if is_up { 1.0 } else { 0.5 },
+            );
+            self.line((x - half_width, top), (x - half_width, bottom));
+            self.line((x + half_width, top), (x + half_width, bottom));
+            pen.stroke();
+            let _ = pen.set_line_dash(&js_sys::Array::new());
+        }
+    }
+
+    /// Draws the time axis, and the duration of each collapsed idle period.
+    fn time_axis(&self, scene: &Scene<'_>) {
+        let pen = &self.context;
+        let mut next_free_y = f64::MIN;
+        for part in scene.axis.between(scene.top, scene.top + scene.size.1) {
+            let (top, bottom) = (part.extent.0 - scene.top, part.extent.1 - scene.top);
+            if part.is_collapsed {
+                pen.set_global_alpha(0.85);
+                pen.set_fill_style_str(&self.colors.paper);
+                pen.fill_rect(MARGIN, top + 4.0, scene.size.0 - MARGIN, bottom - top - 8.0);
+                let text = t!(
+                    "spacetime.idle",
+                    span = format_duration(part.time.1 - part.time.0)
+                );
+                let middle = (MARGIN + 8.0, (top + bottom) / 2.0 + 4.0);
+                self.outlined_text(&text, middle, &self.colors.soft);
+                continue;
+            }
+            // Choose the smallest round interval that keeps the labels apart.
+            let duration = part.time.1 - part.time.0;
+            let min_step_ms =
+                TIME_LABEL_SPACING / (bottom - top).max(1.0) * duration as f64 / 1_000.0;
+            let steps = [1_u64, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
+            let step = steps.iter().find(|step| **step as f64 >= min_step_ms);
+            let step = step.unwrap_or(&10_000) * 1_000;
+            let first_visible = scene.axis.time(scene.top).max(part.time.0);
+            let mut time = first_visible.div_ceil(step) * step;
+            while time < part.time.1 {
+                let y = scene.y(time);
+                if y > scene.size.1 {
+                    break;
+                }
+                if y > next_free_y {
+                    self.outlined_text(&seconds(time), (2.0, y + 4.0), &self.colors.soft);
+                    self.begin_stroke(&self.colors.soft, 1.0, 0.18);
+                    self.line((MARGIN, y), (scene.size.0, y));
+                    pen.stroke();
+                    next_free_y = y + 16.0;
+                }
+                time += step;
+            }
+        }
+    }
+
+    /// Draws the visible messages: routine ones faintly, then the rest, then highlighted ones in bold.
+    fn messages(&mut self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
+        let all = scene.messages.all();
+        let visible: Vec<_> = all
+            .filter_map(|message| Some((message, scene.arrow(message)?)))
+            .collect();
+        let ink = self.colors.ink.clone();
+        for (routine, width, alpha) in [(true, 1.0, 0.22), (false, 1.2, 0.75)] {
+            self.begin_stroke(&ink, width, alpha);
+            for (_, arrow) in visible
+                .iter()
+                .filter(|(message, _)| message.is_heartbeat == routine)
+            {
+                self.arrow(arrow);
+            }
+            self.context.stroke();
+        }
+        let is_highlighted = |message| {
+            emphasis
+                .targets
+                .iter()
+                .flatten()
+                .any(|target| scene.relates_to_message(*target, message))
+        };
+        self.begin_stroke(&ink, 2.6, 1.0);
+        for (_, arrow) in visible
+            .iter()
+            .filter(|(message, _)| is_highlighted(message))
+        {
+            self.arrow(arrow);
+        }
+        self.context.stroke();
+        let notable_count = visible
+            .iter()
+            .filter(|(message, _)| !message.is_heartbeat)
+            .count();
+        if notable_count <= MAX_GLYPHS {
+            for (message, arrow) in &visible {
+                if !message.is_heartbeat || is_highlighted(message) {
+                    self.shape(&Message::from(&message.message), arrow);
+                }
+            }
+        }
+        self.context.set_global_alpha(1.0);
+    }
+
+    /// Adds a message's arrow to the current path. A lost message ends in a cross.
+    fn arrow(&self, Arrow { from, to, lost }: &Arrow) {
+        let (dx, dy) = (to.0 - from.0, to.1 - from.1);
+        let length = f64::hypot(dx, dy).max(1.0);
+        let (dx, dy) = (dx / length, dy / length);
+        // Stop short of the receiver's lane.
+        let to = if *lost {
+            *to
+        } else {
+            (to.0 - 6.0 * dx, to.1 - 6.0 * dy)
+        };
+        self.line(*from, to);
+        if *lost {
+            self.line((to.0 - 4.0, to.1 - 4.0), (to.0 + 4.0, to.1 + 4.0));
+            self.line((to.0 + 4.0, to.1 - 4.0), (to.0 - 4.0, to.1 + 4.0));
+        } else {
+            for side in [-1.0, 1.0] {
+                let (x, y) = (-6.0 * dx - 3.0 * side * dy, -6.0 * dy + 3.0 * side * dx);
+                self.line(to, (to.0 + x, to.1 + y));
+            }
+        }
+    }
+
+    /// Marks a message with the shape of its kind.
+    fn shape(&mut self, message: &Message<'_>, arrow: &Arrow) {
+        let content = message.content;
+        let ((outline, letter), mark) = (glyphs::outline(content), glyphs::mark(content));
+        let fraction = if arrow.lost { 0.5 } else { 0.32 };
+        let x = arrow.from.0 + (arrow.to.0 - arrow.from.0) * fraction;
+        let y = arrow.from.1 + (arrow.to.1 - arrow.from.1) * fraction;
+        self.cache_path(outline);
+        self.cache_path(mark);
+        let find = |d: &str| self.path_cache.iter().find(|(known, _)| *known == d);
+        let (Some((_, outline)), Some((_, mark))) = (find(outline), find(mark)) else {
+            return;
+        };
+        let pen = &self.context;
+        let (fill_color, text_color) = if message.has_term() {
+            self.colors.for_term(content.term)
+        } else {
+            (self.colors.soft.as_str(), self.colors.paper.as_str())
+        };
+        let ink = &self.colors.ink;
+        pen.save();
+        pen.set_global_alpha(1.0);
+        let _ = pen.translate(x, y);
+        let _ = pen.scale(GLYPH_SCALE, GLYPH_SCALE);
+        pen.set_stroke_style_str(ink);
+        if content.reply {
+            pen.set_line_width(5.0);
+            pen.stroke_with_path(outline);
+            pen.set_line_width(2.4);
+            pen.set_stroke_style_str(fill_color);
+            pen.stroke_with_path(outline);
+            pen.set_fill_style_str(&self.colors.paper);
+            pen.fill_with_path_2d(outline);
+            pen.set_line_width(2.0);
+            pen.set_stroke_style_str(ink);
+            pen.stroke_with_path(mark);
+        } else {
+            pen.set_fill_style_str(fill_color);
+            pen.fill_with_path_2d(outline);
+            pen.set_line_width(1.8);
+            pen.stroke_with_path(outline);
+            let count = content.entries.to_string();
+            let inside = if content.entries > 0 { &count } else { letter };
+            if inside.len() == 1 {
+                pen.set_fill_style_str(text_color);
+                pen.set_text_align("center");
+                let _ = pen.fill_text(inside, 0.0, 4.0);
+            }
+        }
+        pen.restore();
+    }
+
+    /// Parses and caches the SVG path data `d`.
+    fn cache_path(&mut self, d: &'static str) {
+        if !self.path_cache.iter().any(|(known, _)| *known == d)
+            && let Ok(path) = Path2d::new_with_path_string(d)
+        {
+            self.path_cache.push((d, path));
+        }
+    }
+
+    /// Draws a dot for each notable event, larger for an election win, and circles the search results.
+    fn dots(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
+        let pen = &self.context;
+        for event in scene.messages.events() {
+            let Some((x, y)) = scene.dot(event) else {
+                continue;
+            };
+            let won = matches!(event.event.kind, Kind::BecameLeader { .. });
+            let things = emphasis.targets.iter().flatten();
+            let is_highlighted = things
+                .copied()
+                .any(|target| scene.relates_to_event(target, event));
+            self.begin_stroke(
+                &self.colors.ink,
+                if is_highlighted { 3.0 } else { 1.2 },
+                1.0,
+            );
+            let _ = pen.arc(x, y, if won { 5.5 } else { 3.0 }, 0.0, TAU);
+            pen.set_fill_style_str(if won {
+                &self.colors.ink
+            } else {
+                &self.colors.paper
+            });
+            pen.fill();
+            pen.stroke();
+            if won {
+                self.outlined_text("leads", (x + 11.0, y - 5.0), &self.colors.ink);
+            }
+        }
+        let first = emphasis
+            .search_hits
+            .partition_point(|hit| scene.y(hit.time) < 0.0);
+        for hit in &emphasis.search_hits[first..] {
+            let y = scene.y(hit.time);
+            if y > scene.size.1 {
+                break;
+            }
+            self.begin_stroke(&self.colors.ink, 2.0, 1.0);
+            let _ = pen.arc(scene.x(hit.node), y, 9.0, 0.0, TAU);
+            pen.stroke();
+        }
+    }
+
+    /// Draws the timeline's markers with the same symbols, and labels faults and violations.
+    fn marks(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
+        let pen = &self.context;
+        for mark in &scene.timeline.marks {
+            let Some((x, y)) = scene.mark(mark) else {
+                continue;
+            };
+            let ink = &self.colors.ink;
+            let is_highlighted = emphasis
+                .targets
+                .contains(&Some(HitTarget::Event(mark.position)));
+            self.begin_stroke(ink, if is_highlighted { 3.0 } else { 1.2 }, 1.0);
+            pen.set_fill_style_str(ink);
+            match mark.kind {
+                LandmarkKind::Leader => {
+                    let _ = pen.arc(x, y, 3.5, 0.0, TAU);
+                    pen.stroke();
+                    continue;
+                }
+                LandmarkKind::Request => continue,
+                LandmarkKind::Commit => {
+                    self.line((x, y - 4.0), (x + 4.0, y));
+                    pen.line_to(x, y + 4.0);
+                    pen.line_to(x - 4.0, y);
+                    pen.close_path();
+                    pen.set_fill_style_str(&self.colors.soft);
+                }
+                LandmarkKind::Fault => {
+                    self.line((x - 3.0, y - 4.5), (x + 5.0, y));
+                    pen.line_to(x - 3.0, y + 4.5);
+                    pen.close_path();
+                }
+                LandmarkKind::Violation => {
+                    pen.rect(x - 4.0, y - 4.0, 8.0, 8.0);
+                    pen.set_fill_style_str(&self.danger);
+                }
+            }
+            pen.fill();
+            if is_highlighted {
+                pen.stroke();
+            }
+            if matches!(mark.kind, LandmarkKind::Fault | LandmarkKind::Violation) {
+                self.begin_stroke(ink, 1.0, 0.6);
+                let _ = pen.set_line_dash(&self.dashes);
+                self.line((MARGIN, y), (scene.size.0, y));
+                pen.stroke();
+                let _ = pen.set_line_dash(&js_sys::Array::new());
+                // Truncate to fit. The Events tab has the full text.
+                let max_chars = ((scene.size.0 - MARGIN) / CHAR_WIDTH) as usize;
+                let text = crate::ranges::replicas::current_replicas().text(&mark.text);
+                let text: String = match text.char_indices().nth(max_chars) {
+                    Some((end, _)) => format!("{}…", &text[..end]),
+                    None => text,
+                };
+                self.outlined_text(&text, (MARGIN + 4.0, y - 4.0), ink);
+            }
+        }
+    }
+}
+
+/// Formats a time axis label in seconds.
+fn seconds(micros: u64) -> String {
+    format!("{}.{:03}", micros / 1_000_000, micros % 1_000_000 / 1_000)
+}

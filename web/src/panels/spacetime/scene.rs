@@ -1,0 +1,397 @@
+//! The geometry and descriptions of the diagram's visible part. Painting, hit testing and the
+//! accessible list share them.
+
+use super::axis::Axis;
+use super::target::HitTarget;
+use crate::app::action::Selection;
+use crate::panels::panel::format_time;
+use crate::ranges::replicas;
+use crate::stage::geometry::Endpoints;
+use crate::stage::message::Message;
+use crate::text::t;
+use raftwerk_core::trace::{Event, Kind};
+use raftwerk_sim::{
+    History, Landmark, LandmarkKind, MessageCache, MessageInFlight, Timeline, TracedMessage,
+};
+use raftwerk_wire::explain::explain;
+use raftwerk_wire::view::EventView;
+
+/// The width of the time labels to the left of the lanes.
+pub const MARGIN: f64 = 56.0;
+/// Items this far outside the viewport are drawn too, because their glyphs reach into it.
+pub const EDGE: f64 = 20.0;
+/// The fraction of its path at which a lost message ends, as on the stage.
+const LOST_AT: f64 = 0.5;
+/// The hit test radius, in pixels.
+const HIT_RADIUS: f64 = 7.0;
+/// The maximum length of the accessible list.
+const MAX_LINES: usize = 150;
+
+/// An item of the accessible list.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Line {
+    /// The item that it describes.
+    pub target: HitTarget,
+    /// The description.
+    pub text: String,
+}
+
+/// The visible part of the diagram.
+pub struct Scene<'a> {
+    /// Maps times to vertical positions.
+    pub axis: &'a Axis,
+    /// The messages and events loaded so far.
+    pub messages: &'a MessageCache,
+    /// Each node's roles over time, and the markers.
+    pub timeline: &'a Timeline,
+    /// Whether there are clients, which share a lane.
+    pub clients: bool,
+    /// The times at the top and bottom edges.
+    pub time: (u64, u64),
+    /// The scroll offset.
+    pub top: f64,
+    /// Width and height.
+    pub size: (f64, f64),
+    /// The playhead.
+    pub now: u64,
+}
+
+/// A message's arrow, in screen coordinates.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Arrow {
+    /// The start point.
+    pub from: (f64, f64),
+    /// The end point.
+    pub to: (f64, f64),
+    /// Whether the message is lost at the end point.
+    pub lost: bool,
+}
+
+impl<'a> From<&'a MessageInFlight> for Message<'a> {
+    fn from(sent: &'a MessageInFlight) -> Message<'a> {
+        match sent {
+            MessageInFlight::Peer(flight) => flight.into(),
+            MessageInFlight::Client(flight) => flight.into(),
+        }
+    }
+}
+
+/// The first and last index of the entries that an event affects.
+fn entries(event: &Event) -> Option<(u64, u64)> {
+    match &event.kind {
+        Kind::AppendedNoop { id }
+        | Kind::AppendedCommand { id, .. }
+        | Kind::AppendedMembership { id, .. } => Some((id.index.0, id.index.0)),
+        Kind::AcceptedAppend { last, new, .. } => Some((last.0 + 1 - *new as u64, last.0)),
+        Kind::Committed { from, to, .. } => Some((from.0 + 1, to.0)),
+        Kind::CutLog { at, removed, .. } => Some((at.0, at.0 + removed - 1)),
+        _ => None,
+    }
+}
+
+/// Describes an event, including the contents of the first few entries that it affects.
+#[must_use]
+pub fn describe_event(history: &History, event: &EventView) -> String {
+    let mut text = explain(&event.event).what;
+    if let Some((first, last)) = entries(&event.event) {
+        let node = event.event.node.0;
+        for entry in (first..=last).take(4) {
+            if let Some(content) = history.entry_text(node, entry) {
+                text = format!("{text} {entry}: {content}.");
+            }
+        }
+    }
+    text
+}
+
+impl Scene<'_> {
+    /// The screen position of a time.
+    #[must_use]
+    pub fn y(&self, time: u64) -> f64 {
+        self.axis.position(time as f64) - self.top
+    }
+
+    /// The distance between lanes.
+    #[must_use]
+    pub fn pitch(&self) -> f64 {
+        let lanes = self.timeline.lanes.len() + usize::from(self.clients);
+        (self.size.0 - MARGIN) / lanes.max(1) as f64
+    }
+
+    /// The center of a node's lane. Node 0 means the clients' lane.
+    #[must_use]
+    pub fn x(&self, node: u64) -> f64 {
+        let at = match node {
+            0 => self.timeline.lanes.len(),
+            node => node as usize - 1,
+        };
+        MARGIN + self.pitch() * (at as f64 + 0.5)
+    }
+
+    fn is_visible(&self, time: u64) -> bool {
+        (self.time.0..=self.time.1).contains(&time)
+    }
+
+    /// A message's arrow, or `None` if it is off screen or is a heartbeat in a collapsed period.
+    #[must_use]
+    pub fn arrow(&self, traced: &TracedMessage) -> Option<Arrow> {
+        let message = Message::from(&traced.message);
+        let (from, to) = match message.endpoints {
+            Endpoints::None => return None,
+            Endpoints::Link(from, to) => (from, to),
+            Endpoints::Request(_, node) => (0, node),
+            Endpoints::Response(_, node) => (node, 0),
+        };
+        let sent = message.sent;
+        let end = traced
+            .outcome
+            .map_or(self.now, |end| end.time)
+            .max(sent + 1);
+        // A held message has no arrival time yet.
+        let due = message.due.unwrap_or(end).max(sent + 1);
+        if sent > self.time.1
+            || due < self.time.0
+            || traced.is_heartbeat && self.axis.is_collapsed(sent)
+        {
+            return None;
+        }
+        let (top, bottom) = (self.y(sent), self.y(due));
+        let is_delivered = traced.outcome.is_none_or(|end| end.delivered);
+        let fraction = match traced.outcome {
+            _ if message.lost || message.held => LOST_AT,
+            Some(end) if !is_delivered => (end.time - sent) as f64 / (due - sent) as f64,
+            _ => 1.0,
+        };
+        let (left, right) = (self.x(from), self.x(to));
+        let point_at = |fraction: f64| {
+            (
+                left + (right - left) * fraction,
+                top + (bottom - top) * fraction,
+            )
+        };
+        Some(Arrow {
+            from: point_at(0.0),
+            to: point_at(fraction.min(1.0)),
+            lost: message.lost || !is_delivered,
+        })
+    }
+
+    /// The position of a notable event, if it is visible.
+    #[must_use]
+    pub fn dot(&self, event: &EventView) -> Option<(f64, f64)> {
+        let (node, at) = (event.event.node.0, event.event.at.0);
+        self.is_visible(at).then(|| (self.x(node), self.y(at)))
+    }
+
+    /// The position of a marker, if it is visible.
+    #[must_use]
+    pub fn mark(&self, mark: &Landmark) -> Option<(f64, f64)> {
+        self.is_visible(mark.time)
+            .then(|| (MARGIN - 7.0, self.y(mark.time)))
+    }
+
+    /// Hit test: the nearest event, message or node at a position, in that order of priority.
+    #[must_use]
+    pub fn hit_test(&self, at: (f64, f64)) -> Option<HitTarget> {
+        let marks = self.timeline.marks.iter();
+        let marks = marks.filter_map(|mark| Some((self.mark(mark)?, mark.position)));
+        let events = self.messages.events();
+        let events = events.filter_map(|event| Some((self.dot(event)?, event.step)));
+        let points = marks.chain(events);
+        let points = points.map(|(point, step)| (distance(at, point, point), step));
+        let point = points.min_by(|a, b| a.0.total_cmp(&b.0));
+        if let Some((_, step)) = point.filter(|(gap, _)| *gap < HIT_RADIUS) {
+            return Some(HitTarget::Event(step));
+        }
+        let messages = self.messages.all().filter_map(|traced| {
+            let arrow = self.arrow(traced)?;
+            // Penalize heartbeats by a pixel, so that other messages are easier to hit.
+            let gap = distance(at, arrow.from, arrow.to) + f64::from(u8::from(traced.is_heartbeat));
+            Some((gap, Message::from(&traced.message).id))
+        });
+        let message = messages.min_by(|a, b| a.0.total_cmp(&b.0));
+        if let Some((_, id)) = message.filter(|(gap, _)| *gap < HIT_RADIUS) {
+            return Some(HitTarget::Message(id));
+        }
+        let mut nodes = self.timeline.lanes.iter().map(|lane| lane.node);
+        let node = nodes.find(|node| (self.x(*node) - at.0).abs() < HIT_RADIUS);
+        node.map(HitTarget::Node)
+    }
+
+    /// Whether an event is related to the hovered or selected item.
+    #[must_use]
+    pub fn relates_to_event(&self, target: HitTarget, event: &EventView) -> bool {
+        match target {
+            HitTarget::Event(step) => event.step == step,
+            HitTarget::Node(_) => false,
+            HitTarget::Entry { index, .. } => {
+                entries(&event.event).is_some_and(|(first, last)| (first..=last).contains(&index))
+            }
+            HitTarget::Message(id) => self.messages.get(id).is_some_and(|traced| {
+                traced.outcome.is_some_and(|end| end.event == event.step)
+                    || traced.sent_in_event == Some(event.step)
+            }),
+        }
+    }
+
+    /// Whether a message is related to the hovered or selected item.
+    #[must_use]
+    pub fn relates_to_message(&self, target: HitTarget, traced: &TracedMessage) -> bool {
+        match target {
+            HitTarget::Message(id) => Message::from(&traced.message).id == id,
+            HitTarget::Event(step) => {
+                traced.sent_in_event == Some(step)
+                    || traced.outcome.is_some_and(|end| end.event == step)
+            }
+            HitTarget::Node(_) | HitTarget::Entry { .. } => false,
+        }
+    }
+
+    /// A CSS selector for the elements of other views that are related to an item.
+    #[must_use]
+    pub fn related_selector(&self, target: HitTarget) -> String {
+        let flight = |id: u64| format!("[data-flight='{id}']");
+        let row = |step: u64| format!(".events [data-step='{step}']");
+        let mut selectors = Vec::new();
+        let replicas = replicas::current_replicas();
+        match target {
+            HitTarget::Node(node) => {
+                selectors.push(format!(".node[data-node='{}']", replicas.node(node)));
+            }
+            HitTarget::Entry { node, index } => {
+                let node = replicas.node(node);
+                selectors.push(format!("[data-log='{node}'][data-entry='{index}']"));
+            }
+            HitTarget::Message(id) => {
+                selectors.push(flight(id));
+                if let Some(traced) = self.messages.get(id) {
+                    selectors.extend(traced.sent_in_event.map(row));
+                    selectors.extend(traced.outcome.map(|end| row(end.event)));
+                }
+            }
+            HitTarget::Event(step) => {
+                selectors.push(row(step));
+                let messages = self
+                    .messages
+                    .all()
+                    .filter(|traced| self.relates_to_message(target, traced));
+                selectors.extend(messages.map(|traced| flight(Message::from(&traced.message).id)));
+                for event in self.messages.events().filter(|event| event.step == step) {
+                    let node = event.event.node;
+                    let entries = entries(&event.event).map_or(0..=0, |(from, to)| from..=to);
+                    let cell = |entry| {
+                        format!(
+                            "[data-log='{}'][data-entry='{entry}']",
+                            replicas.node(node.0)
+                        )
+                    };
+                    selectors.extend(entries.take(8).map(cell));
+                }
+            }
+        }
+        selectors.join(",")
+    }
+
+    /// Describes an item, with replica IDs translated to node names.
+    #[must_use]
+    pub fn describe(&self, history: &History, target: HitTarget) -> String {
+        replicas::current_replicas().text(&self.raw_description(history, target))
+    }
+
+    fn raw_description(&self, history: &History, target: HitTarget) -> String {
+        match target {
+            HitTarget::Node(node) => format!("S{node}"),
+            HitTarget::Entry { node, index } => {
+                let said = history.entry_text(node, index).unwrap_or_default();
+                t!("spacetime.entry", index, node, said)
+            }
+            HitTarget::Message(id) => match self.messages.get(id) {
+                Some(traced) => describe_message(traced),
+                None => String::new(),
+            },
+            HitTarget::Event(step) => {
+                let marks = self.timeline.marks.iter();
+                let mark =
+                    marks.filter(|mark| mark.position == step && mark.kind != LandmarkKind::Commit);
+                let mark = mark.map(|mark| format!("{}: {}.", format_time(mark.time), mark.text));
+                let events = self.messages.events().filter(|event| event.step == step);
+                let events = events.map(|event| {
+                    let at = format_time(event.event.at.0);
+                    format!("{at}: {}", describe_event(history, event))
+                });
+                let sentences: Vec<String> = mark.chain(events).take(3).collect();
+                sentences.join(" ")
+            }
+        }
+    }
+
+    /// The visible faults, events and messages other than heartbeats, in chronological order.
+    #[must_use]
+    pub fn lines(&self, history: &History) -> Vec<Line> {
+        let marks = self
+            .timeline
+            .marks
+            .iter()
+            .filter(|mark| mark.kind == LandmarkKind::Fault);
+        let marks = marks.filter(|mark| self.mark(mark).is_some());
+        let marks = marks.map(|mark| (mark.time, HitTarget::Event(mark.position)));
+        let messages = self.messages.all().filter(|traced| !traced.is_heartbeat);
+        let messages = messages.filter(|traced| self.arrow(traced).is_some());
+        let messages = messages.map(|traced| {
+            let message = Message::from(&traced.message);
+            (message.sent, HitTarget::Message(message.id))
+        });
+        let events = self.messages.events();
+        let events = events.filter(|event| self.dot(event).is_some());
+        let events = events.map(|event| (event.event.at.0, HitTarget::Event(event.step)));
+        let mut items: Vec<(u64, HitTarget)> = marks.chain(messages).chain(events).collect();
+        items.sort_by_key(|(time, _)| *time);
+        items.dedup();
+        let line = |(_, thing)| Line {
+            target: thing,
+            text: self.describe(history, thing),
+        };
+        items.into_iter().take(MAX_LINES).map(line).collect()
+    }
+}
+
+/// Describes a message, with its send time and outcome.
+fn describe_message(traced: &TracedMessage) -> String {
+    let message = Message::from(&traced.message);
+    let end = match (traced.outcome, message.held) {
+        (Some(end), _) if end.delivered => t!("spacetime.arrived", time = format_time(end.time)),
+        (Some(_), _) => t!("spacetime.lost").to_string(),
+        (None, true) => t!("spacetime.held").to_string(),
+        (None, false) => t!("spacetime.in-flight").to_string(),
+    };
+    t!(
+        "spacetime.message",
+        message = message.line(),
+        time = format_time(message.sent),
+        end
+    )
+}
+
+/// The distance from a point to a line segment.
+fn distance((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> f64 {
+    let (dx, dy) = (to.0 - from.0, to.1 - from.1);
+    let length_squared = (dx * dx + dy * dy).max(f64::MIN_POSITIVE);
+    let fraction = (((x - from.0) * dx + (y - from.1) * dy) / length_squared).clamp(0.0, 1.0);
+    f64::hypot(from.0 + fraction * dx - x, from.1 + fraction * dy - y)
+}
+
+/// The diagram item that corresponds to the app's selection.
+#[must_use]
+pub fn selected(selection: Selection) -> Option<HitTarget> {
+    match selection {
+        Selection::Message(id) => Some(HitTarget::Message(id)),
+        Selection::Node(node) => Some(HitTarget::Node(
+            replicas::current_replicas().replica_on(node),
+        )),
+        Selection::Entry { node, index } => Some(HitTarget::Entry {
+            node: replicas::current_replicas().replica_on(node),
+            index,
+        }),
+        Selection::Nothing | Selection::Link(..) | Selection::Client(_) => None,
+    }
+}

@@ -1,0 +1,226 @@
+//! Playback of a single Raft group.
+
+use super::{Driver, Model, Undo};
+use crate::app::settings::preset;
+use crate::text::t;
+use raftwerk_core::Switches;
+use raftwerk_sim::scenario::{Advance, Lesson};
+use raftwerk_sim::{Action as SimAction, Claim, History, Landmark, MAX_POSITION, Setup, World};
+use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
+
+/// Bounds the search for a first leader.
+const MAX_ELECTION_EVENTS: u64 = 1_000;
+
+/// The [`Model`] of the playground, the story and their lessons.
+#[derive(Default)]
+pub struct Group {
+    pub(super) lesson: Option<Lesson>,
+    /// The message whose fields are shown.
+    selected_message: Option<u64>,
+    /// The violation that an external checker reported in the first branch of this run.
+    pub(super) reported_violation: Option<Claim>,
+}
+
+impl Model for Group {
+    type State = World;
+
+    const TIME_STEP: f64 = 10_000.0;
+
+    fn advance(driver: &mut Driver, until: u64) -> Advance {
+        driver.run_next_event(until)
+    }
+
+    fn play(driver: &mut Driver, span: f64) -> bool {
+        driver.play_paced(span)
+    }
+
+    fn after_playback(driver: &mut Driver) {
+        driver.stop_at_violation();
+        driver.playing &= driver.limit_notice().is_none();
+    }
+
+    fn next_landmark(driver: &mut Driver) -> bool {
+        driver.step_forward()
+    }
+
+    fn previous_landmark(driver: &mut Driver) -> bool {
+        driver.step_back()
+    }
+
+    fn requests(driver: &Driver, until: u64, limit: usize) -> Vec<Landmark> {
+        driver.history.requests(until, limit)
+    }
+
+    fn stage_view(driver: &mut Driver) -> ClusterView {
+        let mut stage = driver
+            .history
+            .stage(driver.playhead as u64, driver.model.selected_message);
+        // Nodes may be drawn with their values.
+        for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
+            if let Some(store) = driver.history.world().store(view.id) {
+                view.store = StoreView::of(store);
+            }
+        }
+        if let Some(lesson) = &mut driver.model.lesson {
+            lesson.check_goals(&driver.history);
+        }
+        driver.with_claim(stage)
+    }
+
+    fn full_view(driver: &Driver) -> ClusterView {
+        driver.complete_view()
+    }
+
+    fn intervene(driver: &mut Driver, action: SimAction) -> Result<Option<Undo>, String> {
+        driver.act(action)
+    }
+}
+
+impl Driver {
+    /// Creates a new run and starts playing it.
+    #[must_use]
+    pub fn new(setup: Setup) -> Driver {
+        Driver::with(History::new(setup), Group::default())
+    }
+
+    /// Starts a new run, keeping the playback settings.
+    pub fn restart(&mut self, setup: Setup) {
+        let fresh = Driver::new(setup);
+        let notch = self.speed;
+        let quiet_skip = self.skips_idle;
+        let calm = self.reduced_motion;
+        *self = Driver {
+            speed: notch,
+            skips_idle: quiet_skip,
+            reduced_motion: calm,
+            ..fresh
+        };
+    }
+
+    /// Explains why playback cannot continue, once the run has reached its maximum length.
+    #[must_use]
+    pub fn limit_notice(&self) -> Option<String> {
+        limit_notice(self.history.position())
+    }
+
+    /// The setup of this run with other optional rules. A preset also selects its kind of log.
+    #[must_use]
+    pub fn setup_with(&self, switches: Switches) -> Setup {
+        let mut setup = self.history.setup().clone();
+        setup.switches = switches;
+        if switches == preset(switches, false) {
+            setup.paper_log = true;
+        } else if switches == preset(switches, true) {
+            setup.paper_log = false;
+        }
+        setup
+    }
+
+    /// The complete view as of the last event. Too expensive to call on every frame.
+    #[must_use]
+    pub fn complete_view(&self) -> ClusterView {
+        self.with_claim(self.history.view(self.playhead as u64))
+    }
+
+    /// Adds the externally reported violation to `view` once playback has reached its event. A
+    /// violation found by the built-in checks takes precedence.
+    fn with_claim(&self, view: ClusterView) -> ClusterView {
+        let position = self.history.position();
+        let is_reached = |claim: &&Claim| claim.event <= position;
+        match self.reported_violation().filter(is_reached) {
+            Some(claim) if view.violation.is_none() => ClusterView {
+                violation: Some(ViolationView {
+                    check: claim.check.clone(),
+                    detail: claim.detail.clone(),
+                    event: claim.event,
+                }),
+                ..view
+            },
+            _ => view,
+        }
+    }
+
+    /// The externally reported violation, which applies only to the first branch.
+    #[must_use]
+    pub fn reported_violation(&self) -> Option<&Claim> {
+        self.model
+            .reported_violation
+            .as_ref()
+            .filter(|_| self.history.branch() == 0)
+    }
+
+    /// Selects the message whose fields the stage view includes.
+    pub fn select_message(&mut self, message: Option<u64>) {
+        if message != self.model.selected_message {
+            self.model.selected_message = message;
+            self.refresh();
+        }
+    }
+
+    /// With reduced motion, playback jumps from one landmark to the next.
+    pub fn set_reduced_motion(&mut self, calm: bool) {
+        self.reduced_motion = calm;
+    }
+
+    /// Advances a new run to its first leader. The election stays on the timeline.
+    pub fn skip_first_election(&mut self) {
+        while self.history.world().leaders().next().is_none()
+            && self.history.position() < MAX_ELECTION_EVENTS
+            && self.history.forward()
+        {}
+        self.sync_playhead();
+    }
+
+    /// Applies an action at the playhead. Acting in the past, or departing from a lesson's script,
+    /// starts a new branch and returns an undo point. The action that a lesson is waiting for just
+    /// resumes the lesson.
+    ///
+    /// # Errors
+    /// Returns a message for the user if the lesson or the simulator rejects the action.
+    pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, String> {
+        let before = self.undo_point();
+        let mut is_detour = false;
+        if let Some(lesson) = &mut self.model.lesson {
+            if !lesson.allows(&action) {
+                return Err(t!("challenge.forbidden").to_string());
+            }
+            if lesson.accepts(&self.history, &action) {
+                self.play(true);
+                return Ok(None);
+            }
+            is_detour = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
+        }
+        let now = (self.playhead as u64).max(self.history.now());
+        let outcome = if is_detour {
+            self.history.act_on_new_branch(action, now)
+        } else {
+            self.history.act(action, now)
+        };
+        if outcome.is_ok()
+            && let Some(lesson) = &mut self.model.lesson
+            && (is_detour || lesson.is_challenge())
+        {
+            let ended = lesson.check_goals(&self.history);
+            self.play(!ended);
+        }
+        self.clamp();
+        self.refresh();
+        outcome?;
+        Ok((self.history.branch() != before.branch).then_some(before))
+    }
+}
+
+fn limit_notice(position: u64) -> Option<String> {
+    (position >= MAX_POSITION).then(|| t!("app.run-full", millions = MAX_POSITION / 1_000_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notice_appears_at_four_million_events() {
+        assert_eq!(limit_notice(3_999_999), None);
+        assert!(limit_notice(4_000_000).unwrap().contains("4 million"));
+    }
+}

@@ -1,0 +1,101 @@
+//! The pace of a single Raft group: lessons, reduced motion, skipped quiet time and failed checks.
+
+use super::play::BUDGET;
+use super::{Driver, real_now};
+use crate::stage::message;
+use raftwerk_sim::scenario::Advance;
+use raftwerk_wire::view::NodeCondition;
+
+/// Quiet time runs this much faster.
+const QUIET_FACTOR: f64 = 20.0;
+
+impl Driver {
+    /// Plays a frame that lasts `remaining` simulated microseconds at normal speed.
+    pub(super) fn play_paced(&mut self, mut remaining: f64) -> bool {
+        self.skipping = false;
+        if let Some(target) = self.lesson_target(remaining) {
+            return self.run_to(target);
+        }
+        if self.reduced_motion {
+            return self.reduced_motion_step();
+        }
+        if self.skips_idle
+            && let Some(until) = self.idle_until()
+            && until > self.playhead
+        {
+            let skipped = (remaining * QUIET_FACTOR).min(until - self.playhead);
+            self.playhead += skipped;
+            remaining -= skipped / QUIET_FACTOR;
+            self.skipping = true;
+        }
+        self.run_to(self.playhead + remaining.max(0.0))
+    }
+
+    /// One reduced-motion step: runs to the next narrated event, or for two heartbeat intervals.
+    fn reduced_motion_step(&mut self) -> bool {
+        let until = self.history.now() + 2 * self.history.setup().timing.heartbeat.0;
+        let started_at = real_now();
+        let start_position = self.history.position();
+        let mut played = false;
+        let mut pace = self.run_next_event(until);
+        while pace == Advance::Played {
+            played = true;
+            if self.is_at_narrated_event() || real_now() - started_at > BUDGET {
+                break;
+            }
+            pace = self.run_next_event(until);
+        }
+        if !played && pace != Advance::Stop {
+            // No event within two heartbeat intervals, so run the next one however late it is.
+            pace = self.run_next_event(u64::MAX);
+            played = pace == Advance::Played;
+        }
+        if pace == Advance::Stop {
+            self.playing = false;
+        }
+        self.stop_at_remark(start_position);
+        self.stop_at_violation();
+        self.sync_playhead();
+        played || pace == Advance::Stop
+    }
+
+    /// Pauses at the first event that violates a check. Lessons choose their own pauses.
+    pub(super) fn stop_at_violation(&mut self) {
+        if self.model.lesson.as_ref().map(|lesson| lesson.branch()) == Some(self.history.branch()) {
+            return;
+        }
+        let found = self.history.world().violation().map(|found| found.event);
+        if let (Some(event), None) = (found, &self.view.violation) {
+            self.playing = false;
+            self.skipping = false;
+            self.history.seek(event);
+            self.playhead = self.history.now() as f64;
+        }
+    }
+
+    /// The time until which the cluster is idle: no message is in flight and no timer is about to
+    /// fire. `None` if it is not idle now.
+    fn idle_until(&self) -> Option<f64> {
+        if message::all(&self.view).any(|message| !message.held) {
+            return None;
+        }
+        let margin = self.history.setup().timing.election_min.0 as f64 / 50.0;
+        let mut until = self.history.next_time()? as f64;
+        for card in self
+            .view
+            .nodes
+            .iter()
+            .filter(|card| card.condition == NodeCondition::Up)
+        {
+            let Some(view) = &card.view else { continue };
+            let offset = self.view.now as f64 - view.clock as f64;
+            for timer in [view.election, view.heartbeat, view.check_quorum]
+                .into_iter()
+                .flatten()
+            {
+                until = until.min(timer.due as f64 + offset - margin);
+            }
+        }
+        Some(until)
+    }
+}

@@ -1,0 +1,63 @@
+//! Converts a run to and from the [`Recording`] that links and files store.
+
+use super::Driver;
+use crate::learn::lessons;
+use crate::text::t;
+use raftwerk_sim::scenario::Lesson;
+use raftwerk_sim::{History, Recording};
+
+impl Driver {
+    /// Captures the run's setup, actions and remarks, and the playhead position.
+    #[must_use]
+    pub fn recording(&self) -> Recording {
+        let mut recording = self.history.recording();
+        recording.position.at = self.playhead as u64;
+        recording.claim = self.model.reported_violation.clone();
+        let lesson = self.model.lesson.as_ref();
+        recording.lesson = lesson.and_then(|lesson| lesson.progress(&self.history));
+        recording
+    }
+
+    /// Attaches a remark to the current position. Empty text removes it.
+    ///
+    /// # Errors
+    /// Fails if the remark is too long or the run has too many.
+    pub fn remark(&mut self, text: &str) -> Result<(), String> {
+        Ok(self.history.remark(text)?)
+    }
+
+    /// Opens a recording, paused at its saved position. Returns a notice for the user, if any.
+    pub fn open(&mut self, recording: &Recording) -> Option<String> {
+        self.restart(recording.setup.clone());
+        self.playing = false;
+        self.history = History::of(recording);
+        let position = &recording.position;
+        // Recordings from command-line tools name no event, so they open at the last one replayed.
+        let at = position.event.map_or(self.history.now(), |_| position.at);
+        self.playhead = at as f64;
+        self.clamp();
+        // Keep the reported violation only if the replay reaches the same state hash.
+        let claim = recording.claim.as_ref();
+        let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
+        self.model.reported_violation = claim.cloned();
+        if let Some(saved) = &recording.lesson {
+            let resume = |file| Lesson::resume(file, saved, &mut self.history);
+            self.model.lesson = lessons::versions(&saved.lesson).find_map(resume);
+        }
+        self.refresh();
+        let replay_matches = recording.claim.is_some() == claim.is_some()
+            && (position.hash == 0 || position.hash == self.history.hash() as u32);
+        if !replay_matches {
+            return Some(t!("app.replay-differs").to_string());
+        }
+        if recording.lesson.is_some() && self.model.lesson.is_none() {
+            return Some(t!("app.lesson-changed").to_string());
+        }
+        // Only a tool's original recording gets a notice. Links shared from the UI name an event.
+        match claim {
+            _ if position.event.is_some() => None,
+            Some(claim) => Some(t!("app.claim", check = claim.check, detail = claim.detail)),
+            None => Some(t!("app.recorded-run").to_string()),
+        }
+    }
+}

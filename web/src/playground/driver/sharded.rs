@@ -1,0 +1,220 @@
+//! Playback of a cluster with ranges. Its events are ticks.
+
+use super::{Driver, Model, Undo};
+use crate::app::action::LessonCommand;
+use crate::playground::speed::rate;
+use crate::ranges::{Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation, Scene, State, split_main};
+use crate::text::t;
+use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_sim::scenario::{Advance, LessonView};
+use raftwerk_sim::{Action as SimAction, History};
+use raftwerk_wire::ranges::RangeChange;
+use raftwerk_wire::view::ClusterView;
+
+/// The initial speed, 1:5, which is slow enough to follow a replica move.
+const DEFAULT_SPEED: i32 = 9;
+
+/// The [`Model`] of the Ranges view.
+pub struct Sharded {
+    /// Whether the reader still follows the lesson that the run began with.
+    in_lesson: bool,
+    /// Why the cluster rejected a request, until the UI has shown it.
+    rejection: Option<String>,
+}
+
+impl Model for Sharded {
+    type State = State;
+
+    const TIME_STEP: f64 = 10.0 * TICK as f64;
+
+    fn advance(driver: &mut Driver<Self>, until: u64) -> Advance {
+        let scene = driver.state().progress.step;
+        let end = driver.history.end();
+        if driver.is_over() {
+            return Advance::Stop;
+        }
+        if driver.history.run_until(until, 1) == 0 {
+            return Advance::NotDue;
+        }
+        if driver.history.end() > end {
+            driver.note_rejection();
+        }
+        if driver.model.in_lesson && driver.state().progress.step != scene {
+            return Advance::Stop;
+        }
+        Advance::Played
+    }
+
+    fn next_landmark(driver: &mut Driver<Self>) -> bool {
+        driver.step_until(|driver| !driver.state().notes.is_empty())
+    }
+
+    fn stage_view(driver: &mut Driver<Self>) -> ClusterView {
+        driver.state().outline()
+    }
+
+    fn full_view(driver: &Driver<Self>) -> ClusterView {
+        driver.state().outline()
+    }
+
+    fn intervene(driver: &mut Driver<Self>, action: SimAction) -> Result<Option<Undo>, String> {
+        driver.change(match action {
+            SimAction::Crash(node) => Event::Crash(node),
+            SimAction::Freeze(node) => Event::Freeze(node),
+            SimAction::Restart(node) | SimAction::Thaw(node) => Event::Start(node),
+            SimAction::Isolate(node) => Event::CutOff(vec![node]),
+            SimAction::Reconnect(_) | SimAction::Heal => Event::CutOff(Vec::new()),
+            _ => return Err(t!("ranges.one-group").to_string()),
+        })
+    }
+}
+
+impl Driver<Sharded> {
+    /// Opens a link. Lessons and saved runs start paused.
+    pub fn of_link(link: &Link) -> Self {
+        let start = State::new(link.origin);
+        let history = match &link.run {
+            Some(recording) => History::replayed(start, recording),
+            None => History::starting_at(start),
+        };
+        let model = Sharded {
+            in_lesson: link.in_lesson,
+            rejection: None,
+        };
+        Driver {
+            playing: link.run.is_none() && !link.in_lesson,
+            speed: DEFAULT_SPEED,
+            ..Driver::with(history, model)
+        }
+    }
+
+    pub fn link(&self) -> Link {
+        Link::to(&self.history, self.model.in_lesson)
+    }
+
+    pub fn state(&self) -> &State {
+        self.history.world()
+    }
+
+    pub fn scene(&self) -> Scene {
+        let tick_ms = TICK as f64 / 1_000.0 / rate(self.speed);
+        let pace = if self.playing { tick_ms as u32 } else { 0 };
+        self.state().scene(pace, self.is_over())
+    }
+
+    /// Describes the last notable event.
+    pub fn caption(&self) -> Option<String> {
+        let note = self.history.note_until(self.history.position());
+        note.map(|note| note.text)
+            .or_else(|| self.scene().latest_decision())
+    }
+
+    pub fn take_rejection(&mut self) -> Option<String> {
+        self.model.rejection.take()
+    }
+
+    fn note_rejection(&mut self) {
+        self.model.rejection = self.state().rejection.clone().or(self.take_rejection());
+    }
+
+    /// Whether the branches together have reached the recording limit.
+    fn is_full(&self) -> bool {
+        let branches = self.history.branches().into_iter();
+        branches
+            .map(|branch| branch.end - branch.fork_position)
+            .sum::<u64>()
+            >= MAX_RECORDED_TICKS
+    }
+
+    fn is_over(&self) -> bool {
+        self.state().is_final() || self.history.position() == self.history.end() && self.is_full()
+    }
+
+    /// Performs an action. In the past this starts a branch, and returns how to undo it.
+    ///
+    /// # Errors
+    /// Why the action is impossible. The run is unchanged.
+    pub fn change(&mut self, mut event: Event) -> Result<Option<Undo>, String> {
+        let branches = self.history.recording_with(()).branches;
+        let actions: u64 = branches
+            .iter()
+            .map(|branch| branch.actions.len() as u64)
+            .sum();
+        if actions >= MAX_ACTIONS || self.is_full() {
+            return Err(t!("ranges.full").to_string());
+        }
+        // A new range takes over the existing keys. In links and lessons, `Add` makes an empty one.
+        if let Event::Change(RangeChange::Add { name, from, to }) = &event
+            && self.task().as_ref() != Some(&event)
+        {
+            event = split_main(name, from, to);
+        }
+        self.state().clone().apply(&event)?;
+        let before = self.undo_point();
+        self.history
+            .act(Operation(event), self.history.now() + TICK)?;
+        self.note_rejection();
+        self.playing |= self.model.in_lesson;
+        self.sync_playhead();
+        Ok((self.history.branch() != before.branch).then_some(before))
+    }
+
+    pub fn lesson_view(&self) -> Option<LessonView> {
+        self.state().lesson_view().filter(|_| self.model.in_lesson)
+    }
+
+    fn task(&self) -> Option<Event> {
+        self.state().task().filter(|_| self.model.in_lesson)
+    }
+
+    /// Handles a lesson control.
+    ///
+    /// # Errors
+    /// The error message for the user, if the control cannot be applied.
+    pub fn handle_lesson_command(&mut self, command: &LessonCommand) -> Result<(), String> {
+        let progress = self.state().progress;
+        match command {
+            LessonCommand::Continue => {
+                self.play(true);
+                let recorded = self.history.action_at(self.history.position());
+                match self.task() {
+                    Some(task) if recorded.is_some_and(|(_, operation)| operation.0 == task) => {
+                        _ = self.forward()
+                    }
+                    Some(task) => _ = self.change(task)?,
+                    None => {}
+                }
+            }
+            LessonCommand::Skip if progress.completed_at.is_some() => {
+                self.playing = !self.step_until(|_| false);
+                self.sync_playhead();
+            }
+            LessonCommand::Previous => {
+                self.play(false);
+                if progress.completed_at.is_none() {
+                    self.seek(progress.started_at.saturating_sub(1));
+                }
+                self.seek(self.state().progress.started_at);
+            }
+            LessonCommand::Return => {
+                if let Some(tick) = progress.detour_tick {
+                    self.seek(tick);
+                    self.history.branch_here()?;
+                    self.play(progress.completed_at.is_some());
+                }
+            }
+            LessonCommand::Leave => {
+                self.model.in_lesson = false;
+                self.playing = true;
+            }
+            LessonCommand::Skip
+            | LessonCommand::Start(_)
+            | LessonCommand::ChooseAnswer(_)
+            | LessonCommand::TakeFork(_) => {}
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,58 @@
+//! Step and Back, which move by one narrated event: a trace event with a sentence, an action, or the
+//! end of a client's operation.
+
+use super::Driver;
+use crate::panels::narration::is_narrated;
+
+/// The most trace events that one step produces, and the number that Back searches.
+const EVENTS_PER_STEP: usize = 32;
+const SEARCHED_EVENTS: usize = 400;
+
+impl Driver {
+    /// Whether the last event played is narrated.
+    pub(super) fn is_at_narrated_event(&self) -> bool {
+        let (history, position) = (&self.history, self.history.position());
+        let events = history.recent_events(EVENTS_PER_STEP);
+        events
+            .iter()
+            .any(|view| view.step == position && is_narrated(&view.event.kind))
+            || position > 0 && history.action_at(position - 1).is_some()
+            || self.operation_ends().any(|time| time == history.now())
+    }
+
+    /// Returns false, and stays where it is, if nothing is narrated soon.
+    pub(super) fn step_forward(&mut self) -> bool {
+        let start = self.history.position();
+        let found = self.step_until(Driver::is_at_narrated_event);
+        if !found {
+            self.history.seek(start);
+        }
+        found
+    }
+
+    /// Returns false if nothing was narrated before.
+    pub(super) fn step_back(&mut self) -> bool {
+        let (history, position) = (&self.history, self.history.position());
+        let events = history.recent_events(SEARCHED_EVENTS).into_iter();
+        let events = events
+            .filter(|view| is_narrated(&view.event.kind))
+            .map(|view| view.step);
+        let actions = [history.recent_faults(2), history.requests(position, 2)].concat();
+        let results = self.operation_ends().filter(|time| *time < history.now());
+        let candidates = events
+            .chain(actions.iter().map(|action| action.position))
+            .chain(results.map(|time| history.position_of_time(time)));
+        let previous = candidates.filter(|candidate| *candidate < position).max();
+        previous
+            .map(|previous| self.history.seek(previous))
+            .is_some()
+    }
+
+    /// When each client's last operation ended.
+    fn operation_ends(&self) -> impl Iterator<Item = u64> + use<> {
+        let clients = self.history.stage(self.history.now(), None).clients;
+        clients
+            .into_iter()
+            .filter_map(|client| client.done.last()?.ended)
+    }
+}

@@ -1,0 +1,166 @@
+//! Controls that change a running simulation: membership, network quality and timeouts. Each change
+//! is an action, so it is recorded in the run.
+//!
+//! Each group is a component that re-renders only when its settings change. An open dropdown or a
+//! half-typed number therefore survives playback.
+
+mod choice;
+mod links;
+mod members;
+mod timeouts;
+
+use crate::app::action::{Action, Selection};
+use crate::panels::panel::PanelProps;
+use crate::stage::membership::{self, MemberKind};
+use crate::text::t;
+use links::LinkControls;
+use members::MemberControls;
+use raftwerk_wire::view::{RunSettings, Timeouts};
+use std::cell::RefCell;
+use timeouts::TimeoutControls;
+use web_sys::Element;
+use yew::prelude::*;
+
+/// All controls, shown below the node list.
+pub fn all(props: &PanelProps) -> Html {
+    let settings = props.view.settings.as_ref();
+    let Some(settings) = settings.filter(|_| props.caps.reconfigure) else {
+        return html! {};
+    };
+    let (act, view) = (&props.dispatch, &*props.view);
+    let nodes = view.nodes.iter().map(|card| card.id);
+    let parts: Vec<(u64, MemberKind)> = nodes
+        .clone()
+        .filter_map(|id| Some((id, membership::member_kind(view, id)?)))
+        .collect();
+    let count = |wanted: MemberKind| parts.iter().filter(|(_, part)| *part == wanted).count();
+    let voters = count(MemberKind::Voter);
+    let learners = count(MemberKind::Learner);
+    let halves = membership::pending_voter_sets(view);
+    let halves: Vec<String> = halves.iter().map(ToString::to_string).collect();
+    let members = if !halves.is_empty() {
+        halves.join(", ")
+    } else if learners == 0 {
+        t!("members.count", voters)
+    } else {
+        t!("members.count-with-learners", voters, learners)
+    };
+    html! {
+        <div class="knobs">
+            { section("members", t!("knobs.members"), &members, html! {
+                <MemberControls {parts} view={props.view.clone()} dispatch={act.clone()} />
+            }) }
+            { section("network", t!("knobs.network"), &settings.links.to_string(), html! { <>
+                <LinkControls quality={settings.links} changed={settings.links_changed} dispatch={act.clone()} />
+                { matrix(props, settings, &nodes.collect::<Vec<u64>>()) }
+            </> }) }
+            { advice(settings) }
+            { section("timeouts", t!("knobs.timeouts"), &settings.timeouts.to_string(), html! {
+                <TimeoutControls timeouts={settings.timeouts} changed={settings.timeouts_changed}
+                    dispatch={act.clone()} />
+            }) }
+        </div>
+    }
+}
+
+/// The controls for one link.
+pub fn of_link(props: &PanelProps, from: u64, to: u64) -> Html {
+    let settings = props.view.settings.as_ref();
+    let Some(settings) = settings.filter(|_| props.caps.reconfigure) else {
+        return html! {};
+    };
+    html! {
+        <div class="knobs">
+            <h3>{ t!("knobs.latency", quality = settings.link(from, to)) }</h3>
+            <LinkControls ends={(from, to)} quality={settings.link(from, to)}
+                changed={settings.link_override(from, to).is_some()} dispatch={props.dispatch.clone()} />
+        </div>
+    }
+}
+
+thread_local! {
+    /// The expanded sections. They stay expanded across changes of the selection.
+    static OPEN: RefCell<Vec<&'static str>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A collapsible section with a summary of its current values.
+fn section(id: &'static str, name: &str, summary: &str, content: Html) -> Html {
+    let ontoggle = Callback::from(move |event: Event| {
+        let details = event.target_dyn_into::<Element>();
+        let is_open = details.is_some_and(|details| details.has_attribute("open"));
+        OPEN.with_borrow_mut(|open| {
+            open.retain(|other| *other != id);
+            open.extend(is_open.then_some(id));
+        });
+    });
+    let open = OPEN.with_borrow(|open| open.contains(&id));
+    html! {
+        <details id={format!("knobs-{id}")} {open} {ontoggle}>
+            <summary><b>{ name }</b>{ " " }<span class="soft">{ summary }</span></summary>
+            { content }
+        </details>
+    }
+}
+
+/// A table with each link's maximum delay. Clicking a cell selects that link.
+fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
+    let cell = |one: u64, other: u64| {
+        if one >= other {
+            return html! { <td /> };
+        }
+        let quality = settings.link(one, other);
+        let override_class = settings.link_override(one, other).map(|_| "own");
+        let cut = |from, to| props.view.cuts.contains(&(from, to));
+        let text = if cut(one, other) || cut(other, one) {
+            t!("knobs.cut").to_string()
+        } else {
+            let lossy = if quality.loss_per_million > 0 {
+                "*"
+            } else {
+                ""
+            };
+            format!("{}{lossy}", quality.delay_max.div_ceil(1_000))
+        };
+        let label = t!("knobs.link", one, other, quality);
+        let select = props.on_click(Action::Select(Selection::Link(one, other)));
+        html! {
+            <td><button class={classes!("link", override_class)} aria-label={label.clone()} title={label} onclick={select}>
+                { text }</button></td>
+        }
+    };
+    let Some((last, _)) = nodes.split_last().filter(|(_, rest)| !rest.is_empty()) else {
+        return html! {};
+    };
+    let rows = nodes.iter().filter(|id| *id != last);
+    let columns = || nodes.iter().skip(1);
+    html! {
+        <table class="matrix">
+            <caption>{ t!("knobs.matrix") }</caption>
+            <thead><tr><td />
+                { for columns().map(|id| html! { <th scope="col">{ format!("S{id}") }</th> }) }
+            </tr></thead>
+            <tbody>{ for rows.map(|one| html! {
+                <tr><th scope="row">{ format!("S{one}") }</th>
+                    { for columns().map(|other| cell(*one, *other)) }</tr>
+            }) }</tbody>
+        </table>
+    }
+}
+
+/// A warning if a RequestVote round trip can exceed the election timeout (paper, section 5.6).
+fn advice(settings: &RunSettings) -> Html {
+    let Timeouts {
+        election_min,
+        election_max,
+        ..
+    } = settings.timeouts;
+    let round_trip = 2 * settings.links.delay_max;
+    let text = if round_trip >= election_max {
+        t!("knobs.always-times-out")
+    } else if round_trip >= election_min {
+        t!("knobs.may-time-out")
+    } else {
+        return html! {};
+    };
+    html! { <p class="soft hint" id="knobs-advice">{ text }</p> }
+}

@@ -1,0 +1,238 @@
+//! Manual membership changes. The UI only finds the leader, which validates the change.
+
+use super::{authoritative_view, lists_member};
+use crate::app::action::Action;
+use crate::text::t;
+use raftwerk_core::trace::Role;
+use raftwerk_sim::{Action as SimAction, MAX_NODES};
+use raftwerk_wire::view::{ClusterView, NodeCondition};
+
+/// A node's place in the configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberKind {
+    /// Votes and counts toward the quorum.
+    Voter,
+    /// Receives the log but does not vote.
+    Learner,
+    /// Not in the configuration.
+    NonMember,
+}
+
+/// Classifies node `id`. Returns `None` if the configuration is unknown.
+#[must_use]
+pub fn member_kind(view: &ClusterView, id: u64) -> Option<MemberKind> {
+    let config = authoritative_view(view).filter(|node| !node.voters.is_empty())?;
+    Some(
+        if config.voters.contains(&id) || config.outgoing.contains(&id) {
+            MemberKind::Voter
+        } else if lists_member(config, id) {
+            MemberKind::Learner
+        } else {
+            MemberKind::NonMember
+        },
+    )
+}
+
+/// The running node that leads the newest term.
+#[must_use]
+pub fn leader(view: &ClusterView) -> Option<u64> {
+    let up = view.nodes.iter().filter(|card| is_up(view, card.id));
+    let nodes = up.filter_map(|card| card.view.as_ref());
+    let leaders = nodes.filter(|node| node.role == Role::Leader);
+    leaders.max_by_key(|node| node.term).map(|node| node.id)
+}
+
+fn is_up(view: &ClusterView, id: u64) -> bool {
+    let mut cards = view.nodes.iter();
+    cards.any(|card| card.id == id && card.condition == NodeCondition::Up)
+}
+
+/// Proposes this configuration to the leader, or shows a toast if there is no leader.
+#[must_use]
+pub fn propose_configuration(view: &ClusterView, voters: Vec<u64>, learners: Vec<u64>) -> Action {
+    match leader(view) {
+        None => Action::Toast(t!("members.no-leader").to_string()),
+        Some(node) => Action::Intervene(SimAction::Reconfigure {
+            node,
+            voters,
+            learners,
+        }),
+    }
+}
+
+/// The ID for a new node. `None` if the cluster is full, or if the view shows a range, whose replicas
+/// only the placement controller may add.
+fn next_node_id(view: &ClusterView) -> Option<u64> {
+    let last = view.nodes.iter().map(|card| card.id).max().unwrap_or(0);
+    (last < MAX_NODES
+        && crate::ranges::replicas::current_replicas()
+            .range()
+            .is_none())
+    .then_some(last + 1)
+}
+
+/// Starts a new node and makes it a learner. Without a leader, it starts as a non-member.
+#[must_use]
+pub fn add_node(view: &ClusterView) -> Vec<Action> {
+    let Some(id) = next_node_id(view) else {
+        // Submit an invalid ID so that the simulator explains the rejection.
+        return vec![Action::Intervene(SimAction::Join(MAX_NODES + 1))];
+    };
+    let join = Action::Intervene(SimAction::Join(id));
+    let Some(config) = authoritative_view(view).filter(|_| leader(view).is_some()) else {
+        let text = t!("members.not-added", id);
+        return vec![join, Action::Toast(text)];
+    };
+    let learners = with(&config.learners, id);
+    vec![
+        join,
+        propose_configuration(view, config.voters.clone(), learners),
+    ]
+}
+
+/// The membership changes available for a node, each as a button label and its actions.
+#[must_use]
+pub fn available_changes(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action>)> {
+    let (Some(config), Some(part)) = (authoritative_view(view), member_kind(view, id)) else {
+        return Vec::new();
+    };
+    let voters = &config.voters;
+    let learners = &config.learners;
+    let other_voters = without(voters, id);
+    let other_learners = without(learners, id);
+    let offer = |label: &str, voters: &[u64], learners: &[u64]| {
+        let request = propose_configuration(view, voters.to_vec(), learners.to_vec());
+        (label.to_string(), vec![request])
+    };
+    let remove = offer(t!("members.remove"), &other_voters, &other_learners);
+    match part {
+        MemberKind::NonMember => vec![offer(
+            t!("members.add-learner"),
+            voters,
+            &with(learners, id),
+        )],
+        MemberKind::Learner => vec![
+            offer(t!("members.promote"), &with(voters, id), &other_learners),
+            remove,
+        ],
+        MemberKind::Voter => {
+            let demote = offer(t!("members.demote"), &other_voters, &with(learners, id));
+            let mut offers = vec![demote, remove];
+            offers.extend(replace(view, id));
+            offers
+        }
+    }
+}
+
+/// Offers to replace voter `id` with a learner, or else a non-member, or else a new node.
+fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
+    let config = authoritative_view(view)?;
+    let spare = |wanted: MemberKind| {
+        let mut cards = view.nodes.iter().map(|card| card.id);
+        cards.find(|other| is_up(view, *other) && member_kind(view, *other) == Some(wanted))
+    };
+    let (new, join) = match spare(MemberKind::Learner).or_else(|| spare(MemberKind::NonMember)) {
+        Some(spare) => (spare, None),
+        None => {
+            next_node_id(view).map(|new| (new, Some(Action::Intervene(SimAction::Join(new)))))?
+        }
+    };
+    let voters = with(&without(&config.voters, id), new);
+    let change = propose_configuration(view, voters, without(&config.learners, new));
+    let actions = join.filter(|_| leader(view).is_some()).into_iter();
+    Some((
+        t!("members.replace", new),
+        actions.chain([change]).collect(),
+    ))
+}
+
+fn with(nodes: &[u64], id: u64) -> Vec<u64> {
+    let mut nodes = without(nodes, id);
+    nodes.push(id);
+    nodes.sort_unstable();
+    nodes
+}
+
+fn without(nodes: &[u64], id: u64) -> Vec<u64> {
+    nodes.iter().copied().filter(|other| *other != id).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::panels::logs::entry::tests::running;
+    use raftwerk_wire::view::NodeView;
+
+    /// S1 is the leader, S2 a voter, S3 a learner and S4 a non-member.
+    fn four_nodes() -> ClusterView {
+        let card = |id: u64| {
+            let view = NodeView {
+                id,
+                role: if id == 1 {
+                    Role::Leader
+                } else {
+                    Role::Follower
+                },
+                voters: vec![1, 2],
+                learners: vec![3],
+                ..NodeView::default()
+            };
+            running(view)
+        };
+        ClusterView {
+            nodes: (1..=4).map(card).collect(),
+            ..ClusterView::default()
+        }
+    }
+
+    fn reconfigure(voters: &[u64], learners: &[u64]) -> Action {
+        Action::Intervene(SimAction::Reconfigure {
+            node: 1,
+            voters: voters.to_vec(),
+            learners: learners.to_vec(),
+        })
+    }
+
+    #[test]
+    fn offers_depend_on_member_kind() {
+        let view = four_nodes();
+        let offered = |id| available_changes(&view, id);
+        let offer = |label: &str, action| (label.to_string(), vec![action]);
+        assert_eq!(
+            offered(2),
+            [
+                offer("Demote to learner", reconfigure(&[1], &[2, 3])),
+                offer("Remove", reconfigure(&[1], &[3])),
+                offer("Replace with S3", reconfigure(&[1, 3], &[])),
+            ]
+        );
+        let promote = offer("Promote to voter", reconfigure(&[1, 2, 3], &[]));
+        assert_eq!(
+            offered(3),
+            [promote, offer("Remove", reconfigure(&[1, 2], &[]))]
+        );
+        assert_eq!(
+            offered(4),
+            [offer("Add as learner", reconfigure(&[1, 2], &[3, 4]))]
+        );
+        let new = [
+            Action::Intervene(SimAction::Join(5)),
+            reconfigure(&[1, 2], &[3, 5]),
+        ];
+        assert_eq!(add_node(&view), new);
+    }
+
+    #[test]
+    fn changes_need_a_leader() {
+        let mut view = four_nodes();
+        view.nodes[0].condition = NodeCondition::Frozen;
+        for (_, actions) in available_changes(&view, 2) {
+            assert_eq!(
+                actions,
+                [Action::Toast(t!("members.no-leader").to_string())]
+            );
+        }
+        assert_eq!(add_node(&view)[0], Action::Intervene(SimAction::Join(5)));
+        assert!(matches!(&add_node(&view)[1], Action::Toast(text) if text.contains("S5")));
+    }
+}

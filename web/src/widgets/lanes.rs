@@ -1,0 +1,185 @@
+//! Shared parts of the playground and Live timelines: a lane per node colored by term, markers
+//! above the lanes, and drag-to-seek.
+//!
+//! Positions along a timeline are fractions of its length, from 0 to 1.
+
+use crate::widgets::palette;
+use web_sys::{Element, PointerEvent};
+use yew::prelude::*;
+
+/// The SVG's width in user units. It is stretched to fill its element.
+const WIDTH: f64 = 1_000.0;
+/// The heights of one lane and of the marker row.
+const LANE_HEIGHT: f64 = 9.0;
+const MARKER_ROW_HEIGHT: f64 = 12.0;
+/// A marker closer than this to the previous one is hidden.
+const MIN_MARKER_GAP: f64 = 0.004;
+
+/// The element reference and pointer handlers of a draggable timeline.
+pub struct Scrub {
+    /// The timeline element.
+    pub bar: NodeRef,
+    /// Starts a drag.
+    pub down: Callback<PointerEvent>,
+    /// Continues the drag.
+    pub moved: Callback<PointerEvent>,
+    /// Ends or cancels the drag.
+    pub stop: Callback<PointerEvent>,
+}
+
+/// Reports the pointer's position along the timeline during a drag.
+#[hook]
+pub fn use_scrub(on_seek: Callback<f64>) -> Scrub {
+    let bar = use_node_ref();
+    let dragging = use_mut_ref(|| false);
+    let scrub = {
+        let bar = bar.clone();
+        move |event: &PointerEvent| {
+            if let Some(bar) = bar.cast::<Element>() {
+                let rect = bar.get_bounding_client_rect();
+                let fraction = (f64::from(event.client_x()) - rect.left()) / rect.width().max(1.0);
+                on_seek.emit(fraction.clamp(0.0, 1.0));
+            }
+        }
+    };
+    let down = {
+        let (scrub, dragging, bar) = (scrub.clone(), dragging.clone(), bar.clone());
+        Callback::from(move |event: PointerEvent| {
+            if event.button() != 0 {
+                return;
+            }
+            *dragging.borrow_mut() = true;
+            if let Some(bar) = bar.cast::<Element>() {
+                let _ = bar.set_pointer_capture(event.pointer_id());
+            }
+            scrub(&event);
+        })
+    };
+    let moved = {
+        let dragging = dragging.clone();
+        Callback::from(move |event: PointerEvent| {
+            if *dragging.borrow() {
+                scrub(&event);
+            }
+        })
+    };
+    let stop = Callback::from(move |_: PointerEvent| *dragging.borrow_mut() = false);
+    Scrub {
+        bar,
+        down,
+        moved,
+        stop,
+    }
+}
+
+/// The node labels to the left of the lanes.
+pub fn names(nodes: impl Iterator<Item = u64>) -> Html {
+    let name = |node: u64| html! { <span key={node}>{ format!("S{node}") }</span> };
+    html! { <div class="lane-names" aria-hidden="true">{ for nodes.map(name) }</div> }
+}
+
+/// A period in which a node's state and term did not change.
+pub struct LaneSegment {
+    /// The start and end positions.
+    pub extent: (f64, f64),
+    /// The state, as a CSS class.
+    pub state: &'static str,
+    pub term: u64,
+}
+
+/// Draws one lane per node from its segments.
+pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<LaneSegment>)>) -> Html {
+    let lanes: Vec<(u64, Vec<LaneSegment>)> = lanes.collect();
+    let height = MARKER_ROW_HEIGHT + lanes.len() as f64 * LANE_HEIGHT;
+    let lane = |(row, (node, segments)): (usize, (u64, Vec<LaneSegment>))| {
+        let offset = format!(
+            "translate(0 {:.0})",
+            MARKER_ROW_HEIGHT + row as f64 * LANE_HEIGHT
+        );
+        // Several segments can start at the same time, so they are keyed by index.
+        let segments = segments
+            .iter()
+            .enumerate()
+            .map(|(at, segment)| span(at, segment));
+        html! { <g key={node} transform={offset}>{ for segments }</g> }
+    };
+    html! {
+        <svg viewBox={format!("0 0 {WIDTH} {height}")} preserveAspectRatio="none">
+            { for lanes.into_iter().enumerate().map(lane) }
+        </svg>
+    }
+}
+
+fn span(key: usize, stretch: &LaneSegment) -> Html {
+    let (from, to) = stretch.extent;
+    let state = stretch.state;
+    let x = from * WIDTH;
+    let width = ((to - from) * WIDTH).max(0.6);
+    // A leader fills its lane; the others are thin, so leadership reads as one stepped line.
+    let (y, height) = match state {
+        "leader" => (0.5, LANE_HEIGHT - 1.0),
+        "candidate" => (2.0, LANE_HEIGHT - 4.0),
+        _ => (3.0, LANE_HEIGHT - 6.0),
+    };
+    html! {
+        <rect {key} class={classes!("span", state, palette::term_class(stretch.term))} x={format!("{x:.2}")}
+            y={y.to_string()} width={format!("{width:.2}")} height={height.to_string()} />
+    }
+}
+
+/// Filters markers from left to right, keeping only the first of any that overlap.
+pub struct MarkerRow<K> {
+    last: Option<(K, f64)>,
+}
+
+impl<K> Default for MarkerRow<K> {
+    fn default() -> MarkerRow<K> {
+        MarkerRow { last: None }
+    }
+}
+
+impl<K: PartialEq> MarkerRow<K> {
+    /// Places a marker unless it overlaps the previous one of its kind. If `yields` is set,
+    /// overlapping any kind hides it. Returns whether it was placed.
+    pub fn try_place(&mut self, kind: K, at: f64, yields: bool) -> bool {
+        let overlaps =
+            |(last, last_at): &(K, f64)| at - last_at < MIN_MARKER_GAP && (yields || *last == kind);
+        let room = !self.last.as_ref().is_some_and(overlaps);
+        if room {
+            self.last = Some((kind, at));
+        }
+        room
+    }
+}
+
+/// A clickable marker above the lanes. `key` must be unique among markers of its kind.
+pub fn mark(
+    key: u64,
+    kind: &'static str,
+    at: f64,
+    title: String,
+    on_press: Callback<PointerEvent>,
+) -> Html {
+    let on_press = Callback::from(move |event: PointerEvent| {
+        event.stop_propagation();
+        on_press.emit(event);
+    });
+    let key = format!("{key}{kind}");
+    let style = format!("left:{:.2}%", at * 100.0);
+    html! { <i {key} class={classes!("mark", kind)} {style} {title} onpointerdown={on_press} /> }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::MarkerRow;
+
+    #[test]
+    fn overlapping_markers_are_hidden() {
+        let mut row = MarkerRow::default();
+        assert!(row.try_place('a', 0.1, false));
+        assert!(!row.try_place('a', 0.102, false));
+        assert!(row.try_place('b', 0.102, false));
+        assert!(!row.try_place('a', 0.103, true));
+        assert!(row.try_place('b', 0.2, true));
+    }
+}

@@ -1,0 +1,201 @@
+//! The playback controls: Back, Play and Step, and a menu with the speed and finer steps.
+
+use crate::app::action::Action;
+use crate::app::shortcuts::{self, Shortcut};
+use crate::playground::speed::{FASTEST, SLOWEST, rate};
+use crate::text::t;
+use raftwerk_sim::BranchInfo;
+use std::rc::Rc;
+use web_sys::{HtmlInputElement, HtmlSelectElement};
+use yew::prelude::*;
+
+const START: &str = "M6 5V19H8.5V5ZM19 5V19L9.5 12Z";
+const BACK: &str = "M16 5V19L7 12Z";
+const FORWARD: &str = "M8 5V19L17 12Z";
+const END: &str = "M5 5V19L14.5 12ZM15.5 5V19H18V5Z";
+
+/// The tooltips that differ between a simulation and a live cluster.
+pub struct Labels {
+    pub start: &'static str,
+    pub play: &'static str,
+    pub end: &'static str,
+}
+
+impl Labels {
+    #[must_use]
+    pub fn of_run(playing: bool) -> Labels {
+        Labels {
+            start: t!("time.start"),
+            play: if playing {
+                t!("time.pause")
+            } else {
+                t!("time.play")
+            },
+            end: t!("time.end"),
+        }
+    }
+}
+
+/// Back, Play or Pause, and Step. Back and Step move by one narrated event.
+pub fn buttons(act: &Callback<Action>, playing: bool, labels: &Labels) -> Html {
+    let button = |id: &'static str, text: &str, tooltip: &str, key: Shortcut, action: Action| {
+        html! {
+            <button {id} class={(id == "play").then_some("primary")} title={shortcuts::tooltip(tooltip, key)}
+                aria-keyshortcuts={shortcuts::name(key)} onclick={act.reform(move |_| action.clone())}>{ text }</button>
+        }
+    };
+    html! {
+        <div class="playback">
+            { button("prev", t!("time.step_back"), t!("time.previous"), Shortcut::PreviousLandmark, Action::PreviousLandmark) }
+            { button("play", Labels::of_run(playing).play, labels.play, Shortcut::TogglePlay, Action::TogglePlay) }
+            { button("next", t!("time.step"), t!("time.next"), Shortcut::NextLandmark, Action::NextLandmark) }
+        </div>
+    }
+}
+
+/// Buttons that go to the start, back and forward by one event of any kind, and to the end.
+pub fn seek_buttons(act: &Callback<Action>, labels: &Labels) -> Html {
+    let button = |id: &'static str,
+                  name: &'static str,
+                  key: Shortcut,
+                  d: &'static str,
+                  action: Action| {
+        html! {
+            <button {id} class="icon" title={shortcuts::tooltip(name, key)} aria-label={name}
+                aria-keyshortcuts={shortcuts::name(key)} onclick={act.reform(move |_| action.clone())}>
+                <svg viewBox="0 0 24 24" aria-hidden="true"><path {d} /></svg>
+            </button>
+        }
+    };
+    html! {
+        <div class="seek">
+            { button("start", labels.start, Shortcut::Start, START, Action::Start) }
+            { button("back", t!("time.back"), Shortcut::Back, BACK, Action::Back) }
+            { button("forward", t!("time.forward"), Shortcut::Forward, FORWARD, Action::Forward) }
+            { button("end", labels.end, Shortcut::End, END, Action::End) }
+        </div>
+    }
+}
+
+#[derive(Properties, PartialEq)]
+pub struct SpeedMenuProps {
+    pub speed: i32,
+    /// Whether idle time runs faster. `None` if the simulation has no idle time.
+    pub skips_idle: Option<bool>,
+    /// The numbers of the current and the last event.
+    pub position: (u64, u64),
+    /// The state hash as of the last snapshot.
+    pub hash: AttrValue,
+    pub branches: Rc<Vec<BranchInfo>>,
+    pub branch: usize,
+    /// The elements that the frame loop writes the time to, and marks while it skips idle time.
+    pub clock: NodeRef,
+    pub skip: NodeRef,
+    /// Whether single-key shortcuts, which tooltips name, are enabled.
+    pub character_keys: bool,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
+    pub dispatch: Callback<Action>,
+}
+
+/// The clock, and a speed button that opens the remaining playback controls.
+#[function_component]
+pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
+    let act = &props.dispatch;
+    let notch = props.speed;
+    let (position, end) = props.position;
+    let oninput = act.reform(|event: InputEvent| {
+        Action::Speed(
+            event
+                .target_unchecked_into::<HtmlInputElement>()
+                .value()
+                .parse()
+                .unwrap_or(0),
+        )
+    });
+    let shortcuts = [
+        (t!("time.slower"), Shortcut::Slower),
+        (t!("time.faster"), Shortcut::Faster),
+    ];
+    let shortcuts = shortcuts
+        .map(|(text, key)| shortcuts::tooltip(text, key))
+        .join(", ");
+    html! { <>
+        <span class="skip" ref={&props.skip} title={t!("time.quiet")}>{ "\u{00bb}" }</span>
+        <output class="clock" title={t!("time.clock")} ref={&props.clock} aria-live="off" />
+        <details id="speed-menu">
+            <summary title={t!("time.speed")}>{ speed_label(notch) }</summary>
+            <section class="popover" aria-label={t!("time.name")}>
+                <label>{ t!("time.speed") }
+                    <input id="speed" type="range" min={SLOWEST.to_string()} max={FASTEST.to_string()} step="1"
+                        value={notch.to_string()} {oninput} title={shortcuts} aria-valuetext={speed_label(notch)} /></label>
+                if let Some(on) = props.skips_idle {
+                    <label class="check" title={t!("time.skip-title")}>
+                        <input id="skip-idle" type="checkbox" checked={on} onchange={act.reform(move |_| Action::SkipIdle(!on))} />
+                        { t!("time.skip") }</label>
+                }
+                <div class="row between">
+                    { seek_buttons(act, &Labels::of_run(false)) }
+                    <span id="position" class="soft" data-position={position.to_string()} data-end={end.to_string()}>
+                        { t!("time.position", position, end) }</span>
+                </div>
+                if props.branches.len() > 1 { { branches(props) } }
+                <span id="hash" class="mono soft" data-hash={&props.hash} title={t!("time.hash")}>{ &props.hash }</span>
+            </section>
+        </details>
+    </> }
+}
+
+fn branches(props: &SpeedMenuProps) -> Html {
+    let option = |info: &BranchInfo| {
+        let id = info.id;
+        let name = match info.parent {
+            None => "main".to_string(),
+            Some(_) => t!(
+                "time.branch-from",
+                id,
+                time = format!("{:.3}", info.fork_time as f64 / 1e6)
+            ),
+        };
+        html! { <option value={id.to_string()} selected={id == props.branch}>{ name }</option> }
+    };
+    let onchange = props.dispatch.reform(|event: Event| {
+        Action::Branch(
+            event
+                .target_unchecked_into::<HtmlSelectElement>()
+                .value()
+                .parse()
+                .unwrap_or(0),
+        )
+    });
+    html! {
+        <label>{ t!("time.branch") }<select id="branch" {onchange}>{ for props.branches.iter().map(option) }</select></label>
+    }
+}
+
+/// A speed relative to real time, such as "40× slower".
+fn speed_label(notch: i32) -> String {
+    let rate = rate(notch);
+    let factor = rate.max(1.0 / rate);
+    let digits = usize::from(factor < 9.95);
+    let factor = format!("{factor:.digits$}").replace(".0", "");
+    match rate {
+        _ if factor == "1" => t!("time.real").to_string(),
+        ..1.0 => t!("time.times_slower", factor),
+        _ => t!("time.times_faster", factor),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn speed_is_relative_to_real_time() {
+        let labels = [0, SLOWEST, FASTEST, 16].map(speed_label);
+        assert_eq!(
+            labels,
+            ["40× slower", "2000× slower", "4× faster", "real time"]
+        );
+    }
+}

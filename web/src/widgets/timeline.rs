@@ -1,0 +1,273 @@
+//! The timeline: terms and elections as labelled periods, with the user's actions above them.
+
+mod captions;
+mod nodes;
+mod periods;
+
+pub use nodes::NodeLanes;
+pub use periods::{Period, Phase};
+
+use crate::app::action::{Action, ReplayAction};
+use crate::panels::panel::format_duration;
+use crate::stage::display::truncate;
+use crate::text::t;
+use crate::widgets::lanes::use_scrub;
+use crate::widgets::palette::term_class;
+use crate::widgets::size::use_size;
+use captions::{Caption, Rank, text_width};
+use periods::periods;
+use raftwerk_sim::{Action as SimAction, Landmark, LandmarkKind, Op, Timeline};
+use std::rc::Rc;
+use yew::prelude::*;
+
+/// The width of a mark (CSS pixels).
+const DOT: f64 = 8.0;
+
+/// The time at the right edge. It grows in steps, so that the timeline does not creep.
+#[must_use]
+pub fn horizon(end: u64) -> u64 {
+    let mut horizon = 400_000_u64;
+    while horizon - horizon / 25 < end && horizon < u64::MAX {
+        horizon = horizon.saturating_add(horizon / 4);
+    }
+    horizon
+}
+
+#[derive(Properties, PartialEq)]
+pub struct TimelineProps {
+    /// The run, with its marks in time order.
+    pub data: Rc<Timeline>,
+    /// The time shown, as of the last snapshot.
+    pub now: u64,
+    /// Whether nothing is recorded after the playhead.
+    pub at_end: bool,
+    /// Whether commits are marked. In Ranges, they are the decisions.
+    pub marks_commits: bool,
+    /// Whether it shows real nodes. It then ends at the right edge, and marks elections for replay.
+    #[prop_or_default]
+    pub is_live: bool,
+    /// Replaces the periods that follow from the lanes.
+    #[prop_or_default]
+    pub periods: Option<Rc<Vec<Period>>>,
+    /// The playhead, which the frame loop moves.
+    pub playhead: NodeRef,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
+    pub dispatch: Callback<Action>,
+}
+
+/// Dragging on it seeks.
+#[function_component]
+pub fn TimelineBar(props: &TimelineProps) -> Html {
+    let data = &props.data;
+    let horizon = if props.is_live {
+        data.end_time.max(1)
+    } else {
+        horizon(data.end_time)
+    };
+    let scrub = use_scrub(
+        props
+            .dispatch
+            .reform(move |at: f64| Action::SeekTime((at * horizon as f64) as u64)),
+    );
+    let (width, _) = use_size(&scrub.bar);
+    let seconds = format!("{:.1}", data.end_time as f64 / 1e6);
+    html! {
+        <div id="timeline" class={props.at_end.then_some("at-end")} ref={scrub.bar} role="slider" tabindex="0"
+            aria-label={t!("time.timeline", seconds)} aria-valuemin="0" aria-valuemax={(horizon / 1_000).to_string()}
+            aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
+            onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={keys(&props.dispatch)}
+            onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
+            <Track data={data.clone()} {width} {horizon} is_live={props.is_live} periods={props.periods.clone()}
+                at_end={props.at_end} marks_commits={props.marks_commits} lang={props.lang} dispatch={&props.dispatch} />
+            <div class="playhead" ref={&props.playhead} />
+        </div>
+    }
+}
+
+/// Arrow keys move through time while the timeline has the focus.
+fn keys(act: &Callback<Action>) -> Callback<KeyboardEvent> {
+    let act = act.clone();
+    Callback::from(move |event: KeyboardEvent| {
+        let action = match event.key().as_str() {
+            "ArrowLeft" | "ArrowDown" => Action::BackTime,
+            "ArrowRight" | "ArrowUp" => Action::ForwardTime,
+            "PageDown" => Action::PreviousLandmark,
+            "PageUp" => Action::NextLandmark,
+            _ => return,
+        };
+        event.prevent_default();
+        event.stop_propagation();
+        act.emit(action);
+    })
+}
+
+#[derive(Properties, PartialEq)]
+struct TrackProps {
+    data: Rc<Timeline>,
+    width: f64,
+    horizon: u64,
+    is_live: bool,
+    periods: Option<Rc<Vec<Period>>>,
+    at_end: bool,
+    marks_commits: bool,
+    lang: &'static str,
+    dispatch: Callback<Action>,
+}
+
+/// The periods and marks, which are only rendered again when the run has grown.
+#[function_component]
+fn Track(props: &TrackProps) -> Html {
+    let data = &props.data;
+    let x = |time: u64| props.width * time as f64 / props.horizon as f64;
+    let periods = props
+        .periods
+        .clone()
+        .unwrap_or_else(|| Rc::new(periods(&data.lanes)));
+    let period = |(at, Period { from, phase }): (usize, &Period)| {
+        let (left, next) = (x(*from), periods.get(at + 1));
+        let width = x(next.map_or(data.end_time, |next| next.from)) - left;
+        // The playhead runs ahead of this render. It covers the part of the last period that is still to come.
+        let drawn = if next.is_none() && props.at_end {
+            props.width - left
+        } else {
+            width
+        };
+        let (term, labels) = labels(*phase);
+        // In Ranges, every range has its own terms.
+        let in_main = |label| t!("timeline.in_main", label);
+        let labels = if props.marks_commits {
+            labels.into_iter().map(in_main).collect()
+        } else {
+            labels
+        };
+        let label = labels.iter().find(|label| text_width(label) + 10.0 < width);
+        (drawn >= 1.0).then(|| html! {
+            <span class={classes!("period", term_class(term), (*phase == Phase::Election).then_some("election"))} title={labels[0].clone()}
+                style={format!("left:{left:.1}px;width:{:.1}px", (drawn - 2.0).max(1.0))}>{ label.cloned() }</span>
+        })
+    };
+    let marks = Vec::from_iter(data.marks.iter().filter(|mark| match mark.kind {
+        LandmarkKind::Commit => props.marks_commits,
+        kind => kind != LandmarkKind::Leader || props.is_live,
+    }));
+    let mut captions = Vec::from_iter(marks.iter().filter_map(|mark| {
+        let rank = if mark.kind == LandmarkKind::Request {
+            Rank::Request
+        } else {
+            Rank::Fault
+        };
+        let text = match action_label(mark) {
+            _ if mark.kind == LandmarkKind::Leader => t!("replay.play").to_string(),
+            None if props.is_live => mark.text.clone(),
+            label => label?,
+        };
+        Some(Caption {
+            rank,
+            x: x(mark.time),
+            text,
+        })
+    }));
+    let ends = periods
+        .iter()
+        .skip(1)
+        .map(|next| next.from)
+        .chain([data.end_time]);
+    for (period, end) in periods
+        .iter()
+        .zip(ends)
+        .filter(|(period, _)| period.phase == Phase::Election)
+    {
+        let text = t!("timeline.election").to_string();
+        if x(end) - x(period.from) <= text_width(&text) + 10.0 {
+            captions.push(Caption {
+                rank: Rank::Election,
+                x: x(period.from.midpoint(end)),
+                text,
+            });
+        }
+    }
+    let caption = |(left, text): (f64, String)| {
+        html! { <span class="caption" style={format!("left:{left:.1}px")}>{ text }</span> }
+    };
+    let mark = |(at, mark): (usize, &&Landmark)| {
+        let left = x(mark.time);
+        let is_covered = marks
+            .get(at + 1)
+            .is_some_and(|next| x(next.time) - left < DOT / 2.0);
+        let is_election = mark.kind == LandmarkKind::Leader;
+        let action = if is_election {
+            Action::Replay(ReplayAction::Election(mark.position))
+        } else {
+            Action::Seek(mark.position)
+        };
+        let act = props.dispatch.clone();
+        let seek = move |event: PointerEvent| {
+            event.stop_propagation();
+            act.emit(action.clone());
+        };
+        let class = classes!(
+            "event",
+            is_election.then_some("election"),
+            (mark.kind == LandmarkKind::Violation).then_some("violation")
+        );
+        (!is_covered || is_election || matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Violation)).then(|| html! {
+            <span {class} style={format!("left:{left:.1}px")} title={truncate(&mark.text, 200)} onpointerdown={seek} />
+        })
+    };
+    html! { <>
+        <div>{ for periods.iter().enumerate().filter_map(period) }</div>
+        <div translate="no">{ for captions::place(captions, props.width).into_iter().map(caption) }</div>
+        <div>{ for marks.iter().enumerate().filter_map(mark) }</div>
+    </> }
+}
+
+/// The term that colors a period, and its labels from longest to shortest.
+fn labels(phase: Phase) -> (u64, Vec<String>) {
+    match phase {
+        Phase::Unknown => (0, vec![t!("live.no_reports").to_string()]),
+        Phase::Measured { name, micros } => (
+            0,
+            vec![
+                format!("{name}, {}", format_duration(micros)),
+                format_duration(micros),
+            ],
+        ),
+        Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
+        Phase::Election => (0, vec![t!("timeline.election").to_string()]),
+        Phase::Led { term, leader } => {
+            let short = t!("node.term", term);
+            let long = t!("timeline.term", term, leader);
+            (
+                term,
+                vec![long, format!("{short}: S{leader}"), short, term.to_string()],
+            )
+        }
+    }
+}
+
+fn action_label(mark: &Landmark) -> Option<String> {
+    Some(match mark.action.as_ref()? {
+        SimAction::Request {
+            op: op @ Op::Get { .. },
+            ..
+        } => t!("glyph.read", key = truncate(&op.label(), 10)),
+        SimAction::Request { op, .. } => truncate(&op.label(), 12),
+        SimAction::Partition(_) => t!("timeline.partition").to_string(),
+        SimAction::Heal => t!("timeline.heal").to_string(),
+        _ => mark.text.clone(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_right_edge_is_ahead_of_the_end() {
+        for end in [0, 999_999, 1_000_000, 5_000_000, 3_600_000_000] {
+            assert!(horizon(end) > end);
+            assert!(horizon(end) <= end.max(400_000) * 4 / 3);
+        }
+    }
+}

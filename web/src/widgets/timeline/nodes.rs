@@ -1,0 +1,81 @@
+//! The detailed timeline: a lane per node, with marks for elections, commits and faults.
+
+use super::horizon;
+use crate::app::action::Action;
+use crate::widgets::lanes::{self, LaneSegment, use_scrub};
+use raftwerk_core::trace::Role;
+use raftwerk_sim::{LandmarkKind, Span, Timeline};
+use raftwerk_wire::view::NodeCondition;
+use std::rc::Rc;
+use yew::prelude::*;
+
+#[derive(Properties, PartialEq)]
+pub struct NodeLanesProps {
+    pub data: Rc<Timeline>,
+    /// The time shown, in microseconds.
+    pub now: u64,
+    pub dispatch: Callback<Action>,
+}
+
+/// The per-node timeline. It is pointer-only, because the main timeline has the keyboard controls.
+#[function_component]
+pub fn NodeLanes(props: &NodeLanesProps) -> Html {
+    let data = &props.data;
+    let horizon = horizon(data.end_time) as f64;
+    let scrub = use_scrub(
+        props
+            .dispatch
+            .reform(move |at: f64| Action::SeekTime((at * horizon) as u64)),
+    );
+    let rows = data.lanes.iter().map(|lane| {
+        (
+            lane.node,
+            lane.spans
+                .iter()
+                .map(|span| stretch(span, horizon))
+                .collect(),
+        )
+    });
+    let mut row = lanes::MarkerRow::default();
+    let marks = data.marks.iter().filter_map(|mark| {
+        let at = mark.time as f64 / horizon;
+        let position = mark.position;
+        let kind = match mark.kind {
+            LandmarkKind::Commit => "commit",
+            LandmarkKind::Fault => "fault",
+            LandmarkKind::Violation => "violation",
+            LandmarkKind::Leader => "leads",
+            LandmarkKind::Request => return None,
+        };
+        let title = format!("{:.3} s: {}", mark.time as f64 / 1e6, mark.text);
+        let seek = props.dispatch.reform(move |_| Action::Seek(position));
+        row.try_place(mark.kind, at, mark.kind == LandmarkKind::Commit)
+            .then(|| lanes::mark(position, kind, at, title, seek))
+    });
+    html! {
+        <div class="timeline" style={format!("--count:{}", data.lanes.len().max(1))} aria-hidden="true">
+            { lanes::names(data.lanes.iter().map(|lane| lane.node)) }
+            <div class="lanes" ref={scrub.bar} onpointerdown={scrub.down} onpointermove={scrub.moved}
+                onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
+                { lanes::drawing(rows) }
+                <div class="marks">{ for marks }</div>
+                <div class="playhead" style={format!("transform:translateX({:.3}%)", 100.0 * props.now as f64 / horizon)} />
+            </div>
+        </div>
+    }
+}
+
+fn stretch(span: &Span, horizon: f64) -> LaneSegment {
+    let state = match (span.condition, span.role) {
+        (NodeCondition::Crashed, _) => "crashed",
+        (NodeCondition::Frozen, _) => "frozen",
+        (_, Role::Leader) => "leader",
+        (_, Role::Candidate | Role::PreCandidate) => "candidate",
+        _ => "follower",
+    };
+    LaneSegment {
+        extent: (span.from as f64 / horizon, span.to as f64 / horizon),
+        state,
+        term: span.term,
+    }
+}
