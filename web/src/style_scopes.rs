@@ -93,7 +93,7 @@ fn every_style_sheet_stays_in_its_scope() {
     let mut owners = BTreeMap::new();
     let mut problems = Vec::new();
     for entry in Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../static")
+        .join("../static/styles")
         .read_dir()
         .unwrap()
     {

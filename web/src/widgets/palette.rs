@@ -1,4 +1,4 @@
-//! Color means term, in every view. The colors are `.t0` to `.t6` in `static/style.css`.
+//! Color means term, in every view. The colors are `.t0` to `.t6` in `static/styles/style.css`.
 //!
 //! Six hues repeat, in an order that keeps neighbors apart for color-blind readers. The term is always
 //! printed too.
