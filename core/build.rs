@@ -1,22 +1,22 @@
-//! The build script of every crate that has mutants. With the `sabotage` feature, it applies the crate's
-//! diffs to a copy of its source (see `sabotage/weave/mod.rs`). Without it, the patcher is not compiled.
+//! The build script of every crate that has mutants. With the `mutants` feature, it applies the crate's
+//! diffs to a copy of its source (see `mutants/patcher/mod.rs`). Without it, the patcher is not compiled.
 //!
 //! The published `raftwerk-core` package does not contain this script.
 
-#[cfg(feature = "sabotage")]
-#[path = "sabotage/weave/mod.rs"]
-mod weave;
+#[cfg(feature = "mutants")]
+#[path = "mutants/patcher/mod.rs"]
+mod patcher;
 
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 fn main() {
     println!("cargo::rerun-if-changed=Cargo.toml");
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 fn main() {
     use std::{env, path::PathBuf, process::exit};
 
-    for input in ["Cargo.toml", "sabotage", "src"] {
+    for input in ["Cargo.toml", "mutants", "src"] {
         println!("cargo::rerun-if-changed={input}");
     }
     let directory = |name| PathBuf::from(env::var_os(name).expect("set by Cargo"));
@@ -26,9 +26,9 @@ fn main() {
         // The core tests this cfg instead of the feature, so that its published package still
         // compiles with `--all-features`.
         println!("cargo::rustc-cfg=mutants");
-        weave::weave_core(&package, &out)
+        patcher::patch_core(&package, &out)
     } else {
-        weave::weave_crate(&package, &out)
+        patcher::patch_crate(&package, &out)
     };
     if let Err(message) = result {
         for line in message.lines() {

@@ -392,7 +392,7 @@
 //! |---|---|
 //! | `serde` | `Serialize` and `Deserialize` for everything that a host stores or sends |
 //! | `self-checks` | In debug builds, checks the core's invariants and fast paths after every drain. The cost grows with the log. |
-//! | `sabotage` | Mutation testing inside the Raftwerk repository. No effect in the published package. |
+//! | `mutants` (alias `sabotage`) | Mutation testing inside the Raftwerk repository. No effect in the published package. |
 
 // To read the source, start with `types`, `message`, `io` and `raft`. Figure 2 is implemented in
 // `election`, `leader`, `follower`, `replication` and `commit`, and `drain` builds the outputs.
@@ -507,5 +507,5 @@ pub use types::{
 };
 pub use view::{ChangeStatus, Peer, PendingReads, QuorumReadRound, TransferStatus, View};
 
-/// Whether this build contains mutants (the `sabotage` feature). Must be false in a server.
+/// Whether this build contains mutants (the `mutants` feature). Must be false in a server.
 pub const SABOTAGE: bool = cfg!(mutants);

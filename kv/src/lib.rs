@@ -38,19 +38,19 @@ mod entry;
 mod history;
 mod import;
 mod lease_checkpoint;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 mod lease_log;
 mod leases;
 mod limits;
 mod migrated;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 mod migration;
 mod payload;
 mod range;
 mod record;
 mod result;
 mod session;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 mod snapshot;
 mod store;
 mod table;
@@ -59,18 +59,18 @@ mod versions;
 mod watch;
 
 // Mutation tests replace the modules marked above with patched copies.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 include!(concat!(env!("OUT_DIR"), "/mutated.rs"));
-#[cfg(feature = "sabotage")]
-#[path = "../sabotage/switch.rs"]
-pub mod sabotage;
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
+#[path = "../mutants/switch.rs"]
+pub mod mutants;
+#[cfg(feature = "mutants")]
 extern crate self as raftwerk_kv;
 
 pub use codec::DecodeError;
 pub use result::{CommandResult, KeyValue, StoreError};
 /// Whether this build contains mutants. Must be false in a server.
-pub const SABOTAGE: bool = cfg!(feature = "sabotage");
+pub const SABOTAGE: bool = cfg!(feature = "mutants");
 
 pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag, keys_of};
 pub use entry::{

@@ -3,6 +3,6 @@
 //! Each also runs under its released name, `storm` or `sabotage`. Their code is in the library so that
 //! it is compiled once for both names.
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 pub mod mutation;
 pub mod sim;

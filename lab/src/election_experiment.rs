@@ -79,7 +79,7 @@ pub struct Assumptions {
     /// All logs are equal, so each of the four remaining servers can win.
     pub equal_logs: bool,
     /// A candidate sends RequestVote before its own vote is on disk. The core never does this,
-    /// so it needs a mutant and the `sabotage` feature.
+    /// so it needs a mutant and the `mutants` feature.
     pub requests_before_fsync: bool,
     /// Heartbeats are delivered instantly, so that all election timers are reset together. Otherwise each
     /// heartbeat has its own latency.
@@ -187,7 +187,7 @@ fn setup(series: Series, assumptions: Assumptions, number: u64) -> Setup {
             check_quorum: false,
             ..base.switches
         },
-        #[cfg(feature = "sabotage")]
+        #[cfg(feature = "mutants")]
         core_mutant: assumptions
             .requests_before_fsync
             .then_some(raftwerk_sim::CoreMutant {

@@ -20,7 +20,7 @@ pub mod cli;
 pub mod election_experiment;
 pub mod explore;
 pub mod linear;
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 pub mod mutation;
 mod plugins;
 pub mod profiles;

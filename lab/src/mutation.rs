@@ -1,6 +1,6 @@
 //! Mutation testing: injects one bug at a time, and requires a named check to fail.
 //!
-//! Mutants are diffs in the `sabotage` directory of each crate. The [`manifest`] says which profile
+//! Mutants are diffs in the `mutants` directory of each crate. The [`manifest`] says which profile
 //! catches each one, and [`page`] renders it as `lab/MUTATION.md`.
 
 mod lessons;
@@ -11,7 +11,7 @@ use crate::profiles::Profile;
 use crate::runner::{Outcome, Script, catch_panic, check_title};
 pub use lessons::{Lesson, lessons};
 use raftwerk_core::Rule;
-use raftwerk_kv::sabotage::{Guard, Patch, activate};
+use raftwerk_kv::mutants::{Guard, Patch, activate};
 use raftwerk_sim::{CoreMutant, HostMutant, Purpose, Run, SAFETY_CHECKS, Setup, Stream, World};
 
 /// A row of the manifest: a bug, and how it is caught.

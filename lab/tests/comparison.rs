@@ -1,8 +1,8 @@
 //! The server's replica comparison finds a replica that runs a mutant.
 
-#![cfg(feature = "sabotage")]
+#![cfg(feature = "mutants")]
 
-use raftwerk_kv::{Command, Request, Store, sabotage};
+use raftwerk_kv::{Command, Request, Store, mutants};
 use raftwerk_node::comparison::{Divergence, GroupMember};
 
 /// The replicas that are reported after all three restart from a snapshot. Only replica 2 runs the mutant.
@@ -12,7 +12,7 @@ fn reported(mutant: Option<&'static str>) -> Vec<u64> {
         store.apply(index, 0, &Request::from(command).encode());
     }
     let digests = [1, 2, 3].map(|id| {
-        let _active = mutant.filter(|_| id == 2).map(sabotage::activate);
+        let _active = mutant.filter(|_| id == 2).map(mutants::activate);
         let restarted = Store::decode(&store.encode()).expect("a valid snapshot");
         (id, restarted.content_digest())
     });

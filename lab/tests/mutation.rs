@@ -1,6 +1,6 @@
 //! Tests the `mutation` binary: its output, its exit status, and that a surviving mutant fails it.
 
-#![cfg(feature = "sabotage")]
+#![cfg(feature = "mutants")]
 
 use crate::late_pre_vote;
 use raftwerk_core::Rule;

@@ -137,7 +137,7 @@ fn a_majority_must_elect_the_first_leader() {
     assert_eq!(outcome.counters.get("liveness.majority_only"), 1);
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 mod mutants {
     use super::*;
     use raftwerk_lab::mutation::Mutant;

@@ -111,7 +111,7 @@ fn lost_synced_writes_shrink_to_a_few_actions() {
     assert_link_replays(&run);
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 #[test]
 fn core_mutants_shrink_to_a_few_actions() {
     for (name, limit) in [

@@ -29,43 +29,43 @@
 //! | `comparison` | which replicas of a group have different stores                   |
 //! | `unapplied` | the entries that a backup without a leader may have to include     |
 
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod access;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod admission;
 pub mod alarms;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod apply_budget;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod backup;
 mod batching;
 pub mod comparison;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod forward;
 mod host;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 mod leases;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod locks;
 pub mod members;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod node;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod placement;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 mod replica;
 mod request;
 mod retention;
 pub mod settings;
 mod snapshot_schedule;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod unapplied;
 mod waiting;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod watches;
 
 // Mutation tests replace the modules marked above with patched copies.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 include!(concat!(env!("OUT_DIR"), "/mutated.rs"));
 
 pub use host::{Accepted, Host, ReplicaOptions};

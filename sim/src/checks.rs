@@ -119,7 +119,7 @@ impl Checks {
     /// Creates the checks for a new run.
     pub fn of(setup: &Setup) -> Checks {
         Checks {
-            #[cfg(feature = "sabotage")]
+            #[cfg(feature = "mutants")]
             only_safety: setup.only_safety,
             node_events: NodeEvents::new(setup.as_server),
             ledger: Ledger::new(setup.paper_log.then(|| setup.initial_members())),
@@ -269,7 +269,7 @@ pub const SAFETY_CHECKS: [&str; 9] = [
 ];
 
 /// Every check with its statement.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 pub fn statements() -> impl Iterator<Item = (&'static str, &'static str)> {
     ALL.iter()
         .map(|(_, name, key)| (*name, crate::text::get(key)))

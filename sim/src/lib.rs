@@ -73,7 +73,7 @@ mod world;
 
 pub use action::{Action, ActionError, Op};
 pub use checks::describe_check;
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 pub use checks::statements;
 pub use checks::{ModelChange, SAFETY_CHECKS, Violation};
 pub use clients::{FinishedOperation, OperationOutcome};
@@ -97,7 +97,7 @@ pub use setup::{
     Bursts, Churn, ClientTimeouts, Clocks, Clogs, CorruptionPlan, DiskModel, FaultPlan, HostModel,
     MAX_CLIENTS, MAX_NODES, NetworkModel, SPACE_RESERVE, Setup, SnapshotModel, Workload,
 };
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 pub use setup::{CoreMutant, HostMutant};
 pub use timeline::{
     Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, MarkSubject, Note, Span, Timeline,

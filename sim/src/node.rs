@@ -135,7 +135,7 @@ pub(crate) struct Node {
     /// Counts of the faults injected into this host.
     pub injected: FaultCounts,
     /// The mutant that is active on this host.
-    #[cfg(feature = "sabotage")]
+    #[cfg(feature = "mutants")]
     pub host_mutant: Option<crate::setup::HostMutant>,
 }
 
@@ -178,7 +178,7 @@ impl Node {
             has_unloadable_snapshot: false,
             has_lost_disk: false,
             injected: FaultCounts::default(),
-            #[cfg(feature = "sabotage")]
+            #[cfg(feature = "mutants")]
             host_mutant: setup.host_mutant,
             boot_rng: stream(Purpose::Boot),
             sync_rng: stream(Purpose::Disk),

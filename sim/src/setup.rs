@@ -97,21 +97,21 @@ pub struct Setup {
     #[serde(skip)]
     pub dead_replicas: u32,
     /// A core mutant that is active on some nodes.
-    #[cfg(feature = "sabotage")]
+    #[cfg(feature = "mutants")]
     #[serde(default, rename = "sabotage")]
     pub core_mutant: Option<CoreMutant>,
     /// A host mutant that is active on all nodes.
-    #[cfg(feature = "sabotage")]
+    #[cfg(feature = "mutants")]
     #[serde(default, rename = "careless")]
     pub host_mutant: Option<HostMutant>,
     /// Report only safety violations ([`SAFETY_CHECKS`](crate::SAFETY_CHECKS)).
-    #[cfg(feature = "sabotage")]
+    #[cfg(feature = "mutants")]
     #[serde(default, rename = "only_harm")]
     pub only_safety: bool,
 }
 
 /// The mutants outside the core that a link can carry, by their stored names.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HostMutant {
     /// The state machine caches each session's last response (thesis 6.3).
@@ -126,7 +126,7 @@ pub enum HostMutant {
     LeaseAgain,
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 impl HostMutant {
     /// The rule that the mutant with this name breaks.
     #[must_use]
@@ -138,8 +138,8 @@ impl HostMutant {
     }
 
     /// Activates its mutant for one call into a node. Other worlds may share the thread.
-    pub(crate) fn activate(self) -> raftwerk_kv::sabotage::Guard {
-        raftwerk_kv::sabotage::activate(self.name_and_effect().0)
+    pub(crate) fn activate(self) -> raftwerk_kv::mutants::Guard {
+        raftwerk_kv::mutants::activate(self.name_and_effect().0)
     }
 
     /// The mutant's name and a description of its effect.
@@ -171,7 +171,7 @@ impl HostMutant {
 }
 
 /// A broken rule, and the nodes that break it.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoreMutant {
     /// The rule that the mutant breaks.
@@ -322,11 +322,11 @@ impl Setup {
             has_migrations: false,
             has_more_ids: false,
             dead_replicas: 0,
-            #[cfg(feature = "sabotage")]
+            #[cfg(feature = "mutants")]
             core_mutant: None,
-            #[cfg(feature = "sabotage")]
+            #[cfg(feature = "mutants")]
             host_mutant: None,
-            #[cfg(feature = "sabotage")]
+            #[cfg(feature = "mutants")]
             only_safety: false,
         }
     }
@@ -401,12 +401,12 @@ impl Setup {
             limits: self.limits,
             switches: self.switches,
             autopilot: self.autopilot,
-            #[cfg(feature = "sabotage")]
+            #[cfg(feature = "mutants")]
             sabotage: self.broken_by(node),
         }
     }
 
-    #[cfg(feature = "sabotage")]
+    #[cfg(feature = "mutants")]
     fn broken_by(&self, node: u64) -> raftwerk_core::Broken {
         let breaks = self
             .core_mutant

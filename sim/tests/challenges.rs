@@ -5,12 +5,12 @@ use raftwerk_sim::scenario::{Advance, Lesson, LessonStatus, ScenarioFile, Verdic
 use raftwerk_sim::{Action, History};
 use std::sync::Arc;
 
-/// Challenges with a hidden bug need the `sabotage` feature.
+/// Challenges with a hidden bug need the `mutants` feature.
 fn challenges() -> Vec<Arc<ScenarioFile>> {
     let ids = ids_in("challenges");
     assert_eq!(ids.len(), 8);
     ids.iter()
-        .filter(|id| cfg!(feature = "sabotage") || !id.ends_with("-bug"))
+        .filter(|id| cfg!(feature = "mutants") || !id.ends_with("-bug"))
         .map(|id| file_in("challenges", id))
         .collect()
 }

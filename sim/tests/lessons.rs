@@ -445,7 +445,7 @@ fn earlier_editions_still_play() {
         let path = directory("scenarios/earlier").join(format!("{name}.json"));
         let file = ScenarioFile::parse_trusted(&fs::read_to_string(path).unwrap()).unwrap();
         let has_mutant = file.broken.is_some() || file.id.ends_with("-bug");
-        if has_mutant && !cfg!(feature = "sabotage") {
+        if has_mutant && !cfg!(feature = "mutants") {
             continue;
         }
         let file = file.solution().unwrap_or(file);

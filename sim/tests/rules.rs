@@ -1,7 +1,7 @@
 //! The *Break a rule* runs: each is short, ends in a safety violation, passes with the rule
 //! enabled, and quotes the real source.
 
-#![cfg(feature = "sabotage")]
+#![cfg(feature = "mutants")]
 
 use crate::lessons::{file_in, ids_in, play_to_next_stop};
 use raftwerk_core::Rule;

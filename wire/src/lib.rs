@@ -39,7 +39,7 @@ pub mod observe;
 pub mod partitions;
 pub mod peer_url;
 pub mod problem;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod ranges;
 pub mod record;
 pub mod recording;
@@ -50,5 +50,5 @@ pub mod view;
 pub mod watch;
 
 // Mutation tests replace the modules marked above with patched copies.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 include!(concat!(env!("OUT_DIR"), "/mutated.rs"));

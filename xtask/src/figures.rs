@@ -47,7 +47,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let result = run_experiment(workspace, &[], &["--json"])?;
     let variants = run_experiment(
         workspace,
-        &["--features", "sabotage"],
+        &["--features", "mutants"],
         &["--reasons", "--json"],
     )?;
     let lab = workspace.root.join("lab");

@@ -319,7 +319,7 @@ pub const STEPS: &[Step] = &[
 
 /// The crates that contain or test mutants, with the mutants compiled in.
 pub const WITH_MUTANTS: &str = "-p raftwerk-core -p raftwerk-sim -p raftwerk-lab -p raftwerk-tests \
-                            --features raftwerk-tests/sabotage";
+                            --features raftwerk-tests/mutants";
 
 const RUN_LAB_RELEASE: &str = "run --release -p raftwerk-lab --bin";
 

@@ -69,8 +69,8 @@ pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
 fn compile(workspace: &Workspace, profile: Profile) -> Command {
     let mut command = workspace.cargo();
     command.args(["build", "-p", "raftwerk-web", "--target", TARGET]);
-    // The page opens runs in which a rule is switched off, such as `sabotage` finds.
-    command.args(["--features", "sabotage"]);
+    // The page opens runs in which a rule is switched off, such as `mutation` finds.
+    command.args(["--features", "mutants"]);
     command.args(["--profile", profile.name()]);
     command
 }

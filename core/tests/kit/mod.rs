@@ -84,12 +84,12 @@ pub struct Cluster {
     pub past_recordings: Vec<Recording>,
 }
 
-/// The default configuration for tests. With the `sabotage` feature, `RAFTWERK_SABOTAGE` selects a
+/// The default configuration for tests. With the `mutants` feature, `RAFTWERK_SABOTAGE` selects a
 /// mutant, to check that some test catches it.
 pub fn config(id: u64) -> Config {
     #[allow(unused_mut)]
     let mut config = Config::demo(NodeId(id), ClusterId(7), id * 1_000);
-    #[cfg(feature = "sabotage")]
+    #[cfg(feature = "mutants")]
     if let Ok(name) = std::env::var("RAFTWERK_SABOTAGE") {
         let rule = Rule::named(&name);
         assert!(rule.is_some(), "unknown mutant {name}");

@@ -250,7 +250,7 @@ fn r4_readded_outsider_starts_a_new_session() {
     assert_eq!(cluster.node(S4).removed, 0);
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 #[test]
 fn m7_mutant_campaigns_forever() {
     let mutant = |config: &mut Config| config.sabotage.0 = Some(Rule::M7Untold);

@@ -66,7 +66,7 @@ fn m1_no_change_before_a_commit_in_the_current_term() {
     );
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 #[test]
 fn m1_mutant_commits_conflicting_entries() {
     let (cluster, removal) =

@@ -1,7 +1,7 @@
 //! Reproduces Figure 16 of the extended Raft paper. `cargo xtask figures` plots the results.
 //!
 //! `figures [--trials N] [--reasons] [--json]` simulates at most N crashes per series. `--reasons`
-//! runs the variants that explain differences from the paper, and needs the `sabotage` feature.
+//! runs the variants that explain differences from the paper, and needs the `mutants` feature.
 //! With `--json` the last line is an object with every trial's duration in microseconds, sorted.
 
 use clap::error::ErrorKind;
@@ -18,7 +18,7 @@ struct Options {
     /// Simulate at most N crashes per series
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     trials: Option<u64>,
-    /// Run the variants that explain differences from the paper (needs the `sabotage` feature)
+    /// Run the variants that explain differences from the paper (needs the `mutants` feature)
     #[arg(long)]
     reasons: bool,
     /// End with one line of JSON
@@ -28,8 +28,8 @@ struct Options {
 
 fn main() {
     let options = Options::parse();
-    if options.reasons && !cfg!(feature = "sabotage") {
-        let message = "--reasons needs a mutant: build with `--features sabotage`";
+    if options.reasons && !cfg!(feature = "mutants") {
+        let message = "--reasons needs a mutant: build with `--features mutants`";
         Options::command()
             .error(ErrorKind::InvalidValue, message)
             .exit();

@@ -100,8 +100,8 @@ pub struct Scope {
     /// The fault of the host or network, to prove that the search finds it.
     pub fault: Option<HostFault>,
     /// The core mutant to activate.
-    #[cfg(feature = "sabotage")]
-    pub sabotage: Option<raftwerk_core::Rule>,
+    #[cfg(feature = "mutants")]
+    pub mutant: Option<raftwerk_core::Rule>,
 }
 
 impl Scope {
@@ -130,18 +130,18 @@ impl Scope {
             validation: Validation::Paths,
             walks: WALKS,
             fault: None,
-            #[cfg(feature = "sabotage")]
-            sabotage: None,
+            #[cfg(feature = "mutants")]
+            mutant: None,
         }
     }
 
     /// Activates a core mutant. Disables reply pruning and symmetry reduction, which may be unsound
     /// for a faulty core.
-    #[cfg(feature = "sabotage")]
+    #[cfg(feature = "mutants")]
     #[must_use]
     pub fn with_mutant(self, rule: raftwerk_core::Rule) -> Scope {
         Scope {
-            sabotage: Some(rule),
+            mutant: Some(rule),
             prune_replies: false,
             symmetric: false,
             validation: Validation::Nothing,
@@ -173,8 +173,8 @@ impl Scope {
         // Shorter than any other limit, so that waiting for it triggers nothing else.
         config.timing.transfer_limit = Span(1);
         (self.configure)(&mut config);
-        #[cfg(feature = "sabotage")]
-        if let Some(rule) = self.sabotage {
+        #[cfg(feature = "mutants")]
+        if let Some(rule) = self.mutant {
             config.sabotage.0 = Some(rule);
         }
         Environment {

@@ -14,13 +14,13 @@ const INTRODUCTION: &str = "\
 # Mutation testing results
 
 Mutation testing shows that the simulator's checks can fail. Each mutant injects one bug, and a named check must catch it.
-Mutants are diffs in the `sabotage` directories of `core`, `kv`, `wire`, `node` and `native/disk`.
-The `sabotage` feature applies the diffs to a copy of the source. The server cannot be built with that feature.
+Mutants are diffs in the `mutants` directories of `core`, `kv`, `wire`, `node` and `native/disk`.
+The `mutants` feature applies the diffs to a copy of the source. The server cannot be built with that feature.
 
 This page is generated from the manifest, `lab/mutants.txt`. To add a mutant, write its diff, add a row with its profile and
 expected check, and run:
 
-    cargo run --release -p raftwerk-lab --features sabotage --bin mutation -- --update
+    cargo run --release -p raftwerk-lab --features mutants --bin mutation -- --update
 
 To run one mutant and see its diff, replace `--update` with `--only NAME`. `cargo xtask test mutation` verifies every row.
 

@@ -14,24 +14,24 @@
 //! | `backup`         | The backup file format                                        |
 //! | `older_versions` | Readers and converters for older on-disk formats              |
 
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod backup;
 pub mod boot;
 pub mod flusher;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod identity;
 pub mod inspect;
 pub mod limits;
 pub mod older_versions;
 mod progress;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod recover;
 pub mod snapshots;
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub mod wal;
 
 // Mutation tests replace the modules marked above with patched copies.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 include!(concat!(env!("OUT_DIR"), "/mutated.rs"));
 
 pub use progress::Progress;

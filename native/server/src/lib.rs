@@ -45,7 +45,7 @@ use tracing::{info, warn};
 // Mutants deliberately break Raft's rules, so they must never be compiled into a server.
 const _: () = assert!(
     !raftwerk_core::SABOTAGE && !raftwerk_kv::SABOTAGE,
-    "build the server alone: another crate of this build asks for the feature `sabotage`"
+    "build the server alone: another crate of this build asks for the feature `mutants`"
 );
 
 /// Why a node exited without an error.

@@ -69,7 +69,7 @@ impl NodeMut<'_> {
 
     /// Completes the current batch of entries or, if a snapshot is queued, loads it instead.
     pub fn apply(&mut self, now: u64) {
-        #[cfg(feature = "sabotage")]
+        #[cfg(feature = "mutants")]
         let _mutant = self.host_mutant.map(crate::HostMutant::activate);
         self.apply_at = NEVER;
         let node = self.id;

@@ -245,7 +245,7 @@ impl NodeMut<'_> {
 
     /// The replica's next output, if it runs.
     pub fn poll(&mut self, now: Time) -> Option<ReplicaOutput<Caller>> {
-        #[cfg(feature = "sabotage")]
+        #[cfg(feature = "mutants")]
         let _mutant = self.host_mutant.map(crate::HostMutant::activate);
         let (process, mut host) = self.hosted()?;
         process.poll_replica(now, host.group, &mut host)

@@ -175,7 +175,7 @@ impl Incoming {
 impl NodeMut<'_> {
     /// Starts to write the store to disk.
     pub fn begin_snapshot(&mut self, now: u64, meta: SnapshotMeta, model: &SnapshotModel) {
-        #[cfg(feature = "sabotage")]
+        #[cfg(feature = "mutants")]
         let _mutant = self.host_mutant.map(crate::HostMutant::activate);
         if let Some(store) = self.view().store() {
             let snapshot = Arc::new(Snapshot::of(store, meta));

@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn mutant_is_stored_with_the_run() {
         let result = build_setup(3, 1, &json!({"sabotage": {"rule": "e1-vote", "nodes": 4}}));
-        #[cfg(not(feature = "sabotage"))]
+        #[cfg(not(feature = "mutants"))]
         {
             let error = result.unwrap_err().to_string();
             assert!(
@@ -124,7 +124,7 @@ mod tests {
                 "{error}"
             );
         }
-        #[cfg(feature = "sabotage")]
+        #[cfg(feature = "mutants")]
         {
             let setup = result.unwrap();
             let description = setup.describe_mutant().unwrap();

@@ -53,7 +53,7 @@ impl ScenarioFile {
 
 /// Enables a mutant on every node. Only safety checks stay on, so that the reader sees the
 /// consequence, such as a lost write, rather than the early acknowledgement that causes it.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     use crate::setup::{CoreMutant, HostMutant};
     let host_mutants = [HostMutant::Sessions, HostMutant::SnapshotSessions];
@@ -72,9 +72,9 @@ pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), ScenarioError> {
 }
 
 /// This build has no mutants.
-#[cfg(not(feature = "sabotage"))]
+#[cfg(not(feature = "mutants"))]
 pub fn break_rule(_: &mut Setup, name: &str) -> Result<(), ScenarioError> {
     Err(ScenarioError::InvalidFile(format!(
-        "breaking {name:?} needs the feature \"sabotage\""
+        "breaking {name:?} needs the feature \"mutants\""
     )))
 }

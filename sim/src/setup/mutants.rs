@@ -4,10 +4,10 @@ use super::Setup;
 
 impl Setup {
     /// Describes the disabled rule and the affected nodes in two sentences. `None` if no mutant is
-    /// active, as in every build without the `sabotage` feature.
+    /// active, as in every build without the `mutants` feature.
     #[must_use]
     pub fn describe_mutant(&self) -> Option<String> {
-        #[cfg(feature = "sabotage")]
+        #[cfg(feature = "mutants")]
         {
             use crate::text::{CATALOG, t};
             let (name, effect) = match self.core_mutant {
@@ -31,7 +31,7 @@ impl Setup {
                 t!("action.rule_off", effect, nodes = nodes.join(", "))
             })
         }
-        #[cfg(not(feature = "sabotage"))]
+        #[cfg(not(feature = "mutants"))]
         None
     }
 }

@@ -49,7 +49,7 @@ impl World {
     pub(super) fn wipe(&mut self, node: u64) {
         let node_index = node as usize - 1;
         self.crash(node);
-        #[cfg(feature = "sabotage")]
+        #[cfg(feature = "mutants")]
         if self.nodes[node_index].host_mutant == Some(crate::setup::HostMutant::NewId) {
             // Bootstrap again under the same ID.
             let initial_disk = self.setup.initial_disk();

@@ -80,7 +80,7 @@ fn x5_unsurvivable_faults_are_not_injected() {
 }
 
 /// Reusing a wiped node's ID allows it to vote twice.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 #[test]
 fn d9_reusing_wiped_id_violates_safety() {
     let setups = (0..400).map(Setup::random).filter(|setup| setup.spares > 0);

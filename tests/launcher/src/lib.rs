@@ -2,7 +2,7 @@
 //! handle is dropped, even if a test panics. The Python suites use `launcher.py` instead.
 //!
 //! This crate depends on no other workspace crate, because server tests must be built without the
-//! `sabotage` feature and some browser tests with it.
+//! `mutants` feature and some browser tests with it.
 
 mod cluster;
 mod ports;

@@ -24,7 +24,7 @@ const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/rules.rs"));
 thread_local! {
     /// Empty in a build without mutants.
     static ALL: Vec<Arc<ScenarioFile>> = {
-        let texts = SCENARIOS.iter().filter(|_| cfg!(feature = "sabotage"));
+        let texts = SCENARIOS.iter().filter(|_| cfg!(feature = "mutants"));
         texts.filter_map(|text| ScenarioFile::parse_trusted(text).ok()).map(Arc::new).collect()
     };
 }
@@ -57,7 +57,7 @@ pub fn find(id: &str) -> Option<Arc<ScenarioFile>> {
 pub fn without_mutants(recording: &Recording) -> Recording {
     let run = recording.run();
     Recording::from(Run {
-        #[cfg(feature = "sabotage")]
+        #[cfg(feature = "mutants")]
         setup: raftwerk_sim::Setup {
             core_mutant: None,
             host_mutant: None,

@@ -21,7 +21,7 @@ pub fn package(workspace: &Workspace) -> Result<Outcome> {
     let list = cargo("package --list --allow-dirty").output()?;
     ensure!(list.status.success(), "`cargo package --list` failed");
     for file in String::from_utf8(list.stdout)?.lines() {
-        let is_unwanted = file == "build.rs" || file.starts_with("sabotage");
+        let is_unwanted = file == "build.rs" || file.starts_with("mutants");
         ensure!(!is_unwanted, "the core's package must not contain {file}");
     }
     run_checked(&mut cargo("publish --dry-run --allow-dirty --all-features"))?;

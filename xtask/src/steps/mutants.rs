@@ -19,11 +19,11 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     }
     workspace.export("HEAD", &source)?;
     let shard = RandomState::new().hash_one(()) % SHARDS;
-    // The `sabotage` tests compare the core's source text, so they would catch any change. A
+    // The `mutants` tests compare the core's source text, so they would catch any change. A
     // timeout counts as caught, so the limit must be high enough for a busy host.
     let line = format!(
         "mutants --in-place -p raftwerk-core --sharding round-robin --shard {shard}/{SHARDS} \
-         --timeout-multiplier 15 -- --lib --examples --test=* -- --skip sabotage -Z unstable-options --fail-fast"
+         --timeout-multiplier 15 -- --lib --examples --test=* -- --skip mutants:: -Z unstable-options --fail-fast"
     );
     let mut cargo = workspace.cargo();
     cargo.args(line.split_whitespace()).current_dir(&source);

@@ -64,7 +64,7 @@ fn sending_a_missing_snapshot_is_detected() {
     assert_eq!(check_name(finding.err()), "SendsWhatItHas");
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 #[test]
 fn campaigning_learner_is_detected() {
     let mut env = env();

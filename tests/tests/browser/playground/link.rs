@@ -42,7 +42,7 @@ async fn failing_run_opens_at_its_violation() -> Result<()> {
 }
 
 /// A link from mutation testing replays with the same mutant, names it, and reaches the same state.
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 #[tokio::test]
 async fn mutant_run_replays_with_its_mutant() -> Result<()> {
     let mutant = raftwerk_lab::mutation::Mutant::named("e4-pre-vote").context("no such mutant")?;

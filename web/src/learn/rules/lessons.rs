@@ -28,5 +28,5 @@ const LESSON_RULES: [(&str, &str); 19] = [
 pub fn of_lesson(lesson: &str) -> Option<&'static str> {
     let found = LESSON_RULES.iter().find(|(id, _)| *id == lesson);
     let rule = found.map(|(_, rule)| *rule);
-    rule.filter(|_| cfg!(feature = "sabotage"))
+    rule.filter(|_| cfg!(feature = "mutants"))
 }

@@ -75,7 +75,7 @@ impl Edit {
         let mut matches = matches.by_ref().filter(|(_, window)| is_match(window));
         let (Some((at, _)), None) = (matches.next(), matches.next()) else {
             return Err(format!(
-                "update the diff in `sabotage/`; this text must occur exactly once:\n{}",
+                "update the diff in `mutants/`; this text must occur exactly once:\n{}",
                 old.join("\n")
             ));
         };

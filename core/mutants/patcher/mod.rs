@@ -1,4 +1,4 @@
-//! Applies mutants: copies a crate's `src`, with a run-time branch for each change in its `sabotage/*.diff`.
+//! Applies mutants: copies a crate's `src`, with a run-time branch for each change in its `mutants/*.diff`.
 //!
 //! ```diff
 //! # e5-length (P5.4.1): Logs are compared by length alone.
@@ -13,14 +13,14 @@
 //!
 //! A crate's `lib.rs` marks each patched module with a `cfg` that disables it, and includes the generated
 //! `mutated.rs`, which declares the patched copies. The core selects its mutant per node, and the other
-//! crates per thread (`kv/sabotage/switch.rs`).
+//! crates per thread (`kv/mutants/switch.rs`).
 
 pub mod branches;
 mod core_crate;
 pub mod diff;
 mod syntax;
 
-use branches::weave;
+use branches::apply;
 use core_crate::{core_switch, rule_enum};
 use diff::{Edit, Mutant, read};
 use std::collections::BTreeSet;
@@ -41,26 +41,26 @@ const FILES: [&str; 8] = [
 
 /// The attribute that marks a patched module in the core, and in the other crates.
 const CORE_MARK: &str = "#[cfg(not(mutants))]";
-const MARK: &str = r#"#[cfg(not(feature = "sabotage"))]"#;
-const PATCH: &str = "raftwerk_kv::sabotage::Patch";
+const MARK: &str = r#"#[cfg(not(feature = "mutants"))]"#;
+const PATCH: &str = "raftwerk_kv::mutants::Patch";
 
-/// Writes the patched core into `out`, with the `sabotage` module that selects a mutant.
-pub fn weave_core(core: &Path, out: &Path) -> Result<(), String> {
-    let diffs = FILES.map(|name| core.join("sabotage").join(name).with_extension("diff"));
+/// Writes the patched core into `out`, with the `mutants` module that selects a mutant.
+pub fn patch_core(core: &Path, out: &Path) -> Result<(), String> {
+    let diffs = FILES.map(|name| core.join("mutants").join(name).with_extension("diff"));
     let mutants = read_diffs(core, &diffs, core_switch)?;
     let mut root = patch_modules(core, out, &mutants, CORE_MARK)?;
-    root += "#[allow(missing_docs)]\nmod sabotage;\npub use sabotage::{Broken, Edit, Rule};\n";
-    let switches = text(&core.join("sabotage/switches.rs"))? + &rule_enum(&mutants);
-    write(&out.join("sabotage.rs"), &switches)?;
+    root += "#[allow(missing_docs)]\nmod mutants;\npub use mutants::{Broken, Edit, Rule};\n";
+    let switches = text(&core.join("mutants/switches.rs"))? + &rule_enum(&mutants);
+    write(&out.join("mutants.rs"), &switches)?;
     write(&out.join("mutated.rs"), &root)
 }
 
 /// Writes any other patched crate into `out`, with a `MUTANTS` constant that lists its mutants.
-pub fn weave_crate(package: &Path, out: &Path) -> Result<(), String> {
-    let mut diffs = list(&package.join("sabotage"))?;
+pub fn patch_crate(package: &Path, out: &Path) -> Result<(), String> {
+    let mut diffs = list(&package.join("mutants"))?;
     diffs.retain(|path| path.extension().is_some_and(|ext| ext == "diff"));
     let mutants = read_diffs(package, &diffs, |name| {
-        format!("raftwerk_kv::sabotage::is_active({name:?})")
+        format!("raftwerk_kv::mutants::is_active({name:?})")
     })?;
     let mut root = patch_modules(package, out, &mutants, MARK)?;
     let directory = package.file_name().unwrap_or_default().display();
@@ -154,7 +154,7 @@ fn copy(from: &Path, to: &Path, prefix: &str, mutants: &[Mutant]) -> Result<Vec<
             changed.extend(copy(from, to, &(name + "/"), mutants)?);
         } else if name.ends_with(".rs") {
             let original = text(&path)?;
-            let patched = weave(&name, &original, mutants)?;
+            let patched = apply(&name, &original, mutants)?;
             write(&to.join(&name), &patched)?;
             if patched.trim_end() != original.trim_end() {
                 changed.push(name);

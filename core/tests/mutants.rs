@@ -1,8 +1,8 @@
-//! The weaver in `core/sabotage/weave`, which turns diffs into run-time branches.
+//! The patcher in `core/mutants/patcher`, which turns diffs into run-time branches.
 
 #[allow(dead_code)]
-#[path = "../sabotage/weave/mod.rs"]
-mod weave;
+#[path = "../mutants/patcher/mod.rs"]
+mod patcher;
 
 const SOURCE: &str = "\
 impl Raft {
@@ -18,12 +18,12 @@ impl Raft {
 ";
 
 /// `SOURCE` with one mutant applied, and all whitespace removed.
-fn woven(edit: &str) -> Result<String, String> {
+fn patched(edit: &str) -> Result<String, String> {
     let diff = format!("# a-rule (P5): It is gone.\n--- x.rs\n{edit}");
-    let text = weave::branches::weave(
+    let text = patcher::branches::apply(
         "x.rs",
         SOURCE,
-        &weave::diff::read(&diff, |_| "BROKEN".into())?,
+        &patcher::diff::read(&diff, |_| "BROKEN".into())?,
     )?;
     Ok(text.split_whitespace().collect())
 }
@@ -47,7 +47,7 @@ fn each_kind_of_edit_becomes_a_branch() {
         ("-_ => newer,\n+_ => true,", "_ifBROKEN=>true,_=>newer,"),
     ];
     for (edit, branch) in cases {
-        let text = woven(edit).expect("the diff applies");
+        let text = patched(edit).expect("the diff applies");
         assert!(text.contains(branch), "{edit}\n{text}");
     }
 }
@@ -58,7 +58,7 @@ fn stale_diff_fails_the_build() {
         "-self.restart();",
         "-let newer = mine < theirs;\n-return newer;",
     ] {
-        let err = woven(stale_edit).expect_err("the text is missing");
+        let err = patched(stale_edit).expect_err("the text is missing");
         assert!(
             err.contains("a-rule: src/x.rs") && err.contains(&stale_edit[1..10]),
             "{err}"
@@ -66,7 +66,7 @@ fn stale_diff_fails_the_build() {
     }
 }
 
-#[cfg(feature = "sabotage")]
+#[cfg(feature = "mutants")]
 mod broken {
     use raftwerk_core::Rule;
     use std::collections::BTreeSet;

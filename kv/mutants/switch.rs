@@ -1,4 +1,4 @@
-//! Selects the active mutant of this crate and the crates above it. Only compiled with the `sabotage` feature.
+//! Selects the active mutant of this crate and the crates above it. Only compiled with the `mutants` feature.
 //!
 //! A simulation runs on one thread, so the selection is thread-local and applies to every node.
 

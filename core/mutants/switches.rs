@@ -1,7 +1,7 @@
 //! Selects the active mutant. Each node has its own, which its public methods activate for the
 //! current thread.
 //!
-//! This file is part of the core only with the `sabotage` feature.
+//! This file is part of the core only with the `mutants` feature.
 
 use crate::config::Config;
 use crate::membership::Members;

@@ -21,9 +21,9 @@ struct PlacedEdit<'a> {
 }
 
 /// Returns a file with a branch for each mutant that edits it.
-pub fn weave(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String> {
+pub fn apply(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String> {
     let mut text = text.to_string();
-    let failed = |rule: &Mutant, err| format!("sabotage: {}: src/{file}: {err}", rule.name);
+    let failed = |rule: &Mutant, err| format!("mutant {}: src/{file}: {err}", rule.name);
     let edits = |always: bool| {
         let rules = rules
             .iter()
@@ -54,20 +54,20 @@ pub fn weave(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String>
             kind,
         });
     }
-    let mut woven = Vec::new();
+    let mut patched = Vec::new();
     let mut next_line = 0;
     for group in groups(&lines, placed) {
         let span = group[0].span.clone();
-        woven.extend(
+        patched.extend(
             lines[next_line..span.start]
                 .iter()
                 .map(|line| line.to_string()),
         );
-        woven.push(branches(&lines, &group));
+        patched.push(branches(&lines, &group));
         next_line = span.end;
     }
-    woven.extend(lines[next_line..].iter().map(|line| line.to_string()));
-    Ok(woven.join("\n"))
+    patched.extend(lines[next_line..].iter().map(|line| line.to_string()));
+    Ok(patched.join("\n"))
 }
 
 /// Groups overlapping edits in file order, and gives each edit the span of its group.

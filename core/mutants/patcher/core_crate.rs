@@ -6,18 +6,18 @@ use std::fmt::Write as _;
 /// The switch of a core mutant.
 pub fn core_switch(rule: &str) -> String {
     match rule {
-        "any-rule" => "crate::sabotage::breaks_any()".to_string(),
-        _ => format!("crate::sabotage::breaks(crate::Rule::{})", ident(rule)),
+        "any-rule" => "crate::mutants::breaks_any()".to_string(),
+        _ => format!("crate::mutants::breaks(crate::Rule::{})", ident(rule)),
     }
 }
 
 /// Makes each public method of `Raft` activate its node's mutant. Invariant checks run unmutated.
 pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
-    let (mut woven, mut signature) = (String::new(), String::new());
+    let (mut patched, mut signature) = (String::new(), String::new());
     let mut in_raft_impl = false;
     for line in text.lines() {
-        woven += line;
-        woven.push('\n');
+        patched += line;
+        patched.push('\n');
         match line {
             "impl Raft {" => in_raft_impl = file != "invariants.rs",
             "}" => in_raft_impl = false,
@@ -32,13 +32,13 @@ pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
             } else {
                 ""
             };
-            let breaking = "let _breaking = crate::sabotage::breaking";
+            let breaking = "let _breaking = crate::mutants::breaking";
             // Writing to a string cannot fail.
-            let _ = writeln!(woven, "        {breaking}(&{node}config);");
+            let _ = writeln!(patched, "        {breaking}(&{node}config);");
             signature.clear();
         }
     }
-    woven
+    patched
 }
 
 /// `e5-length` as `E5Length`.
