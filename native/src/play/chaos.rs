@@ -104,6 +104,7 @@ impl FaultHandler {
     }
 
     async fn restart(&self, node: u64) -> Result<FaultReport, ApiError> {
+        self.fleet.wait_for_exit(node).await;
         let mut cuts = self.cuts.lock().await;
         let pid = self.fleet.restart(node)?;
         cuts.mark_restarted(node);

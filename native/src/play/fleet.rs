@@ -113,7 +113,11 @@ impl Fleet {
         let view = |(&node, slot): (&u64, &Slot)| ProcessView {
             node,
             condition: slot.condition,
-            pid: slot.process.as_ref().map(|process| process.pid),
+            pid: slot
+                .process
+                .as_ref()
+                .filter(|_| slot.condition != NodeCondition::Crashed)
+                .map(|process| process.pid),
             url: slot.url(),
         };
         self.lock().iter().map(view).collect()
@@ -208,10 +212,14 @@ impl Fleet {
                 )));
             };
             slot.exit_requested = true;
+            slot.condition = NodeCondition::Crashed;
+            self.killed_at
+                .store(raftwerk_channels::clock::now().0, SeqCst);
             process
         };
-        self.killed_at
-            .store(raftwerk_channels::clock::now().0, SeqCst);
+        // Announce the crash first. The other nodes can elect a leader before the exit is reported, and
+        // the web UI would then show the crash after the election.
+        self.changed();
         // It is fine if the process has just exited.
         let _ = process.signal(Signal::KILL);
         let gone = self.until(KILL_WAIT, |slots| slots[&node].process.is_none());
@@ -220,6 +228,14 @@ impl Fleet {
         }
         let message = format!("process {} of node {node} did not exit", process.pid);
         Err(FleetError::Failed(message))
+    }
+
+    /// Waits for the process of a node that is reported as crashed to exit, so that it can be restarted.
+    pub async fn wait_for_exit(&self, node: u64) {
+        let is_exiting =
+            |slot: &Slot| slot.condition == NodeCondition::Crashed && slot.process.is_some();
+        self.until(KILL_WAIT, |slots| !slots.get(&node).is_some_and(is_exiting))
+            .await;
     }
 
     /// Freezes a node with SIGSTOP.
