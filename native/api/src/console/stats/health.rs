@@ -22,8 +22,17 @@ pub fn assess_nodes(
         .filter_map(|part| Some((part.leader_term?, part.node.id)));
     let leader = claims.max().map(|(_, node)| node).or(known_leader);
     let responds = |node: &u64| responding.iter().any(|part| part.node.id == *node);
-    figures.spare_voters = leader.filter(responds).and_then(|leader| {
-        let is_connected = |node: &&u64| responds(node) && !broken.contains(&link(leader, **node));
+    figures.spare_voters = leader.and_then(|leader| {
+        let follows =
+            |part: &&Part| part.leader == Some(leader) && !part.unreachable.contains(&leader);
+        let is_connected = |node: &&u64| {
+            if responds(&leader) {
+                return responds(node) && !broken.contains(&link(leader, **node));
+            }
+            // A busy leader can miss the deadline for its report. Its followers show whether it still leads.
+            let mut followers = responding.iter().copied().filter(follows);
+            followers.any(|part| [leader, part.node.id].contains(*node))
+        };
         let connected = voters.iter().filter(is_connected).count();
         (connected as u64).checked_sub(voters.len() as u64 / 2 + 1)
     });
@@ -48,7 +57,9 @@ pub fn assess_nodes(
     }
     // Each node sees only its own links and its own leader, so the problems above replace those.
     let reported = responding.iter().flat_map(|part| reported_problems(part));
-    problems.extend(reported.filter(|it| ![PEER_UNREACHABLE, "no_leader"].contains(&&*it.kind)));
+    problems.extend(
+        reported.filter(|problem| ![PEER_UNREACHABLE, "no_leader"].contains(&&*problem.kind)),
+    );
     // The node that raised an alarm may be gone.
     for alarm in &figures.alarms {
         let problem = match alarm.as_str() {
@@ -64,7 +75,7 @@ pub fn assess_nodes(
 pub fn assess_ranges(figures: &mut ClusterMetrics) {
     let problems = &mut figures.problems;
     // The advice covers these, one range at a time.
-    problems.retain(|it| !["range_no_leader", "range_unavailable"].contains(&&*it.kind));
+    problems.retain(|problem| !["range_no_leader", "range_unavailable"].contains(&&*problem.kind));
     // High load is not a health problem, so only the Ranges tab reports it.
     let ranges = figures.ranges.iter();
     for range in ranges.filter(|range| !range.trouble.is_empty() && !range.hot) {
@@ -134,6 +145,25 @@ mod tests {
         for (dead, isolated) in [(&[3, 5][..], &[4][..]), (&[1], &[])] {
             let (spare, kinds) = assess(dead, isolated);
             assert_eq!((spare, kinds[0].as_str()), (None, "no_leader"));
+        }
+    }
+
+    #[test]
+    fn a_slow_leader_is_not_critical_while_a_majority_follows_it() {
+        for (followers, expected) in [(2, Some(0)), (1, None)] {
+            let voters = [1, 2, 3, 4, 5];
+            let parts = voters.map(|id| {
+                let mut part = Part::default();
+                part.node.id = id;
+                if id != 1 {
+                    part.node.version = "1".to_string();
+                    part.leader = (id <= 1 + followers).then_some(1);
+                }
+                part
+            });
+            let mut figures = Figures::default();
+            assess_nodes(&mut figures, &parts, &voters, Some(1));
+            assert_eq!(figures.spare_voters, expected);
         }
     }
 

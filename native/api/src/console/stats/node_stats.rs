@@ -38,8 +38,10 @@ pub struct NodeStats {
     pub sent: u64,
     pub samples: Vec<Sample>,
     pub node: NodeMetrics,
-    /// Its term, if it leads `main`. Releases up to 0.4.0 omit this and the next field.
+    /// Its term, if it leads `main`. Releases up to 0.4.0 omit this and the next two fields.
     pub leader_term: Option<u64>,
+    /// The leader of `main`, according to this node.
+    pub leader: Option<u64>,
     /// The members that it cannot send to.
     pub unreachable: Vec<u64>,
     /// The leases of the ranges that it leads.
@@ -127,6 +129,7 @@ impl Sampler {
                 ..described(&status)
             },
             leader_term: (status.leader == Some(status.node)).then_some(status.term),
+            leader: status.leader,
             unreachable: unreachable.map(|member| member.id).collect(),
             ..NodeStats::default()
         };
