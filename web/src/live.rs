@@ -37,7 +37,7 @@ mod shared_view;
 mod socket;
 pub mod timeline_data;
 
-use crate::app::action::{Action, READ_ONLY_IN_PAST};
+use crate::app::action::Action;
 use crate::text::t;
 use aggregator::Aggregator;
 use clients::ClientTable;
@@ -367,7 +367,7 @@ impl Live {
     /// Why it cannot even begin, in one sentence.
     pub fn act(&self, what: &SimAction) -> Result<(), String> {
         if !self.is_following() {
-            return Err(READ_ONLY_IN_PAST.to_string());
+            return Err(t!("live.read_only").to_string());
         }
         if self.0.range.is_some() {
             return Err(t!("live.only_main").to_string());

@@ -143,6 +143,12 @@ impl Publisher {
         self.last_cause = None;
     }
 
+    /// Starts recording in full, because a peer has probably stopped. If it was the leader, a replay
+    /// measures the detection time from the probe that this node sends next.
+    pub fn on_peer_stopped(&mut self) {
+        self.sampler.note_election();
+    }
+
     /// Publishes a trace event.
     pub fn publish(&mut self, event: Event) {
         if is_election(&event.kind) {

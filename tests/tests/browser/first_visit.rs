@@ -117,8 +117,8 @@ async fn live(viewport: Viewport) -> Result<()> {
     let (_play, url, mut visitor) = arrive_live(viewport).await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    visitor.break_and_read("read raftwerk-demo: 1").await?;
-    ensure!(crate::history::cli(&url, &["get", "raftwerk-demo"])? == "1");
+    visitor.break_and_read("read _rw: 1").await?;
+    ensure!(crate::history::cli(&url, &["get", "_rw"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
     visitor.browser.goto(&format!("{url}/?mode=live")).await?;
     visitor
@@ -127,7 +127,7 @@ async fn live(viewport: Viewport) -> Result<()> {
         .await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    visitor.sees("raftwerk-demo=2").await
+    visitor.sees("_rw=2").await
 }
 
 #[tokio::test]

@@ -92,9 +92,7 @@ async fn a_write_and_a_read_are_replayed_and_the_present_returns() -> Result<()>
     browser
         .wait_for_text("#replay-title", "confirmed a read")
         .await?;
-    browser
-        .wait_for_text(".stage", "read raftwerk-demo: 1")
-        .await?;
+    browser.wait_for_text(".stage", "read _rw: 1").await?;
     browser.find("#live-moment[data-live='true']").await?;
     browser.ensure_no_console_errors().await
 }
@@ -117,9 +115,9 @@ async fn an_election_that_nobody_watched_is_replayed_with_its_gap() -> Result<()
     browser.wait_for("const button = document.querySelector('.replay-election'); button?.click(); return !!button").await?;
     let gap = format!("Nothing was recorded from S{old}");
     browser.wait_for_text("#replay-gaps", &gap).await?;
-    browser
-        .wait_for_text("#replay-details", "first commit")
-        .await?;
+    for phase in ["detection", "first commit"] {
+        browser.wait_for_text("#replay-details", phase).await?;
+    }
     step_until(&browser, "[data-flight][data-kind=Vote]").await
 }
 

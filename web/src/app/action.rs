@@ -9,12 +9,6 @@ use crate::live::replay::file::Contents;
 use raftwerk_core::Switches;
 use raftwerk_sim::{Action as SimAction, Op};
 
-/// Shown when a change to a real cluster is requested while changes are locked.
-pub const LOCKED_MESSAGE: &str = "Changes are locked. Press Unlock changes in the top bar.";
-
-/// Shown when it is requested at a moment of the past.
-pub const READ_ONLY_IN_PAST: &str = "History is read-only. Select Back to now to make changes.";
-
 /// The faults that a cluster supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FaultSupport {

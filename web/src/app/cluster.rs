@@ -7,10 +7,11 @@ mod simulated;
 
 pub use simulated::Playback;
 
-use crate::app::action::{Action, FaultSupport, LOCKED_MESSAGE, READ_ONLY_IN_PAST};
+use crate::app::action::{Action, FaultSupport};
 use crate::live::SeekOutcome;
 use crate::panels::panel::{ago, format_duration, format_time};
 use crate::playground::driver::Undo;
+use crate::text::t;
 use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -110,8 +111,8 @@ impl Capabilities {
         reported: true,
         slow_motion: false,
         requires_unlock: true,
-        // A real cluster may have a key `x` that matters.
-        demo_key: "raftwerk-demo",
+        // Short enough for a log cell, but unlike `x`, unlikely to exist in a real cluster.
+        demo_key: "_rw",
     };
 
     pub const SLOW_MOTION: Capabilities = Capabilities {
@@ -135,9 +136,9 @@ impl Capabilities {
     #[must_use]
     pub fn lock_reason(self, unlocked: bool, past: bool) -> Option<&'static str> {
         if past {
-            Some(READ_ONLY_IN_PAST)
+            Some(t!("live.read_only"))
         } else {
-            (self.requires_unlock && !unlocked).then_some(LOCKED_MESSAGE)
+            (self.requires_unlock && !unlocked).then_some(t!("lock.locked"))
         }
     }
 }

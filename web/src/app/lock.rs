@@ -1,7 +1,7 @@
 //! The lock that guards changes to a real cluster, and the dialog that confirms them.
 
 use super::App;
-use crate::app::action::{Action, READ_ONLY_IN_PAST};
+use crate::app::action::Action;
 use crate::live::console::failover_test;
 use crate::live::requests::executor_description;
 use crate::ranges::consequences;
@@ -35,7 +35,7 @@ impl App {
         if !self.caps().requires_unlock || !action.changes_cluster() {
             self.execute(ctx, action);
         } else if self.is_past() {
-            self.show_toast(ctx, READ_ONLY_IN_PAST.to_string(), None);
+            self.show_toast(ctx, t!("live.read_only").to_string(), None);
         } else if let Some(why) = self.faults().rejects(&action) {
             self.show_toast(ctx, why.to_string(), None);
         } else if self.lock.unlocked && !matches!(action, Action::ChangeRanges(_)) {

@@ -245,7 +245,7 @@ impl App {
             .dispatch
             .reform(move |_| Action::Replay(ReplayAction::Automatic(!is_on)));
         Some(html! { <>
-            <h2>{ "Live" }</h2>
+            <h2>{ t!("live.name") }</h2>
             <label class="check">
                 <input type="checkbox" id="auto-replay" checked={is_on} {onchange} />
                 <span>{ t!("replay.automatic") }</span>

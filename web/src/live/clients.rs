@@ -1,6 +1,7 @@
 //! The clients of Live mode, with their pending and completed operations.
 
 use super::flights::{TRAVEL_TIME, flight_id};
+use crate::text::t;
 use raftwerk_sim::Op;
 use raftwerk_wire::view::{ClientView, InFlightClientMessage, MessageView, OperationView};
 use std::collections::VecDeque;
@@ -49,12 +50,9 @@ impl ClientTable {
     /// The client does not exist or already has a pending operation.
     pub fn start(&mut self, now: u64, client: u64, node: u64, op: &Op) -> Result<u64, String> {
         let found = self.clients.iter_mut().find(|other| other.id == client);
-        let client = found.ok_or_else(|| format!("There is no client {client}."))?;
+        let client = found.ok_or_else(|| t!("outcome.no_client", client))?;
         if client.current.is_some() {
-            return Err(format!(
-                "Client {} is waiting for a response. Choose another client.",
-                client.id
-            ));
+            return Err(t!("outcome.client_busy", client = client.id));
         }
         let (kind, mode) = match op {
             Op::Get { mode, .. } => ("Get", Some(mode.name().to_string())),

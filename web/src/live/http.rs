@@ -5,6 +5,7 @@ use super::requests::{
     no_response_outcome, parse_outcome,
 };
 use crate::app::host::Host;
+use crate::text::t;
 use raftwerk_sim::Op;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
 use raftwerk_wire::observe::Chaos;
@@ -31,9 +32,9 @@ pub enum HttpError {
 impl fmt::Display for HttpError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            HttpError::Timeout => write!(f, "no response in {} s", TIMEOUT_MS / 1_000),
-            HttpError::ConnectionFailed => f.write_str("the connection failed"),
-            HttpError::Failed => f.write_str("the request failed"),
+            HttpError::Timeout => f.write_str(&t!("outcome.timeout", seconds = TIMEOUT_MS / 1_000)),
+            HttpError::ConnectionFailed => f.write_str(t!("outcome.connection_failed")),
+            HttpError::Failed => f.write_str(t!("outcome.request_failed")),
         }
     }
 }
@@ -115,7 +116,7 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
     let reply = send(&request).await?;
     match reply.status {
         200..=299 => Ok(()),
-        403 => Err("Fault injection is disabled. Start the nodes with --enable-chaos.".to_string()),
+        403 => Err(t!("effect.chaos_disabled").to_string()),
         _ => Err(describe_problem(&reply)),
     }
 }

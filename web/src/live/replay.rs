@@ -33,10 +33,12 @@ use gaps::Gap;
 use order::{Step, StepKind};
 use pacing::FLIGHT;
 use raftwerk_core::Time;
-use raftwerk_core::trace::{Cause, Kind};
+use raftwerk_core::trace::{Cause, IgnoreReason, Kind};
 use raftwerk_wire::observe::ReportKind;
-use raftwerk_wire::recording::ClusterRecording;
-use raftwerk_wire::view::{ClusterView, EventView, InFlightMessage, NodeCondition};
+use raftwerk_wire::recording::{ClusterRecording, ReplaySubject};
+use raftwerk_wire::view::{
+    AppendRejection, ClusterView, EventView, InFlightMessage, MessageView, NodeCondition,
+};
 use scope::Scope;
 use state::{Catalog, ClusterState};
 use std::collections::BTreeMap;
@@ -123,6 +125,14 @@ impl Replay {
         self.positions.last().unwrap_or(&0) + pacing::LEAD_OUT
     }
 
+    /// Whether it shows a write or a read.
+    fn is_request(&self) -> bool {
+        matches!(
+            self.scope.subject,
+            ReplaySubject::Write { .. } | ReplaySubject::Read { .. }
+        )
+    }
+
     /// The cluster at a position.
     fn view(&self, position: u64) -> ClusterView {
         let mut state = self.initial.clone();
@@ -140,7 +150,7 @@ impl Replay {
     }
 
     fn steps_done(&self, position: u64) -> usize {
-        self.positions.partition_point(|at| *at <= position)
+        self.positions.partition_point(|start| *start <= position)
     }
 
     /// The position of the first step at or after a time.
@@ -229,6 +239,9 @@ impl Replay {
             content.last_entry = appended
                 .and_then(|last| self.catalog.entry(step.node, last, content.term))
                 .map(|entry| Box::new(entry.clone()));
+            if content.kind == "AppendReply" {
+                self.restore_append_result(&mut content, index, state.durable_index(step.node));
+            }
             flights.push(InFlightMessage {
                 id: flight_id(step.node, step.boot, *serial),
                 from: step.node,
@@ -241,6 +254,37 @@ impl Replay {
             });
         }
         flights
+    }
+
+    /// Fills in the result of the AppendEntries response that is sent at the step `sent`. Recordings omit
+    /// it, so it comes from the sender's last decision. It stays unknown if that was not recorded.
+    fn restore_append_result(&self, content: &mut MessageView, sent: usize, durable: Option<u64>) {
+        let process = self.steps[sent].process();
+        let earlier = self.steps[..sent].iter().rev();
+        let term = content.term;
+        let mut events = earlier
+            .filter(|step| step.process() == process)
+            .filter_map(Step::event)
+            .take_while(|event| event.term.0 == term);
+        if content.accepted == Some(true) {
+            let received = events.find_map(|event| match event.kind {
+                Kind::AcceptedAppend { last, .. } => Some(last.0),
+                _ => None,
+            });
+            content.received_index = received;
+            content.match_index = received
+                .zip(durable)
+                .map(|(received, durable)| received.min(durable));
+        } else {
+            content.rejection = events.find_map(|event| match event.kind {
+                Kind::RefusedAppend { .. } => Some(AppendRejection::LogMismatch),
+                Kind::Ignored {
+                    reason: IgnoreReason::StaleTerm { .. },
+                    ..
+                } => Some(AppendRejection::StaleTerm),
+                _ => None,
+            });
+        }
     }
 
     /// The faults and recoveries, with their positions.

@@ -6,9 +6,6 @@ use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
 
-/// Why the members of a real cluster do not change by a click.
-const MEMBERS: &str = "The console cannot do this. Use `raftwerk transfer` or `raftwerk member`.";
-
 /// The faults to ask for, in order.
 ///
 /// # Errors
@@ -50,8 +47,10 @@ pub fn faults_for_action(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>
         | SimAction::ResumeDisk(_)
         | SimAction::CompleteWrite(_)
         | SimAction::Heartbeat(_) => Err(t!("effect.no_disk_faults").to_string()),
-        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => Err(MEMBERS.to_string()),
-        SimAction::Request { .. } => Err("Operations are sent over HTTP, not as faults.".into()),
+        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => {
+            Err(t!("effect.use_cli").to_string())
+        }
+        SimAction::Request { .. } => Err(t!("effect.not_a_fault").into()),
         SimAction::CutOff(group) => {
             let inside = |id: &u64| group.contains(id);
             let across = members
@@ -83,7 +82,7 @@ pub fn executor_description(what: &SimAction) -> String {
         SimAction::Partition(_) | SimAction::CutOff(_) => t!("effect.partition").into(),
         SimAction::Heal => t!("effect.heal").into(),
         SimAction::Request { node, op, .. } => t!("effect.request", node, op),
-        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => MEMBERS.into(),
+        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => t!("effect.use_cli").into(),
         SimAction::Drop(_)
         | SimAction::Deliver(_)
         | SimAction::Duplicate(_)
@@ -136,8 +135,7 @@ impl Request {
     pub fn local_rejection(&self) -> Option<Reply> {
         let route = self.path.split('?').next().unwrap_or_default();
         let problem = matches!(route, "v1/kv/." | "v1/kv/..").then(|| Problem {
-            detail: "A browser cannot address this key. Nothing was done; use the command line."
-                .to_string(),
+            detail: t!("outcome.bad_key").to_string(),
             ..Problem::default()
         })?;
         Some(Reply {
@@ -221,30 +219,30 @@ pub type Outcome = (String, &'static str);
 /// Reads an answer.
 #[must_use]
 pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
-    let from = reply
-        .node
-        .as_ref()
-        .map_or(String::new(), |node| format!(" from S{node}"));
-    let revision = reply
-        .revision
-        .as_ref()
-        .map_or(String::new(), |r| format!(", revision {r}"));
+    let from = reply.node.as_ref().map_or(String::new(), |node| {
+        format!(" {}", t!("outcome.from_node", node))
+    });
+    let revision = reply.revision.as_ref().map_or(String::new(), |revision| {
+        format!(", {}", t!("outcome.revision", revision))
+    });
     match (op, reply.status) {
         (Op::Get { mode, .. }, 200) => {
             let age = match (mode, &reply.age) {
-                (ReadMode::Stale, Some(age)) => format!(", at most {age} ms old"),
-                (ReadMode::Stale, None) => ", age unknown".to_string(),
+                (ReadMode::Stale, Some(age)) => format!(", {}", t!("outcome.max_age", age)),
+                (ReadMode::Stale, None) => format!(", {}", t!("outcome.age_unknown")),
                 _ => String::new(),
             };
             (format!("{}{revision}{age}", kept(&reply.body)), "ok")
         }
-        (Op::Get { .. }, 404) => ("absent".to_string(), "ok"),
-        (Op::Delete { .. }, 404) => (format!("was absent{from}"), "ok"),
-        (_, 200..=299) => (format!("done{from}{revision}"), "ok"),
+        (Op::Get { .. }, 404) => (t!("outcome.absent").to_string(), "ok"),
+        (Op::Delete { .. }, 404) => (t!("outcome.was_absent", from), "ok"),
+        (_, 200..=299) => (t!("outcome.done", from, revision), "ok"),
         (_, 412) => {
-            let found = problem(reply).revision;
-            let found = found.map_or(String::new(), |found| format!(" (its revision is {found})"));
-            (format!("not as expected{found}"), "failed")
+            let text = match problem(reply).revision {
+                Some(revision) => t!("outcome.unexpected_revision", revision),
+                None => t!("outcome.unexpected").to_string(),
+            };
+            (text, "failed")
         }
         (Op::Get { .. }, 504) => (describe_problem(reply), "failed"),
         (_, 504) => (describe_problem(reply), "unknown"),
@@ -260,21 +258,21 @@ pub fn check_expected_value(expect: &str, reply: &Reply) -> Result<String, Outco
     match (reply.status, &reply.revision) {
         (200, Some(revision)) if reply.body == expect => Ok(revision.clone()),
         (200, Some(_)) => Err((
-            format!("not as expected: it is {}", shorten(&reply.body)),
+            t!("outcome.unexpected_value", value = shorten(&reply.body)),
             "failed",
         )),
-        (200, None) => Err(("the response has no revision".to_string(), "failed")),
-        (404, _) => Err(("not as expected: absent".to_string(), "failed")),
+        (200, None) => Err((t!("outcome.no_revision").to_string(), "failed")),
+        (404, _) => Err((t!("outcome.unexpected_absent").to_string(), "failed")),
         _ => Err((describe_problem(reply), "failed")),
     }
 }
 
 /// When nothing came back in time, or the connection broke.
 #[must_use]
-pub fn no_response_outcome(op: &Op, why: &str) -> Outcome {
+pub fn no_response_outcome(op: &Op, reason: &str) -> Outcome {
     match op {
-        Op::Get { .. } => (why.to_string(), "failed"),
-        _ => (format!("{why}; it may have been applied"), "unknown"),
+        Op::Get { .. } => (reason.to_string(), "failed"),
+        _ => (t!("outcome.maybe_applied", reason), "unknown"),
     }
 }
 
@@ -285,7 +283,7 @@ pub fn describe_problem(reply: &Reply) -> String {
     match (problem.detail.is_empty(), problem.kind.is_empty()) {
         (false, _) => problem.detail,
         (true, false) => problem.kind,
-        (true, true) => format!("HTTP status {}", reply.status),
+        (true, true) => t!("outcome.http_status", status = reply.status),
     }
 }
 
@@ -299,7 +297,11 @@ pub fn problem(reply: &Reply) -> Problem {
 fn kept(text: &str) -> String {
     match text.char_indices().nth(LONGEST) {
         None => text.to_string(),
-        Some((end, _)) => format!("{}… ({} bytes total)", &text[..end], text.len()),
+        Some((end, _)) => t!(
+            "outcome.truncated",
+            start = &text[..end],
+            bytes = text.len()
+        ),
     }
 }
 

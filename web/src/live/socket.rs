@@ -6,6 +6,7 @@
 use super::browser_now;
 use super::reader::{Batch, Reader};
 use super::requests::encode;
+use crate::text::t;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
@@ -49,7 +50,7 @@ impl Socket {
         resume: Option<(u64, u64)>,
         report: impl Fn(SocketEvent) + Clone + 'static,
     ) -> Result<Socket, String> {
-        let mut url = observe_url().ok_or("Could not determine the server's address.")?;
+        let mut url = observe_url().ok_or(t!("live.no_address"))?;
         let range = range.map(|name| format!("range={}", encode(name)));
         let node = node.map(|node| format!("node={node}"));
         let resume_query = resume.map(|(boot, number)| format!("boot={boot}&after={number}"));
@@ -61,7 +62,7 @@ impl Socket {
             url.push(if index == 0 { '?' } else { '&' });
             url.push_str(&text);
         }
-        let socket = WebSocket::new(&url).map_err(|_| "The browser blocked the connection.")?;
+        let socket = WebSocket::new(&url).map_err(|_| t!("live.socket_blocked"))?;
         let reader = Rc::new(RefCell::new(Reader::default()));
         let request_batch = {
             let (socket, reader) = (socket.clone(), reader.clone());

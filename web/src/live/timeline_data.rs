@@ -37,7 +37,11 @@ impl LiveTimeline {
         let (mut lanes, mut marks) = (Vec::new(), Vec::new());
         for lane in &strip.lanes {
             let node = lane.node;
-            let spans = lane.spans.iter().map(|it| span(it, strip.from)).collect();
+            let spans = lane
+                .spans
+                .iter()
+                .map(|period| span(period, strip.from))
+                .collect();
             lanes.push(Lane { node, spans });
             for (from, to) in &lane.gaps {
                 let text = t!(
@@ -73,7 +77,7 @@ impl LiveTimeline {
             }
             (Some(cursor), _) => t!("live.ago", time = since(cursor)),
             (None, Some(age)) => t!("live.last_update", time = format_coarse(age)),
-            (None, None) => "Live".to_string(),
+            (None, None) => t!("live.name").to_string(),
         }
     }
 

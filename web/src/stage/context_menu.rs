@@ -3,7 +3,7 @@
 use super::menu::{Item, Menu};
 use super::menus::{self, Target};
 use super::{Msg, Stage};
-use crate::app::action::{Action, READ_ONLY_IN_PAST, Selection};
+use crate::app::action::{Action, Selection};
 use crate::text::t;
 use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;
@@ -16,7 +16,7 @@ impl Stage {
             &props.view,
             target,
             props.caps,
-            props.past.then_some(READ_ONLY_IN_PAST),
+            props.past.then_some(t!("live.read_only")),
         )?;
         let is_allowed = |action: &Action| {
             props.faults.rejects(action).is_none() && props.display.allows(action)

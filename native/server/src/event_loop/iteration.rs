@@ -117,7 +117,10 @@ impl Iteration<'_> {
                 self.input(now, Input::PersistFailed(seq));
             }
             PriorityEvent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
-            PriorityEvent::PeerStopped(peer) => self.input(now, Input::PeerStopped(peer)),
+            PriorityEvent::PeerStopped(peer) => {
+                self.driver.publisher.on_peer_stopped();
+                self.input(now, Input::PeerStopped(peer));
+            }
             PriorityEvent::Snapshot(report) => self.snapshot_report(now, report),
             PriorityEvent::Store(reply) => {
                 let _ = reply.send(store.clone());

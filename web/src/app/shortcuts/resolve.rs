@@ -1,11 +1,12 @@
 //! Resolves a key press to a command, given the cluster's state and the selection.
 
 use super::{Shortcut, lookup};
-use crate::app::action::{Action, LOCKED_MESSAGE, Selection};
+use crate::app::action::{Action, Selection};
 use crate::app::cluster::Capabilities;
 use crate::app::display_mode::DisplayMode;
 use crate::stage::message;
 use crate::stage::{menus, partition};
+use crate::text::t;
 use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 
@@ -52,7 +53,7 @@ pub struct KeyContext<'a> {
 pub fn read(name: &str, context: KeyContext<'_>) -> Option<KeyCommand> {
     let shortcut = lookup(name, context.caps)?;
     if context.caps.requires_unlock && !context.unlocked && shortcut.is_fault() {
-        return dispatch(Action::Toast(LOCKED_MESSAGE.to_string()));
+        return dispatch(Action::Toast(t!("lock.locked").to_string()));
     }
     match shortcut {
         Shortcut::Node => node(name, context.view),
@@ -335,7 +336,7 @@ mod tests {
     #[test]
     fn live_faults_need_unlocking() {
         let (live, node) = (Capabilities::LIVE, Selection::Node(2));
-        let toast = dispatch(Action::Toast(LOCKED_MESSAGE.to_string()));
+        let toast = dispatch(Action::Toast(t!("lock.locked").to_string()));
         for key in ["X", "Z", "T", "Shift+T", "I", "P", "H"] {
             assert_eq!(press_in(live, false, key, node), toast, "{key}");
             let unlocked = press_in(live, true, key, node);

@@ -37,7 +37,7 @@ impl App {
             <Identity live={live.clone()} connected={(status.connected_nodes, status.total)} lang={text::language()} />
             if has_tabs {
                 <div class="segments pages" role="navigation" aria-label={t!("console.name")}>
-                    { tab("tab-cluster", "Cluster", LivePage::Cluster) }
+                    { tab("tab-cluster", t!("console.cluster_tab"), LivePage::Cluster) }
                     { tab("tab-data", t!("console.data"), LivePage::Data) }
                     { tab("tab-metrics", t!("console.metrics"), LivePage::Metrics) }
                     { tab("tab-ranges", t!("bar.ranges"), LivePage::Ranges) }

@@ -5,7 +5,7 @@ mod load;
 
 use super::charts::line;
 use super::stats::{self, sign_in};
-use crate::app::action::{Action, READ_ONLY_IN_PAST};
+use crate::app::action::Action;
 use crate::panels::panel::format_duration;
 use crate::playground::driver::real_now;
 use crate::text::t;
@@ -178,7 +178,7 @@ fn words(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
             );
         }
         (Phase::Checking, _) => t!("drill.verifying").to_string(),
-        _ if props.past => READ_ONLY_IN_PAST.to_string(),
+        _ if props.past => t!("live.read_only").to_string(),
         (Phase::Idle, _) if props.signed_out => t!("drill.sign_in").to_string(),
         (Phase::Idle, _) if props.can_kill => t!("drill.about", prefix = PREFIX),
         (Phase::Idle, _) => t!("drill.about", prefix = PREFIX) + " " + t!("drill.kill_yourself"),

@@ -13,8 +13,11 @@ use yew::platform::time::sleep;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that followers get to catch up before the recording is fetched.
 const SETTLE_TIME: Duration = Duration::from_millis(250);
-/// How long a fault is given to cause an election. This and the following are in microseconds.
+/// How long to wait for a winner after a fault, and again after each new term. This and the following
+/// are in microseconds.
 const ELECTION_WAIT: u64 = 2_500_000;
+/// The limit on the total wait, since votes can be split any number of times.
+const MAX_ELECTION_WAIT: u64 = 20_000_000;
 /// How much of the recording before and after an election is fetched.
 const BEFORE_ELECTION: u64 = 4_000_000;
 const AFTER_ELECTION: u64 = 1_500_000;
@@ -37,7 +40,7 @@ impl Live {
     /// Replays the election that was won at a position of the timeline.
     pub async fn replay_election(&self, position: u64) -> Result<Replay, ReplayError> {
         let win = self
-            .wins()
+            .major_events(is_win)
             .into_iter()
             .find(|win| [win.step, win.event.at.0].contains(&position));
         let win = win.ok_or(ReplayError::NotRecorded)?.event;
@@ -100,23 +103,40 @@ impl Live {
         }
     }
 
+    /// Waits until a node wins an election, or until terms stop rising. Pre-votes do not extend the wait,
+    /// because a node without a quorum repeats them forever.
     async fn wait_for_election(&self, since: u64) {
-        let is_won = || self.wins().iter().any(|win| win.step >= since);
-        while browser_now() < since + ELECTION_WAIT && !is_won() {
+        let latest = |is_kind: fn(&Kind) -> bool| {
+            let events = self.major_events(is_kind);
+            let times = events.iter().map(|event| event.step);
+            times.filter(|time| *time >= since).max()
+        };
+        while latest(is_win).is_none() {
+            let campaign = latest(|kind| matches!(kind, Kind::StartedElection { .. }));
+            let deadline = campaign.unwrap_or(since) + ELECTION_WAIT;
+            if browser_now() >= deadline.min(since + MAX_ELECTION_WAIT) {
+                return;
+            }
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// The events in which a node became leader.
-    fn wins(&self) -> Vec<EventView> {
+    /// The matching events of all nodes, among those that are never sampled.
+    fn major_events(&self, is_kind: fn(&Kind) -> bool) -> Vec<EventView> {
         let fold = self.0.aggregator.borrow();
         let records = fold
             .history()
             .nodes()
-            .flat_map(|(_, it)| it.events().notable());
-        let wins = records.filter(|it| matches!(it.event.event.kind, Kind::BecameLeader { .. }));
-        wins.map(|record| EventView::clone(&record.event)).collect()
+            .flat_map(|(_, track)| track.events().notable());
+        records
+            .filter(|record| is_kind(&record.event.event.kind))
+            .map(|record| EventView::clone(&record.event))
+            .collect()
     }
+}
+
+fn is_win(kind: &Kind) -> bool {
+    matches!(kind, Kind::BecameLeader { .. })
 }
 
 async fn fetch(window: Window) -> Result<ClusterRecording, ReplayError> {
@@ -145,9 +165,9 @@ fn find_write(recording: &ClusterRecording, label: &str) -> Option<u64> {
         _ => None,
     });
     let writes = logs.flatten().filter(|entry| match &entry.command {
-        Some(CommandView::Write(own)) => match own.strip_suffix('\u{2026}') {
+        Some(CommandView::Write(text)) => match text.strip_suffix('\u{2026}') {
             Some(prefix) => label.starts_with(prefix),
-            None => own == label,
+            None => text == label,
         },
         _ => false,
     });

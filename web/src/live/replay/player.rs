@@ -1,7 +1,7 @@
 //! Plays a [`Replay`]. To the rest of the UI, it is a cluster that cannot be changed.
 
 use super::Replay;
-use crate::app::action::{Action, FaultSupport, READ_ONLY_IN_PAST};
+use crate::app::action::{Action, FaultSupport};
 use crate::app::cluster::{Capabilities, Cluster};
 use crate::live::SeekOutcome;
 use crate::panels::narration::is_narrated;
@@ -10,6 +10,7 @@ use crate::text::t;
 use raftwerk_core::trace::Kind;
 use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::view::{ClientView, ClusterView, EventView};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 /// A slower frame slows the replay down, so that no message is skipped (milliseconds).
@@ -32,12 +33,19 @@ pub struct Player {
     position: u64,
     is_playing: bool,
     at_end: AtEnd,
-    /// The UI's own clients. They stay on the stage, so that a request's result remains visible.
+    /// The UI's own clients. They show their results only while a request is replayed.
     clients: Vec<ClientView>,
 }
 
 impl Player {
-    pub fn new(replay: Rc<Replay>, at_end: AtEnd, clients: Vec<ClientView>) -> Player {
+    pub fn new(replay: Rc<Replay>, at_end: AtEnd, mut clients: Vec<ClientView>) -> Player {
+        if !replay.is_request() {
+            for client in &mut clients {
+                client.current = None;
+                client.done.clear();
+                client.leader = None;
+            }
+        }
         Player {
             replay,
             position: 0,
@@ -77,19 +85,38 @@ impl Player {
     /// The nearest of `stops` before or after the current position, or else that end of the replay.
     fn nearest(&self, stops: impl Iterator<Item = u64>, is_back: bool) -> u64 {
         if is_back {
-            stops.filter(|at| *at < self.position).max().unwrap_or(0)
+            stops
+                .filter(|stop| *stop < self.position)
+                .max()
+                .unwrap_or(0)
         } else {
             stops
-                .filter(|at| *at > self.position)
+                .filter(|stop| *stop > self.position)
                 .min()
                 .unwrap_or(u64::MAX)
         }
     }
 
-    fn narrated_positions(&self) -> impl Iterator<Item = u64> {
-        let events = self.replay.events.iter().filter(|it| self.is_notable(it));
+    /// The positions at which Back and Step stop: one for each narrated event or fault.
+    ///
+    /// A real node sends its messages some time after the event, and they have arrived by the next one.
+    /// Each stop is therefore delayed to the last departure before the next event, so that it shows them.
+    fn stops(&self) -> impl Iterator<Item = u64> {
+        let events = self.replay.events.iter();
+        let events = events.filter(|event| self.is_notable(event));
         let faults = self.replay.faults().map(|(position, _)| position);
-        events.map(|event| event.step).chain(faults)
+        let narrated = BTreeSet::from_iter(events.map(|event| event.step).chain(faults));
+        let departures = self.replay.flights.iter().filter(|flight| {
+            // Heartbeats and acknowledgments can follow at any time.
+            !flight.content.kind.starts_with("Append") || flight.content.entries > 0
+        });
+        let departures = BTreeSet::from_iter(departures.map(|flight| flight.sent));
+        let ends = narrated.iter().copied().skip(1).chain([u64::MAX]);
+        let stops = narrated.iter().copied().zip(ends).map(|(start, end)| {
+            let last_departure = departures.range(start..end).next_back();
+            last_departure.copied().unwrap_or(start)
+        });
+        Vec::from_iter(stops).into_iter()
     }
 }
 
@@ -154,7 +181,8 @@ impl Cluster for Player {
     }
 
     fn find_event(&self, id: u64) -> Option<EventView> {
-        self.replay.events.iter().find(|it| it.id == id).cloned()
+        let mut events = self.replay.events.iter();
+        events.find(|event| event.id == id).cloned()
     }
 
     fn position_at(&self, time: u64) -> u64 {
@@ -167,7 +195,7 @@ impl Cluster for Player {
     }
 
     fn intervene(&mut self, _: &SimAction) -> Result<Option<Undo>, String> {
-        Err(READ_ONLY_IN_PAST.to_string())
+        Err(t!("live.read_only").to_string())
     }
 
     fn navigate(&mut self, action: &Action) -> SeekOutcome {
@@ -180,8 +208,8 @@ impl Cluster for Player {
             Action::Play(_) | Action::TogglePlay => here,
             Action::Back => self.nearest(steps, true),
             Action::Forward => self.nearest(steps, false),
-            Action::PreviousLandmark => self.nearest(self.narrated_positions(), true),
-            Action::NextLandmark => self.nearest(self.narrated_positions(), false),
+            Action::PreviousLandmark => self.nearest(self.stops(), true),
+            Action::NextLandmark => self.nearest(self.stops(), false),
             Action::BackTime => here.saturating_sub(TICK),
             Action::ForwardTime => here + TICK,
             Action::Start => 0,

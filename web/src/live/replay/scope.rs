@@ -2,7 +2,7 @@
 
 use super::order::{Step, StepKind, signed};
 use crate::live::overview::PARTITION_MERGE_WINDOW;
-use raftwerk_core::trace::{CommitReason, Event, Kind};
+use raftwerk_core::trace::{Cause, CommitReason, Event, Kind};
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::recording::{EventPriority, ReplaySubject, ReplayTarget, priority};
 use raftwerk_wire::view::NodeCondition;
@@ -16,7 +16,7 @@ const FAULT_TIME: Range<i64> = 150_000..1_500_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PhaseKind {
-    /// From the fault, or else the last heartbeat, to the first campaign.
+    /// From the fault, or else the closed connection or the last heartbeat, to the first campaign.
     Detection,
     /// From the first campaign to the win.
     Election,
@@ -105,7 +105,9 @@ impl Search<'_> {
         Scope {
             subject,
             steps: first..last + 1,
-            start: phases.first().map_or(self.time(first), |it| it.time.start),
+            start: phases
+                .first()
+                .map_or(self.time(first), |phase| phase.time.start),
             phases,
             is_truncated: false,
             old_leader: self.leader_before(first),
@@ -129,13 +131,14 @@ impl Search<'_> {
         known.max_by_key(|(_, term)| *term)
     }
 
+    /// The election of `term`, from the first sign of the old leader's failure to the new leader's first commit.
     fn election(&self, term: u64) -> Option<Scope> {
         let won = self.event(self.first, |event| is_win(event) && event.term.0 == term)?;
         let Kind::BecameLeader { votes } = &self.steps[won].event()?.kind else {
             return None;
         };
         let previous_win =
-            (self.first..won).rfind(|at| self.steps[*at].event().is_some_and(is_win));
+            (self.first..won).rfind(|index| self.steps[*index].event().is_some_and(is_win));
         let floor = previous_win.map_or(self.first, |index| index + 1);
         // A node that is cut off campaigns all the time, and has no part in this election.
         let is_campaign = |event: &Event| match event.kind {
@@ -147,16 +150,18 @@ impl Search<'_> {
         };
         let campaign_from = |from| {
             let mut campaigns =
-                (from..won).filter(|at| self.steps[*at].event().is_some_and(is_campaign));
+                (from..won).filter(|index| self.steps[*index].event().is_some_and(is_campaign));
             campaigns.find(|index| !self.is_abandoned(*index, won))
         };
         let fault = self.leader_fault(floor..won);
         let fault = fault.filter(|fault| campaign_from(*fault).is_some());
         let campaign = campaign_from(fault.unwrap_or(floor)).unwrap_or(won);
 
+        let first_sign = fault.or_else(|| self.leader_probe(floor, campaign));
+
         let mut phases = Vec::new();
-        let failed_at = match (fault, &self.steps[campaign].event()?.kind) {
-            (Some(fault), _) => Some(self.time(fault)),
+        let failed_at = match (first_sign, &self.steps[campaign].event()?.kind) {
+            (Some(index), _) => Some(self.time(index)),
             (
                 None,
                 Kind::ElectionTimedOut {
@@ -180,17 +185,36 @@ impl Search<'_> {
         let was_leaderless = matches!(first.kind, Kind::ElectionTimedOut { leader: None, .. });
         Some(Scope {
             is_truncated: fault.is_none() && was_leaderless && first.term.0 > 0,
-            ..self.scope(subject, fault.unwrap_or(campaign), last, phases)
+            ..self.scope(subject, first_sign.unwrap_or(campaign), last, phases)
+        })
+    }
+
+    /// The step at which the node that started `campaign` noticed that the leader's connections had closed.
+    ///
+    /// The core emits no event for that. It does probe the leader with a ReadIndex request, and sends it
+    /// no other request until the pre-vote.
+    fn leader_probe(&self, floor: usize, campaign: usize) -> Option<usize> {
+        let Cause::Link(leader) = self.steps[campaign].event()?.cause else {
+            return None;
+        };
+        let process = self.steps[campaign].process();
+        (floor..campaign).rfind(|index| {
+            let step = &self.steps[*index];
+            let is_probe = matches!(
+                step.report(),
+                Some(ReportKind::Sent { to, content, .. }) if *to == leader.0 && content.kind == "ReadIndex"
+            );
+            is_probe && step.process() == process
         })
     }
 
     /// Whether the node that started a campaign returned to the old leader before the step `won`.
     fn is_abandoned(&self, campaign: usize, won: usize) -> bool {
         let node = self.steps[campaign].node;
-        let own = self.steps[campaign..won]
+        let node_steps = self.steps[campaign..won]
             .iter()
             .filter(|step| step.node == node);
-        own.filter_map(Step::event).any(|event| {
+        node_steps.filter_map(Step::event).any(|event| {
             matches!(
                 event.kind,
                 Kind::FoundLeader { .. }
@@ -202,10 +226,10 @@ impl Search<'_> {
 
     /// The index of the no-op that the winner of an election appends.
     fn no_op(&self, won: usize) -> Option<u64> {
-        let own = self.steps[..won]
+        let node_steps = self.steps[..won]
             .iter()
             .filter(|step| step.node == self.steps[won].node);
-        own.rev().find_map(|step| match step.event()?.kind {
+        node_steps.rev().find_map(|step| match step.event()?.kind {
             Kind::StartedElection { last, .. } => Some(last.index.0.saturating_add(1)),
             _ => None,
         })
@@ -222,7 +246,7 @@ impl Search<'_> {
                 }
                 StepKind::Cuts(peers) => peers
                     .iter()
-                    .any(|peer| leader.is_some_and(|it| [step.node, *peer].contains(&it))),
+                    .any(|peer| leader.is_some_and(|leader| [step.node, *peer].contains(&leader))),
                 StepKind::Report(_) => false,
             }
         });
@@ -258,11 +282,12 @@ impl Search<'_> {
             _ => false,
         };
         let soon = (index..self.steps.len()).take(FOLLOWER_STEPS);
-        let soon = soon.take_while(|at| self.time(*at) - self.time(index) <= FOLLOWER_WAIT);
-        let last = soon.filter(|at| self.steps[*at].event().is_some_and(catches_up));
+        let soon = soon.take_while(|later| self.time(*later) - self.time(index) <= FOLLOWER_WAIT);
+        let last = soon.filter(|index| self.steps[*index].event().is_some_and(catches_up));
         last.last().unwrap_or(index)
     }
 
+    /// The first fault and its consequences, or the election that followed it.
     fn fault(&self) -> Option<Scope> {
         let is_fault = |index: &usize| self.steps[*index].report().is_none();
         let fault = (self.first..self.steps.len()).find(is_fault)?;

@@ -120,10 +120,15 @@ impl ClusterState {
         node.map_or(NodeCondition::Unknown, NodeState::condition)
     }
 
+    /// The last log index that a node has on disk, if its state is known.
+    pub fn durable_index(&self, node: u64) -> Option<u64> {
+        Some(self.nodes.get(&node)?.view.as_ref()?.disk.durable)
+    }
+
     pub fn is_cut(&self, from: u64, to: u64) -> bool {
         self.nodes
             .get(&from)
-            .is_some_and(|it| it.cuts.contains(&to))
+            .is_some_and(|node| node.cuts.contains(&to))
     }
 
     pub fn apply(&mut self, step: &Step, catalog: &Catalog) {
@@ -166,7 +171,12 @@ impl ClusterState {
         let running = Vec::from_iter(running.copied());
         let views = || self.nodes.values().filter_map(|node| node.view.as_ref());
         let newest = views().max_by_key(|view| (!view.voters.is_empty(), view.term, view.commit));
-        let groups = find_partitions(&ids, &cuts, newest.map_or(&[], |it| &it.voters), &running);
+        let groups = find_partitions(
+            &ids,
+            &cuts,
+            newest.map_or(&[], |view| &view.voters),
+            &running,
+        );
         let committed = views().map(|view| view.commit).max().unwrap_or(0);
         let card = |(id, node): (u64, NodeState)| NodeCard {
             id,
@@ -186,16 +196,16 @@ impl ClusterState {
 }
 
 fn apply_election(view: &mut NodeView, event: &Event) {
-    let own = view.id;
+    let own_id = view.id;
     match event.kind {
         Kind::StartedPreVote { .. } | Kind::StartedElection { .. } => {
             let vote = |&node: &u64| VoteView {
                 node,
-                granted: (node == own).then_some(true),
+                granted: (node == own_id).then_some(true),
             };
             view.votes = view.voters.iter().map(vote).collect();
             if matches!(event.kind, Kind::StartedElection { .. }) {
-                view.vote = Some(own);
+                view.vote = Some(own_id);
             }
         }
         Kind::CountedVote { from, granted, .. } => {
@@ -222,7 +232,7 @@ fn apply_election(view: &mut NodeView, event: &Event) {
                 snapshot: None,
                 suspect: false,
             };
-            view.peers = members.filter(|id| **id != own).map(peer).collect();
+            view.peers = members.filter(|id| **id != own_id).map(peer).collect();
             view.election = None;
         }
         _ => {}
@@ -294,5 +304,5 @@ fn set_last(log: &mut LogView, last: u64) {
     log.first_shown = log
         .entries
         .first()
-        .map_or(last.saturating_add(1), |it| it.index);
+        .map_or(last.saturating_add(1), |entry| entry.index);
 }

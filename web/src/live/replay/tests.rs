@@ -1,10 +1,13 @@
 use super::file::Contents;
 use super::gaps::GapKind;
 use super::*;
+use crate::app::action::Action;
+use crate::app::cluster::Cluster;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::observe::{Report, SupervisorEvent};
 use raftwerk_wire::recording::{RecordingItem, ReplaySubject, ReplayTarget};
 use raftwerk_wire::view::{CommandView, ItemView};
+use std::rc::Rc;
 
 /// The crash of the leader among five real processes.
 fn failover() -> ClusterRecording {
@@ -77,6 +80,42 @@ fn a_failover_has_three_phases_and_ends_with_the_no_op_committed() {
     let delivered = Vec::from_iter(votes.filter(|flight| flight.to != old));
     assert_eq!(delivered.len(), 3);
     assert!(delivered.iter().all(|it| it.due >= Some(it.sent + FLIGHT)));
+}
+
+#[test]
+fn stepping_shows_the_vote_requests_in_flight() {
+    let replay = Rc::new(Replay::new(failover()).unwrap());
+    let mut player = Player::new(Rc::clone(&replay), AtEnd::Pause, Vec::new());
+    let mut kinds = Vec::new();
+    while player.time() < replay.length() as f64 {
+        player.navigate(&Action::NextLandmark);
+        let flights = player.full_view().flights.into_iter();
+        let departing = flights.filter(|flight| flight.sent == player.time() as u64);
+        kinds.extend(departing.map(|flight| flight.content.kind));
+    }
+    assert!(kinds.iter().any(|kind| kind == "Vote"), "{kinds:?}");
+}
+
+#[test]
+fn acknowledgments_report_the_no_op() {
+    let replay = Replay::new(failover()).unwrap();
+    let no_op = replay.view(replay.length()).committed;
+    let mut contents = replay.flights.iter().map(|flight| &flight.content);
+    assert!(contents.any(|content| {
+        content.received_index == Some(no_op) && content.match_index == Some(no_op)
+    }));
+}
+
+#[test]
+fn detection_starts_at_the_closed_connection_without_a_supervisor() {
+    let mut recording = failover();
+    let items = &mut recording.items;
+    items.retain(|item| matches!(item.item, SupervisorEvent::Node(_)));
+    let term = Replay::new(failover()).unwrap().scope.new_leader.unwrap().1;
+    recording.replay.as_mut().unwrap().subject = ReplaySubject::Election { term };
+    let replay = Replay::new(recording).unwrap();
+    let names = Vec::from_iter(replay.phases().map(|(name, _)| name));
+    assert_eq!(names, ["detection", "election", "first commit"]);
 }
 
 #[test]

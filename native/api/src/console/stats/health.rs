@@ -24,7 +24,7 @@ pub fn assess_nodes(
     let responds = |node: &u64| responding.iter().any(|part| part.node.id == *node);
     figures.spare_voters = leader.and_then(|leader| {
         let follows =
-            |part: &&Part| part.leader == Some(leader) && !part.unreachable.contains(&leader);
+            |part: &&NodeStats| part.leader == Some(leader) && !part.unreachable.contains(&leader);
         let is_connected = |node: &&u64| {
             if responds(&leader) {
                 return responds(node) && !broken.contains(&link(leader, **node));
@@ -153,7 +153,7 @@ mod tests {
         for (followers, expected) in [(2, Some(0)), (1, None)] {
             let voters = [1, 2, 3, 4, 5];
             let parts = voters.map(|id| {
-                let mut part = Part::default();
+                let mut part = NodeStats::default();
                 part.node.id = id;
                 if id != 1 {
                     part.node.version = "1".to_string();
@@ -161,7 +161,7 @@ mod tests {
                 }
                 part
             });
-            let mut figures = Figures::default();
+            let mut figures = ClusterMetrics::default();
             assess_nodes(&mut figures, &parts, &voters, Some(1));
             assert_eq!(figures.spare_voters, expected);
         }
