@@ -9,7 +9,7 @@ use raftwerk_core::Refusal;
 use raftwerk_kv::{Command, CommandResult, KeyValue, Request, StoreError};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::explain::refusal;
-use raftwerk_wire::view::{ClientView, MessageView, OperationView, show_bytes};
+use raftwerk_wire::view::{ClientView, MessageView, NodeField, OperationView, show_bytes};
 
 /// The full view of a client.
 pub(crate) fn client(client: &Client) -> ClientView {
@@ -204,8 +204,16 @@ pub(crate) fn response(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Mes
         ReplyBody::Unknown => (0, None),
     };
     let mut fields = Vec::new();
+    let mut node_fields = Vec::new();
     if with_fields {
         fields = reply_fields(&reply.result, op);
+        if let ReplyBody::Refused(Refusal::NotLeader {
+            hint: Some(leader), ..
+        }) = &reply.result
+        {
+            let name = t!("op.names_as_leader").to_string();
+            node_fields.push((name, NodeField::Node(*leader)));
+        }
         fields.push((t!("op.attempt").to_string(), reply.attempt.to_string()));
     }
     MessageView {
@@ -214,6 +222,7 @@ pub(crate) fn response(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Mes
         reply: true,
         accepted,
         fields,
+        node_fields,
         ..MessageView::default()
     }
 }

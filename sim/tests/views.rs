@@ -205,9 +205,11 @@ fn reduce_to_stage(mut view: ClusterView) -> ClusterView {
     view.checks.clear();
     for flight in &mut view.flights {
         flight.content.fields.clear();
+        flight.content.node_fields.clear();
     }
     for flight in &mut view.client_flights {
         flight.content.fields.clear();
+        flight.content.node_fields.clear();
     }
     for client in &mut view.clients {
         let earlier = client.done.len().saturating_sub(1);
@@ -218,6 +220,7 @@ fn reduce_to_stage(mut view: ClusterView) -> ClusterView {
         node.log.first_shown = node.log.last + 1;
         node.peers.clear();
         node.held.clear();
+        node.held_messages.clear();
         node.store = Default::default();
         node.switches.clear();
         node.change = None;

@@ -1,8 +1,8 @@
 //! Builds a [`MessageView`]: an outline that is enough to draw a message, and its field list.
 
 use crate::text::t;
-use crate::view::{AppendRejection, EntryView, MessageView};
-use raftwerk_core::{AppendResult, Body, Message};
+use crate::view::{AppendRejection, EntryView, MessageView, NodeField};
+use raftwerk_core::{AppendResult, Body, Entry, EntryBody, Members, Message};
 
 /// The number of an append's entries that are listed individually.
 const MAX_LISTED_ENTRIES: usize = 8;
@@ -65,9 +65,27 @@ impl From<&Message> for MessageView {
     fn from(message: &Message) -> MessageView {
         MessageView {
             fields: fields(&message.body),
+            node_fields: node_fields(&message.body),
             ..MessageView::outline(message)
         }
     }
+}
+
+fn entry_field_name(entry: &Entry) -> String {
+    format!("log[{}]", entry.id.index)
+}
+
+fn node_fields(body: &Body) -> Vec<(String, NodeField)> {
+    let mut fields = Vec::new();
+    if let Body::Append { entries, .. } = body {
+        for entry in entries.iter().take(MAX_LISTED_ENTRIES) {
+            if let EntryBody::Membership(members) = &entry.body {
+                let value = NodeField::Configuration(Members::clone(members));
+                fields.push((entry_field_name(entry), value));
+            }
+        }
+    }
+    fields
 }
 
 /// The message's fields as (label, value), labelled as in Figure 2 of the Raft paper where
@@ -105,10 +123,7 @@ fn fields(body: &Body) -> Vec<(String, String)> {
             field("prevLogTerm", prev.term.to_string());
             field("entries[]", entries.len().to_string());
             for entry in entries.iter().take(MAX_LISTED_ENTRIES) {
-                field(
-                    &format!("log[{}]", entry.id.index),
-                    EntryView::from(entry).text,
-                );
+                field(&entry_field_name(entry), EntryView::from(entry).text);
             }
             field("leaderCommit", commit.to_string());
             field(t!("field.round"), round.to_string());

@@ -4,10 +4,11 @@ use crate::explain;
 use crate::text::t;
 use crate::view::{
     AutopilotView, ChangeView, DiskView, EntryView, ItemView, LogView, NodeView, PeerView,
-    ReadView, SHOWN_KEYS, SnapshotView, StoreView, TimerView, TransferView, VoteView, show_bytes,
+    ReadView, SHOWN_KEYS, SnapshotView, StoreView, TimerView, TransferView, VoteView,
+    describe_held,
 };
 use raftwerk_core::autopilot::Autopilot;
-use raftwerk_core::trace::{Held, Role};
+use raftwerk_core::trace::Role;
 use raftwerk_core::{ChangeStatus, Deadline, PendingReads, Raft, TransferStatus, View};
 use raftwerk_kv::Store;
 
@@ -19,7 +20,8 @@ impl NodeView {
         NodeView {
             log: log(view, shown_entries),
             peers: view.peers().into_iter().map(peer).collect(),
-            held: view.held().into_iter().map(held).collect(),
+            held: view.held().into_iter().map(describe_held).collect(),
+            held_messages: view.held(),
             store: StoreView::of(store),
             switches: switches(view),
             change: view.change().as_ref().map(change),
@@ -79,18 +81,11 @@ impl StoreView {
     #[must_use]
     pub fn of(store: &Store) -> StoreView {
         let page = store.range(b"", None, SHOWN_KEYS);
-        let item = |kv: &raftwerk_kv::KeyValue| ItemView {
-            key: show_bytes(&kv.key),
-            value: show_bytes(&kv.value),
-            create_revision: kv.create_revision,
-            mod_revision: kv.mod_revision,
-            version: kv.version,
-        };
         StoreView {
             revision: store.revision(),
             digest: store.digest(),
             keys: store.keys(),
-            items: page.items.iter().map(item).collect(),
+            items: page.items.iter().map(ItemView::from).collect(),
         }
     }
 }
@@ -228,20 +223,6 @@ fn read(waiting: PendingReads) -> ReadView {
         round: waiting.round.map(|round| round.0),
         index: waiting.index.map(|index| index.0),
         count: waiting.count,
-    }
-}
-
-fn held(held: Held) -> String {
-    match held {
-        Held::Vote(to) => t!("view.held_vote", to),
-        Held::OwnVote => t!("view.held_own_vote").to_string(),
-        Held::Acknowledgement {
-            to,
-            received,
-            durable,
-        } => {
-            t!("view.held_ack", received, to, durable)
-        }
     }
 }
 

@@ -16,13 +16,15 @@ pub use cluster::{
     CheckView, ClusterView, EventView, LostEntry, NodeCard, NodeCondition, PartitionView,
     StalledLink, ViolationView,
 };
-pub use message::{AppendRejection, InFlightClientMessage, InFlightMessage, MessageView};
+pub use message::{
+    AppendRejection, InFlightClientMessage, InFlightMessage, MessageView, NodeField,
+};
 pub use node::{
     AutopilotView, ChangeView, DiskView, NodeView, PeerView, ReadView, SnapshotView, TimerView,
-    TransferView, VoteView,
+    TransferView, VoteView, describe_held,
 };
 pub use settings::{LinkQuality, RunSettings, Timeouts, ms};
 pub use state::{
     CommandView, EntryView, ItemView, LogView, SHOWN_CHARS, SHOWN_ENTRIES, SHOWN_KEYS, StoreView,
-    show_bytes,
+    describe_members, show_bytes,
 };

@@ -98,17 +98,16 @@ impl History {
         branch.events.last_id().unwrap_or(branch.fork_event)
     }
 
-    /// Describes a log entry, such as `put x=1`, if the node has it now or at the end of the
-    /// branch.
+    /// A log entry, if the node has it now or at the end of the branch.
     #[must_use]
-    pub fn entry_text(&self, node: u64, index: u64) -> Option<String> {
+    pub fn entry_view(&self, node: u64, index: u64) -> Option<EntryView> {
         let read = |world: &World| {
             let node = world
                 .nodes
                 .get(usize::try_from(node.checked_sub(1)?).ok()?)?;
             let device = node.disk.device();
             let at = usize::try_from(index.checked_sub(device.base + 1)?).ok()?;
-            Some(EntryView::from(device.entries.get(at)?).text)
+            Some(EntryView::from(device.entries.get(at)?))
         };
         read(&self.world).or_else(|| self.nearest_snapshot(self.end()).and_then(read))
     }

@@ -4,7 +4,9 @@
 use super::history::{LiveHistory, NodeHistory, RETENTION, State};
 use super::node::SILENCE_TIMEOUT;
 use crate::panels::narration::node_list;
+use crate::ranges::replicas;
 use crate::text::t;
+use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Cause, Kind, Role};
 use raftwerk_sim::LandmarkKind;
 use raftwerk_wire::view::NodeCondition;
@@ -198,7 +200,12 @@ fn silences(past: &LiveHistory) -> Vec<Landmark> {
             continue;
         }
         first.retain(|one| one.0 != term);
-        let text = t!("live.leader_unreachable", leader, node = event.node);
+        let named = |replica: NodeId| NodeId(replicas::current_replicas().node(replica.0));
+        let text = t!(
+            "live.leader_unreachable",
+            leader = named(leader),
+            node = named(event.node)
+        );
         first.push((
             term,
             Landmark {
@@ -351,6 +358,8 @@ fn faults(node: u64, track: &NodeHistory) -> impl Iterator<Item = Landmark> + '_
 fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)> {
     use MarkKind::{Fault, Recovery};
     use NodeCondition::{Crashed, Frozen, Up};
+    let replicas = replicas::current_replicas();
+    let node = replicas.node(node);
     let (was, is) = (&before.node, &after.node);
     Some(match (was.process, is.process) {
         (Some(Crashed), Some(Up)) => (Recovery, t!("live.started", node)),
@@ -364,7 +373,8 @@ fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)
         _ if is.cuts.is_empty() => (Recovery, t!("live.links_restored", node)),
         _ => {
             let has_new = is.cuts.iter().any(|cut| !was.cuts.contains(cut));
-            let text = t!("live.links_cut", node, peers = node_list(&is.cuts));
+            let peers = Vec::from_iter(is.cuts.iter().map(|peer| replicas.node(*peer)));
+            let text = t!("live.links_cut", node, peers = node_list(&peers));
             (if has_new { Fault } else { Recovery }, text)
         }
     })
@@ -372,6 +382,7 @@ fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)
 
 /// When a node reported that it won.
 fn crowns(node: u64, track: &NodeHistory) -> impl Iterator<Item = Landmark> + '_ {
+    let node = replicas::current_replicas().node(node);
     track.events().notable().filter_map(move |record| {
         let event = &record.event.event;
         matches!(event.kind, Kind::BecameLeader { .. }).then(|| Landmark {

@@ -3,7 +3,8 @@
 //! A range numbers its replicas by itself, and a replica that moves gets a new number. Simulator and
 //! server report in those numbers. The app turns them into the numbers of their nodes when it takes a
 //! picture, an event or a timeline from its source, and turns them back in what a person does. So no
-//! part of the page that draws knows about replicas. `ids` says where the numbers are.
+//! part of the page that draws knows about replicas. `ids` says where the numbers are. Text is rendered again from
+//! structured values, never parsed, so text that has none (from a 0.4.0 node) keeps its replica numbers.
 
 mod ids;
 
@@ -11,9 +12,10 @@ pub use ids::node_ids_mut as nodes_of;
 
 use crate::live::timeline_data::LiveTimeline;
 use crate::text::t;
-use raftwerk_sim::{Action as SimAction, Lane, Timeline};
+use raftwerk_core::trace::Role;
+use raftwerk_sim::{Action as SimAction, HistoryError, Landmark, LandmarkKind, Lane, Timeline};
 use raftwerk_wire::ranges::{RangeMap, check_name};
-use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
+use raftwerk_wire::view::{ClusterView, EntryView, EventView, NodeCard, NodeCondition};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
@@ -156,27 +158,55 @@ impl Replicas {
             .map(|_| so_far.map(|known| known.node).collect())
     }
 
-    /// Renames the nodes in text that a server reports without structure. A name is a word of its own, which
-    /// a key or a value in `x=S1` is not.
+    /// Tells which node holds each replica, for text that has only replica numbers.
+    fn key(&self) -> String {
+        let pair = |it: &Replica| t!("ranges.replica_on_node", replica = it.id, node = it.node);
+        let pairs = Vec::from_iter(self.known.iter().map(pair)).join(", ");
+        t!("ranges.replica_key", pairs)
+    }
+
+    /// The description of a log entry.
     #[must_use]
-    pub fn text(&self, text: &str) -> String {
-        let (mut rest, mut named) = (text, String::new());
-        while let Some((before, after)) = rest.split_once('S').filter(|_| self.range.is_some()) {
-            named += before;
-            let tail = after.trim_start_matches(|one: char| one.is_ascii_digit());
-            let is_word = (named.is_empty() || named.ends_with([' ', '(', '{', '[']))
-                && !tail.starts_with(|one: char| one.is_alphanumeric() || one == '=');
-            let replica = after[..after.len() - tail.len()].parse().ok();
-            match replica
-                .filter(|_| is_word)
-                .map(|replica| self.node(replica))
-            {
-                Some(0) => (named, rest) = (named + t!("ranges.gone"), tail),
-                Some(node) => (named, rest) = (format!("{named}S{node}"), tail),
-                None => (named, rest) = (named + "S", after),
-            }
+    pub fn entry_text(&self, mut entry: EntryView) -> String {
+        ids::rewrite_entry(&mut entry, self);
+        entry.text
+    }
+
+    /// The message for a rejected action.
+    #[must_use]
+    pub fn error_text(&self, mut err: HistoryError) -> String {
+        if let HistoryError::Action(err) = &mut err {
+            ids::rewrite_error(err, self);
         }
-        named + rest
+        err.to_string()
+    }
+
+    /// The description of a mark. Both arguments use replica numbers.
+    #[must_use]
+    pub fn mark_text(&self, mark: &Landmark, lanes: &[Lane]) -> String {
+        if self.range.is_none() {
+            return mark.text.clone();
+        }
+        let Some(mut action) = mark.action.clone() else {
+            if mark.kind != LandmarkKind::Leader {
+                return mark.text.clone();
+            }
+            return match leader_at(lanes, mark.position).map(|replica| self.node(replica)) {
+                Some(node @ 1..) => t!("timeline.leads", node),
+                _ => t!("timeline.election").to_string(),
+            };
+        };
+        let mut are_known = true;
+        for id in ids::node_ids_mut(&mut action) {
+            *id = self.node(*id);
+            are_known &= *id > 0;
+        }
+        match action {
+            _ if !are_known => t!("ranges.gone").to_string(),
+            // The simulator also stops a replica that is deleted or not yet created, while its node runs.
+            SimAction::Crash(node) => t!("events.replica_stops", node),
+            action => action.to_string(),
+        }
     }
 
     /// A picture. A replica that has moved away is left out: its node has not crashed.
@@ -231,6 +261,7 @@ impl Replicas {
         if self.range.is_none() {
             return timeline;
         }
+        timeline.marks = self.marks_in(timeline.marks, &timeline.lanes);
         let mut lanes: Vec<Lane> = Vec::new();
         for mut lane in timeline.lanes {
             // The simulator destroys a replica by a crash.
@@ -246,24 +277,20 @@ impl Replicas {
         }
         lanes.sort_by_key(|lane| lane.node);
         timeline.lanes = lanes;
-        timeline.marks = self.marks(timeline.marks);
         timeline
     }
 
     /// Its marks.
     #[must_use]
-    pub fn marks(&self, mut marks: Vec<raftwerk_sim::Landmark>) -> Vec<raftwerk_sim::Landmark> {
+    pub fn marks(&self, marks: Vec<Landmark>) -> Vec<Landmark> {
+        self.marks_in(marks, &[])
+    }
+
+    fn marks_in(&self, mut marks: Vec<Landmark>, lanes: &[Lane]) -> Vec<Landmark> {
         for mark in &mut marks {
-            let mut ids = Vec::from_iter(mark.action.iter_mut().flat_map(ids::node_ids_mut));
-            ids.iter_mut().for_each(|id| **id = self.node(**id));
-            let are_known = ids.iter().all(|id| **id > 0);
-            mark.text = match &mark.action {
-                Some(action) if are_known => action.to_string(),
-                _ => self.text(&mark.text),
-            };
-            // The simulator also stops a replica that is deleted or not yet created, while its node runs.
-            if let (Some(SimAction::Crash(node @ 1..)), Some(_)) = (&mark.action, &self.range) {
-                mark.text = t!("events.replica_stops", node);
+            mark.text = self.mark_text(mark, lanes);
+            for id in mark.action.iter_mut().flat_map(ids::node_ids_mut) {
+                *id = self.node(*id);
             }
         }
         marks
@@ -279,9 +306,6 @@ impl Replicas {
             self.replica_on(lane.node) == replica
         });
         strip.lanes.sort_by_key(|lane| lane.node);
-        for mark in &mut strip.marks {
-            mark.text = self.text(&mark.text);
-        }
         reel
     }
 
@@ -300,6 +324,16 @@ impl Replicas {
         fits.then_some(what)
             .ok_or_else(|| t!("stage.no_replica").to_string())
     }
+}
+
+/// The running leader with the highest term after an event.
+fn leader_at(lanes: &[Lane], position: u64) -> Option<u64> {
+    let leaders = lanes.iter().filter_map(|lane| {
+        let span = lane.spans.iter().rfind(|span| span.position <= position)?;
+        let leads = span.role == Role::Leader && span.condition == NodeCondition::Up;
+        leads.then_some((span.term, lane.node))
+    });
+    leaders.max().map(|(_, node)| node)
 }
 
 #[cfg(test)]
@@ -332,10 +366,10 @@ mod tests {
             format!("{} {}", words.what, words.compared.unwrap_or_default())
         };
         for event in events {
-            assert_eq!(
-                said(&replicas.event(event.clone())),
-                replicas.text(&said(&event))
-            );
+            let text = said(&replicas.event(event));
+            for replica in 1..=4 {
+                assert!(!text.contains(&format!("S{replica}")), "{text}");
+            }
         }
     }
 
@@ -366,13 +400,38 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_wrote_stays_as_it_is() {
+    fn configurations_are_translated_and_user_text_is_not() {
         let replicas = Replicas::parse("r.3.1", 2).unwrap();
-        assert_eq!(replicas.text("S1 crashes."), "S3 crashes.");
         assert_eq!(replicas.to_text().unwrap(), "r.3.1");
-        assert_eq!(
-            replicas.text("S1 asks S2's help (S5): put S1=S2, DNS1, S"),
-            "S3 asks S1's help ((gone)): put S1=S2, DNS1, S"
+        let write = EntryView {
+            text: "put x=ask S1".to_string(),
+            ..EntryView::default()
+        };
+        assert_eq!(replicas.entry_text(write), "put x=ask S1");
+        let members = raftwerk_core::Members {
+            voters: vec![raftwerk_core::NodeId(1)],
+            ..Default::default()
+        };
+        let configuration = EntryView {
+            command: Some(raftwerk_wire::view::CommandView::Configuration(Box::new(
+                members,
+            ))),
+            ..EntryView::default()
+        };
+        assert!(replicas.entry_text(configuration).ends_with(" S3"));
+    }
+
+    #[test]
+    fn errors_and_marks_name_the_nodes() {
+        let (history, replicas) = moved();
+        let err = raftwerk_sim::ActionError::NotRunning(1);
+        assert_eq!(replicas.error_text(err.into()), "S7 is not running.");
+        let marks = replicas.timeline(history.timeline()).marks;
+        let first = marks.iter().find(|it| it.kind == LandmarkKind::Leader);
+        let text = first.unwrap().text.as_str();
+        assert!(
+            ["S7 leads", "S8 leads", "S9 leads"].contains(&text),
+            "{text}"
         );
     }
 }

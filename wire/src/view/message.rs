@@ -1,7 +1,9 @@
 //! Messages in flight.
 
-use super::EntryView;
+use super::{EntryView, describe_members};
+use raftwerk_core::{Members, NodeId};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// A Raft message in flight. Its screen position depends only on `sent`, `due` and the current
 /// time.
@@ -48,6 +50,25 @@ pub struct InFlightClientMessage {
     pub content: MessageView,
 }
 
+/// The value of a message field that refers to nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeField {
+    /// A leader hint.
+    Node(NodeId),
+    /// A configuration entry.
+    Configuration(Members),
+}
+
+impl fmt::Display for NodeField {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NodeField::Node(node) => write!(f, "{node}"),
+            NodeField::Configuration(members) => f.write_str(&describe_members(members)),
+        }
+    }
+}
+
 /// A message's content, for display.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MessageView {
@@ -63,6 +84,10 @@ pub struct MessageView {
     pub entries: usize,
     /// Every field, as (name, value).
     pub fields: Vec<(String, String)>,
+    /// The structured values of the `fields` that refer to nodes, by field name. Releases up to 0.4.0 do
+    /// not report them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub node_fields: Vec<(String, NodeField)>,
     /// The last entry that it carries. Only the simulator reports this.
     #[serde(skip)]
     pub last_entry: Option<Box<EntryView>>,

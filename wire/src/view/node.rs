@@ -1,8 +1,25 @@
 //! A node's report of its own state.
 
 use super::{LogView, StoreView};
-use raftwerk_core::trace::{Pace, Role};
+use crate::text::t;
+use raftwerk_core::trace::{Held, Pace, Role};
 use serde::{Deserialize, Serialize};
+
+/// Describes a message that waits for the disk.
+#[must_use]
+pub fn describe_held(held: Held) -> String {
+    match held {
+        Held::Vote(to) => t!("view.held_vote", to),
+        Held::OwnVote => t!("view.held_own_vote").to_string(),
+        Held::Acknowledgement {
+            to,
+            received,
+            durable,
+        } => {
+            t!("view.held_ack", received, to, durable)
+        }
+    }
+}
 
 /// A node's Raft and store state.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -75,6 +92,9 @@ pub struct NodeView {
     pub quiet: Option<u64>,
     /// Descriptions of the actions that wait for an fsync.
     pub held: Vec<String>,
+    /// The messages that `held` describes, in the same order. Releases up to 0.4.0 do not report them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held_messages: Vec<Held>,
     /// Why it has halted permanently.
     pub fenced: Option<String>,
     /// Describes the entries lost to log corruption. Until it recovers them, it neither votes nor

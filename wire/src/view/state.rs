@@ -2,7 +2,7 @@
 
 use crate::text::t;
 use raftwerk_core::{Entry, EntryBody, Members, NodeId};
-use raftwerk_kv::{Command, Operation, Request};
+use raftwerk_kv::{Command, KeyValue, Operation, Request};
 use serde::{Deserialize, Serialize};
 
 /// How many keys a [`StoreView`] shows.
@@ -53,8 +53,8 @@ pub enum CommandView {
     Write(String),
     /// Opens or closes a client session.
     Session,
-    /// Enters joint consensus.
-    JointConfiguration,
+    /// Changes the members.
+    Configuration(Box<Members>),
 }
 
 impl CommandView {
@@ -95,7 +95,7 @@ pub struct StoreView {
 }
 
 /// One key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ItemView {
     /// The key, lossy and cut to [`SHOWN_CHARS`].
     pub key: String,
@@ -107,25 +107,31 @@ pub struct ItemView {
     pub mod_revision: u64,
     /// Changes since it was created.
     pub version: u64,
+    /// Whether `key` is only the beginning of the key. Releases up to 0.4.0 do not report it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub key_truncated: bool,
+    /// Whether `value` is only the beginning of the value. Releases up to 0.4.0 do not report it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub value_truncated: bool,
 }
 
-impl ItemView {
-    /// Whether `key` may be only the beginning of the key.
-    #[must_use]
-    pub fn is_key_truncated(&self) -> bool {
-        is_truncated(&self.key)
-    }
-
-    /// Whether `value` may be only the beginning of the value.
-    #[must_use]
-    pub fn is_value_truncated(&self) -> bool {
-        is_truncated(&self.value)
+impl From<&KeyValue> for ItemView {
+    fn from(kv: &KeyValue) -> ItemView {
+        ItemView {
+            key: show_bytes(&kv.key),
+            value: show_bytes(&kv.value),
+            create_revision: kv.create_revision,
+            mod_revision: kv.mod_revision,
+            version: kv.version,
+            key_truncated: is_truncated(&kv.key),
+            value_truncated: is_truncated(&kv.value),
+        }
     }
 }
 
-/// Whether [`show_bytes`] may have truncated a text. Every release truncates in the same way.
-fn is_truncated(text: &str) -> bool {
-    text.chars().nth(SHOWN_CHARS - 1) == Some('…')
+/// Whether [`show_bytes`] omits the end of these bytes.
+fn is_truncated(bytes: &[u8]) -> bool {
+    bytes.len() > 4 * SHOWN_CHARS || String::from_utf8_lossy(bytes).chars().count() > SHOWN_CHARS
 }
 
 /// Formats bytes as lossy UTF-8, truncated to [`SHOWN_CHARS`].
@@ -142,8 +148,9 @@ fn truncate(text: String, max_chars: usize) -> String {
     text.chars().take(max_chars - 1).chain(['…']).collect()
 }
 
-/// Lists the voters, outgoing voters and learners.
-fn describe_members(members: &Members) -> String {
+/// Lists the voters, outgoing voters and learners of a configuration.
+#[must_use]
+pub fn describe_members(members: &Members) -> String {
     let lists = [
         (t!("view.voters"), &members.voters),
         (t!("view.old_voters"), &members.outgoing),
@@ -190,9 +197,9 @@ impl From<&Entry> for EntryView {
             EntryBody::Membership(members) => (
                 "members",
                 describe_members(members),
-                members
-                    .is_joint()
-                    .then_some(CommandView::JointConfiguration),
+                Some(CommandView::Configuration(Box::new(Members::clone(
+                    members,
+                )))),
             ),
         };
         let index = entry.id.index.0;
@@ -230,9 +237,10 @@ mod tests {
 
     #[test]
     fn short_text_with_ellipsis_is_not_truncated() {
-        assert!(!is_truncated(&show_bytes("wait…".as_bytes())));
-        assert!(!is_truncated(&show_bytes(&[b'a'; SHOWN_CHARS])));
-        assert!(is_truncated(&show_bytes(&[b'a'; SHOWN_CHARS + 1])));
+        assert!(!is_truncated("wait…".as_bytes()));
+        assert!(!is_truncated("…".repeat(SHOWN_CHARS).as_bytes()));
+        assert!(is_truncated(&[b'a'; SHOWN_CHARS + 1]));
+        assert!(is_truncated("𝄞".repeat(SHOWN_CHARS + 1).as_bytes()));
     }
 
     #[test]

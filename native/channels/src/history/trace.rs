@@ -44,6 +44,7 @@ impl Trace {
         // The fields quote keys and values, and their size varies.
         if let ReportKind::Sent { content, .. } = &mut report.kind {
             content.fields = Vec::new();
+            content.node_fields = Vec::new();
         }
         let ring = if self.election_items > 0 {
             self.election_items -= 1;

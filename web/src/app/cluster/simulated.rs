@@ -150,7 +150,7 @@ impl<M: Model> Cluster for Driver<M> {
 
     fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {
         let replicas = replicas::current_replicas();
-        M::intervene(self, replicas.translate_action(action)?).map_err(|err| replicas.text(&err))
+        M::intervene(self, replicas.translate_action(action)?)
     }
 
     fn navigate(&mut self, action: &Action) -> SeekOutcome {

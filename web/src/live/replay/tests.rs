@@ -217,6 +217,7 @@ fn a_saved_replay_has_the_same_phases_and_no_data_unless_requested() {
                     create_revision: 1,
                     mod_revision: 1,
                     version: 1,
+                    ..ItemView::default()
                 });
             }
             ReportKind::Sent { content, .. } => {

@@ -64,8 +64,8 @@ pub fn StorePane(props: &StoreProps) -> Html {
 /// If a live node truncated this value, returns a callback that fetches all of it.
 fn fetch(props: &StoreProps, item: &ItemView) -> Option<Callback<Callback<AttrValue>>> {
     let (key, node) = (item.key.clone(), props.node);
-    let is_truncated = props.live && item.is_value_truncated();
-    let is_key_truncated = item.is_key_truncated();
+    let is_truncated = props.live && item.value_truncated;
+    let is_key_truncated = item.key_truncated;
     is_truncated.then(|| {
         Callback::from(move |done: Callback<AttrValue>| {
             if is_key_truncated {

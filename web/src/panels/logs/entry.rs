@@ -13,9 +13,9 @@ pub fn label(entry: &EntryView) -> &str {
     match (&entry.command, entry.kind.as_str()) {
         (Some(CommandView::Write(label)), _) => label,
         (Some(CommandView::Session), _) => t!("entry.session"),
-        (Some(CommandView::JointConfiguration), _) => t!("entry.joint"),
+        (Some(CommandView::Configuration(members)), _) if members.is_joint() => t!("entry.joint"),
         (None, "noop") => "no-op",
-        (None, "members") => t!("entry.config"),
+        (Some(CommandView::Configuration(_)), _) | (None, "members") => t!("entry.config"),
         (None, _) => &entry.text,
     }
 }

@@ -435,7 +435,7 @@ impl Painter {
             pen.fill();
             pen.stroke();
             if won {
-                self.outlined_text("leads", (x + 11.0, y - 5.0), &self.colors.ink);
+                self.outlined_text(t!("spacetime.leads"), (x + 11.0, y - 5.0), &self.colors.ink);
             }
         }
         let first = emphasis
@@ -501,7 +501,8 @@ impl Painter {
                 let _ = pen.set_line_dash(&js_sys::Array::new());
                 // Truncate to fit. The Events tab has the full text.
                 let max_chars = ((scene.size.0 - MARGIN) / CHAR_WIDTH) as usize;
-                let text = crate::ranges::replicas::current_replicas().text(&mark.text);
+                let text = crate::ranges::replicas::current_replicas()
+                    .mark_text(mark, &scene.timeline.lanes);
                 let text: String = match text.char_indices().nth(max_chars) {
                     Some((end, _)) => format!("{}…", &text[..end]),
                     None => text,

@@ -92,11 +92,13 @@ fn entries(event: &Event) -> Option<(u64, u64)> {
 /// Describes an event, including the contents of the first few entries that it affects.
 #[must_use]
 pub fn describe_event(history: &History, event: &EventView) -> String {
-    let mut text = explain(&event.event).what;
+    let replicas = replicas::current_replicas();
+    let mut text = explain(&replicas.event(event.clone()).event).what;
     if let Some((first, last)) = entries(&event.event) {
         let node = event.event.node.0;
         for entry in (first..=last).take(4) {
-            if let Some(content) = history.entry_text(node, entry) {
+            if let Some(view) = history.entry_view(node, entry) {
+                let content = replicas.entry_text(view);
                 text = format!("{text} {entry}: {content}.");
             }
         }
@@ -295,15 +297,12 @@ impl Scene<'_> {
     /// Describes an item, with replica IDs translated to node names.
     #[must_use]
     pub fn describe(&self, history: &History, target: HitTarget) -> String {
-        replicas::current_replicas().text(&self.raw_description(history, target))
-    }
-
-    fn raw_description(&self, history: &History, target: HitTarget) -> String {
+        let replicas = replicas::current_replicas();
         match target {
-            HitTarget::Node(node) => format!("S{node}"),
+            HitTarget::Node(node) => format!("S{}", replicas.node(node)),
             HitTarget::Entry { node, index } => {
-                let said = history.entry_text(node, index).unwrap_or_default();
-                t!("spacetime.entry", index, node, said)
+                let said = replicas.entry_text(history.entry_view(node, index).unwrap_or_default());
+                t!("spacetime.entry", index, node = replicas.node(node), said)
             }
             HitTarget::Message(id) => match self.messages.get(id) {
                 Some(traced) => describe_message(traced),
@@ -313,7 +312,10 @@ impl Scene<'_> {
                 let marks = self.timeline.marks.iter();
                 let mark =
                     marks.filter(|mark| mark.position == step && mark.kind != LandmarkKind::Commit);
-                let mark = mark.map(|mark| format!("{}: {}.", format_time(mark.time), mark.text));
+                let mark = mark.map(|mark| {
+                    let text = replicas.mark_text(mark, &self.timeline.lanes);
+                    format!("{}: {text}.", format_time(mark.time))
+                });
                 let events = self.messages.events().filter(|event| event.step == step);
                 let events = events.map(|event| {
                     let at = format_time(event.event.at.0);
@@ -357,7 +359,14 @@ impl Scene<'_> {
 
 /// Describes a message, with its send time and outcome.
 fn describe_message(traced: &TracedMessage) -> String {
-    let message = Message::from(&traced.message);
+    let replicas = replicas::current_replicas();
+    let mut message = Message::from(&traced.message);
+    message.endpoints = match message.endpoints {
+        Endpoints::None => Endpoints::None,
+        Endpoints::Link(from, to) => Endpoints::Link(replicas.node(from), replicas.node(to)),
+        Endpoints::Request(client, node) => Endpoints::Request(client, replicas.node(node)),
+        Endpoints::Response(client, node) => Endpoints::Response(client, replicas.node(node)),
+    };
     let end = match (traced.outcome, message.held) {
         (Some(end), _) if end.delivered => t!("spacetime.arrived", time = format_time(end.time)),
         (Some(_), _) => t!("spacetime.lost").to_string(),

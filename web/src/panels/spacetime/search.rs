@@ -53,16 +53,17 @@ impl Search {
         if self.terms.is_empty() || self.scanned >= last {
             return false;
         }
+        let replicas = crate::ranges::replicas::current_replicas();
         for id in self.scanned + 1..=last.min(self.scanned + limit) {
             self.scanned = id;
             let Some(event) = history.event(id) else {
                 continue;
             };
-            let compared = explain(&event.event).compared.unwrap_or_default();
+            let compared = explain(&replicas.event(event.clone()).event)
+                .compared
+                .unwrap_or_default();
             let text = format!("{} {compared}", describe_event(history, &event));
-            let text = crate::ranges::replicas::current_replicas()
-                .text(&text)
-                .to_ascii_lowercase();
+            let text = text.to_ascii_lowercase();
             if self.terms.iter().all(|word| text.contains(word)) {
                 let step = event.step;
                 let event = event.event;

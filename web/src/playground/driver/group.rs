@@ -205,7 +205,7 @@ impl Driver {
         }
         self.clamp();
         self.refresh();
-        outcome?;
+        outcome.map_err(|err| crate::ranges::replicas::current_replicas().error_text(err))?;
         Ok((self.history.branch() != before.branch).then_some(before))
     }
 }

@@ -8,8 +8,11 @@ use raftwerk_core::trace::{
     Cause, CommitReason, Event, FallBack, FollowerReason, Held, Kind, ReadProof, VoteRefusal,
 };
 use raftwerk_core::{Abort, Members, NodeId, Refusal};
-use raftwerk_sim::Action as SimAction;
-use raftwerk_wire::view::{ClusterView, MessageView, NodeView};
+use raftwerk_sim::{Action as SimAction, ActionError};
+use raftwerk_wire::view::{
+    ClusterView, CommandView, EntryView, MessageView, NodeField, NodeView, describe_held,
+    describe_members,
+};
 
 /// Removes every node, message and link that involves a replica outside `members`.
 pub fn retain_members(view: &mut ClusterView, members: &[u64]) {
@@ -60,7 +63,6 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
         ids.extend(&mut client.leader);
         for operation in client.current.iter_mut().chain(&mut client.done) {
             ids.push(&mut operation.node);
-            operation.answer = operation.answer.as_deref().map(|text| replicas.text(text));
         }
     }
     ids.into_iter().for_each(|id| *id = replicas.node(*id));
@@ -73,14 +75,71 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
         *ends = (from.min(to), from.max(to));
     }
     if let Some(violation) = &mut view.violation {
-        violation.detail = replicas.text(&violation.detail);
+        // Checks report prose, so the reader gets a key to its replica numbers.
+        violation.detail = format!("{} ({})", violation.detail, replicas.key());
     }
 }
 
 fn of_message(message: &mut MessageView, replicas: &Replicas) {
-    for (_, value) in &mut message.fields {
-        *value = replicas.text(value);
+    for (name, value) in &mut message.node_fields {
+        match value {
+            NodeField::Node(id) => id.0 = replicas.node(id.0),
+            NodeField::Configuration(members) => rewrite_configuration(members, replicas),
+        }
+        if let Some(field) = message.fields.iter_mut().find(|field| field.0 == *name) {
+            field.1 = value.to_string();
+        }
     }
+    if let Some(entry) = &mut message.last_entry {
+        rewrite_entry(entry, replicas);
+    }
+}
+
+pub fn rewrite_entry(entry: &mut EntryView, replicas: &Replicas) {
+    if let Some(CommandView::Configuration(members)) = &mut entry.command {
+        rewrite_configuration(members, replicas);
+        entry.text = describe_members(members);
+    }
+}
+
+fn rewrite_configuration(members: &mut Members, replicas: &Replicas) {
+    of_members(members).for_each(|id| id.0 = replicas.node(id.0));
+}
+
+pub fn rewrite_error(err: &mut ActionError, replicas: &Replicas) {
+    use ActionError as E;
+    let ids = match err {
+        E::Rejected(
+            node,
+            Refusal::NotLeader {
+                hint: Some(leader), ..
+            },
+        ) => vec![node, &mut leader.0],
+        E::LinkClogged(from, to) | E::LinkNotClogged(from, to) => vec![from, to],
+        E::NotJoined(node)
+        | E::Wiped(node)
+        | E::NotRunning(node)
+        | E::AlreadyCrashed(node)
+        | E::NotCrashed(node)
+        | E::NotFrozen(node)
+        | E::NoElectionTimer(node)
+        | E::NoHeartbeatTimer(node)
+        | E::StaleProposal(node)
+        | E::NoPendingWrite(node)
+        | E::DiskAlreadyStalled(node)
+        | E::DiskNotStalled(node)
+        | E::DiskAlreadyFailing(node)
+        | E::DiskNotFailing(node)
+        | E::DiskNotFull(node)
+        | E::NoSnapshot(node)
+        | E::QuorumWouldBeLost(node)
+        | E::ElectionWouldBeImpossible(node)
+        | E::LinkToSelf(node)
+        | E::DuplicateNode(node)
+        | E::Rejected(node, _) => vec![node],
+        _ => Vec::new(),
+    };
+    ids.into_iter().for_each(|id| *id = replicas.node(*id));
 }
 
 fn of_node(view: &mut NodeView, replicas: &Replicas) {
@@ -107,14 +166,14 @@ fn of_node(view: &mut NodeView, replicas: &Replicas) {
         list.iter_mut().for_each(|id| *id = replicas.node(*id));
         list.sort_unstable();
     }
-    let entries = view
-        .log
-        .entries
-        .iter_mut()
-        .filter(|entry| entry.kind == "members");
-    let texts = entries.map(|entry| &mut entry.text).chain(&mut view.held);
-    for text in texts.chain(&mut view.outside).chain(&mut view.suspect) {
-        *text = replicas.text(text);
+    for entry in &mut view.log.entries {
+        rewrite_entry(entry, replicas);
+    }
+    for (held, text) in view.held_messages.iter_mut().zip(&mut view.held) {
+        if let Held::Vote(id) | Held::Acknowledgement { to: id, .. } = held {
+            id.0 = replicas.node(id.0);
+        }
+        *text = describe_held(*held);
     }
 }
 
