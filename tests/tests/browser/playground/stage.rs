@@ -57,17 +57,10 @@ async fn links_follow_dragged_node() -> Result<()> {
     // With the move tool off, dragging between two nodes cuts their link.
     browser.press("Escape").await?;
     browser.find("#move-tool[aria-pressed='false']").await?;
-    browser
-        .drag(
-            node_center(&browser, 1).await?,
-            node_center(&browser, 3).await?,
-        )
-        .await?;
+    let start = node_center(&browser, 1).await?;
+    browser.drag(start, node_center(&browser, 3).await?).await?;
     browser.find(".link.both[data-link='1-3']").await?;
-    ensure!(near(
-        node_center(&browser, 1).await?,
-        node_center(&browser, 1).await?
-    ));
+    ensure!(near(node_center(&browser, 1).await?, start), "S1 did not move");
     browser.press("h").await?;
     // The L shortcut resets the layout.
     browser.press("l").await?;
