@@ -387,11 +387,11 @@ mod tests {
         };
         assert_eq!(
             change(vec![]).to_string(),
-            "S1 receives a request to change the voters to S1 S2"
+            "S1 receives a request to change the voters to S1, S2"
         );
         assert_eq!(
             change(vec![3]).to_string(),
-            "S1 receives a request to change the voters to S1 S2, the learners to S3"
+            "S1 receives a request to change the voters to S1, S2, the learners to S3"
         );
         let transfer = |to| Action::Transfer { node, to }.to_string();
         assert_eq!(

@@ -76,14 +76,18 @@ impl fmt::Display for Action {
                 voters,
                 learners,
             } => {
-                f.write_str(&t!("action.reconfigure", node, voters = node_list(voters)))?;
+                f.write_str(&t!(
+                    "action.reconfigure",
+                    node,
+                    voters = member_list(voters)
+                ))?;
                 if learners.is_empty() {
                     return Ok(());
                 }
                 write!(
                     f,
                     ", {}",
-                    t!("action.learners", learners = node_list(learners))
+                    t!("action.learners", learners = member_list(learners))
                 )
             }
             Action::Request { client, node, op } => {
@@ -155,6 +159,12 @@ impl Action {
             _ => None,
         }
     }
+}
+
+/// Formats node IDs as `S1, S2`.
+fn member_list(nodes: &[u64]) -> String {
+    let names: Vec<String> = nodes.iter().map(|node| format!("S{node}")).collect();
+    names.join(", ")
 }
 
 /// Formats node IDs as `S1 S2`.

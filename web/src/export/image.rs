@@ -94,7 +94,7 @@ pub fn theme_colors(window: &Window, document: &Document) -> Option<Colors> {
         value.unwrap_or_default().trim().to_string()
     };
     let mut terms = Vec::new();
-    for hue in 0..=6 {
+    for hue in 0..=8 {
         probe.set_class_name(&format!("t{hue}"));
         terms.push((read("--hue"), read("--on-hue")));
     }

@@ -56,7 +56,7 @@ pub fn Learn(props: &LearnProps) -> Html {
                     <h1>{ t!("course.title") }</h1>
                     <p class="lead">{ t!("course.about") }</p>
                 </div>
-                { next_button(act, &all, &done) }
+                if done.is_empty() { { start_button(act) } } else { { next_button(act, &all, &done) } }
             </header>
             <input id="course-search" type="search" maxlength="200" autocomplete="off" {oninput}
                 value={(*query).clone()} aria-label={t!("course.search")} placeholder={t!("course.search_hint")} />
@@ -84,11 +84,18 @@ pub fn challenges(act: &Callback<Action>) -> Html {
                 { next_button(act, &all, &done) }
             </header>
             <section>
-                <div class="track"><h2>{ t!("challenge.order") }</h2>{ progress(&all, &done) }</div>
+                <div class="track"><h2>{ t!("challenge.order") }</h2>{ progress(&all, &done, false) }</div>
                 <ol class="cards">{ for all.iter().map(|entry| card(act, entry, &done)) }</ol>
             </section>
         </div>
     }
+}
+
+/// A link to the story, which is the first card.
+fn start_button(act: &Callback<Action>) -> Html {
+    let onclick = lessons::follow(act, Action::OpenPage(Page::Story));
+    let label = t!("course.start", title = t!("course.story"));
+    html! { <a id="course-next" href="?story" {onclick}>{ label }</a> }
 }
 
 /// A link to the first entry that is not done.
@@ -105,12 +112,18 @@ fn next_button(act: &Callback<Action>, entries: &[Entry], done: &[String]) -> Op
     })
 }
 
-fn progress(entries: &[Entry], done: &[String]) -> Html {
+fn progress(entries: &[Entry], done: &[String], are_lessons: bool) -> Html {
     let count = entries.len();
     let done = entries.iter().filter(|it| done.contains(&it.id)).count();
+    // A track also has cards that are not lessons.
+    let label = if are_lessons {
+        t!("course.lessons_done", done, count)
+    } else {
+        t!("course.progress", done, count)
+    };
     html! {
         <label class="progress">
-            { t!("course.progress", done, count) }
+            { label }
             <progress max={count.to_string()} value={done.to_string()} />
         </label>
     }
@@ -126,7 +139,7 @@ fn track(act: &Callback<Action>, track: Track, all: &[Entry], done: &[String]) -
     let is_first = track == Track::Basics;
     html! {
         <section>
-            <div class="track"><h2>{ title }</h2><p>{ about }</p>{ progress(&entries, done) }</div>
+            <div class="track"><h2>{ title }</h2><p>{ about }</p>{ progress(&entries, done, true) }</div>
             <ol class="cards">
                 if is_first { { story_card(act) } }
                 if track == Track::Systems { { failover_card(act) } }

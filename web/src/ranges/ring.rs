@@ -197,7 +197,7 @@ impl RangesProps {
         ))
     }
 
-    /// Renders a node with an arc for each replica that it hosts, and a crown for each that leads.
+    /// Renders a node with an arc for each replica that it hosts, and a crown if any of them leads.
     fn holder(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
         let ((x, y), radius) = (self.node_center(node)?, self.node_radius());
         let replica_arc = |arc: &Arc| {
@@ -205,21 +205,23 @@ impl RangesProps {
             let color = self.scene.color(arc.owner);
             Some(arc.path(radius, &format!("{} {color}", part.class())))
         };
-        let crown = |arc: &Arc| {
-            let part = self
-                .scene
-                .replica_role(arc.owner, node)
-                .filter(|part| *part == ReplicaRole::Leader)?;
-            let (x, y) = polar_point(radius, arc.from.midpoint(arc.to));
-            let model = part.model(self.scene.term(arc.owner).unwrap_or(0));
-            Some(html! {
-                <g class={node::class(&model)} transform={format!("translate({x:.1} {y:.1})")}>{ node::symbol(&model, (radius / 3.6).min(10.0)) }</g>
-            })
-        };
         let down = (!self.scene.is_reachable(node)).then_some("down");
         let selected = (self.selection == Selection::Node(node)).then_some("selected");
         let has_crashed = self.scene.nodes.contains(&(node, NodeCondition::Crashed));
-        // Its replicas have terms and roles, but the node itself has neither.
+        // The node looks like one of its replicas: a leader if it has any, and the one with the highest term.
+        let replicas = arcs.iter().filter_map(|arc| {
+            let leads = self.scene.replica_role(arc.owner, node)? == ReplicaRole::Leader;
+            Some((leads, self.scene.term(arc.owner).unwrap_or(0)))
+        });
+        let (leads, term) = replicas
+            .max()
+            .filter(|_| down.is_none())
+            .unwrap_or_default();
+        let role = if leads {
+            ReplicaRole::Leader
+        } else {
+            ReplicaRole::Follower
+        };
         let model = NodeModel {
             id: node,
             condition: match down {
@@ -227,7 +229,7 @@ impl RangesProps {
                 Some(_) if has_crashed => NodeCondition::Crashed,
                 Some(_) => NodeCondition::Unknown,
             },
-            ..NodeModel::default()
+            ..role.model(term)
         };
         Some(html! {
             <g key={node} class={classes!("holder", down)} data-holder={node.to_string()}
@@ -235,10 +237,9 @@ impl RangesProps {
                 onclick={self.click(Action::Select(Selection::Node(node)))}>
                 <g class={classes!(node::class(&model), selected)}>
                     <circle class="halo" r={format!("{:.1}", radius + 9.0)} />
-                    { node::shape(&model, radius - 6.0) }
+                    { node::shape_with_term(&model, radius - 6.0) }
                 </g>
                 { for arcs.iter().filter_map(replica_arc) }
-                { for arcs.iter().filter_map(crown) }
             </g>
         })
     }

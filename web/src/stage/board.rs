@@ -80,6 +80,18 @@ impl Stage {
         let card = props.view.nodes.iter().find(|card| card.id == id)?;
         let mut model = NodeModel::of(card, props.caps.reported, &props.display);
         model.is_non_member = outside.contains(&id);
+        // A new learner has not received the configuration that adds it yet.
+        let is_new = card
+            .view
+            .as_ref()
+            .is_some_and(|own| !own.voters.contains(&id));
+        if is_new
+            && membership::authoritative_view(&props.view)
+                .is_some_and(|it| it.learners.contains(&id))
+        {
+            model.is_learner = true;
+            model.has_timer = false;
+        }
         let newest = menus::newest_leader(&props.view);
         model.is_superseded = newest.is_some_and(|leader| leader.term > model.term);
         model.has_pending_config = confirmed.contains(&id);

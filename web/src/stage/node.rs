@@ -299,6 +299,18 @@ pub fn shape(model: &NodeModel, radius: f64) -> Html {
     html! { <>{ outline(model, radius) }{ contents(model, radius) }</> }
 }
 
+/// Like [`shape`], and it prints the term if there is one.
+pub fn shape_with_term(model: &NodeModel, radius: f64) -> Html {
+    if model.term == 0 {
+        return shape(model, radius);
+    }
+    if radius < INNER_TERM_RADIUS {
+        return html! { <>{ shape(model, radius) }{ term_badge(model.term, radius) }</> };
+    }
+    let term = t!("node.term", term = model.term);
+    html! { <>{ outline(model, radius) }{ name_and_term(model, &term, radius) }</> }
+}
+
 /// A node that is too small for its name.
 pub fn symbol(model: &NodeModel, radius: f64) -> Html {
     html! { <>{ outline(model, radius) }if model.leads() { { crown(0.05, 2.2, radius) } }</> }

@@ -240,7 +240,13 @@ fn labels(phase: Phase) -> (u64, Vec<String>) {
             let long = t!("timeline.term", term, leader);
             (
                 term,
-                vec![long, format!("{short}: S{leader}"), short, term.to_string()],
+                vec![
+                    long,
+                    format!("{short}: S{leader}"),
+                    short,
+                    format!("{term}: S{leader}"),
+                    term.to_string(),
+                ],
             )
         }
     }

@@ -202,7 +202,7 @@ async fn write_is_routed_to_its_range_leader() -> Result<()> {
     browser
         .wait_for(&format!(
             "return {} === 'S' + {leader}",
-            nearest(".holder text")
+            nearest(".holder .name")
         ))
         .await?;
     let before = position(&browser).await?;
@@ -210,7 +210,7 @@ async fn write_is_routed_to_its_range_leader() -> Result<()> {
     browser.click("#back").await?;
     browser.click("#speed-menu summary").await?;
     ensure!(position(&browser).await? == before - 1);
-    let terms = "return document.querySelectorAll('#ranges .owner:is(.t1, .t2, .t3, .t4, .t5, .t6), .owner :is(.t1, .t2, .t3, .t4, .t5, .t6)').length";
+    let terms = "return document.querySelectorAll('#ranges .owner:is(.t1, .t2, .t3, .t4, .t5, .t6, .t7, .t8), .owner :is(.t1, .t2, .t3, .t4, .t5, .t6, .t7, .t8)').length";
     ensure!(
         browser.script(terms).await? == 0,
         "only replicas have the color of a term"

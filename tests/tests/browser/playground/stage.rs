@@ -60,7 +60,10 @@ async fn links_follow_dragged_node() -> Result<()> {
     let start = node_center(&browser, 1).await?;
     browser.drag(start, node_center(&browser, 3).await?).await?;
     browser.find(".link.both[data-link='1-3']").await?;
-    ensure!(near(node_center(&browser, 1).await?, start), "S1 did not move");
+    ensure!(
+        near(node_center(&browser, 1).await?, start),
+        "S1 did not move"
+    );
     browser.press("h").await?;
     // The L shortcut resets the layout.
     browser.press("l").await?;
