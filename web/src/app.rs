@@ -64,41 +64,39 @@ use views::ConsoleState;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
-/// What happens to the app.
+/// The messages that update the root component.
 pub enum Msg {
-    /// A person asks for something.
+    /// The user requested an action.
     Act(Action),
-    /// An event happened, or the live picture changed.
+    /// A simulated event ran, or the live cluster's state changed.
     ClusterChanged,
-    /// The live source has news.
+    /// The live connection has an update. The next frame renders it.
     LiveStatusChanged,
-    /// A key.
+    /// A key was pressed.
     Key(KeyboardEvent),
-    /// Another panel.
+    /// The user selected a tab of the side card.
     Tab(Tab),
-    /// The settings open or close.
+    /// Opens (true) or closes the Settings popover.
     Settings(bool),
-    /// Reduced motion, by the system or by the person.
+    /// The system or the user changed the reduced-motion preference.
     ReducedMotion(bool),
-    /// The window has become as narrow as a phone, or wider.
+    /// Whether the window is now as narrow as a phone.
     Narrow(bool),
-    /// The wall is dark, or not.
+    /// Blanks (true) or restores the screen during a presentation.
     Blank(bool),
-    /// The toast has been read, or undone.
     DismissToast,
-    /// Undo the branch that was just begun.
+    /// Undoes the branch that the last action created.
     Undo(Undo),
-    /// The address is to follow what is shown.
+    /// Updates the URL if it is stale.
     SyncUrl,
-    /// Another address: *Back*, *Forward*, or one that was typed.
+    /// The user navigated with Back or Forward, or edited the URL.
     UrlChanged,
     /// A file was opened.
     File(OpenResult),
-    /// A replay is ready. The number is that of its request.
+    /// A replay has loaded or failed. The number identifies the request.
     Replay(u64, AtEnd, Result<Rc<Replay>, ReplayError>),
-    /// The real nodes run now, or will not.
+    /// The host's status changed: its real nodes have started, or failed to.
     Host(Host),
-    /// The line that says so is closed.
     DismissHostNotice,
 }
 
@@ -122,7 +120,8 @@ impl Component for App {
     type Properties = ();
 
     fn create(ctx: &Context<Self>) -> App {
-        let (prefs, host) = (Preferences::load(ctx), Host::current());
+        let prefs = Preferences::load(ctx);
+        let host = Host::current();
         let mut driver = Driver::new(url_state::default_setup());
         driver.skip_first_election();
         driver.set_reduced_motion(prefs.reduced_motion);
@@ -162,12 +161,12 @@ impl Component for App {
                 self.overlays.close_popovers();
                 self.overlays.settings = open;
             }
-            Msg::ReducedMotion(calm) => {
-                self.prefs.reduced_motion = calm;
-                self.shared.borrow_mut().driver.set_reduced_motion(calm);
+            Msg::ReducedMotion(enabled) => {
+                self.prefs.reduced_motion = enabled;
+                self.shared.borrow_mut().driver.set_reduced_motion(enabled);
             }
             Msg::Narrow(narrow) => self.prefs.narrow = narrow,
-            Msg::Blank(dark) => self.overlays.blank = dark,
+            Msg::Blank(blank) => self.overlays.blank = blank,
             Msg::DismissToast => self.overlays.toast = None,
             Msg::Undo(undo) => {
                 self.overlays.toast = None;
@@ -176,10 +175,11 @@ impl Component for App {
             }
             Msg::SyncUrl => return self.sync_url(ctx),
             Msg::UrlChanged => self.open_url_state(ctx, UrlState::read(), url_state::was_playing()),
-            Msg::File(read) => self.open(ctx, read),
+            Msg::File(result) => self.open(ctx, result),
             Msg::Replay(request, at_end, replay) => self.on_replay(ctx, request, at_end, replay),
             Msg::Host(host) => {
-                (self.host, self.overlays.host_notice) = (host, self.router.page != Page::Story)
+                self.host = host;
+                self.overlays.host_notice = self.router.page != Page::Story;
             }
             Msg::DismissHostNotice => self.overlays.host_notice = false,
         }

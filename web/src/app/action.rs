@@ -1,7 +1,7 @@
-//! What a person can ask for: the one vocabulary of buttons, keys, menus and panels.
+//! User actions, shared by buttons, keyboard shortcuts, menus and panels.
 //!
-//! Components never change anything themselves; they emit an [`Action`], and the app alone
-//! carries it out, on the playground's history or on the live cluster.
+//! Components never modify state. They emit an [`Action`], which the app applies to the simulator or
+//! to the live cluster.
 
 use crate::app::display_mode::DisplayMode;
 use crate::export::Export;
@@ -66,11 +66,11 @@ pub enum LivePage {
 /// What a user does with replays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayAction {
-    /// Replay the election that was won at this position.
+    /// Replays the election that was won at this position.
     Election(u64),
-    /// Show the last replay again.
+    /// Shows the last replay again.
     Repeat,
-    /// Open the recorded failover that comes with the web UI.
+    /// Opens the recorded failover that comes with the web UI.
     Example,
     Close,
     Save(Contents),
@@ -78,182 +78,173 @@ pub enum ReplayAction {
     Automatic(bool),
 }
 
-/// What the inspector is about.
+/// The object that the inspector shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Selection {
-    /// Nothing in particular.
     #[default]
     Nothing,
-    /// A node.
     Node(u64),
     /// One direction of a link, as (from, to).
     Link(u64, u64),
-    /// A message on the way, by flight id.
+    /// A message in flight, by ID.
     Message(u64),
-    /// A client.
     Client(u64),
     /// An entry in the log of a node.
     Entry {
-        /// Whose log.
+        /// The node that holds the entry.
         node: u64,
-        /// Position.
+        /// The log index.
         index: u64,
     },
 }
 
-/// Light or dark.
+/// The color scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Theme {
-    /// As the system says.
+    /// Follows the operating system's setting.
     #[default]
     System,
-    /// Light.
     Light,
-    /// Dark.
     Dark,
 }
 
-/// What a reader does with lessons.
+/// A command that controls the current lesson.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LessonCommand {
-    /// Begin one, by its name.
+    /// Starts the lesson with this ID.
     Start(String),
-    /// Choose an answer.
+    /// Answers the current question, by option index.
     ChooseAnswer(usize),
-    /// Take another way, by its name.
+    /// Switches to the named alternative path.
     TakeFork(String),
-    /// Go on; what it asks for is done.
+    /// Continues, and performs the current task for the user if there is one.
     Continue,
-    /// Play fast up to the next text.
+    /// Fast-forwards to the next text.
     Skip,
-    /// Back to the previous text.
+    /// Goes back to the previous text.
     Previous,
-    /// Back to its branch.
+    /// Returns to the lesson's branch of the history.
     Return,
-    /// Leave it; the run stays.
+    /// Ends the lesson but keeps its run.
     Leave,
 }
 
-/// Something a person asks for.
+/// A request from the user, which the app executes.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// Playground or live.
+    /// Switches between the playground and the live cluster.
     Mode(Mode),
-    /// Another page of the top bar.
+    /// Navigates to a page from the top bar.
     OpenPage(crate::app::page::Page),
-    /// Another language, by its code.
+    /// Sets the UI language by its code.
     Language(&'static str),
-    /// Play or pause.
     TogglePlay,
-    /// Play (true) or pause.
+    /// Plays (true) or pauses.
     Play(bool),
-    /// Back one event.
+    /// Steps back one event.
     Back,
-    /// Forward one event.
+    /// Steps forward one event.
     Forward,
-    /// To the previous narrated event.
+    /// Seeks to the previous narrated event.
     PreviousLandmark,
-    /// To the next narrated event.
+    /// Seeks to the next narrated event.
     NextLandmark,
-    /// To an event number.
+    /// Seeks to an event number.
     Seek(u64),
-    /// To a moment, microseconds.
+    /// Seeks to a time in microseconds.
     SeekTime(u64),
-    /// To the start.
+    /// Seeks to the start of the run.
     Start,
-    /// To the end of what has happened so far.
+    /// Seeks to the latest event.
     End,
-    /// Back 10 ms of simulated time.
+    /// Steps back 10 ms of simulated time.
     BackTime,
-    /// Forward 10 ms of simulated time.
+    /// Steps forward 10 ms of simulated time.
     ForwardTime,
-    /// Speed by notch; 0 is the default of 1:40.
+    /// Sets the playback speed level. Level 0 is the default, 1/40 of real time.
     Speed(i32),
-    /// Whether quiet time runs faster.
+    /// Sets whether idle periods are fast-forwarded.
     SkipIdle(bool),
-    /// Look at something.
     Select(Selection),
-    /// Intervene in the cluster.
+    /// Injects a fault or sends a client request.
     Intervene(SimAction),
-    /// Begin a new run.
+    /// Starts a new simulation.
     NewRun {
-        /// How many nodes.
+        /// The number of nodes.
         nodes: u64,
-        /// Seed of every random number in it.
+        /// The seed of all randomness in the run.
         seed: u64,
-        /// How many clients.
+        /// The number of clients.
         clients: u64,
     },
-    /// Something about lessons.
     Lesson(LessonCommand),
-    /// Play the run shown again, with every rule in force.
+    /// Replays the current run with every Raft rule enabled.
     ReplayWithAllRules,
-    /// Begin the run again with other optional rules.
+    /// Restarts the run with different optional rules.
     SetRules(Switches),
-    /// Begin the run again with disks that lie about sync (true) or honest ones.
+    /// Restarts the run with disks that acknowledge fsync before the data is durable (true), or normal disks.
     SetVolatileSyncs(bool),
-    /// Begin the run again with leaders that keep so many voters by themselves, or do not.
+    /// Restarts the run with an autopilot that maintains this many voters, or without one.
     SetAutopilot(Option<u64>),
-    /// Unlock (true) or lock changes to the live cluster.
+    /// Unlocks (true) or locks changes to the live cluster.
     Unlock(bool),
-    /// Unlock changes, and perform those that are waiting for confirmation.
+    /// Unlocks changes, and performs those that are waiting for confirmation.
     Confirm,
-    /// Control slow-motion replays of real nodes.
+    /// Controls slow-motion replays of real nodes.
     Replay(ReplayAction),
-    /// Start the console's test load.
+    /// Starts the console's test load.
     StartLoad,
-    /// Open the inspector.
+    /// Opens the inspector.
     Inspect,
-    /// Put a node elsewhere on the stage: as parts of its width and height.
+    /// Moves a node on the stage.
     MoveNode {
-        /// Which.
+        /// The node's ID.
         node: u64,
-        /// Where to.
+        /// The new position, as fractions of the stage's width and height.
         at: (f64, f64),
     },
-    /// Put every node back on the ring.
+    /// Puts every node back on the ring.
     ResetLayout,
-    /// Drag nodes to other places (true) or draw with the pointer.
+    /// Sets whether dragging moves nodes (true) or partitions them.
     MoveTool(bool),
-    /// Light or dark.
     Theme(Theme),
-    /// Whether single letters are keys.
+    /// Enables or disables single-character keyboard shortcuts.
     SetCharacterKeys(bool),
-    /// Open or close the space-time diagram.
+    /// Opens or closes the space-time diagram.
     SpaceTime,
-    /// Open or close the screen of ranges.
+    /// Opens (true) or closes the Ranges view.
     Ranges(bool),
-    /// Go to a page of Live.
+    /// Goes to a page of Live.
     LivePage(LivePage),
-    /// Show a folder or a key on the page Data.
+    /// Shows a prefix or a key on the Data tab.
     Browse(crate::live::data::DataLocation),
-    /// Do something to the cluster with ranges.
+    /// Applies an event to the sharded cluster.
     ChangeRanges(raftwerk_sim::ranges::Event),
-    /// Begin the simulated one again.
+    /// Restarts the simulated sharded cluster.
     NewCluster,
-    /// Put the Raft group of this name on the stage.
+    /// Puts the Raft group of this name on the stage.
     ShowGroup(String),
-    /// Draw for a room, or end that.
+    /// Switches between the normal, presentation and embedded layouts.
     SetDisplayMode(DisplayMode),
-    /// Take something out of the page.
+    /// Exports the current view.
     Export(Export),
-    /// Open or close the list of keys.
+    /// Opens (true) or closes the list of keyboard shortcuts.
     ShowHelp(bool),
-    /// Choose the nodes on one side of a partition, in ascending order. `None` stops choosing.
+    /// Chooses the nodes on one side of a partition, in ascending order. `None` stops choosing.
     PickPartitionSide(Option<Vec<u64>>),
-    /// Leave whatever is open, then clear the selection.
+    /// Closes the topmost overlay, or clears the selection if none is open.
     Escape,
-    /// Open or close the panel about links and files.
+    /// Opens (true) or closes the Share popover.
     Share(bool),
-    /// Put a link to what is shown on the clipboard.
+    /// Copies a link to the current view to the clipboard.
     CopyLink,
-    /// Say something about this moment of the run, or nothing.
+    /// Attaches a note to the current event. An empty string removes the note.
     Remark(String),
-    /// Save the run as a file.
+    /// Saves the run as a file.
     SaveRun,
-    /// Say something briefly.
+    /// Shows a short notification.
     Toast(String),
-    /// Go to another branch of the history.
+    /// Switches to a branch of the history.
     Branch(usize),
 }
 

@@ -64,7 +64,7 @@ pub trait Cluster {
     fn is_notable(&self, event: &EventView) -> bool;
 
     /// Injects a fault or sends a request. Returns how to undo it if it started a branch.
-    fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String>;
+    fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String>;
 
     /// Performs a playback action: play, pause, step or seek.
     fn navigate(&mut self, action: &Action) -> SeekOutcome;

@@ -1,4 +1,4 @@
-//! Carrying out actions, on the playground's history or on the live cluster.
+//! Executes actions on the simulator or on the live cluster.
 
 use super::views::View;
 use super::{App, Tab};
@@ -13,8 +13,8 @@ use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// How many syncs a lying disk has in its cache: the write of a client and one more.
-const LIES: u32 = 2;
+/// The number of acknowledged fsyncs that a faulty disk loses in a crash: one client write and one more.
+const VOLATILE_SYNCS: u32 = 2;
 
 impl App {
     /// Carries out an action that has passed the lock in [`App::perform`].
@@ -29,7 +29,7 @@ impl App {
                 self.after_seek();
             }
             Action::Select(selection) => self.select(selection),
-            Action::Intervene(what) => self.intervene(ctx, &what),
+            Action::Intervene(action) => self.intervene(ctx, &action),
             Action::NewRun {
                 nodes,
                 seed,
@@ -39,12 +39,12 @@ impl App {
                 setup.clients = clients;
                 {
                     let shared = self.shared.borrow();
-                    let now = shared.driver.history().setup();
-                    (setup.switches, setup.disk.volatile_syncs) =
-                        (now.switches, now.disk.volatile_syncs);
-                    setup.paper_log = now.paper_log;
-                    setup = setup.with_autopilot(now.autopilot.map(|policy| policy.target));
-                    if now.nodes != nodes {
+                    let current = shared.driver.history().setup();
+                    setup.switches = current.switches;
+                    setup.disk.volatile_syncs = current.disk.volatile_syncs;
+                    setup.paper_log = current.paper_log;
+                    setup = setup.with_autopilot(current.autopilot.map(|policy| policy.target));
+                    if current.nodes != nodes {
                         self.stage.layout = Rc::default();
                     }
                 }
@@ -52,14 +52,14 @@ impl App {
             }
             Action::SetVolatileSyncs(on) => {
                 let mut setup = self.shared.borrow().driver.history().setup().clone();
-                setup.disk.volatile_syncs = if on { LIES } else { 0 };
+                setup.disk.volatile_syncs = if on { VOLATILE_SYNCS } else { 0 };
                 self.start_run(ctx, setup);
             }
-            Action::Lesson(course) => self.teach(ctx, course),
+            Action::Lesson(command) => self.run_lesson_command(ctx, command),
             Action::ReplayWithAllRules => self.replay_with_all_rules(ctx),
-            Action::SetAutopilot(wanted) => {
+            Action::SetAutopilot(voters) => {
                 let setup = self.shared.borrow().driver.history().setup().clone();
-                self.start_run(ctx, setup.with_autopilot(wanted));
+                self.start_run(ctx, setup.with_autopilot(voters));
             }
             Action::SetRules(switches) => {
                 let setup = self.shared.borrow().driver.setup_with(switches);
@@ -84,10 +84,10 @@ impl App {
             Action::SpaceTime => self.toggle_spacetime(),
             Action::Ranges(open) => self.show_ranges(ctx, open),
             Action::LivePage(page) => self.open_live_page(ctx, page),
-            Action::Browse(spot) => self.browse(ctx, spot),
+            Action::Browse(location) => self.browse(ctx, location),
             Action::ShowGroup(name) => self.show_group(ctx, name),
-            Action::SetDisplayMode(screen) => self.set_display_mode(ctx, screen),
-            Action::Export(what) => self.export(ctx, what),
+            Action::SetDisplayMode(mode) => self.set_display_mode(ctx, mode),
+            Action::Export(export) => self.export(ctx, export),
             Action::ShowHelp(on) => {
                 self.overlays.close_popovers();
                 self.overlays.help = on;
@@ -99,23 +99,23 @@ impl App {
             Action::Share(open) => self.share(open),
             Action::CopyLink => self.copy_link(),
             Action::Remark(text) => {
-                let done = self.shared.borrow_mut().driver.remark(&text);
-                if let Err(why) = done {
-                    self.show_toast(ctx, why, None);
+                let result = self.shared.borrow_mut().driver.remark(&text);
+                if let Err(err) = result {
+                    self.show_toast(ctx, err, None);
                 }
             }
             Action::SaveRun => {
-                if let Err(why) = self.save() {
-                    self.show_toast(ctx, why, None);
+                if let Err(err) = self.save() {
+                    self.show_toast(ctx, err, None);
                 }
             }
             Action::Toast(text) => self.show_toast(ctx, text, None),
-            time => self.travel(ctx, time),
+            playback => self.navigate_history(ctx, playback),
         }
     }
 
     /// Performs a playback action.
-    fn travel(&mut self, ctx: &Context<Self>, action: Action) {
+    fn navigate_history(&mut self, ctx: &Context<Self>, action: Action) {
         if let Action::SeekTime(time) = action
             && self.caps().replay
         {
@@ -124,9 +124,9 @@ impl App {
             return;
         }
         let was_past = self.is_past();
-        let arrival = self.shared.borrow_mut().cluster_mut().navigate(&action);
-        match arrival {
-            SeekOutcome::Failed(why) => self.show_toast(ctx, why.to_string(), None),
+        let outcome = self.shared.borrow_mut().cluster_mut().navigate(&action);
+        match outcome {
+            SeekOutcome::Failed(err) => self.show_toast(ctx, err.to_string(), None),
             // A message about the past no longer applies.
             SeekOutcome::Moved if was_past && !self.is_past() => self.overlays.toast = None,
             SeekOutcome::Moved => {}
@@ -138,7 +138,7 @@ impl App {
     pub(super) fn select(&mut self, selection: Selection) {
         self.stage.selection = selection;
         self.overlays.close_popovers();
-        self.choose_message();
+        self.sync_selected_message();
         // Nodes, links and messages have a menu on the stage.
         match selection {
             Selection::Nothing => {}
@@ -149,8 +149,8 @@ impl App {
         }
     }
 
-    /// The fields of a selected message belong to the picture of the stage.
-    fn choose_message(&mut self) {
+    /// Refreshes the stage's view, which includes the fields of the selected message only.
+    fn sync_selected_message(&mut self) {
         let message = match self.stage.selection {
             Selection::Message(id) => Some(id),
             _ => None,
@@ -161,17 +161,25 @@ impl App {
         }
     }
 
-    /// Carries out what a reader does with lessons.
-    fn teach(&mut self, ctx: &Context<Self>, course: LessonCommand) {
-        match course {
+    /// Applies a lesson command, and navigates to or from the lesson page if needed.
+    fn run_lesson_command(&mut self, ctx: &Context<Self>, command: LessonCommand) {
+        match command {
             LessonCommand::Start(_) => {
                 self.before_run_change(ctx);
-                // Whoever took a lesson to the workbench stays there for the next one.
-                let stays =
+                // A user who moved a lesson to the workbench stays there for the next lesson.
+                let keeps_workbench =
                     self.router.page == Page::Workbench && !self.router.ranges && self.has_lesson();
-                self.show_page(ctx, if stays { Page::Workbench } else { Page::Figure });
+                self.show_page(
+                    ctx,
+                    if keeps_workbench {
+                        Page::Workbench
+                    } else {
+                        Page::Figure
+                    },
+                );
                 self.stage.selection = Selection::Nothing;
-                (self.overlays.toast, self.stage.layout) = (None, Rc::default());
+                self.overlays.toast = None;
+                self.stage.layout = Rc::default();
             }
             LessonCommand::Leave if self.router.page == Page::Figure => {
                 let index = if self.in_challenge() {
@@ -187,18 +195,18 @@ impl App {
             .shared
             .borrow_mut()
             .driver
-            .handle_lesson_command(&course);
+            .handle_lesson_command(&command);
         self.stage.names = Rc::new(self.shared.borrow().driver.names());
-        if let Err(why) = outcome {
-            self.show_toast(ctx, why, None);
+        if let Err(err) = outcome {
+            self.show_toast(ctx, err, None);
         }
         self.after_seek();
     }
 
-    fn intervene(&mut self, ctx: &Context<Self>, what: &SimAction) {
-        let outcome = self.shared.borrow_mut().cluster_mut().intervene(what);
+    fn intervene(&mut self, ctx: &Context<Self>, action: &SimAction) {
+        let outcome = self.shared.borrow_mut().cluster_mut().intervene(action);
         if outcome.is_ok() {
-            self.replay_automatically(ctx, what);
+            self.replay_automatically(ctx, action);
         }
         self.report(ctx, outcome);
     }
@@ -206,7 +214,7 @@ impl App {
     /// Shows the outcome of an action: an error, or the branch that it started.
     pub(super) fn report(&mut self, ctx: &Context<Self>, outcome: Result<Option<Undo>, String>) {
         match outcome {
-            // The lesson itself says so, and offers the way back.
+            // The lesson text already reports the branch and has a button to return.
             Ok(Some(_)) if self.is_large() && self.has_lesson() => {}
             Ok(Some(undo)) => {
                 let from = undo.time as f64 / 1e6;
@@ -214,7 +222,7 @@ impl App {
                 self.show_toast(ctx, text, Some(undo));
             }
             Ok(None) => {}
-            Err(why) => self.show_toast(ctx, why, None),
+            Err(err) => self.show_toast(ctx, err, None),
         }
         self.after_seek();
     }
@@ -225,14 +233,15 @@ impl App {
         if self.router.page != Page::Workbench {
             self.show_page(ctx, Page::Workbench);
         }
-        (self.stage.names, self.stage.picked) = (Rc::default(), None);
+        self.stage.names = Rc::default();
+        self.stage.picked = None;
         self.shared.borrow_mut().driver.restart(setup);
         self.stage.selection = Selection::Nothing;
         self.overlays.toast = None;
         self.after_seek();
     }
 
-    /// Leaves one thing at a time.
+    /// Handles Escape. Each press closes one overlay or mode, topmost first.
     fn escape(&mut self) {
         if self.overlays.help {
             self.overlays.help = false;
@@ -241,11 +250,9 @@ impl App {
         } else if self.stage.picked.is_some() {
             self.stage.picked = None;
         } else if self.router.display_mode == DisplayMode::Presentation {
-            (
-                self.router.display_mode,
-                self.overlays.blank,
-                self.overlays.toast,
-            ) = (DisplayMode::Normal, false, None);
+            self.router.display_mode = DisplayMode::Normal;
+            self.overlays.blank = false;
+            self.overlays.toast = None;
         } else if self.overlays.settings || self.overlays.sharing {
             self.overlays.close_popovers();
         } else if self.overlays.toast.is_some() {
@@ -257,7 +264,7 @@ impl App {
         }
     }
 
-    /// The place in time changed without playing: everything is taken anew.
+    /// Rebuilds all cached views after the position changed other than by playback.
     pub fn after_seek(&mut self) {
         self.feed.invalidate();
         {

@@ -39,7 +39,7 @@ pub struct Feed {
     pub view: Rc<ClusterView>,
     /// The latest complete snapshot.
     pub snapshot: Snapshot,
-    /// The narration as of `slow`, newest first.
+    /// The narration as of `snapshot`, newest first.
     pub lines: Rc<Vec<Line>>,
     pub timeline: Rc<Timeline>,
     /// The phases of the replay that is shown.
@@ -59,11 +59,15 @@ pub struct Feed {
 impl Feed {
     /// Makes the next refresh update everything.
     pub fn invalidate(&mut self) {
-        (self.snapshot_at, self.timeline_at) = (f64::MIN, f64::MIN);
+        self.snapshot_at = f64::MIN;
+        self.timeline_at = f64::MIN;
     }
 
+    /// Updates the stage's view, and the snapshot and timeline if their intervals have elapsed.
     pub fn refresh(&mut self, shared: &mut Shared) {
-        let (replicas, cluster, now) = (replicas::current_replicas(), shared.cluster(), real_now());
+        let replicas = replicas::current_replicas();
+        let cluster = shared.cluster();
+        let now = real_now();
         self.view = replicas.view(cluster.stage_view());
         let roles_changed = !same_roles(&self.view, &self.snapshot.view);
         let interval = match cluster.capabilities().reported {
@@ -97,8 +101,10 @@ impl Feed {
         self.periods = None;
         if let Some(player) = &shared.replay {
             let (timeline, periods) = player.replay().timeline();
-            (shared.origin, shared.horizon) = (0, timeline.end_time);
-            (self.timeline, self.periods) = (Rc::new(timeline), Some(Rc::new(periods)));
+            shared.origin = 0;
+            shared.horizon = timeline.end_time;
+            self.timeline = Rc::new(timeline);
+            self.periods = Some(Rc::new(periods));
         } else if let Some(live) = shared
             .live
             .as_ref()
@@ -107,8 +113,8 @@ impl Feed {
             self.timeline_at = now;
             self.live_timeline = Rc::new(replicas.live_timeline(live.timeline_data()));
             self.timeline = Rc::new(self.live_timeline.timeline());
-            (shared.origin, shared.horizon) =
-                (self.live_timeline.overview.from, self.timeline.end_time);
+            shared.origin = self.live_timeline.overview.from;
+            shared.horizon = self.timeline.end_time;
             shared.request_redraw();
         } else if let Some(driver) = shared.simulation().filter(|_| is_due) {
             self.timeline_at = now;
@@ -127,14 +133,16 @@ impl Feed {
     }
 
     fn snapshot(&mut self, shared: &Shared, now: f64) {
-        let (cluster, replicas) = (shared.cluster(), replicas::current_replicas());
+        let cluster = shared.cluster();
+        let replicas = replicas::current_replicas();
         self.snapshot_at = now;
         self.snapshot = Snapshot {
             view: replicas.view(Rc::new(cluster.full_view())),
             events: Rc::new(replicas.events(cluster.listed_events())),
             faults: Rc::new(replicas.marks(cluster.recent_faults(LISTED_ACTIONS))),
         };
-        let (mut actions, mut writes) = (self.snapshot.faults.to_vec(), Vec::new());
+        let mut actions = self.snapshot.faults.to_vec();
+        let mut writes = Vec::new();
         if let Some(driver) = shared.simulation() {
             self.position = driver.status().position;
             self.hash = debug_api::hex(driver.hash()).into();
@@ -155,7 +163,8 @@ impl Feed {
             .filter(|line| line.text != self.announce.as_str())
             && now - self.announced_at >= ANNOUNCE_INTERVAL
         {
-            (self.announce, self.announced_at) = (newest.text.clone().into(), now);
+            self.announce = newest.text.clone().into();
+            self.announced_at = now;
         }
         if lines != *self.lines {
             self.lines = Rc::new(lines);
@@ -171,22 +180,22 @@ fn hide_scripted_messages(shared: &Shared, actions: &mut Vec<Landmark>) {
     }
 }
 
-fn same_roles(one: &ClusterView, other: &ClusterView) -> bool {
+fn same_roles(left: &ClusterView, right: &ClusterView) -> bool {
     let role = |card: &NodeCard| (card.condition, card.view.as_ref().map(|node| node.role));
-    one.cuts == other.cuts && one.nodes.iter().map(role).eq(other.nodes.iter().map(role))
+    left.cuts == right.cuts && left.nodes.iter().map(role).eq(right.nodes.iter().map(role))
 }
 
-fn same_progress(one: &ClusterView, other: &ClusterView) -> bool {
+fn same_progress(left: &ClusterView, right: &ClusterView) -> bool {
     let log = |card: &NodeCard| {
         card.view
             .as_ref()
             .map(|node| (node.term, node.commit, node.log.last, node.log.last_term))
     };
-    let waits = |client: &ClientView| client.current.is_some();
-    one.nodes.iter().map(log).eq(other.nodes.iter().map(log))
-        && one
+    let is_waiting = |client: &ClientView| client.current.is_some();
+    left.nodes.iter().map(log).eq(right.nodes.iter().map(log))
+        && left
             .clients
             .iter()
-            .map(waits)
-            .eq(other.clients.iter().map(waits))
+            .map(is_waiting)
+            .eq(right.clients.iter().map(is_waiting))
 }

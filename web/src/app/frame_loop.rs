@@ -1,8 +1,8 @@
-//! The frame loop: moves the playhead, moves what moves, and measures its own work.
+//! The frame loop: advances the playhead, animates the stage and measures frame times.
 //!
-//! One `requestAnimationFrame` loop runs for the life of the page. A frame without an event
-//! touches only the elements of moving things; a frame with one asks Yew to draw, and its
-//! measured work includes that.
+//! One `requestAnimationFrame` loop runs for the lifetime of the page. A frame without an event
+//! updates only the animated DOM elements. A frame with an event triggers a Yew render, which counts
+//! toward its frame time.
 
 use crate::app::action::Action;
 use crate::app::cluster::{Cluster, Playback};
@@ -20,19 +20,21 @@ use wasm_bindgen::prelude::Closure;
 use web_sys::{Element, HtmlElement};
 use yew::{Callback, NodeRef};
 
-/// While nothing of the loop is shown, it looks again this often (milliseconds).
-const DOZE: u32 = 200;
-/// A frame that comes so long after the last one shows that the machine is busy (milliseconds).
-const LATE: f64 = 45.0;
-/// For so long after it, the messages of a live cluster move in steps of so many milliseconds. Every
-/// step costs a layout and a paint, and the newest state matters more than smooth motion.
-const BUSY: (f64, f64) = (2_000.0, 80.0);
-/// Frames kept for the measurement.
-const KEPT: usize = 2_048;
+/// The polling interval while the page has nothing to animate.
+const HIDDEN_POLL_MS: u32 = 200;
+/// A longer gap between two frames means that the machine is overloaded.
+const LATE_FRAME_MS: f64 = 45.0;
+/// How long the frame rate of a live cluster stays reduced after a late frame. Every frame costs a
+/// layout and a paint, and showing the latest state matters more than smooth motion.
+const THROTTLE_DURATION_MS: f64 = 2_000.0;
+/// The time between draws while the frame rate is reduced.
+const THROTTLED_FRAME_MS: f64 = 80.0;
+/// The number of frame times that [`Stats`] keeps.
+const MAX_SAMPLES: usize = 2_048;
 
-/// How long the last frames took on the main thread.
+/// A ring buffer of recent main-thread frame times, in milliseconds.
 pub struct Stats {
-    work: Vec<f64>,
+    durations: Vec<f64>,
     next: usize,
     frames: u64,
 }
@@ -40,24 +42,24 @@ pub struct Stats {
 impl Stats {
     fn new() -> Stats {
         Stats {
-            work: Vec::with_capacity(KEPT),
+            durations: Vec::with_capacity(MAX_SAMPLES),
             next: 0,
             frames: 0,
         }
     }
 
-    /// Forgets everything.
+    /// Discards all samples.
     pub fn reset(&mut self) {
         *self = Stats::new();
     }
 
     fn push(&mut self, ms: f64) {
         self.frames += 1;
-        if self.work.len() < KEPT {
-            self.work.push(ms);
+        if self.durations.len() < MAX_SAMPLES {
+            self.durations.push(ms);
         } else {
-            self.work[self.next] = ms;
-            self.next = (self.next + 1) % KEPT;
+            self.durations[self.next] = ms;
+            self.next = (self.next + 1) % MAX_SAMPLES;
         }
     }
 
@@ -67,30 +69,30 @@ impl Stats {
         self.frames
     }
 
-    /// The work that a part of the kept frames did not exceed (milliseconds).
+    /// The frame time at a quantile between 0 and 1, in milliseconds.
     #[must_use]
-    pub fn quantile(&self, part: f64) -> f64 {
-        let mut sorted = Vec::from_iter(self.work.iter().copied());
+    pub fn quantile(&self, fraction: f64) -> f64 {
+        let mut sorted = Vec::from_iter(self.durations.iter().copied());
         sorted.sort_by(f64::total_cmp);
-        let at = ((sorted.len() as f64 * part).ceil() as usize).max(1) - 1;
-        sorted.get(at).copied().unwrap_or(0.0)
+        let index = ((sorted.len() as f64 * fraction).ceil() as usize).max(1) - 1;
+        sorted.get(index).copied().unwrap_or(0.0)
     }
 }
 
-/// Elements that the loop writes to, besides the layer.
+/// The DOM elements outside the stage that the loop updates directly.
 #[derive(Clone, Default)]
 pub struct AnimatedElements {
     /// The time shown.
     pub clock: NodeRef,
     /// The line on the timeline.
     pub playhead: NodeRef,
-    /// The mark for quiet time.
+    /// The indicator that idle time is being skipped.
     pub skip: NodeRef,
 }
 
-/// What the app and the frame loop share.
+/// State shared by the app and the frame loop.
 pub struct Shared {
-    /// The playground.
+    /// The playground's simulation.
     pub driver: Driver,
     /// The live cluster, while live mode is on.
     pub live: Option<Live>,
@@ -102,15 +104,13 @@ pub struct Shared {
     pub remote: Remote,
     /// Whether the Ranges view is open.
     pub shows_ranges: bool,
-    /// What moves.
+    /// The stage's animation layer.
     pub layer: SharedLayer,
     /// The space-time diagram.
     pub diagram: Diagram,
-    /// How long frames took.
     pub stats: Stats,
-    /// Other elements that move.
     pub animated: AnimatedElements,
-    /// A moment asked for by scrubbing: carried out once per frame.
+    /// The latest scrubbing target. It is applied once per frame.
     pub pending_seek: Option<u64>,
     /// The time at the left edge of the timeline.
     pub origin: u64,
@@ -118,19 +118,19 @@ pub struct Shared {
     pub horizon: u64,
     /// The live source reported since the last frame.
     pub live_changed: bool,
-    /// When panels are to catch up although no event happened (milliseconds, as `real_now`).
+    /// When to refresh the panels even if no event happens, on the clock of `real_now`.
     pub refresh_at: f64,
-    /// The page shows neither, so that frames would only keep the browser awake.
+    /// Whether the page shows no cluster. The loop then idles instead of keeping the browser awake.
     pub is_hidden: bool,
-    shown: f64,
-    last: Option<f64>,
-    /// When the last late frame came.
-    late: f64,
+    /// The cluster time that was last drawn, or -1 to force a redraw.
+    drawn_time: f64,
+    last_frame: Option<f64>,
+    last_late_frame: f64,
     clock_text: String,
 }
 
 impl Shared {
-    /// Nothing has been shown yet.
+    /// Creates the state for a playground that has not been drawn yet.
     #[must_use]
     pub fn new(driver: Driver) -> Shared {
         Shared {
@@ -150,9 +150,9 @@ impl Shared {
             live_changed: false,
             refresh_at: f64::INFINITY,
             is_hidden: false,
-            shown: -1.0,
-            last: None,
-            late: f64::MIN,
+            drawn_time: -1.0,
+            last_frame: None,
+            last_late_frame: f64::MIN,
             clock_text: String::new(),
         }
     }
@@ -220,18 +220,18 @@ impl Shared {
         self.sharded = driver.into();
     }
 
-    /// The moment to draw, microseconds on the clock of what is shown.
+    /// The time to draw, in microseconds on the displayed cluster's clock.
     #[must_use]
     pub fn now(&self) -> f64 {
         self.cluster().time()
     }
 
-    /// Moves time by one frame; true when Yew has something to draw.
+    /// Advances time by one frame. Returns true if Yew must render.
     fn advance(&mut self, timestamp: f64) -> bool {
-        let passed = timestamp - self.last.unwrap_or(timestamp);
-        self.last = Some(timestamp);
-        if passed > LATE {
-            self.late = timestamp;
+        let elapsed = timestamp - self.last_frame.unwrap_or(timestamp);
+        self.last_frame = Some(timestamp);
+        if elapsed > LATE_FRAME_MS {
+            self.last_late_frame = timestamp;
         }
         self.layer
             .0
@@ -250,32 +250,38 @@ impl Shared {
         }
         match self.live {
             Some(_) => {
-                let has_moved = self.replay.as_mut().is_some_and(|it| it.frame(passed));
+                let has_moved = self
+                    .replay
+                    .as_mut()
+                    .is_some_and(|player| player.frame(elapsed));
                 std::mem::take(&mut self.live_changed) || has_moved
             }
-            None => self.playback_mut().frame(passed),
+            None => self.playback_mut().frame(elapsed),
         }
     }
 
-    /// Writes what moves.
+    /// Updates the animated elements, unless time has not moved or drawing is throttled.
     pub fn draw(&mut self) {
         let now = self.now();
-        let is_busy = self.last.is_some_and(|last| last - self.late < BUSY.0);
-        let is_soon = (self.shown..self.shown + BUSY.1 * 1_000.0).contains(&now);
-        if now == self.shown || self.cluster().capabilities().reported && is_busy && is_soon {
+        let is_busy = self
+            .last_frame
+            .is_some_and(|last| last - self.last_late_frame < THROTTLE_DURATION_MS);
+        let is_soon =
+            (self.drawn_time..self.drawn_time + THROTTLED_FRAME_MS * 1_000.0).contains(&now);
+        if now == self.drawn_time || self.cluster().capabilities().reported && is_busy && is_soon {
             return;
         }
-        self.shown = now;
+        self.drawn_time = now;
         self.layer.0.borrow_mut().place(now);
-        self.draw_dials(now);
+        self.draw_indicators(now);
     }
 
-    fn draw_dials(&mut self, now: f64) {
+    fn draw_indicators(&mut self, now: f64) {
         use std::fmt::Write;
         self.clock_text.clear();
         let _ = write!(self.clock_text, "{:.3} s", now / 1e6);
         if let Some(clock) = self.animated.clock.cast::<Element>() {
-            // The same text node all the time: a new one would have to be laid out as new.
+            // Reusing the text node is cheaper than laying out a new one.
             match clock.first_child() {
                 Some(text) => text.set_node_value(Some(&self.clock_text)),
                 None => clock.set_text_content(Some(&self.clock_text)),
@@ -283,8 +289,8 @@ impl Shared {
         }
         if let Some(playhead) = self.animated.playhead.cast::<HtmlElement>() {
             self.clock_text.clear();
-            let part = ((now - self.origin as f64) / self.horizon as f64).clamp(0.0, 1.0);
-            let _ = write!(self.clock_text, "translateX({:.3}%)", 100.0 * part);
+            let fraction = ((now - self.origin as f64) / self.horizon as f64).clamp(0.0, 1.0);
+            let _ = write!(self.clock_text, "translateX({:.3}%)", 100.0 * fraction);
             let _ = playhead.style().set_property("transform", &self.clock_text);
         }
         if let Some(skip) = self.animated.skip.cast::<Element>() {
@@ -294,31 +300,31 @@ impl Shared {
         }
     }
 
-    /// Ends the work on a frame that began then.
-    fn finish(&mut self, begun: f64) {
-        let spent = real_now() - begun;
-        self.diagram.frame(&self.driver, spent);
-        self.stats.push(real_now() - begun);
+    /// Draws the space-time diagram and records the frame time.
+    fn finish(&mut self, start: f64) {
+        let work_ms = real_now() - start;
+        self.diagram.frame(&self.driver, work_ms);
+        self.stats.push(real_now() - start);
     }
 
     /// Makes the next frame draw even if time stands still.
     pub fn request_redraw(&mut self) {
-        self.shown = -1.0;
+        self.drawn_time = -1.0;
     }
 }
 
-/// Starts the loop. It ends with the page.
-pub fn start(shared: Rc<RefCell<Shared>>, moved: Callback<()>) {
+/// Starts the loop, which runs until the page closes.
+pub fn start(shared: Rc<RefCell<Shared>>, on_change: Callback<()>) {
     type Slot = Rc<RefCell<Option<Closure<dyn FnMut(f64)>>>>;
     let slot: Slot = Rc::default();
-    let again = slot.clone();
+    let next_frame = slot.clone();
     *slot.borrow_mut() = Some(Closure::new(move |timestamp: f64| {
         if shared.borrow().is_hidden {
-            let again = again.clone();
-            return drop(Timeout::new(DOZE, move || request(&again)).forget());
+            let next_frame = next_frame.clone();
+            return drop(Timeout::new(HIDDEN_POLL_MS, move || request(&next_frame)).forget());
         }
-        request(&again);
-        one(&shared, &moved, timestamp);
+        request(&next_frame);
+        run_frame(&shared, &on_change, timestamp);
     }));
     request(&slot);
 
@@ -329,32 +335,32 @@ pub fn start(shared: Rc<RefCell<Shared>>, moved: Callback<()>) {
     }
 }
 
-fn one(shared: &Rc<RefCell<Shared>>, moved: &Callback<()>, timestamp: f64) {
-    let begun = real_now();
+fn run_frame(shared: &Rc<RefCell<Shared>>, on_change: &Callback<()>, timestamp: f64) {
+    let start = real_now();
     let changed = {
         let mut shared = shared.borrow_mut();
-        shared.advance(timestamp) | (begun >= shared.refresh_at)
+        shared.advance(timestamp) | (start >= shared.refresh_at)
     };
     if !changed {
         let mut shared = shared.borrow_mut();
         shared.draw();
-        shared.finish(begun);
+        shared.finish(start);
         return;
     }
     {
-        // The new messages are drawn first; the layer places them when it takes them over.
+        // Yew renders new messages first. The layer then positions them for this time.
         let shared = shared.borrow();
         let now = shared.now();
         shared.layer.0.borrow_mut().set_now(now);
     }
-    moved.emit(());
-    // Yew draws in a microtask that is queued by now; this one comes after it.
+    on_change.emit(());
+    // Yew has already queued its render as a microtask, so this task runs after it.
     let shared = shared.clone();
     yew::platform::spawn_local(async move {
         let mut shared = shared.borrow_mut();
         let now = shared.now();
-        shared.shown = now;
-        shared.draw_dials(now);
-        shared.finish(begun);
+        shared.drawn_time = now;
+        shared.draw_indicators(now);
+        shared.finish(start);
     });
 }

@@ -1,4 +1,4 @@
-//! From key presses to actions, unless they belong to a field, a button or a dialog.
+//! Maps key presses to actions, unless a text field, button or dialog should receive them.
 
 use super::views::View;
 use super::{App, Tab, panels};
@@ -14,7 +14,7 @@ use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
 impl App {
-    /// Carries out what a key means; true when the page changes.
+    /// Handles a key press. Returns true if the app must render again.
     pub fn on_key(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
         if event.ctrl_key() || event.meta_key() || event.alt_key() || event.default_prevented() {
             return false;
@@ -33,7 +33,7 @@ impl App {
             event.prevent_default();
             return true;
         }
-        if !self.is_ours(&name, event) {
+        if !self.is_shortcut(&name, event) {
             return false;
         }
         if let (Some(picked), Ok(node)) = (&self.stage.picked, name.parse())
@@ -42,37 +42,37 @@ impl App {
             self.perform(ctx, partition::toggle(picked, node));
             return true;
         }
-        let place = KeyContext {
+        let context = KeyContext {
             view: &self.feed.view,
             selection: self.stage.selection,
             caps: self.caps(),
             unlocked: self.lock.unlocked,
             lesson: self.lesson_view().is_some(),
         };
-        let Some(wish) = read(&name, place) else {
+        let Some(command) = read(&name, context) else {
             return false;
         };
         event.prevent_default();
-        self.grant(ctx, wish);
+        self.run_key_command(ctx, command);
         true
     }
 
-    /// Whether a press is meant for the page.
-    fn is_ours(&self, name: &str, event: &KeyboardEvent) -> bool {
-        let modal = self.has_dialog();
-        if name != "Escape" && (modal || dom::is_typing(event)) {
+    /// Whether the key press is a shortcut rather than input for the focused element.
+    fn is_shortcut(&self, name: &str, event: &KeyboardEvent) -> bool {
+        let has_dialog = self.has_dialog();
+        if name != "Escape" && (has_dialog || dom::is_typing(event)) {
             return false;
         }
-        let theirs = match name {
+        let is_reserved = match name {
             "Space" | "Enter" => dom::targets_button(event),
             "ArrowUp" | "ArrowDown" | "PageUp" | "PageDown" => dom::targets_scrollable_pane(event),
             _ => !self.prefs.character_keys && shortcuts::is_character_key(name),
         };
-        !theirs
+        !is_reserved
     }
 
-    fn grant(&mut self, ctx: &Context<Self>, wish: KeyCommand) {
-        match wish {
+    fn run_key_command(&mut self, ctx: &Context<Self>, command: KeyCommand) {
+        match command {
             KeyCommand::Actions(actions) => {
                 for action in actions {
                     let focus = match action {
@@ -85,16 +85,16 @@ impl App {
                     }
                 }
             }
-            KeyCommand::ChangeSpeed(by) => {
-                let notch = self.shared.borrow().playback().status().speed + by;
-                self.perform(ctx, Action::Speed(notch));
+            KeyCommand::ChangeSpeed(delta) => {
+                let speed = self.shared.borrow().playback().status().speed + delta;
+                self.perform(ctx, Action::Speed(speed));
             }
             KeyCommand::Menu => self.stage.menu += 1,
             KeyCommand::Nudge(right, down) => {
                 self.stage.nudge = (self.stage.nudge.0 + 1, right, down)
             }
             KeyCommand::Arrange => self.stage.move_tool = !self.stage.move_tool,
-            // There is no form where the page is drawn for an audience.
+            // Presentations and embeds have no request form.
             KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
                 if matches!(self.current_view(), View::Figure | View::Check) =>
             {
@@ -121,22 +121,23 @@ impl App {
             }
             KeyCommand::NextPanel => self.open_tab(self.next_tab()),
             KeyCommand::Lesson(false) => {
-                let course = self.next_page();
-                self.perform(ctx, Action::Lesson(course));
+                let command = self.lesson_forward_command();
+                self.perform(ctx, Action::Lesson(command));
             }
             KeyCommand::Lesson(true) => self.execute(ctx, Action::Lesson(LessonCommand::Previous)),
         }
     }
 
-    /// What turning the page does in a lesson: the same as its first button.
-    fn next_page(&self) -> LessonCommand {
+    /// The command for the "next" key in a lesson. It matches the lesson's primary button.
+    fn lesson_forward_command(&self) -> LessonCommand {
         match self.lesson_view() {
             Some(lesson) if !lesson.is_on_branch => LessonCommand::Return,
             Some(lesson) if lesson.status == LessonStatus::Finished => {
                 let next = crate::learn::course::after(&lesson.id)
                     .map(|next| LessonCommand::Start(next.id));
-                let of_rule = || crate::learn::rules::next(&lesson.id).map(|(.., course)| course);
-                next.or_else(of_rule).unwrap_or(LessonCommand::Continue)
+                let next_rule =
+                    || crate::learn::rules::next(&lesson.id).map(|(.., command)| command);
+                next.or_else(next_rule).unwrap_or(LessonCommand::Continue)
             }
             Some(lesson) if self.router.ranges && lesson.task.is_some() => LessonCommand::Continue,
             _ if self.playing() => LessonCommand::Skip,
@@ -150,17 +151,17 @@ impl App {
             View::Console => self.console_tabs(),
             _ => panels::TABS,
         };
-        let here = tabs
+        let index = tabs
             .iter()
             .position(|tab| *tab == self.panels.tab)
             .unwrap_or(0);
-        tabs[(here + 1) % tabs.len()]
+        tabs[(index + 1) % tabs.len()]
     }
 }
 
 /// Reports every key press in the document.
-pub fn watch(pressed: Callback<KeyboardEvent>) {
-    let listener = Closure::<dyn Fn(KeyboardEvent)>::new(move |event| pressed.emit(event));
+pub fn watch(on_key_down: Callback<KeyboardEvent>) {
+    let listener = Closure::<dyn Fn(KeyboardEvent)>::new(move |event| on_key_down.emit(event));
     if let Some(document) = web_sys::window().and_then(|window| window.document()) {
         let _ = document
             .add_event_listener_with_callback("keydown", listener.into_js_value().unchecked_ref());

@@ -1,7 +1,7 @@
-//! What is shown, as links, files and the address hold it; and going there.
+//! Converts the current view to and from URLs and files.
 //!
-//! The address follows by itself. Whatever begins another run calls [`App::before_run_change`] first, so that
-//! *Back* leads to this one as it was left.
+//! The URL is updated automatically. Code that starts another run calls [`App::before_run_change`] first,
+//! so that the browser's Back button restores the previous run.
 
 use super::overlays::Toast;
 use super::{App, Msg, Tab};
@@ -25,8 +25,8 @@ use std::rc::Rc;
 use yew::prelude::*;
 
 impl App {
-    /// What is shown.
-    fn place(&self) -> UrlState {
+    /// Captures the current view as link state.
+    fn current_url_state(&self) -> UrlState {
         let shared = self.shared.borrow();
         let recording = || RunSource::Recorded(Box::new(shared.driver.recording()));
         UrlState {
@@ -61,90 +61,88 @@ impl App {
         }
     }
 
-    /// Writes the address anew if something may have changed and it is time. Returns whether there is
-    /// something to say.
+    /// Updates the URL if it is stale and the rate limit allows. Returns true if a toast was shown.
     pub(super) fn sync_url(&mut self, ctx: &Context<Self>) -> bool {
-        self.router.is_url_stale && self.router.address_bar.is_due() && self.write(ctx)
+        self.router.is_url_stale && self.router.address_bar.is_due() && self.write_url(ctx)
     }
 
-    fn write(&mut self, ctx: &Context<Self>) -> bool {
+    fn write_url(&mut self, ctx: &Context<Self>) -> bool {
         self.router.is_url_stale = false;
         self.remember();
         // No link leads to a file, but a static site's Live page is its example replay.
         if self.is_recorded() && !self.replays.is_site_example || self.router.loading {
             return false;
         }
-        let (address, fits) = self.place().to_url(self.router.display_mode);
-        self.router.address_bar.write(address, self.playing());
-        let news = self.router.fits_in_url && !fits;
-        if news {
+        let (url, fits) = self.current_url_state().to_url(self.router.display_mode);
+        self.router.address_bar.write(url, self.playing());
+        let became_too_long = self.router.fits_in_url && !fits;
+        if became_too_long {
             self.show_toast(ctx, t!("app.too-long").to_string(), None);
         }
         self.router.fits_in_url = fits;
-        news
+        became_too_long
     }
 
-    /// Another run, or another source, is about to be shown.
+    /// Saves the current URL and starts a new history entry. Call before switching runs or clusters.
     pub(super) fn before_run_change(&mut self, ctx: &Context<Self>) {
-        self.write(ctx);
-        // *Back* belongs to the page around an article.
+        self.write_url(ctx);
+        // An embed must not add entries to its parent page's history.
         if self.router.display_mode != DisplayMode::Embed {
             self.router.address_bar.start_history_entry();
             self.router.is_url_stale = true;
         }
     }
 
-    /// Shows a place. `plays`: whether time runs there, if that is known.
+    /// Restores the view that a link describes. `playing` overrides the playback state if it is set.
     pub(super) fn open_url_state(
         &mut self,
         ctx: &Context<Self>,
-        place: UrlState,
-        plays: Option<bool>,
+        state: UrlState,
+        playing: Option<bool>,
     ) {
-        self.router.loading = place.run == Some(RunSource::Check);
+        self.router.loading = state.run == Some(RunSource::Check);
         if self.router.loading {
             files::fetch("recording.json", self.callbacks.file.clone());
         }
-        self.show_page(ctx, place.page);
-        self.stage.layout = Rc::new(place.layout);
-        let mut said = place.run.and_then(|run| self.begin_at(run));
+        self.show_page(ctx, state.page);
+        self.stage.layout = Rc::new(state.layout);
+        let mut warning = state.run.and_then(|run| self.open_run(run));
         self.stage.names = Rc::new(self.shared.borrow().driver.names());
-        if let Some(plays) = plays.filter(|_| place.page.has_run()) {
-            self.shared.borrow_mut().driver.play(plays);
+        if let Some(playing) = playing.filter(|_| state.page.has_run()) {
+            self.shared.borrow_mut().driver.play(playing);
         }
-        self.set_mode(ctx, place.mode);
-        if let Some(text) = place.group.as_ref().filter(|_| self.caps().replay) {
+        self.set_mode(ctx, state.mode);
+        if let Some(text) = state.group.as_ref().filter(|_| self.caps().replay) {
             let driver = &mut self.shared.borrow_mut().driver;
             let count = driver.history().world().setup().nodes;
             driver.replicas = Replicas::parse(text, count).unwrap_or_default();
         }
-        self.observe(ctx, place.group);
-        self.console.data = place
+        self.observe(ctx, state.group);
+        self.console.data = state
             .data
-            .map(|spot| self.console.data_location = spot)
+            .map(|location| self.console.data_location = location)
             .is_some();
-        self.console.metrics = place.metrics && !self.console.data;
-        self.router.ranges = place.ranges.is_some();
-        if let Some(link) = &place.ranges {
-            said = said.or(self.open_ranges(link, plays));
+        self.console.metrics = state.metrics && !self.console.data;
+        self.router.ranges = state.ranges.is_some();
+        if let Some(link) = &state.ranges {
+            warning = warning.or(self.open_ranges(link, playing));
         }
-        let arrival = place
+        let outcome = state
             .time
             .map(|time| self.shared.borrow().cluster().seek_link_time(time));
-        let missing = match arrival {
-            Some(SeekOutcome::Failed(why)) => Some(why.to_string()),
+        let seek_error = match outcome {
+            Some(SeekOutcome::Failed(reason)) => Some(reason.to_string()),
             _ => None,
         };
-        // It stays until it is closed: if the failed check looks at the whole run, nothing else on the
-        // page reports it.
-        self.overlays.toast = said.or(missing).map(Toast::sticky);
+        // The toast is sticky because nothing else on the page reports a failed whole-run check.
+        self.overlays.toast = warning.or(seek_error).map(Toast::sticky);
         self.after_seek();
-        let known = self.caps().reported || url_state::is_known(place.selection, &self.feed.view);
-        if known && place.selection != Selection::Nothing {
+        let known = self.caps().reported || url_state::is_known(state.selection, &self.feed.view);
+        if known && state.selection != Selection::Nothing {
             self.panels.tab = Tab::Inspect;
         }
         self.select(if known {
-            place.selection
+            state.selection
         } else {
             Selection::default()
         });
@@ -152,10 +150,10 @@ impl App {
         self.after_seek();
     }
 
-    /// Shows a run. Returns what there is to say about it.
-    fn begin_at(&mut self, start: RunSource) -> Option<String> {
+    /// Loads a run into the playground. Returns a warning or error to show, if any.
+    fn open_run(&mut self, source: RunSource) -> Option<String> {
         let driver = &mut self.shared.borrow_mut().driver;
-        match start {
+        match source {
             RunSource::New(setup) => {
                 let is_default = *setup == url_state::default_setup();
                 driver.restart(*setup);
@@ -164,12 +162,12 @@ impl App {
                 }
             }
             RunSource::Lesson(id) => {
-                let begun = lessons::find(&id).and_then(|file| driver.begin_lesson(file));
-                return begun.err();
+                let result = lessons::find(&id).and_then(|file| driver.begin_lesson(file));
+                return result.err();
             }
             RunSource::Recorded(recording) => return driver.open(&recording),
             RunSource::Check => driver.play(false),
-            RunSource::Unknown(why) => return Some(why.to_string()),
+            RunSource::Unknown(reason) => return Some(reason.to_string()),
             RunSource::InvalidLink(why) => {
                 driver.restart(url_state::default_setup());
                 return Some(t!("app.new-run-instead", why));
@@ -191,16 +189,16 @@ impl App {
     }
 
     /// Shows the run in a file. An invalid file changes nothing.
-    pub(super) fn open(&mut self, ctx: &Context<Self>, read: OpenResult) {
+    pub(super) fn open(&mut self, ctx: &Context<Self>, result: OpenResult) {
         self.replays.is_site_example = self.router.loading && self.host == Host::Site;
         self.router.loading = false;
-        let (page, run, ranges) = match read {
-            Err(why) => return self.show_toast(ctx, why, None),
-            Ok(OpenedFile::LiveHistory(past)) => return self.show_recording(ctx, *past),
+        let (page, run, ranges) = match result {
+            Err(err) => return self.show_toast(ctx, err, None),
+            Ok(OpenedFile::LiveHistory(recording)) => return self.show_recording(ctx, *recording),
             Ok(OpenedFile::Ranges(link)) if link.in_lesson => (Page::Figure, None, Some(*link)),
             Ok(OpenedFile::Ranges(link)) => (Page::Workbench, None, Some(*link)),
             Ok(OpenedFile::Run(recording)) => {
-                // A rule that is broken on the workbench stays there; its repair stays in the figure.
+                // Stay on the current page if it can show a run, so that replaying a broken rule does not navigate.
                 let page = if self.router.page.has_run() {
                     self.router.page
                 } else {
@@ -210,7 +208,7 @@ impl App {
             }
         };
         self.before_run_change(ctx);
-        let place = UrlState {
+        let state = UrlState {
             page,
             mode: Mode::Playground,
             run,
@@ -222,19 +220,23 @@ impl App {
             data: None,
             metrics: false,
         };
-        self.open_url_state(ctx, place, None);
+        self.open_url_state(ctx, state, None);
     }
 
-    /// Shows a recording of a live cluster, also where there is none.
-    fn show_recording(&mut self, ctx: &Context<Self>, past: ClusterRecording) {
-        let replay = match past.replay.map(|_| Replay::new(past.clone())).transpose() {
+    /// Shows a recording of a live cluster. This needs no server.
+    fn show_recording(&mut self, ctx: &Context<Self>, recording: ClusterRecording) {
+        let replay = match recording
+            .replay
+            .map(|_| Replay::new(recording.clone()))
+            .transpose()
+        {
             Ok(replay) => replay,
             Err(err) => return self.show_toast(ctx, err.to_string(), None),
         };
         self.show_page(ctx, Page::Workbench);
         self.router.ranges = false;
-        let news = ctx.link().callback(|()| Msg::LiveStatusChanged);
-        self.attach(ctx, Some(Live::open(past, news)));
+        let on_change = ctx.link().callback(|()| Msg::LiveStatusChanged);
+        self.attach(ctx, Some(Live::open(recording, on_change)));
         if let Some(replay) = replay {
             self.show_replay(Rc::new(replay), AtEnd::Pause);
         }
@@ -246,7 +248,7 @@ impl App {
         shared.live.as_ref().is_some_and(Cluster::is_recording)
     }
 
-    /// Opens or closes the panel. A link is about a moment, so time stands still.
+    /// Opens or closes the Share popover. Opening pauses playback, because a link names one instant.
     pub(super) fn share(&mut self, open: bool) {
         self.overlays.close_popovers();
         self.overlays.sharing = open;
@@ -259,9 +261,9 @@ impl App {
         }
     }
 
-    /// Puts the link on the clipboard; where that is not possible, the panel shows it.
+    /// Copies the link to the clipboard, or opens the Share popover if that is not possible.
     pub(super) fn copy_link(&mut self) {
-        let (link, fits) = self.place().to_url(DisplayMode::Normal);
+        let (link, fits) = self.current_url_state().to_url(DisplayMode::Normal);
         if fits {
             share::copy(&link, self.callbacks.dispatch.clone());
         }
@@ -270,12 +272,12 @@ impl App {
         }
     }
 
-    /// The panel about links and files.
+    /// Renders the Share popover if it is open.
     pub(super) fn share_popover(&self) -> Html {
         if !self.overlays.sharing {
             return html! {};
         }
-        let (link, fits) = self.place().to_url(DisplayMode::Normal);
+        let (link, fits) = self.current_url_state().to_url(DisplayMode::Normal);
         let driver = &self.shared.borrow().driver;
         let remark = driver.history().remark_here().unwrap_or_default();
         html! {

@@ -108,7 +108,7 @@ impl Panels {
             card.scroll_into_view_with_bool(false);
         }
         if let Some((op, field)) = self.request_focus.take() {
-            ask(op, field);
+            focus_request_form(op, field);
         }
     }
 }
@@ -117,7 +117,8 @@ impl App {
     /// Opens a tab because the user asked for it, or for something in it.
     pub(super) fn open_tab(&mut self, tab: Tab) {
         panes::reveal(Pane::Right);
-        (self.panels.tab, self.panels.reveal) = (tab, true);
+        self.panels.tab = tab;
+        self.panels.reveal = true;
         if let Some(storage) = storage().filter(|_| self.caps().replay) {
             let _ = storage.set_item(STORED_TAB, tab.id());
         }
@@ -126,10 +127,8 @@ impl App {
     /// The side card of a simulated run.
     pub(super) fn side_tabs(&self, ctx: &Context<Self>) -> Html {
         let (basic, advanced) = TABS.split_at(ADVANCED);
-        let (shown, open) = (
-            self.panels.tab,
-            ctx.link().callback(|_| Msg::Tab(TABS[ADVANCED])),
-        );
+        let shown = self.panels.tab;
+        let open = ctx.link().callback(|_| Msg::Tab(TABS[ADVANCED]));
         let is_advanced = advanced.contains(&shown);
         html! { <>
             <div class="tab-rows">
@@ -145,7 +144,7 @@ impl App {
         </> }
     }
 
-    /// A row of tabs, and the panel of the open one or else the first.
+    /// Renders a row of tabs and the open tab's panel. Falls back to the first tab.
     pub fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab]) -> Html {
         let shown = *tabs
             .iter()
@@ -215,7 +214,7 @@ fn find(selector: &str) -> Option<web_sys::Element> {
         .ok()?
 }
 
-/// Gives the focus to the first element that matches.
+/// Focuses the first HTML or SVG element that matches the selector.
 pub fn focus(selector: &str) {
     let found = find(selector);
     match found.map(JsCast::dyn_into::<web_sys::SvgElement>) {
@@ -231,8 +230,8 @@ pub fn focus(selector: &str) {
     }
 }
 
-/// Chooses an operation in the form of the clients and puts the cursor on one of its fields.
-fn ask(op: &str, field: &'static str) {
+/// Selects an operation in the client request form and focuses one of its fields.
+fn focus_request_form(op: &str, field: &'static str) {
     let document = web_sys::window().and_then(|window| window.document());
     let select = document.and_then(|document| document.get_element_by_id("kv-op"));
     if let Some(Ok(select)) = select.map(JsCast::dyn_into::<web_sys::HtmlSelectElement>) {
@@ -243,6 +242,6 @@ fn ask(op: &str, field: &'static str) {
             let _ = select.dispatch_event(&event);
         }
     }
-    // The form shows the fields of this operation first.
+    // Deferred, because the form must first render the fields of this operation.
     Timeout::new(0, move || focus(field)).forget();
 }

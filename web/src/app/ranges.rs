@@ -1,5 +1,4 @@
-//! The screen of ranges under the controls of the whole page, and the way from there to the Raft of one
-//! group.
+//! Connects the Ranges view to the app, and opens a range's Raft group on the stage.
 
 use super::{App, Msg, panels};
 use crate::app::action::{Action, LessonCommand, Mode, Selection};
@@ -17,7 +16,7 @@ use raftwerk_wire::ranges::MAIN;
 use yew::prelude::*;
 
 impl App {
-    /// The lesson under way.
+    /// The active lesson, if any.
     pub(super) fn lesson_view(&self) -> Option<LessonView> {
         let shared = self.shared.borrow();
         match shared.live {
@@ -27,7 +26,7 @@ impl App {
         }
     }
 
-    /// What happened last among the ranges, if they are shown.
+    /// Describes the latest range event, if the Ranges view is open.
     pub(super) fn latest_range_event(&self) -> Option<String> {
         let shared = self.shared.borrow();
         let newest = || match &shared.live {
@@ -46,15 +45,15 @@ impl App {
         });
         if self.router.ranges
             && shared.live.is_none()
-            && let Some(why) = shared.sharded_mut().take_rejection()
+            && let Some(reason) = shared.sharded_mut().take_rejection()
         {
             self.callbacks
                 .dispatch
-                .emit(Action::Toast(t!("ranges.rejected", why)));
+                .emit(Action::Toast(t!("ranges.rejected", why = reason)));
         }
     }
 
-    /// Opens or closes the screen. The run of the playground waits behind it.
+    /// Opens or closes the Ranges view. The playground's run is paused and kept.
     pub(super) fn show_ranges(&mut self, ctx: &Context<Self>, open: bool) {
         if self.is_recorded() {
             return self.show_toast(ctx, t!("recording.no_ranges").to_string(), None);
@@ -63,24 +62,22 @@ impl App {
         self.console.metrics = false;
         self.before_run_change(ctx);
         self.show_page(ctx, Page::Workbench);
-        (
-            self.router.ranges,
-            self.overlays.toast,
-            self.stage.selection,
-        ) = (open, None, Selection::Nothing);
+        self.router.ranges = open;
+        self.overlays.toast = None;
+        self.stage.selection = Selection::Nothing;
         self.shared.borrow_mut().driver.play(false);
         self.observe(ctx, None);
         self.after_seek();
     }
 
-    /// Shows the run of a link. Returns what there is to say about it.
-    pub(super) fn open_ranges(&mut self, link: &Link, plays: Option<bool>) -> Option<String> {
+    /// Loads the sharded run from a link. Returns a warning to show, if any.
+    pub(super) fn open_ranges(&mut self, link: &Link, playing: Option<bool>) -> Option<String> {
         self.shared.borrow_mut().driver.play(false);
         if !self.caps().replay {
             return None;
         }
         let mut driver = Driver::of_link(link);
-        driver.play(plays.unwrap_or(driver.playing()));
+        driver.play(playing.unwrap_or(driver.playing()));
         let warning = link.warning(driver.history().hash());
         self.shared.borrow_mut().set_sharded(driver);
         warning.map(String::from)
@@ -90,15 +87,20 @@ impl App {
     pub(super) fn act_on_ranges(&mut self, ctx: &Context<Self>, action: &Action) -> bool {
         let outcome = match action {
             Action::Lesson(LessonCommand::Start(id)) if lesson_named(id).is_some() => {
-                let stays = self.router.page == Page::Workbench && self.has_lesson();
+                let keeps_workbench = self.router.page == Page::Workbench && self.has_lesson();
                 self.before_run_change(ctx);
                 self.set_mode(ctx, Mode::Playground);
-                self.show_page(ctx, if stays { Page::Workbench } else { Page::Figure });
-                (
-                    self.router.ranges,
-                    self.overlays.toast,
-                    self.stage.selection,
-                ) = (true, None, Selection::Nothing);
+                self.show_page(
+                    ctx,
+                    if keeps_workbench {
+                        Page::Workbench
+                    } else {
+                        Page::Figure
+                    },
+                );
+                self.router.ranges = true;
+                self.overlays.toast = None;
+                self.stage.selection = Selection::Nothing;
                 self.open_ranges(&Link::start(id), None);
                 Ok(None)
             }
@@ -108,15 +110,15 @@ impl App {
             }
             _ if !self.router.ranges || !self.caps().replay => return false,
             Action::Lesson(LessonCommand::Start(_)) => return false,
-            Action::Lesson(course) => {
-                if matches!(course, LessonCommand::Leave) {
+            Action::Lesson(command) => {
+                if matches!(command, LessonCommand::Leave) {
                     self.show_page(ctx, Page::Workbench);
                 }
                 let outcome = self
                     .shared
                     .borrow_mut()
                     .sharded_mut()
-                    .handle_lesson_command(course);
+                    .handle_lesson_command(command);
                 outcome.map(|()| None)
             }
             Action::ChangeRanges(event) => {
@@ -134,7 +136,7 @@ impl App {
         true
     }
 
-    /// Goes to the field for a key, if the ranges are shown.
+    /// Focuses the key field if the Ranges view is open. Returns whether it is.
     pub(super) fn focus_range_key(&self) -> bool {
         if self.router.ranges {
             panels::focus("#range-key");
@@ -142,7 +144,7 @@ impl App {
         self.router.ranges
     }
 
-    /// Puts one group on the stage: of the simulated cluster, a copy with all its past.
+    /// Shows one Raft group on the stage. For a simulated cluster, this is a copy with its full history.
     pub(super) fn show_group(&mut self, ctx: &Context<Self>, name: String) {
         if !self.caps().replay {
             self.show_ranges(ctx, false);
@@ -158,7 +160,7 @@ impl App {
         self.after_seek();
     }
 
-    /// Says that the run of the playground is that of a range, if it is.
+    /// A notice that the playground shows a copy of a range's run, if it does.
     pub(super) fn range_notice(&self) -> Option<Html> {
         let name = replicas::current_replicas()
             .range()
@@ -176,7 +178,7 @@ impl App {
         })
     }
 
-    /// Lets the live source follow a range, or `main` again, whose connection is parked meanwhile.
+    /// Points the live view at a range, or back at `main`. The connection to `main` stays open meanwhile.
     pub(super) fn observe(&mut self, ctx: &Context<Self>, range: Option<String>) {
         let range = range.filter(|name| name != MAIN);
         let live = self.shared.borrow().live.clone();

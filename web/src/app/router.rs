@@ -47,10 +47,10 @@ impl Router {
 
     /// Updates the document's attributes and focus after a render.
     pub fn mark_document(&mut self) {
-        let marks = (self.page, text::language());
-        let before = self.document_state.replace(marks);
-        if before != Some(marks) {
-            page::set_document_attributes(marks.0, marks.1);
+        let language = text::language();
+        let before = self.document_state.replace((self.page, language));
+        if before != Some((self.page, language)) {
+            page::set_document_attributes(self.page, language);
         }
         // Makes scrolling keys work at once, and keeps Tab from restarting in the top bar.
         if before.map(|(page, _)| page) != Some(self.page) {
@@ -100,7 +100,8 @@ impl App {
         } else {
             Tab::stored()
         };
-        (self.console.data, self.console.metrics) = (false, false);
+        self.console.data = false;
+        self.console.metrics = false;
         self.stage.selection = Selection::Nothing;
         self.lock.engage();
         let old = std::mem::replace(&mut self.shared.borrow_mut().live, live);
@@ -109,7 +110,7 @@ impl App {
         self.after_seek();
     }
 
-    /// Shows a page. The run of the playground waits behind those that do not show it.
+    /// Shows a page. The playground is paused while a page without a run is open.
     pub(super) fn show_page(&mut self, ctx: &Context<Self>, page: Page) {
         self.overlays.close_popovers();
         self.stage.picked = None;
@@ -124,7 +125,8 @@ impl App {
         if !page.has_run() {
             self.router.resumes_playback |= driver.playing();
             driver.play(false);
-            (self.router.display_mode, self.overlays.toast) = (DisplayMode::Normal, None);
+            self.router.display_mode = DisplayMode::Normal;
+            self.overlays.toast = None;
         } else if std::mem::take(&mut self.router.resumes_playback) {
             driver.play(true);
         }
@@ -132,7 +134,7 @@ impl App {
         self.router.page = page;
     }
 
-    /// Goes to a page, so that *Back* leads to this one.
+    /// Navigates to a page and adds a browser history entry.
     pub(super) fn visit(&mut self, ctx: &Context<Self>, page: Page) {
         if page != self.router.page {
             self.before_run_change(ctx);
@@ -147,8 +149,8 @@ impl App {
             self.overlays.host_notice = true;
             return;
         }
-        let elsewhere = self.router.page != Page::Workbench;
-        if mode == self.mode() && !elsewhere && !self.is_recorded() {
+        let leaves_page = self.router.page != Page::Workbench;
+        if mode == self.mode() && !leaves_page && !self.is_recorded() {
             if self.router.ranges {
                 self.show_ranges(ctx, false);
             }
@@ -159,9 +161,9 @@ impl App {
         if self.is_recorded() {
             self.set_mode(ctx, Mode::Playground);
         }
-        self.router.ranges &= !elsewhere;
-        // A figure has a button of its own that takes its run to the workbench.
-        if elsewhere && self.has_lesson() {
+        self.router.ranges &= !leaves_page;
+        // Start a fresh run. A lesson has its own button for moving its run to the workbench.
+        if leaves_page && self.has_lesson() {
             self.stage.names = Default::default();
             let driver = &mut self.shared.borrow_mut().driver;
             driver.restart(url_state::default_setup());
@@ -176,7 +178,7 @@ impl App {
         self.lesson_view().is_some()
     }
 
-    /// Whether a lesson or a caption leads the page, so that it has no action bar or toasts of its own.
+    /// Whether the view has a lesson text or caption in place of the action bar and toasts.
     pub(super) fn is_large(&self) -> bool {
         matches!(
             self.current_view(),
@@ -184,7 +186,7 @@ impl App {
         )
     }
 
-    /// Remembers the page for the next visit. Readers of an article have not visited.
+    /// Stores the current page for the next visit. Viewing an embed does not count as a visit.
     pub(super) fn remember(&self) {
         let lesson = self.lesson_view();
         let query = match (self.router.page, self.mode(), lesson) {

@@ -8,9 +8,9 @@ use std::ops::RangeInclusive;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
 
-/// Most clients the settings offer.
+/// The maximum number of clients in the settings.
 pub const MAX_CLIENTS: u64 = 6;
-/// What an autopilot can be asked to keep.
+/// The voter counts that the autopilot can maintain.
 pub const VOTERS: [u64; 3] = [3, 5, 7];
 
 /// The production rules, or those of the Raft paper, which the story uses.
@@ -38,7 +38,6 @@ pub struct RunSettings {
     pub autopilot: Option<u64>,
 }
 
-/// Props of [`Settings`].
 #[derive(Properties, PartialEq)]
 pub struct SettingsProps {
     /// `None` for a live cluster and for Ranges.
@@ -49,29 +48,26 @@ pub struct SettingsProps {
     pub lang: &'static str,
     /// Whether the page has keyboard shortcuts to list.
     pub has_help: bool,
-    /// Whether single letters are keys.
+    /// Whether single-character shortcuts are enabled.
     pub character_keys: bool,
-    /// Light or dark.
     pub theme: Theme,
-    /// Reduced motion.
     pub reduced_motion: bool,
-    /// Sets reduced motion.
     pub on_reduced_motion: Callback<bool>,
-    /// What to do.
     pub dispatch: Callback<Action>,
-    /// Closing.
     pub close: Callback<()>,
 }
 
 /// The settings, below the top bar.
 #[function_component]
 pub fn Settings(props: &SettingsProps) -> Html {
-    let calm = props.reduced_motion;
-    let on_calm = props.on_reduced_motion.reform(move |_: Event| !calm);
-    let letters = props.character_keys;
-    let on_letters = props
+    let reduced_motion = props.reduced_motion;
+    let toggle_motion = props
+        .on_reduced_motion
+        .reform(move |_: Event| !reduced_motion);
+    let character_keys = props.character_keys;
+    let toggle_keys = props
         .dispatch
-        .reform(move |_: Event| Action::SetCharacterKeys(!letters));
+        .reform(move |_: Event| Action::SetCharacterKeys(!character_keys));
     let onkeydown = {
         let close = props.close.clone();
         Callback::from(move |event: KeyboardEvent| {
@@ -85,12 +81,12 @@ pub fn Settings(props: &SettingsProps) -> Html {
         <section id="settings" class="popover" aria-label={t!("settings.title")} {onkeydown}>
             { props.controls.clone() }
             <h2>{ t!("settings.appearance") }</h2>
-            <div class="row">{ colours(props) }{ languages(props, props.lang) }</div>
+            <div class="row">{ theme_buttons(props) }{ language_buttons(props, props.lang) }</div>
             <label class="check">
-                <input type="checkbox" id="calm" checked={calm} onchange={on_calm} />
+                <input type="checkbox" id="calm" checked={reduced_motion} onchange={toggle_motion} />
                 <span>{ t!("settings.reduce-motion") }</span></label>
             if let Some(settings) = props.run {
-                { run(props, settings.size) }
+                { run_section(props, settings.size) }
                 if let Some(switches) = settings.switches {
                     { rules(props, switches) }
                     { autopilot(props, settings.autopilot) }
@@ -99,7 +95,7 @@ pub fn Settings(props: &SettingsProps) -> Html {
             }
             <h2>{ t!("settings.keyboard") }</h2>
             <label class="check">
-                <input type="checkbox" id="letters" checked={letters} onchange={on_letters} />
+                <input type="checkbox" id="letters" checked={character_keys} onchange={toggle_keys} />
                 <span>{ t!("settings.shortcuts") }</span></label>
             if props.has_help {
                 <div class="row">
@@ -112,12 +108,12 @@ pub fn Settings(props: &SettingsProps) -> Html {
 }
 
 /// Switches between the paper's rules and the production rules. With a custom mix, neither is pressed.
-pub fn presets(current: Switches, act: &Callback<Action>) -> Html {
+pub fn presets(current: Switches, dispatch: &Callback<Action>) -> Html {
     let button = |id: &'static str, name: &str, title: &'static str, production: bool| {
         let switches = preset(current, production);
         let is_active = switches == current;
-        let onclick =
-            (!is_active).then(|| act.reform(move |_: MouseEvent| Action::SetRules(switches)));
+        let onclick = (!is_active)
+            .then(|| dispatch.reform(move |_: MouseEvent| Action::SetRules(switches)));
         html! { <button {id} {title} aria-pressed={is_active.to_string()} {onclick}>{ name }</button> }
     };
     html! {
@@ -128,7 +124,7 @@ pub fn presets(current: Switches, act: &Callback<Action>) -> Html {
     }
 }
 
-fn languages(props: &SettingsProps, current: &str) -> Html {
+fn language_buttons(props: &SettingsProps, current: &str) -> Html {
     let button = |(code, name): (&'static str, &'static str)| {
         html! {
             <button id={format!("language-{code}")} lang={code} aria-pressed={(code == current).to_string()}
@@ -138,9 +134,9 @@ fn languages(props: &SettingsProps, current: &str) -> Html {
     html! { <div class="segments" role="group" aria-label={t!("settings.language")}>{ for LANGUAGES.map(button) }</div> }
 }
 
-/// Light, dark, or as the system says.
-fn colours(props: &SettingsProps) -> Html {
-    let one = |name: &'static str, theme: Theme| {
+/// Buttons for the system, light and dark themes.
+fn theme_buttons(props: &SettingsProps) -> Html {
+    let button = |name: &'static str, theme: Theme| {
         let onclick = props
             .dispatch
             .reform(move |_: MouseEvent| Action::Theme(theme));
@@ -150,45 +146,45 @@ fn colours(props: &SettingsProps) -> Html {
     };
     html! {
         <div class="segments" role="group" aria-label={t!("settings.theme")}>
-            { one("System", Theme::System) }
-            { one(t!("settings.light"), Theme::Light) }
-            { one(t!("settings.dark"), Theme::Dark) }
+            { button("System", Theme::System) }
+            { button(t!("settings.light"), Theme::Light) }
+            { button(t!("settings.dark"), Theme::Dark) }
         </div>
     }
 }
 
-/// What is offered, and what this run has: a lesson or a file may have something else.
-fn with_present(offered: impl IntoIterator<Item = u64>, now: Option<u64>) -> Vec<u64> {
-    let mut all = Vec::from_iter(offered.into_iter().chain(now));
+/// The offered values plus the current one, which a lesson or file may have set to something else.
+fn with_current(offered: impl IntoIterator<Item = u64>, current: Option<u64>) -> Vec<u64> {
+    let mut all = Vec::from_iter(offered.into_iter().chain(current));
     all.sort_unstable();
     all.dedup();
     all
 }
 
-/// A choice of how many there are of something; `to` is what another number of them does.
-fn count(
+/// A drop-down for a count. `to_action` maps the chosen count and the run's size to an action.
+fn count_select(
     props: &SettingsProps,
-    run: (u64, u64, u64),
+    size: (u64, u64, u64),
     id: &'static str,
     range: RangeInclusive<u64>,
-    now: u64,
-    to: fn(u64, (u64, u64, u64)) -> Action,
+    current: u64,
+    to_action: fn(u64, (u64, u64, u64)) -> Action,
 ) -> Html {
     let onchange = props.dispatch.reform(move |event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
-        to(select.value().parse().unwrap_or(now), run)
+        to_action(select.value().parse().unwrap_or(current), size)
     });
     let option = |n: u64| {
-        html! { <option value={n.to_string()} selected={n == now}>{ n }</option> }
+        html! { <option value={n.to_string()} selected={n == current}>{ n }</option> }
     };
-    let numbers = with_present(range, Some(now));
+    let numbers = with_current(range, Some(current));
     html! { <select {id} {onchange}>{ for numbers.into_iter().map(option) }</select> }
 }
 
-/// Nodes, clients and seed: each change begins a new run.
-fn run(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
+/// The node count, client count and seed. Each change starts a new run.
+fn run_section(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
     let (nodes, seed, clients) = size;
-    let onseed = props.dispatch.reform(move |event: Event| {
+    let on_seed_change = props.dispatch.reform(move |event: Event| {
         let input = event.target_unchecked_into::<HtmlInputElement>();
         match parse_seed(&input.value()) {
             Some(seed) => Action::NewRun {
@@ -199,12 +195,12 @@ fn run(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
             None => Action::Toast(t!("settings.invalid-seed").to_string()),
         }
     });
-    let fresh = props.dispatch.reform(move |_: MouseEvent| Action::NewRun {
+    let new_seed = props.dispatch.reform(move |_: MouseEvent| Action::NewRun {
         nodes,
-        seed: fresh_seed(),
+        seed: random_seed(),
         clients,
     });
-    let again = props.dispatch.reform(move |_: MouseEvent| Action::NewRun {
+    let restart = props.dispatch.reform(move |_: MouseEvent| Action::NewRun {
         nodes,
         seed,
         clients,
@@ -213,28 +209,28 @@ fn run(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
         <h2>{ t!("settings.run") }</h2>
         <div class="fields">
             <label><span>{ t!("settings.nodes") }</span>
-                { count(props, size, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
+                { count_select(props, size, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
                     |nodes, (_, seed, clients)| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ t!("panel.clients") }</span>
-                { count(props, size, "set-clients", 1..=MAX_CLIENTS, clients,
+                { count_select(props, size, "set-clients", 1..=MAX_CLIENTS, clients,
                     |clients, (nodes, seed, _)| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ "Seed" }</span>
-                <input id="set-seed" class="mono" value={format!("{seed:X}")} onchange={onseed}
+                <input id="set-seed" class="mono" value={format!("{seed:X}")} onchange={on_seed_change}
                     spellcheck="false" autocomplete="off" size="8" /></label>
         </div>
         <div class="row">
-            <button id="new-seed" onclick={fresh}>{ t!("settings.new-seed") }</button>
-            <button id="run-again" onclick={again}>{ t!("settings.restart") }</button>
+            <button id="new-seed" onclick={new_seed}>{ t!("settings.new-seed") }</button>
+            <button id="run-again" onclick={restart}>{ t!("settings.restart") }</button>
         </div>
     </> }
 }
 
-/// Optional rules: a change begins the run again with the same seed.
-fn rules(props: &SettingsProps, now: Switches) -> Html {
-    let rule = |id: &'static str, name: &'static str, on: bool, then: Switches| {
+/// The optional rules. A change restarts the run with the same seed.
+fn rules(props: &SettingsProps, current: Switches) -> Html {
+    let rule = |id: &'static str, name: &'static str, on: bool, toggled: Switches| {
         let onchange = props
             .dispatch
-            .reform(move |_: Event| Action::SetRules(then));
+            .reform(move |_: Event| Action::SetRules(toggled));
         html! {
             <label class="check"><input type="checkbox" {id} checked={on} {onchange} />
                 <span>{ name }</span></label>
@@ -242,20 +238,20 @@ fn rules(props: &SettingsProps, now: Switches) -> Html {
     };
     html! { <>
         <h2>{ t!("settings.rules") }</h2>
-        { rule("rule-pre-vote", t!("settings.pre-vote"), now.pre_vote,
-            Switches { pre_vote: !now.pre_vote, ..now }) }
-        { rule("rule-check-quorum", t!("settings.check-quorum"), now.check_quorum,
-            Switches { check_quorum: !now.check_quorum, ..now }) }
-        { rule("rule-stickiness", t!("settings.stickiness"), now.stickiness,
-            Switches { stickiness: !now.stickiness, ..now }) }
-        { rule("rule-lease-reads", t!("settings.lease-reads"), now.lease_reads,
-            Switches { lease_reads: !now.lease_reads, ..now }) }
+        { rule("rule-pre-vote", t!("settings.pre-vote"), current.pre_vote,
+            Switches { pre_vote: !current.pre_vote, ..current }) }
+        { rule("rule-check-quorum", t!("settings.check-quorum"), current.check_quorum,
+            Switches { check_quorum: !current.check_quorum, ..current }) }
+        { rule("rule-stickiness", t!("settings.stickiness"), current.stickiness,
+            Switches { stickiness: !current.stickiness, ..current }) }
+        { rule("rule-lease-reads", t!("settings.lease-reads"), current.lease_reads,
+            Switches { lease_reads: !current.lease_reads, ..current }) }
         <p class="soft">{ t!("settings.rules-hint") }</p>
     </> }
 }
 
-/// Whether the leader itself keeps the number of voters.
-fn autopilot(props: &SettingsProps, now: Option<u64>) -> Html {
+/// The number of voters that the leader maintains automatically, if any.
+fn autopilot(props: &SettingsProps, current: Option<u64>) -> Html {
     let onchange = props.dispatch.reform(|event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
         Action::SetAutopilot(select.value().parse().ok())
@@ -264,10 +260,10 @@ fn autopilot(props: &SettingsProps, now: Option<u64>) -> Html {
         <h2>{ "Autopilot" }</h2>
         <label><span>{ t!("settings.voters") }</span>
             <select id="set-autopilot" {onchange}>
-                <option value="off" selected={now.is_none()}>{ t!("settings.off") }</option>
-                { for with_present(VOTERS, now).into_iter().map(|wanted| html! {
-                    <option value={wanted.to_string()} selected={now == Some(wanted)}>
-                        { wanted }</option> }) }
+                <option value="off" selected={current.is_none()}>{ t!("settings.off") }</option>
+                { for with_current(VOTERS, current).into_iter().map(|voters| html! {
+                    <option value={voters.to_string()} selected={current == Some(voters)}>
+                        { voters }</option> }) }
             </select></label>
         <p class="soft">
             { t!("settings.autopilot-hint") }
@@ -275,14 +271,14 @@ fn autopilot(props: &SettingsProps, now: Option<u64>) -> Html {
     </> }
 }
 
-/// Honest disks, or disks that break what Raft stands on.
-fn disks(props: &SettingsProps, lies: bool) -> Html {
+/// The checkbox for disks that acknowledge fsync too early, which violates Raft's durability assumption.
+fn disks(props: &SettingsProps, volatile_syncs: bool) -> Html {
     let onchange = props
         .dispatch
-        .reform(move |_: Event| Action::SetVolatileSyncs(!lies));
+        .reform(move |_: Event| Action::SetVolatileSyncs(!volatile_syncs));
     html! { <>
         <h2>{ t!("settings.disks") }</h2>
-        <label class="check"><input type="checkbox" id="disks-lie" checked={lies} {onchange} />
+        <label class="check"><input type="checkbox" id="disks-lie" checked={volatile_syncs} {onchange} />
             <span>{ t!("settings.lying-disks") }</span></label>
         <p class="soft">
             { t!("settings.disks-hint") }
@@ -290,7 +286,7 @@ fn disks(props: &SettingsProps, lies: bool) -> Html {
     </> }
 }
 
-/// A seed as people write it: hexadecimal.
+/// Parses a hexadecimal seed, with or without `0x`.
 #[must_use]
 pub fn parse_seed(text: &str) -> Option<u64> {
     let text = text
@@ -300,9 +296,9 @@ pub fn parse_seed(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16).ok()
 }
 
-/// A random seed. Only the page may do this: everything after it is deterministic.
-fn fresh_seed() -> u64 {
+/// Derives a seed from the clock. This is the only source of entropy; the run itself is deterministic.
+fn random_seed() -> u64 {
     let millis = js_sys::Date::now() as u64;
-    // A multiplicative hash, so that neighbouring moments give unlike seeds.
+    // A multiplicative hash, so that close timestamps give unrelated seeds.
     (millis.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) & 0xff_ffff
 }

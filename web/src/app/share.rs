@@ -1,4 +1,4 @@
-//! Sharing what is shown: its link, what there is to say about this moment, and files.
+//! The Share popover: the link, a note on the current event, and saving and opening files.
 
 use crate::app::action::Action;
 use crate::app::cluster::Capabilities;
@@ -10,33 +10,30 @@ use wasm_bindgen_futures::JsFuture;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
 use yew::prelude::*;
 
-/// Some programs cut longer links (characters).
-const LONG: usize = 2_000;
+/// Some applications truncate links with more characters than this.
+const LONG_LINK_LEN: usize = 2_000;
 
-/// Props of [`Share`].
 #[derive(Properties, PartialEq)]
 pub struct ShareProps {
     /// The link, if the run fits into one.
     pub link: Option<AttrValue>,
-    /// The remark at this moment.
+    /// The note on the current event.
     pub remark: AttrValue,
-    /// This moment, as it is printed.
+    /// The current time, formatted.
     pub moment: AttrValue,
-    /// Whose moment it is.
     pub caps: Capabilities,
-    /// Whether it is that of a recording, which is a file already.
+    /// Whether a recording is shown, which is already a file.
     pub recorded: bool,
-    /// Whether it is that of the ranges, whose runs always fit into a link and have no remarks.
+    /// Whether the Ranges view is shown. Its runs always fit in a link and have no notes.
     pub ranges: bool,
     /// Whether the page shows a run or a cluster. Other pages only have a link.
     pub has_run: bool,
-    /// What to do.
     pub dispatch: Callback<Action>,
-    /// What to do with a file.
+    /// Receives a file that the user opens.
     pub on_file: Callback<OpenResult>,
 }
 
-/// The panel below *Share*.
+/// The popover below the Share button.
 #[function_component]
 pub fn Share(props: &ShareProps) -> Html {
     let playground = props.has_run && props.caps.replay && !props.ranges;
@@ -66,9 +63,9 @@ fn link(props: &ShareProps) -> Html {
     };
     let copy = props.dispatch.reform(|_: MouseEvent| Action::CopyLink);
     let select = |event: FocusEvent| event.target_unchecked_into::<HtmlInputElement>().select();
-    let about = if !props.caps.replay {
+    let hint = if !props.caps.replay {
         t!("live.link_hint")
-    } else if link.len() > LONG {
+    } else if link.len() > LONG_LINK_LEN {
         t!("share.long-link")
     } else {
         t!("share.link-hint")
@@ -80,7 +77,7 @@ fn link(props: &ShareProps) -> Html {
             <button id="copy-link" class="primary" title={shortcuts::tooltip(t!("share.copy-link"), Shortcut::CopyLink)}
                 onclick={copy}>{ t!("share.copy") }</button>
         </div>
-        if props.has_run { <p class="soft">{ about }</p> }
+        if props.has_run { <p class="soft">{ hint }</p> }
     </> }
 }
 
@@ -105,13 +102,13 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
             }
         })
     };
-    let done = props.on_file.clone();
+    let on_file = props.on_file.clone();
     let onchange = Callback::from(move |event: Event| {
         let input = event.target_unchecked_into::<HtmlInputElement>();
         if let Some(file) = input.files().and_then(|files| files.get(0)) {
-            files::open(&file, done.clone());
+            files::open(&file, on_file.clone());
         }
-        // The same file can be chosen again.
+        // Reset the input so that choosing the same file again fires a change event.
         input.set_value("");
     });
     html! { <>
@@ -129,18 +126,17 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
     </> }
 }
 
-/// Whether the browser lets this page copy: only where it came over a secure connection, or from this
-/// computer.
+/// Whether the clipboard is available. Browsers require HTTPS or localhost.
 #[must_use]
 pub fn can_copy() -> bool {
     web_sys::window().is_some_and(|window| window.is_secure_context())
 }
 
-/// Puts a link on the clipboard, and says so.
-pub fn copy(link: &str, act: Callback<Action>) {
+/// Copies a link to the clipboard and reports the result in a toast.
+pub fn copy(link: &str, dispatch: Callback<Action>) {
     let Some(window) = web_sys::window().filter(|_| can_copy()) else {
         let text = t!("share.no-clipboard");
-        return act.emit(Action::Toast(text.to_string()));
+        return dispatch.emit(Action::Toast(text.to_string()));
     };
     let copied = JsFuture::from(window.navigator().clipboard().write_text(link));
     wasm_bindgen_futures::spawn_local(async move {
@@ -148,6 +144,6 @@ pub fn copy(link: &str, act: Callback<Action>) {
             Ok(_) => t!("share.copied"),
             Err(_) => t!("share.copy-failed"),
         };
-        act.emit(Action::Toast(text.to_string()));
+        dispatch.emit(Action::Toast(text.to_string()));
     });
 }

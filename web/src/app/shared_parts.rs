@@ -18,7 +18,8 @@ use yew::prelude::*;
 impl App {
     /// The header with its popovers.
     pub(super) fn header(&self) -> Html {
-        let (shared, wires) = (self.shared.borrow(), &self.callbacks);
+        let shared = self.shared.borrow();
+        let callbacks = &self.callbacks;
         let current = match self.router.page {
             Page::Workbench => Action::Mode(self.mode()),
             Page::Figure if self.in_challenge() => Action::OpenPage(Page::Challenges),
@@ -28,15 +29,16 @@ impl App {
         let live = shared.live.as_ref().map(|live| self.live_status(live));
         html! { <>
             <TopBar {current} host={self.host} {live} sharing={self.overlays.sharing} settings={self.overlays.settings}
-                lang={text::language()} on_settings={&wires.settings} dispatch={&wires.dispatch} />
+                lang={text::language()} on_settings={&callbacks.settings} dispatch={&callbacks.dispatch} />
             { self.share_popover() }
             if self.overlays.settings { { self.settings() } }
-            if self.overlays.host_notice { { host::notice(self.host, &wires.dispatch, &wires.dismiss_host_notice) } }
+            if self.overlays.host_notice { { host::notice(self.host, &callbacks.dispatch, &callbacks.dismiss_host_notice) } }
         </> }
     }
 
     fn settings(&self) -> Html {
-        let (shared, wires) = (self.shared.borrow(), &self.callbacks);
+        let shared = self.shared.borrow();
+        let callbacks = &self.callbacks;
         let setup = shared.driver.history().setup();
         let run = (self.caps().replay && !self.router.ranges).then(|| RunSettings {
             size: (setup.nodes, setup.seed, setup.clients),
@@ -51,12 +53,11 @@ impl App {
         html! {
             <Settings {run} controls={controls.unwrap_or_default()} theme={self.prefs.theme} reduced_motion={self.prefs.reduced_motion}
                 character_keys={self.prefs.character_keys} lang={text::language()} has_help={self.router.page.has_run()}
-                on_reduced_motion={&wires.reduced_motion} close={wires.settings.reform(|()| false)} dispatch={&wires.dispatch} />
+                on_reduced_motion={&callbacks.reduced_motion} close={callbacks.settings.reform(|()| false)} dispatch={&callbacks.dispatch} />
         }
     }
 
-    /// What there is to say: a remark about this moment of a run; or about the live source, instead of
-    /// an empty stage or above it.
+    /// The notice above the stage: the run limit, a note on the current event, or the live connection's status.
     pub(super) fn notice(&self) -> Html {
         let shared = self.shared.borrow();
         let Some(live) = &shared.live else {
@@ -78,7 +79,7 @@ impl App {
         self.live_notice(live)
     }
 
-    /// The lesson under way.
+    /// Renders the active lesson's text and controls.
     pub(super) fn lesson(&self) -> Html {
         match self.lesson_view() {
             Some(lesson) => html! {
@@ -92,28 +93,24 @@ impl App {
 
     /// The contents of the footer.
     pub(super) fn footer(&self) -> Html {
-        let (shared, act, lang) = (
-            self.shared.borrow(),
-            &self.callbacks.dispatch,
-            text::language(),
-        );
+        let shared = self.shared.borrow();
+        let dispatch = &self.callbacks.dispatch;
+        let lang = text::language();
         if !self.caps().replay {
             return self.live_footer();
         }
-        let (status, dials, position) = (
-            shared.playback().status(),
-            &shared.animated,
-            self.feed.position,
-        );
+        let status = shared.playback().status();
+        let animated = &shared.animated;
+        let position = self.feed.position;
         html! { <>
-            { playback_controls::buttons(act, self.playing(), &Labels::of_run(self.playing())) }
+            { playback_controls::buttons(dispatch, self.playing(), &Labels::of_run(self.playing())) }
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now} at_end={position.0 == position.1}
-                marks_commits={self.router.ranges} playhead={&dials.playhead} {lang} dispatch={act} />
+                marks_commits={self.router.ranges} playhead={&animated.playhead} {lang} {dispatch} />
             <SpeedMenu speed={status.speed} skips_idle={(!self.router.ranges).then_some(status.skips_idle)} {position}
                 hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
-                clock={&dials.clock} skip={&dials.skip} character_keys={self.prefs.character_keys} {lang} dispatch={act} />
+                clock={&animated.clock} skip={&animated.skip} character_keys={self.prefs.character_keys} {lang} {dispatch} />
             if self.current_view() == View::Lesson {
-                <button id="workbench" onclick={act.reform(|_| Action::OpenPage(Page::Workbench))}>{ t!("bar.workbench") }</button>
+                <button id="workbench" onclick={dispatch.reform(|_| Action::OpenPage(Page::Workbench))}>{ t!("bar.workbench") }</button>
             }
         </> }
     }

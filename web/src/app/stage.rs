@@ -55,7 +55,7 @@ impl App {
             details: false,
             ..DisplayOptions::default()
         };
-        let look = match self.current_view() {
+        let options = match self.current_view() {
             View::Check => {
                 return DisplayOptions {
                     timers: false,
@@ -74,8 +74,8 @@ impl App {
                 .map_or(basic, DisplayOptions::of_lesson),
         };
         DisplayOptions {
-            details: look.details || self.panels.tab == Tab::Inspect && !look.is_lesson,
-            ..look
+            details: options.details || self.panels.tab == Tab::Inspect && !options.is_lesson,
+            ..options
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The address of the page: a link to what is shown, always up to date.
+//! Keeps the URL in sync with the current view, so that it is always a shareable link.
 //!
-//! What follows `#run=` is the whole run and its moment ([`Recording`]); servers never get it. Before
-//! it stand the mode, the moment of a live cluster, where nodes were put, what is selected, and for whom
-//! the page is drawn. All other parameters are left as they are. Short addresses that people write are read too: `?nodes=5&seed=4f2a&clients=2`
+//! The fragment after `#run=` holds the whole run and its position ([`Recording`]), and is never sent to a
+//! server. The query holds the mode, a live cluster's time, the node layout, the selection and the display
+//! mode. Unknown parameters are preserved. Short forms are also accepted: `?nodes=5&seed=4f2a&clients=2`
 //! and `?lesson=figure-8`.
 
 mod selection;
@@ -27,11 +27,11 @@ use wasm_bindgen::{JsCast, JsValue};
 use web_sys::{Location, UrlSearchParams};
 use yew::Callback;
 
-/// The run that a page without parameters shows.
-const FIRST_SEED: u64 = 0x4f2a;
-/// Longest run in an address: every browser keeps it.
-const MOST_LETTERS: usize = 60_000;
-/// The parameters that belong to the state of the page. Those of the run are only read.
+/// The seed of the run that a URL without parameters shows.
+const DEFAULT_SEED: u64 = 0x4f2a;
+/// The longest run token in a URL. All browsers accept this length.
+const MAX_TOKEN_LEN: usize = 60_000;
+/// The query parameters that this module owns. Those that describe a run are read but never written.
 const PARAMETERS: &[&str] = &[
     "story",
     "lessons",
@@ -54,82 +54,79 @@ const PARAMETERS: &[&str] = &[
     "metrics",
     "check",
 ];
-/// The address changes at most this often (milliseconds): browsers refuse more than 100 changes in
-/// half a minute.
+/// The minimum time between URL updates. Browsers reject more than 100 updates in 30 seconds.
 pub const MIN_UPDATE_INTERVAL_MS: u32 = 400;
 
-/// What a link shows.
+/// The view that a link describes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct UrlState {
-    /// Which page.
     pub page: Page,
-    /// Playground or live.
     pub mode: Mode,
-    /// What the playground shows; `None`: what it showed before.
+    /// The playground's run. `None` keeps the current run.
     pub run: Option<RunSource>,
-    /// The moment of a live cluster, in milliseconds since 1970; `None`: now.
+    /// The time of a live cluster, in Unix milliseconds. `None` means now.
     pub time: Option<u64>,
-    /// Where nodes were put.
+    /// Custom node positions.
     pub layout: Layout,
-    /// What is selected.
     pub selection: Selection,
-    /// The screen of ranges is open, with this run unless the mode is Live.
+    /// Set if the Ranges view is open. Live mode ignores the link's run.
     pub ranges: Option<Link>,
-    /// The range that is on the stage; `None`: `main`. In the playground, its nodes follow its name.
+    /// The range on the stage, or `None` for `main`. In the playground, the name is followed by its nodes.
     pub group: Option<String>,
-    /// What the page Data of a live cluster shows, if that is open.
+    /// The location on a live cluster's Data tab, if that tab is open.
     pub data: Option<DataLocation>,
     /// Whether the Metrics tab of a live cluster is open.
     pub metrics: bool,
 }
 
-/// How a run begins.
+/// Where the playground's run comes from.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RunSource {
-    /// From nothing.
+    /// A new run.
     New(Box<Setup>),
-    /// As a lesson, by its name.
+    /// A lesson, by ID.
     Lesson(String),
-    /// Where it was left.
+    /// A recorded run at its saved position.
     Recorded(Box<Recording>),
-    /// As the recording that `raftwerk check --open` serves.
+    /// The recording that `raftwerk check --open` serves.
     Check,
-    /// As the page's first one, because the link is wrong; here is why.
+    /// The link is invalid for this reason, so the default run is shown.
     InvalidLink(String),
-    /// Not at all, because the link names no lesson or rule; this is said.
+    /// The link names an unknown lesson or rule. Only this message is shown.
     Unknown(&'static str),
 }
 
 impl UrlState {
-    /// What the address asks for; what is missing or wrong takes its default.
+    /// Parses the current URL. Missing or invalid values take their defaults.
     #[must_use]
     pub fn read() -> UrlState {
         let location = web_sys::window().map(|window| window.location());
-        let part = |read: fn(&Location) -> Result<String, JsValue>| {
+        let component = |read: fn(&Location) -> Result<String, JsValue>| {
             let text = location.as_ref().and_then(|location| read(location).ok());
             text.unwrap_or_default()
         };
-        let (query, hash) = (part(Location::search), part(Location::hash));
+        let (query, hash) = (component(Location::search), component(Location::hash));
         let params = UrlSearchParams::new_with_str(&query).ok();
         let get = |name: &str| params.as_ref().and_then(|params| params.get(name));
         let recorded = hash
             .strip_prefix(URL_FRAGMENT)
             .map(|token| Recording::from_token(token).map_err(String::from));
         // A link to a lesson or a run means the playground, whatever serves the page.
-        let plain = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
+        let is_bare = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
         let has_view = get(display_mode::PARAMETER).is_some();
-        let hosted = plain && (Host::is_node() || has_view && Host::current() == Host::Cluster);
+        let defaults_to_live =
+            is_bare && (Host::is_node() || has_view && Host::current() == Host::Cluster);
         let rule = get("break").filter(|rule| rules::scenario_for(rule).is_some());
         let mut lesson = get("lesson").or(rule);
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
-        let played = hash
+        let sharded_run = hash
             .strip_prefix(ranges::URL_FRAGMENT)
             .map(Link::from_token);
-        let damaged = played.clone().and_then(Result::err).map(Err);
-        let run = match (recorded.or(damaged), lesson) {
+        let corrupt = sharded_run.clone().and_then(Result::err).map(Err);
+        let run = match (recorded.or(corrupt), lesson) {
             _ if get("check").is_some() => RunSource::Check,
             (Some(Ok(recording)), _) => RunSource::Recorded(Box::new(recording)),
-            (Some(Err(why)), _) => RunSource::InvalidLink(why),
+            (Some(Err(err)), _) => RunSource::InvalidLink(err),
             (None, Some(id)) if lessons::find(&id).is_ok() => RunSource::Lesson(id),
             (None, Some(_)) => RunSource::Unknown(t!("app.unknown-lesson")),
             (None, None) if ranges.is_none() && get("break").is_some_and(|id| !id.is_empty()) => {
@@ -137,12 +134,12 @@ impl UrlState {
             }
             (None, None) => RunSource::New(Box::new(setup(get))),
         };
-        let live = get("mode").map_or(hosted, |mode| mode == "live");
+        let live = get("mode").map_or(defaults_to_live, |mode| mode == "live");
         let ranges = ranges.or(get("ranges")).map(|lesson| Link::start(&lesson));
-        let ranges = played.and_then(Result::ok).or(ranges);
-        let teaches = ranges.as_ref().is_some_and(|link| link.in_lesson);
+        let ranges = sharded_run.and_then(Result::ok).or(ranges);
+        let is_ranges_lesson = ranges.as_ref().is_some_and(|link| link.in_lesson);
         let page = match &run {
-            _ if teaches && get("mode").is_none() => Page::Figure,
+            _ if is_ranges_lesson && get("mode").is_none() => Page::Figure,
             _ if live || ranges.is_some() || get("mode").is_some() => Page::Workbench,
             RunSource::Lesson(_) => Page::Figure,
             RunSource::Recorded(recording) => Page::of(recording),
@@ -151,14 +148,14 @@ impl UrlState {
             _ if get("lessons").or(get("lesson")).is_some() => Page::Lessons,
             _ if get("challenges").is_some() => Page::Challenges,
             _ if get("break").is_some() => Page::Rules,
-            _ if plain || get("story").is_some() => Page::Story,
+            _ if is_bare || get("story").is_some() => Page::Story,
             _ => Page::Workbench,
         };
-        let begins = page.has_run() || matches!(run, RunSource::Unknown(_));
+        let starts_run = page.has_run() || matches!(run, RunSource::Unknown(_));
         UrlState {
             page,
             mode: if live { Mode::Live } else { Mode::Playground },
-            run: (!live && begins).then_some(run),
+            run: (!live && starts_run).then_some(run),
             ranges,
             group: get("group"),
             data: DataLocation::read(get("data"), get("key")).filter(|_| live),
@@ -169,19 +166,23 @@ impl UrlState {
         }
     }
 
-    /// The address of this place, drawn for these people, and whether it holds the run: a very long one
-    /// has no place in it.
+    /// Returns the URL of this state, and whether the run fits in it. An oversized run is left out.
     #[must_use]
-    pub fn to_url(&self, screen: DisplayMode) -> (String, bool) {
+    pub fn to_url(&self, display: DisplayMode) -> (String, bool) {
         let location = web_sys::window().map(|window| window.location());
-        let query = location.as_ref().and_then(|l| l.search().ok());
-        let base = location.and_then(|l| Some(l.origin().ok()? + &l.pathname().ok()?));
-        let mut address = base.unwrap_or_default();
-        let word = match &self.run {
+        let query = location
+            .as_ref()
+            .and_then(|location| location.search().ok());
+        let base = location
+            .and_then(|location| Some(location.origin().ok()? + &location.pathname().ok()?));
+        let mut url = base.unwrap_or_default();
+        let token = match &self.run {
             Some(RunSource::Recorded(recording)) => Some(recording.to_token()),
             _ => None,
         };
-        let fits = word.as_ref().is_none_or(|word| word.len() <= MOST_LETTERS);
+        let fits = token
+            .as_ref()
+            .is_none_or(|token| token.len() <= MAX_TOKEN_LEN);
         if let Ok(params) = UrlSearchParams::new_with_str(&query.unwrap_or_default()) {
             PARAMETERS.iter().for_each(|name| params.delete(name));
             match (self.page, self.mode) {
@@ -225,32 +226,32 @@ impl UrlState {
             {
                 params.set("select", &selected);
             }
-            match screen.parameter_value() {
-                Some(word) => params.set(display_mode::PARAMETER, word),
+            match display.parameter_value() {
+                Some(value) => params.set(display_mode::PARAMETER, value),
                 None => params.delete(display_mode::PARAMETER),
             }
             let query = String::from(params.to_string()).replace("%2F", "/");
             if !query.is_empty() {
                 // `?lessons=` and `?lessons` mean the same.
-                address += &format!("?{}", query.trim_end_matches('='));
+                url += &format!("?{}", query.trim_end_matches('='));
             }
         }
-        if let Some(word) = word.filter(|_| fits) {
-            address = address + URL_FRAGMENT + &word;
+        if let Some(token) = token.filter(|_| fits) {
+            url = url + URL_FRAGMENT + &token;
         }
-        if let Some(word) = self.ranges.as_ref().and_then(Link::to_token) {
-            address = address + ranges::URL_FRAGMENT + &word;
+        if let Some(token) = self.ranges.as_ref().and_then(Link::to_token) {
+            url = url + ranges::URL_FRAGMENT + &token;
         }
-        (address, fits)
+        (url, fits)
     }
 }
 
-/// The run that is asked for by parameters.
+/// Builds a run's setup from query parameters.
 fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
     let number = |name: &str| get(name).and_then(|text| text.parse::<u64>().ok());
     let nodes = number("nodes").unwrap_or(5).clamp(1, MAX_NODES);
     let seed = get("seed").and_then(|text| parse_seed(&text));
-    let mut setup = Setup::playground(nodes, seed.unwrap_or(FIRST_SEED));
+    let mut setup = Setup::playground(nodes, seed.unwrap_or(DEFAULT_SEED));
     setup.clients = number("clients").unwrap_or(2).clamp(1, MAX_CLIENTS);
     setup.disk.volatile_syncs = number("lies").map_or(0, |lies| lies.min(64) as u32);
     // Released links that describe a run have always used the production rules.
@@ -260,7 +261,7 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
     {
         setup = setup.with_paper_rules();
     }
-    setup.with_autopilot(number("autopilot").filter(|wanted| VOTERS.contains(wanted)))
+    setup.with_autopilot(number("autopilot").filter(|voters| VOTERS.contains(voters)))
 }
 
 /// The run that a page without parameters shows.
@@ -269,58 +270,62 @@ pub fn default_setup() -> Setup {
     setup(|_| None)
 }
 
-/// The address as it was last written.
+/// Rate-limits writes to the browser's address bar and history.
 #[derive(Default)]
 pub struct AddressBar {
-    address: String,
+    url: String,
     playing: bool,
-    at: f64,
+    written_at: f64,
     starts_history_entry: bool,
 }
 
 impl AddressBar {
-    /// What comes next is another place: *Back* leads to the present one.
+    /// Makes the next write push a history entry instead of replacing the current one.
     pub fn start_history_entry(&mut self) {
         self.starts_history_entry = true;
     }
 
-    /// Whether the address may change again. Another place is written at once, for *Back* may follow.
+    /// Whether a write is allowed now. A new history entry is never delayed, since the user may press Back.
     #[must_use]
     pub fn is_due(&self) -> bool {
-        self.starts_history_entry || real_now() - self.at >= f64::from(MIN_UPDATE_INTERVAL_MS)
+        self.starts_history_entry
+            || real_now() - self.written_at >= f64::from(MIN_UPDATE_INTERVAL_MS)
     }
 
-    /// Changes the address. Whether time runs is not part of a link, but it goes on after a reload.
-    pub fn write(&mut self, address: String, playing: bool) {
-        self.at = real_now();
-        if !self.starts_history_entry && (&self.address, self.playing) == (&address, playing) {
+    /// Sets the URL. `playing` goes in the history state, so it survives a reload but is not shared.
+    pub fn write(&mut self, url: String, playing: bool) {
+        self.written_at = real_now();
+        if !self.starts_history_entry && (&self.url, self.playing) == (&url, playing) {
             return;
         }
         let Some(history) = web_sys::window().and_then(|window| window.history().ok()) else {
             return;
         };
-        let (state, title) = (JsValue::from_bool(playing), "");
+        let state = JsValue::from_bool(playing);
+        let title = "";
         let written = if self.starts_history_entry {
-            history.push_state_with_url(&state, title, Some(&address))
+            history.push_state_with_url(&state, title, Some(&url))
         } else {
-            history.replace_state_with_url(&state, title, Some(&address))
+            history.replace_state_with_url(&state, title, Some(&url))
         };
-        // What a browser refuses now it accepts a little later.
+        // After a rate-limit error, the state stays unchanged so that a later write is not skipped.
         if written.is_ok() {
-            (self.address, self.playing, self.starts_history_entry) = (address, playing, false);
+            self.url = url;
+            self.playing = playing;
+            self.starts_history_entry = false;
         }
     }
 }
 
-/// Reports that the page is at another address, as long as it lives.
-pub fn watch(arrived: Callback<()>) {
-    let on = Closure::<dyn Fn()>::new(move || arrived.emit(())).into_js_value();
+/// Reports browser history navigation for the lifetime of the page.
+pub fn watch(on_change: Callback<()>) {
+    let listener = Closure::<dyn Fn()>::new(move || on_change.emit(())).into_js_value();
     if let Some(window) = web_sys::window() {
-        let _ = window.add_event_listener_with_callback("popstate", on.unchecked_ref());
+        let _ = window.add_event_listener_with_callback("popstate", listener.unchecked_ref());
     }
 }
 
-/// Whether time ran when this place was left; `None`: it is shown for the first time.
+/// Whether playback was running when this history entry was left. `None` for a new entry.
 #[must_use]
 pub fn was_playing() -> Option<bool> {
     let history = web_sys::window()?.history().ok()?;

@@ -94,8 +94,8 @@ impl Cluster for Live {
         is_narrated(kind) && !is_routine(kind) && !(is_folded && self.range().is_none())
     }
 
-    fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String> {
-        self.act(what).map(|()| None)
+    fn intervene(&mut self, action: &SimAction) -> Result<Option<Undo>, String> {
+        self.act(action).map(|()| None)
     }
 
     fn navigate(&mut self, action: &Action) -> SeekOutcome {

@@ -94,13 +94,14 @@ impl App {
         self.console.metrics = page == LivePage::Metrics;
     }
 
-    /// Goes to a folder or a key.
-    pub fn browse(&mut self, ctx: &Context<Self>, spot: DataLocation) {
-        if !self.console.data || self.console.data_location != spot {
+    /// Opens a prefix or key on the Data tab.
+    pub fn browse(&mut self, ctx: &Context<Self>, location: DataLocation) {
+        if !self.console.data || self.console.data_location != location {
             self.before_run_change(ctx);
         }
-        (self.console.data, self.console.metrics) = (true, false);
-        self.console.data_location = spot;
+        self.console.data = true;
+        self.console.metrics = false;
+        self.console.data_location = location;
     }
 
     fn cluster_page(&self, ctx: &Context<Self>) -> Html {
@@ -130,19 +131,21 @@ impl App {
 
     fn metrics_page(&self) -> Html {
         let status = self.live().as_ref().map(Live::status).unwrap_or_default();
-        let (act, past, known) = (&self.callbacks.dispatch, self.is_past(), self.known());
+        let dispatch = &self.callbacks.dispatch;
+        let past = self.is_past();
+        let known = self.known();
         let is_demo = self.faults() != FaultSupport::None;
-        let has_spare = known.current().and_then(|it| it.spare_voters) > Some(0);
-        let signed_out = known.stats.as_ref().is_some_and(|figures| figures.hidden);
+        let has_spare = known.current().and_then(|stats| stats.spare_voters) > Some(0);
+        let signed_out = known.stats.as_ref().is_some_and(|stats| stats.hidden);
         let undoable = (is_demo && !past).then_some(&*self.feed.view);
         html! { <>
             <main class="console">
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
-                { health::summary(&known, undoable, act) }
+                { health::summary(&known, undoable, dispatch) }
                 if is_demo && status.total > 0 {
-                    <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} {signed_out} dispatch={act} />
+                    <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} {signed_out} {dispatch} />
                 }
-                <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={known} dispatch={act} />
+                <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={known} {dispatch} />
             </main>
             <footer class="timebar">{ self.footer() }</footer>
         </> }

@@ -22,7 +22,8 @@ pub(super) struct Cards {
 impl App {
     /// The playground, a lesson or a challenge.
     pub(super) fn workspace_view(&self, ctx: &Context<Self>) -> Html {
-        let (lesson, footer) = (self.has_lesson().then(|| self.lesson()), self.footer());
+        let lesson = self.has_lesson().then(|| self.lesson());
+        let footer = self.footer();
         let cards = if self.router.ranges {
             Cards {
                 stage: self.ranges_part(Section::Ring),
@@ -80,14 +81,15 @@ impl App {
 
     /// The choice of rules, and the way to Ranges. On a phone these are in Settings.
     pub(in crate::app) fn playground_controls(&self) -> Html {
-        let (shared, act) = (self.shared.borrow(), &self.callbacks.dispatch);
+        let shared = self.shared.borrow();
+        let dispatch = &self.callbacks.dispatch;
         let setup = shared.driver.history().setup();
         html! {
             <div class="row rule-sets">
                 if setup.disk.volatile_syncs > 0 { <b class="lies">{ t!("bar.lying-disks") }</b> }
-                { settings::presets(setup.switches, act) }
+                { settings::presets(setup.switches, dispatch) }
                 <button id="ranges-open" title={t!("bar.ranges-hint")}
-                    onclick={act.reform(|_| Action::Ranges(true))}>{ t!("bar.ranges") }</button>
+                    onclick={dispatch.reform(|_| Action::Ranges(true))}>{ t!("bar.ranges") }</button>
             </div>
         }
     }
