@@ -112,8 +112,8 @@ pub fn presets(current: Switches, dispatch: &Callback<Action>) -> Html {
     let button = |id: &'static str, name: &str, title: &'static str, production: bool| {
         let switches = preset(current, production);
         let is_active = switches == current;
-        let onclick = (!is_active)
-            .then(|| dispatch.reform(move |_: MouseEvent| Action::SetRules(switches)));
+        let onclick =
+            (!is_active).then(|| dispatch.reform(move |_: MouseEvent| Action::SetRules(switches)));
         html! { <button {id} {title} aria-pressed={is_active.to_string()} {onclick}>{ name }</button> }
     };
     html! {

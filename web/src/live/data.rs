@@ -1,8 +1,8 @@
-//! The page Data of Live: the keys of the cluster in folders, a search, and beside them one key (`item`).
+//! Live's Data tab: a searchable list of keys grouped by prefix, and the details of one key (`item`).
 //!
-//! The prefix and the key come from the address ([`DataLocation`]). The node finds folders, counts and matches,
-//! so the page never holds more than a page of them. It asks by the clock and not when the cluster
-//! reports a write, so its work does not grow with the rate of writes.
+//! The prefix and key come from the URL ([`DataLocation`]). The server computes folders, counts and
+//! matches, so the browser holds only one page of results. The tab polls on a timer rather than after each
+//! write, so its cost does not grow with the write rate.
 
 mod bytes;
 mod change;
@@ -25,28 +25,28 @@ use wasm_bindgen::JsCast;
 use web_sys::{HtmlElement, HtmlInputElement};
 use yew::prelude::*;
 
-/// Pause after a letter of the search (milliseconds).
-const TYPING: f64 = 150.0;
+/// The delay between a keystroke in the search field and the query.
+const SEARCH_DEBOUNCE_MS: f64 = 150.0;
 
-/// What Data shows, as the address holds it: texts in which odd bytes are written as `\xff`.
+/// The Data tab's URL state. Bytes that are not printable are escaped as `\xff`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataLocation {
-    /// What the listed keys begin with.
+    /// The prefix of the listed keys.
     pub prefix: String,
-    /// The key that is open; an empty one is a new key.
+    /// The open key. An empty string means that a new key is being created.
     pub key: Option<String>,
 }
 
 impl DataLocation {
-    /// From the parameters `data` and `key`. A key alone is shown in its folder.
+    /// Parses the `data` and `key` parameters. A key without a prefix is shown in its own folder.
     #[must_use]
     pub fn read(prefix: Option<String>, key: Option<String>) -> Option<DataLocation> {
-        let folder = |key: &String| key[..key.rfind('/').map_or(0, |at| at + 1)].to_string();
+        let folder = |key: &String| key[..key.rfind('/').map_or(0, |slash| slash + 1)].to_string();
         let prefix = prefix.or_else(|| key.as_ref().map(folder))?;
         Some(DataLocation { prefix, key })
     }
 
-    /// A folder.
+    /// The location of a folder, with no key open.
     fn of(prefix: &[u8]) -> DataLocation {
         let prefix = bytes::escape_key(prefix);
         DataLocation { prefix, key: None }
@@ -54,18 +54,19 @@ impl DataLocation {
 
     /// The same list, with a key open or with none.
     fn with(&self, key: Option<&[u8]>) -> DataLocation {
-        let (prefix, key) = (self.prefix.clone(), key.map(bytes::escape_key));
+        let prefix = self.prefix.clone();
+        let key = key.map(bytes::escape_key);
         DataLocation { prefix, key }
     }
 }
 
-/// Props of [`Data`], and of the key in it.
+/// Props of [`Data`] and of the key details inside it.
 #[derive(Clone, Properties)]
 pub struct DataProps {
     pub location: DataLocation,
     /// Whether changes are unlocked.
     pub unlocked: bool,
-    /// Whether a moment of the past is chosen on the page Cluster.
+    /// Whether the Cluster tab is showing history rather than the present.
     pub past: bool,
     pub dispatch: Callback<Action>,
 }
@@ -78,35 +79,36 @@ impl PartialEq for DataProps {
 
 impl DataProps {
     /// A real link, so that it can be copied or opened in another tab. A plain click stays in the page.
-    fn link(&self, to: DataLocation, class: &'static str, inner: Html) -> Html {
-        let mut href = format!("?mode=live&data={}", encode(&to.prefix));
-        if let Some(key) = &to.key {
+    fn link(&self, target: DataLocation, class: &'static str, inner: Html) -> Html {
+        let mut href = format!("?mode=live&data={}", encode(&target.prefix));
+        if let Some(key) = &target.key {
             href += &format!("&key={}", encode(key));
         }
-        let (act, key) = (self.dispatch.clone(), to.key.clone());
-        let current = (to == self.location).then_some("true");
+        let dispatch = self.dispatch.clone();
+        let key = target.key.clone();
+        let current = (target == self.location).then_some("true");
         let onclick = Callback::from(move |event: MouseEvent| {
             if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {
                 event.prevent_default();
-                act.emit(Action::Browse(to.clone()));
+                dispatch.emit(Action::Browse(target.clone()));
             }
         });
         html! { <a {href} {class} data-key={key} aria-current={current} {onclick}>{ inner }</a> }
     }
 }
 
-/// A button; one function for all of them is less code for the page.
-fn button(id: &'static str, text: &'static str, does: Option<Callback<MouseEvent>>) -> Html {
-    html! { <button {id} disabled={does.is_none()} onclick={does}>{ text }</button> }
+/// A button that is disabled if it has no handler. Sharing one function keeps the Wasm binary small.
+fn button(id: &'static str, text: &'static str, onclick: Option<Callback<MouseEvent>>) -> Html {
+    html! { <button {id} disabled={onclick.is_none()} {onclick}>{ text }</button> }
 }
 
-/// One of several buttons, of which one is pressed.
+/// A toggle button in a mutually exclusive group.
 fn choice(text: &'static str, is_chosen: bool, onclick: Callback<MouseEvent>) -> Html {
     let pressed = if is_chosen { "true" } else { "false" };
     html! { <button class="toggle" data-choice={text} aria-pressed={pressed} {onclick}>{ text }</button> }
 }
 
-/// Says why something could not be read.
+/// Renders a query error with advice on what happens next.
 fn failed(failure: &QueryError) -> Html {
     let next = match failure.status {
         401 => t!("data.sign_in_again"),
@@ -117,7 +119,7 @@ fn failed(failure: &QueryError) -> Html {
     html! { <p class="wrong" role="alert">{ text }</p> }
 }
 
-/// Moves the focus to the first of these that is on the page.
+/// Focuses the first selector that matches an element.
 fn focus(selectors: &[&str]) {
     let document = web_sys::window().and_then(|window| window.document());
     let find = |css: &&str| document.as_ref()?.query_selector(css).ok()?;
@@ -126,26 +128,26 @@ fn focus(selectors: &[&str]) {
     }
 }
 
-/// What happens to the page.
+/// The messages that update the Data tab.
 pub enum Msg {
     Find(String),
-    /// Search values, too, or no longer.
+    /// Toggles whether the search includes values.
     Values,
     Show(ListMode),
-    /// To the next page, or to the one before.
+    /// Goes to the next page (true) or the previous one.
     ChangePage(bool),
     Response(QueryResult),
 }
 
-/// The page.
+/// The Data tab.
 #[derive(Default)]
 pub struct Data {
-    wanted: ListQuery,
-    /// The last answer. It stays until the next one arrives, also if other keys are wanted by now.
+    query: ListQuery,
+    /// The last response. It stays visible until the next one arrives, even if the query has changed.
     listed: Option<ListResult>,
     failure: Option<QueryError>,
-    following: Option<PollHandle>,
-    /// What had the focus is about to leave the page: this gets it.
+    poll_handle: Option<PollHandle>,
+    /// The selector to focus after the next render, because the focused element is being removed.
     focus: Option<String>,
 }
 
@@ -155,16 +157,16 @@ impl Component for Data {
 
     fn create(ctx: &Context<Data>) -> Data {
         let mut data = Data::default();
-        data.begin(ctx, 0.0);
+        data.load_first_page(ctx, 0.0);
         data
     }
 
     fn changed(&mut self, ctx: &Context<Data>, old: &DataProps) -> bool {
-        let spot = &ctx.props().location;
-        if spot.prefix != old.location.prefix {
-            self.begin(ctx, 0.0);
+        let location = &ctx.props().location;
+        if location.prefix != old.location.prefix {
+            self.load_first_page(ctx, 0.0);
         }
-        if spot.key.is_none() && *spot != old.location {
+        if location.key.is_none() && *location != old.location {
             let key = old.location.key.as_deref().unwrap_or_default();
             self.focus = Some(format!("#data-keys [href$='&key={}']", encode(key)));
         }
@@ -174,46 +176,45 @@ impl Component for Data {
     fn update(&mut self, ctx: &Context<Data>, msg: Msg) -> bool {
         match msg {
             Msg::Find(text) => {
-                self.wanted.search = text;
-                self.begin(ctx, TYPING);
+                self.query.search = text;
+                self.load_first_page(ctx, SEARCH_DEBOUNCE_MS);
             }
             Msg::Values => {
-                self.wanted.values ^= true;
-                self.begin(ctx, 0.0);
+                self.query.values ^= true;
+                self.load_first_page(ctx, 0.0);
             }
-            Msg::Show(show) => {
-                self.wanted.mode = show;
-                if show == ListMode::Folders {
-                    self.wanted.search.clear();
+            Msg::Show(mode) => {
+                self.query.mode = mode;
+                if mode == ListMode::Folders {
+                    self.query.search.clear();
                 }
-                self.begin(ctx, 0.0);
+                self.load_first_page(ctx, 0.0);
             }
-            Msg::ChangePage(on) => {
-                let Some(listed) = self.listed.as_ref().filter(|_| !self.waits()) else {
+            Msg::ChangePage(forward) => {
+                let Some(listed) = self.listed.as_ref().filter(|_| !self.is_pending()) else {
                     return false;
                 };
-                match listed.next().filter(|_| on) {
-                    Some(start) => self.wanted.page_cursors.push(start),
-                    None => drop(self.wanted.page_cursors.pop()),
+                match listed.next().filter(|_| forward) {
+                    Some(start) => self.query.page_cursors.push(start),
+                    None => drop(self.query.page_cursors.pop()),
                 }
-                self.ask(ctx, 0.0);
+                self.start_polling(ctx, 0.0);
             }
             Msg::Response(Ok(page)) => {
-                let before = self.listed.as_ref().filter(|_| !self.waits());
+                let before = self.listed.as_ref().filter(|_| !self.is_pending());
                 let before = before.map(|listed| listed.page.clone());
                 if self.failure.take().is_none() && before.as_ref() == Some(&page) {
                     return false;
                 }
-                let wanted = self.wanted.clone();
                 self.listed = Some(ListResult {
-                    query: wanted,
+                    query: self.query.clone(),
                     page,
                     previous: before,
                 });
             }
             Msg::Response(Err(failure)) => {
                 self.failure = Some(failure);
-                if self.waits() {
+                if self.is_pending() {
                     self.listed = None;
                 }
             }
@@ -228,10 +229,11 @@ impl Component for Data {
     }
 
     fn view(&self, ctx: &Context<Data>) -> Html {
-        let (props, link) = (ctx.props(), ctx.link());
-        let turn = link.callback(Msg::ChangePage);
+        let props = ctx.props();
+        let link = ctx.link();
+        let on_page_change = link.callback(Msg::ChangePage);
         let key = props.location.key.clone();
-        let busy = (self.waits() && self.failure.is_none()).then_some("true");
+        let busy = (self.is_pending() && self.failure.is_none()).then_some("true");
         html! {
             <div class={classes!("data", key.is_some().then_some("with-key"))}>
                 <section class="keys" aria-label={t!("data.keys")} aria-busy={busy}>
@@ -244,7 +246,7 @@ impl Component for Data {
                         <p class="note">{ t!("data.current_only") }</p>
                     }
                     { for self.failure.iter().map(failed) }
-                    { for self.listed.iter().map(|listed| listed.view(props, &turn)) }
+                    { for self.listed.iter().map(|listed| listed.view(props, &on_page_change)) }
                 </section>
                 { for key.map(|key| html! { <KeyDetails {key} ..props.clone() /> }) }
             </div>
@@ -253,28 +255,28 @@ impl Component for Data {
 }
 
 impl Data {
-    /// Whether the list is not the one that is wanted.
-    fn waits(&self) -> bool {
-        self.listed.as_ref().map(|listed| &listed.query) != Some(&self.wanted)
+    /// Whether the response to the current query has not arrived yet.
+    fn is_pending(&self) -> bool {
+        self.listed.as_ref().map(|listed| &listed.query) != Some(&self.query)
     }
 
-    /// Asks for the first page.
-    fn begin(&mut self, ctx: &Context<Data>, delay: f64) {
-        self.wanted.prefix = bytes::unescape_key(&ctx.props().location.prefix);
-        self.wanted.page_cursors.clear();
-        self.ask(ctx, delay);
+    /// Resets pagination and polls the first page after `delay` milliseconds.
+    fn load_first_page(&mut self, ctx: &Context<Data>, delay: f64) {
+        self.query.prefix = bytes::unescape_key(&ctx.props().location.prefix);
+        self.query.page_cursors.clear();
+        self.start_polling(ctx, delay);
     }
 
-    fn ask(&mut self, ctx: &Context<Data>, delay: f64) {
-        let wanted = &self.wanted;
-        let mut which = format!("&show={}", wanted.effective_mode().parameter());
-        if !wanted.search.is_empty() {
-            let find = encode_bytes(&bytes::unescape_key(&wanted.search));
-            which += &format!("&contains={find}&values={}", wanted.values);
+    fn start_polling(&mut self, ctx: &Context<Data>, delay: f64) {
+        let query = &self.query;
+        let mut params = format!("&show={}", query.effective_mode().parameter());
+        if !query.search.is_empty() {
+            let find = encode_bytes(&bytes::unescape_key(&query.search));
+            params += &format!("&contains={find}&values={}", query.values);
         }
-        let cursor = wanted.page_cursors.last().map(|start| start.0.clone());
-        let question = Query::list(&wanted.prefix, &which, cursor);
-        self.following = Some(question.poll(delay, ctx.link().callback(Msg::Response)));
+        let cursor = query.page_cursors.last().map(|start| start.0.clone());
+        let request = Query::list(&query.prefix, &params, cursor);
+        self.poll_handle = Some(request.poll(delay, ctx.link().callback(Msg::Response)));
     }
 
     fn search(&self, ctx: &Context<Data>) -> Html {
@@ -288,14 +290,14 @@ impl Data {
         };
         let show = |show: ListMode| {
             let onclick = link.callback(move |_| Msg::Show(show));
-            choice(show.name(), show == self.wanted.effective_mode(), onclick)
+            choice(show.name(), show == self.query.effective_mode(), onclick)
         };
         html! {
             <div class="row search">
                 <input id="data-find" type="search" spellcheck="false" autocapitalize="off"
-                    placeholder={hint.clone()} aria-label={hint} value={self.wanted.search.clone()} {oninput} />
+                    placeholder={hint.clone()} aria-label={hint} value={self.query.search.clone()} {oninput} />
                 <label class="check">
-                    <input id="data-values" type="checkbox" checked={self.wanted.values}
+                    <input id="data-values" type="checkbox" checked={self.query.values}
                         onchange={link.callback(|_| Msg::Values)} />
                     { t!("data.include_values") }
                 </label>

@@ -1,17 +1,17 @@
-//! Panels that are resized at their edges and closed.
+//! Panes that can be resized at their edges and collapsed.
 //!
-//! Sizes are custom properties of the page's root, and closed panels are named in an attribute there,
-//! so that a drag draws nothing anew: the style sheet does the rest. Both are remembered.
+//! Sizes are CSS custom properties on the root element, and an attribute there lists the collapsed panes.
+//! Dragging therefore needs no Yew render. Both are saved in local storage.
 
 use crate::text::t;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, PointerEvent, Storage};
 use yew::prelude::*;
 
-const STORED: &str = "raftwerk-cards";
-const CLOSED: &str = "data-closed";
+const STORAGE_KEY: &str = "raftwerk-cards";
+const CLOSED_ATTRIBUTE: &str = "data-closed";
 /// How far an arrow key moves an edge (CSS pixels).
-const STEP: f64 = 24.0;
+const KEY_STEP: f64 = 24.0;
 
 /// A panel with an edge of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,12 +39,12 @@ impl Pane {
         }
     }
 
-    /// Whether its edge stands upright.
-    fn is_beside(self) -> bool {
+    /// Whether it is resized horizontally.
+    fn has_vertical_edge(self) -> bool {
         self == Pane::Right
     }
 
-    /// Least and largest size that is remembered (CSS pixels); the style sheet keeps room for the rest.
+    /// The minimum and maximum size in CSS pixels. The style sheet reserves space for the other panes.
     fn limits(self) -> (f64, f64) {
         match self {
             Pane::Right => (320.0, 900.0),
@@ -52,7 +52,6 @@ impl Pane {
         }
     }
 
-    /// The element that it is.
     fn element(self) -> Option<Element> {
         let selector = match self {
             Pane::Right => ".side-column",
@@ -62,10 +61,10 @@ impl Pane {
         document.query_selector(selector).ok()?
     }
 
-    /// Its size now, along the direction in which its edge moves.
+    /// The current size along the resize axis.
     fn size(self) -> Option<f64> {
         let rect = self.element()?.get_bounding_client_rect();
-        Some(if self.is_beside() {
+        Some(if self.has_vertical_edge() {
             rect.width()
         } else {
             rect.height()
@@ -73,11 +72,11 @@ impl Pane {
     }
 }
 
-/// Sets sizes and closed panels as they were last time.
+/// Restores the pane sizes and collapsed panes from the last visit.
 pub fn restore() {
-    let stored = storage().and_then(|storage| storage.get_item(STORED).ok().flatten());
-    for word in stored.unwrap_or_default().split(' ') {
-        let Some((id, value)) = word.split_once('=') else {
+    let stored = storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok().flatten());
+    for setting in stored.unwrap_or_default().split(' ') {
+        let Some((id, value)) = setting.split_once('=') else {
             continue;
         };
         let Some(pane) = Pane::ALL.into_iter().find(|pane| pane.id() == id) else {
@@ -90,21 +89,21 @@ pub fn restore() {
     }
 }
 
-fn remember() {
-    let mut words = Vec::new();
+fn save() {
+    let mut settings = Vec::new();
     for pane in Pane::ALL {
         let size = root().and_then(|root| {
-            let size = root.style().get_property_value(&variable(pane)).ok()?;
+            let size = root.style().get_property_value(&css_variable(pane)).ok()?;
             size.strip_suffix("px").map(ToString::to_string)
         });
-        words.extend(size.map(|size| format!("{}={size}", pane.id())));
+        settings.extend(size.map(|size| format!("{}={size}", pane.id())));
         if is_closed(pane) {
-            words.push(format!("{}=closed", pane.id()));
+            settings.push(format!("{}=closed", pane.id()));
         }
     }
     if let Some(storage) = storage() {
-        // Where nothing can be stored, the next visit begins as the first.
-        let _ = storage.set_item(STORED, &words.join(" "));
+        // If storage fails, the next visit uses the default layout.
+        let _ = storage.set_item(STORAGE_KEY, &settings.join(" "));
     }
 }
 
@@ -117,24 +116,24 @@ fn root() -> Option<HtmlElement> {
     document.document_element()?.dyn_into().ok()
 }
 
-fn variable(pane: Pane) -> String {
+fn css_variable(pane: Pane) -> String {
     format!("--{}-size", pane.id())
 }
 
 fn set_size(pane: Pane, size: Option<f64>) {
     let Some(root) = root() else { return };
-    let (least, most) = pane.limits();
+    let (min, max) = pane.limits();
     let _ = match size {
         Some(size) => {
-            let size = format!("{:.0}px", size.clamp(least, most));
-            root.style().set_property(&variable(pane), &size)
+            let size = format!("{:.0}px", size.clamp(min, max));
+            root.style().set_property(&css_variable(pane), &size)
         }
-        None => root.style().remove_property(&variable(pane)).map(drop),
+        None => root.style().remove_property(&css_variable(pane)).map(drop),
     };
 }
 
 fn is_closed(pane: Pane) -> bool {
-    let closed = root().and_then(|root| root.get_attribute(CLOSED));
+    let closed = root().and_then(|root| root.get_attribute(CLOSED_ATTRIBUTE));
     closed.is_some_and(|closed| closed.split(' ').any(|id| id == pane.id()))
 }
 
@@ -148,10 +147,10 @@ fn set_closed(pane: Pane, closed: bool) {
         }
     });
     let all: Vec<&str> = all.map(Pane::id).collect();
-    let _ = root.set_attribute(CLOSED, &all.join(" "));
+    let _ = root.set_attribute(CLOSED_ATTRIBUTE, &all.join(" "));
 }
 
-/// Opens a panel if it is closed, because what stands in it is asked for.
+/// Expands a collapsed pane, because the user asked for its content.
 pub fn reveal(pane: Pane) {
     let document = web_sys::window().and_then(|window| window.document());
     let closed = document.and_then(|document| {
@@ -163,82 +162,86 @@ pub fn reveal(pane: Pane) {
     }
 }
 
-/// Props of [`Edge`].
 #[derive(Properties, PartialEq)]
 pub struct EdgeProps {
     /// The current language, so that changing it redraws the text.
     #[prop_or_else(crate::text::language)]
     pub lang: &'static str,
-    /// Whose.
     pub pane: Pane,
 }
 
-/// The edge of a panel: dragged it resizes the panel, a double click gives it its first size, and the
-/// button on it closes and opens it.
+/// A pane's resize handle. Dragging resizes the pane, a double click resets its size, and the button
+/// collapses or expands it.
 #[function_component]
 pub fn Edge(props: &EdgeProps) -> Html {
     let pane = props.pane;
     let closed = use_state_eq(|| is_closed(pane));
-    // Where the pointer went down, and the size of the panel then.
-    let held = use_mut_ref(|| None::<(f64, f64)>);
-    let place = move |event: &PointerEvent| {
-        f64::from(if pane.is_beside() {
+    // The pointer position and the pane size at the start of a drag.
+    let drag_start = use_mut_ref(|| None::<(f64, f64)>);
+    let pointer_position = move |event: &PointerEvent| {
+        f64::from(if pane.has_vertical_edge() {
             event.client_x()
         } else {
             event.client_y()
         })
     };
-    let down = {
-        let held = held.clone();
+    let on_down = {
+        let drag_start = drag_start.clone();
         Callback::from(move |event: PointerEvent| {
-            *held.borrow_mut() = pane.size().map(|size| (place(&event), size));
+            *drag_start.borrow_mut() = pane.size().map(|size| (pointer_position(&event), size));
             if let Some(edge) = event.target_dyn_into::<Element>() {
                 let _ = edge.set_pointer_capture(event.pointer_id());
             }
         })
     };
-    let moved = {
-        let held = held.clone();
+    let on_move = {
+        let drag_start = drag_start.clone();
         Callback::from(move |event: PointerEvent| {
-            if let Some((from, size)) = *held.borrow() {
-                let by = place(&event) - from;
-                set_size(pane, Some(size + if pane == Pane::Logs { by } else { -by }));
+            if let Some((from, size)) = *drag_start.borrow() {
+                let delta = pointer_position(&event) - from;
+                set_size(
+                    pane,
+                    Some(size + if pane == Pane::Logs { delta } else { -delta }),
+                );
             }
         })
     };
     let stop = Callback::from(move |_: PointerEvent| {
-        if held.borrow_mut().take().is_some() {
-            remember();
+        if drag_start.borrow_mut().take().is_some() {
+            save();
         }
     });
     let reset = Callback::from(move |_: MouseEvent| {
         set_size(pane, None);
-        remember();
+        save();
     });
     let toggle = {
         let closed = closed.clone();
         move || {
             set_closed(pane, !is_closed(pane));
-            remember();
+            save();
             closed.set(is_closed(pane));
         }
     };
     let onkeydown = {
         let toggle = toggle.clone();
         Callback::from(move |event: KeyboardEvent| {
-            let by = match event.key().as_str() {
-                "ArrowRight" | "ArrowDown" => STEP,
-                "ArrowLeft" | "ArrowUp" => -STEP,
+            let delta = match event.key().as_str() {
+                "ArrowRight" | "ArrowDown" => KEY_STEP,
+                "ArrowLeft" | "ArrowUp" => -KEY_STEP,
                 "Enter" => 0.0,
                 _ => return,
             };
             event.prevent_default();
             event.stop_propagation();
-            if by == 0.0 {
+            if delta == 0.0 {
                 toggle();
             } else if let Some(size) = pane.size() {
-                set_size(pane, Some(size + if pane == Pane::Logs { by } else { -by }));
-                remember();
+                set_size(
+                    pane,
+                    Some(size + if pane == Pane::Logs { delta } else { -delta }),
+                );
+                save();
             }
         })
     };
@@ -254,10 +257,10 @@ pub fn Edge(props: &EdgeProps) -> Html {
             if !*closed {
                 <div class="grip" role="separator" tabindex="0" {onkeydown}
                     aria-label={t!("panel.resize", name = pane.name())}
-                    aria-orientation={if pane.is_beside() { "vertical" } else { "horizontal" }}
+                    aria-orientation={if pane.has_vertical_edge() { "vertical" } else { "horizontal" }}
                     aria-valuenow={pane.size().unwrap_or_default().round().to_string()}
                     aria-valuemin={pane.limits().0.to_string()} aria-valuemax={pane.limits().1.to_string()}
-                    onpointerdown={down} onpointermove={moved} ondblclick={reset}
+                    onpointerdown={on_down} onpointermove={on_move} ondblclick={reset}
                     onpointerup={stop.clone()} onpointercancel={stop} />
             }
             <button class="fold" aria-expanded={(!*closed).to_string()} title={label.clone()}

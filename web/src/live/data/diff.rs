@@ -1,4 +1,4 @@
-//! The differences between two values, line by line, and within lines that correspond.
+//! A line diff of two values, which also marks the changed part of each replaced line.
 
 use super::line_endings::unchanged;
 use super::value::ValueFormat;
@@ -7,111 +7,121 @@ use crate::widgets::units::grouped;
 use yew::prelude::*;
 
 /// Unchanged lines around a change.
-const CONTEXT: usize = 2;
-/// Most removed lines, and most added ones, that are shown of one change.
-const BLOCK: usize = 100;
-/// No further change is begun after this many lines.
-const MOST: usize = 400;
-/// Most bytes that are shown of a change within a line, and of what stands on each side of it.
-const CHANGE: usize = 2_000;
-const BESIDE: usize = 160;
+const CONTEXT_LINES: usize = 2;
+/// The maximum number of removed lines, and of added lines, shown for one change.
+const MAX_BLOCK_LINES: usize = 100;
+/// No further change is shown once the diff has this many lines.
+const MAX_LINES: usize = 400;
+/// The maximum length shown of a change within a line.
+const MAX_CHANGE_BYTES: usize = 2_000;
+/// The maximum length shown on each side of a change within a line.
+const CONTEXT_BYTES: usize = 160;
 
-/// A line that is shown.
+/// A line of the diff.
 struct Line {
-    /// `-`, `+`, a space, or `?` for a remark.
+    /// `-`, `+`, a space, or `?` for a note such as "2 unchanged lines".
     sign: char,
-    /// The second part is what has changed within it.
+    /// The text before the change, the change, and the text after it.
     parts: [String; 3],
 }
 
-fn remark(text: String) -> Line {
+fn note(text: String) -> Line {
     let parts = [text, String::new(), String::new()];
     Line { sign: '?', parts }
 }
 
-fn beginning(text: &str, most: usize) -> String {
-    let end = text.floor_char_boundary(most);
-    // A line end that has changed would otherwise not be seen.
+fn truncate(text: &str, max_bytes: usize) -> String {
+    let end = text.floor_char_boundary(max_bytes);
+    // Show carriage returns, or a changed line ending would be invisible.
     text[..end].replace('\r', "\u{240d}") + if end < text.len() { "\u{2026}" } else { "" }
 }
 
-/// A line, and the one that stands in its place in the other value, if any does.
-fn line(sign: char, own: &str, other: Option<&&str>) -> Line {
+/// Builds a diff line, and marks where it differs from its counterpart in the other value, if any.
+fn line(sign: char, text: &str, other: Option<&&str>) -> Line {
     let Some(other) = other else {
-        let parts = [beginning(own, CHANGE), String::new(), String::new()];
+        let parts = [
+            truncate(text, MAX_CHANGE_BYTES),
+            String::new(),
+            String::new(),
+        ];
         return Line { sign, parts };
     };
     let same = |(a, b): &(u8, u8)| a == b;
-    let head = own.bytes().zip(other.bytes()).take_while(same).count();
-    let head = own.floor_char_boundary(head);
-    let (rest, others) = (&own[head..], &other[head..]);
-    let tail = rest.bytes().rev().zip(others.bytes().rev());
+    let head = text.bytes().zip(other.bytes()).take_while(same).count();
+    let head = text.floor_char_boundary(head);
+    let rest = &text[head..];
+    let other_rest = &other[head..];
+    let tail = rest.bytes().rev().zip(other_rest.bytes().rev());
     let end = rest.ceil_char_boundary(rest.len() - tail.take_while(same).count());
-    let start = own.floor_char_boundary(head.saturating_sub(BESIDE));
+    let start = text.floor_char_boundary(head.saturating_sub(CONTEXT_BYTES));
     let dots = if start > 0 { "\u{2026}" } else { "" };
     let parts = [
-        dots.to_string() + &own[start..head],
-        beginning(&rest[..end], CHANGE),
-        beginning(&rest[end..], BESIDE),
+        dots.to_string() + &text[start..head],
+        truncate(&rest[..end], MAX_CHANGE_BYTES),
+        truncate(&rest[end..], CONTEXT_BYTES),
     ];
     Line { sign, parts }
 }
 
+/// Builds the diff. Long runs of unchanged lines and oversized changes are replaced by notes.
 fn lines(old: &str, new: &str) -> Vec<Line> {
-    let (old, new) = (
-        Vec::from_iter(old.split('\n')),
-        Vec::from_iter(new.split('\n')),
-    );
+    let old = Vec::from_iter(old.split('\n'));
+    let new = Vec::from_iter(new.split('\n'));
     let mut shown = Vec::new();
-    // Where the unchanged lines that are not shown yet begin, and the next line of each value.
-    let (mut run, mut from, mut to) = (0, 0, 0);
+    // The first unchanged line that has not been emitted yet.
+    let mut context_start = 0;
+    let mut old_next = 0;
+    let mut new_next = 0;
     let end = (old.len(), new.len());
     for pair in unchanged(&old, &new).into_iter().chain([end]) {
-        let (removed, added) = (&old[from..pair.0], &new[to..pair.1]);
+        let removed = &old[old_next..pair.0];
+        let added = &new[new_next..pair.1];
         let has_changed = !removed.is_empty() || !added.is_empty();
         if has_changed || pair == end {
-            let context = |is_wanted: bool| if is_wanted { CONTEXT } else { 0 };
-            let (after, before) = (context(!shown.is_empty()), context(has_changed));
-            let hidden = (from - run).saturating_sub(after + before);
-            for (at, text) in old[run..from].iter().enumerate() {
-                if hidden < 2 || at < after || at >= after + hidden {
+            let context = |is_wanted: bool| if is_wanted { CONTEXT_LINES } else { 0 };
+            let after = context(!shown.is_empty());
+            let before = context(has_changed);
+            let hidden = (old_next - context_start).saturating_sub(after + before);
+            for (index, text) in old[context_start..old_next].iter().enumerate() {
+                if hidden < 2 || index < after || index >= after + hidden {
                     shown.push(line(' ', text, None));
-                } else if at == after {
-                    shown.push(remark(t!(
+                } else if index == after {
+                    shown.push(note(t!(
                         "data.unchanged_lines",
                         count = grouped(hidden as u64)
                     )));
                 }
             }
-            if has_changed && shown.len() > MOST {
-                shown.push(remark(t!("data.more_differences").to_string()));
+            if has_changed && shown.len() > MAX_LINES {
+                shown.push(note(t!("data.more_differences").to_string()));
                 break;
             }
-            for (sign, own, other) in [('-', removed, added), ('+', added, removed)] {
-                for (at, text) in own.iter().enumerate().take(BLOCK) {
-                    let other = other.get(at).filter(|_| own.len() == other.len());
+            for (sign, block, other) in [('-', removed, added), ('+', added, removed)] {
+                for (index, text) in block.iter().enumerate().take(MAX_BLOCK_LINES) {
+                    let other = other.get(index).filter(|_| block.len() == other.len());
                     shown.push(line(sign, text, other));
                 }
-                if own.len() > BLOCK {
-                    shown.push(remark(t!(
+                if block.len() > MAX_BLOCK_LINES {
+                    shown.push(note(t!(
                         "data.more_lines",
-                        count = grouped((own.len() - BLOCK) as u64)
+                        count = grouped((block.len() - MAX_BLOCK_LINES) as u64)
                     )));
                 }
             }
-            run = pair.0;
+            context_start = pair.0;
         }
-        (from, to) = (pair.0 + 1, pair.1 + 1);
+        old_next = pair.0 + 1;
+        new_next = pair.1 + 1;
     }
     shown
 }
 
-/// What turns one value into another.
+/// Renders the diff from `old` to `new`.
 pub fn view(old: &[u8], new: &[u8]) -> Html {
     if old == new {
         return html! { <p class="value soft">{ t!("data.same_values") }</p> };
     }
-    let form = match (
+    let format = match (
         ValueFormat::available_for(old)[0],
         ValueFormat::available_for(new)[0],
     ) {
@@ -123,10 +133,10 @@ pub fn view(old: &[u8], new: &[u8]) -> Html {
         }
         _ => ValueFormat::Text,
     };
-    let one = |Line {
-                   sign,
-                   parts: [head, change, tail],
-               }| {
+    let render_line = |Line {
+                           sign,
+                           parts: [head, change, tail],
+                       }| {
         let tag = match sign {
             '-' => "del",
             '+' => "ins",
@@ -135,10 +145,10 @@ pub fn view(old: &[u8], new: &[u8]) -> Html {
         };
         html! { <@{tag}>{ head }if !change.is_empty() { <mark>{ change }</mark> }{ tail }</@> }
     };
-    let lines = lines(&form.write(old), &form.write(new));
+    let lines = lines(&format.write(old), &format.write(new));
     html! {
-        <pre class={classes!("value", "diff", (form == ValueFormat::Hex).then_some("dump"))} tabindex="0">
-            { for lines.into_iter().map(one) }
+        <pre class={classes!("value", "diff", (format == ValueFormat::Hex).then_some("dump"))} tabindex="0">
+            { for lines.into_iter().map(render_line) }
         </pre>
     }
 }
@@ -147,37 +157,38 @@ pub fn view(old: &[u8], new: &[u8]) -> Html {
 mod tests {
     use super::*;
 
-    fn words(old: &str, new: &str) -> String {
-        let word = |line: &Line| match &line.parts {
+    fn diff_text(old: &str, new: &str) -> String {
+        let line_text = |line: &Line| match &line.parts {
             [head, change, _] if change.is_empty() && line.sign == ' ' => head.clone(),
             [head, change, tail] if change.is_empty() => format!("{}{head}{tail}", line.sign),
             [head, change, tail] => format!("{}{head}[{change}]{tail}", line.sign),
         };
-        Vec::from_iter(lines(old, new).iter().map(word)).join("|")
+        Vec::from_iter(lines(old, new).iter().map(line_text)).join("|")
     }
 
     #[test]
-    fn changes_stand_among_their_neighbours() {
-        assert_eq!(words("Basel", "Biel"), "-B[as]el|+B[i]el");
-        assert_eq!(words("aä", "aö"), "-a[ä]|+a[ö]");
-        assert_eq!(words("a\nb", "a\r\nb"), "-a|+a[␍]|b");
-        assert_eq!(words("a\nb", "a\nb\nc"), "a|b|+c");
+    fn changes_are_shown_with_context() {
+        assert_eq!(diff_text("Basel", "Biel"), "-B[as]el|+B[i]el");
+        assert_eq!(diff_text("aä", "aö"), "-a[ä]|+a[ö]");
+        assert_eq!(diff_text("a\nb", "a\r\nb"), "-a|+a[␍]|b");
+        assert_eq!(diff_text("a\nb", "a\nb\nc"), "a|b|+c");
         assert_eq!(
-            words("1\n2\n3\n4\n5\n6\n7\n8\n9", "1\n2\n3\n4\n6\n7\n8\n9"),
+            diff_text("1\n2\n3\n4\n5\n6\n7\n8\n9", "1\n2\n3\n4\n6\n7\n8\n9"),
             "?2 unchanged lines|3|4|-5|6|7|?2 unchanged lines"
         );
     }
 
     #[test]
-    fn large_values_have_short_differences() {
+    fn diff_of_large_values_is_short() {
         let long = "x".repeat(1 << 19);
-        assert!(words(&format!("{long}a{long}"), &format!("{long}b{long}")).len() < 1_000);
-        let numbers = |step| String::from_iter((0..50_000).map(|at| format!("{}\n", at * step)));
+        assert!(diff_text(&format!("{long}a{long}"), &format!("{long}b{long}")).len() < 1_000);
+        let numbers =
+            |step| String::from_iter((0..50_000).map(|index| format!("{}\n", index * step)));
         let edited = format!("new\n{}", numbers(1).replace("49999", "end"));
         assert_eq!(
-            words(&numbers(1), &edited),
+            diff_text(&numbers(1), &edited),
             "+new|0|1|?49,995 unchanged lines|49997|49998|-[49999]|+[end]|"
         );
-        assert!(lines(&numbers(1), &numbers(-3)).len() < MOST + 2 * BLOCK + 10);
+        assert!(lines(&numbers(1), &numbers(-3)).len() < MAX_LINES + 2 * MAX_BLOCK_LINES + 10);
     }
 }

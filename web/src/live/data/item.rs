@@ -1,7 +1,7 @@
-//! One key: its value as it is now, its lease and its versions, and changing, creating or deleting it.
+//! The details of one key: its value, lease and versions, and creating, editing or deleting it.
 //!
-//! Saving changes only what was edited. The editor holds the stored text and not the formatted one, the
-//! lease of the key stays, and so do its line ends (`lines`).
+//! Saving changes only what was edited. The editor holds the stored text rather than the formatted text,
+//! and the key keeps its lease and its line endings (see `line_endings`).
 
 mod editor;
 mod versions;
@@ -20,38 +20,38 @@ use versions::{Compare, SelectedVersion};
 use wasm_bindgen_futures::spawn_local;
 use yew::prelude::*;
 
-/// What happens to the key.
+/// The messages that update the key details.
 #[derive(Clone)]
 pub enum Msg {
     History(Rc<QueryResult>),
     Lease(Rc<QueryResult>),
-    /// The newest version has arrived with all of its value.
+    /// The latest version has loaded with its full value.
     Current(Rc<Entry>),
     Form(ValueFormat),
-    /// Show long values to their end.
+    /// Shows long values in full.
     All,
-    /// List more versions.
+    /// Lists more versions.
     Earlier,
-    /// Open the version at this place of the list, or close it.
+    /// Opens or closes the version at this index of the list.
     Choose(usize),
     Chosen(Rc<SelectedVersion>),
     Compare(Compare),
-    /// Begin to edit, from this version if the key exists.
+    /// Starts editing, from this version if the key exists.
     Edit(Option<Rc<Entry>>),
     Name(String),
     /// The text field has changed.
     Text(String),
     Indent,
-    /// Ask whether the key shall really be deleted.
+    /// Asks the user to confirm deleting the key.
     Delete,
-    /// Neither edit nor delete.
+    /// Cancels editing or deleting.
     Cancel,
-    /// Do it if the key has this revision.
+    /// Sends the change, conditional on the key having this revision.
     Send(EditKind, u64),
     Finished(EditKind, Rc<Outcome>),
 }
 
-/// What is done to the key.
+/// The kind of change to the key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum EditKind {
     Save,
@@ -59,34 +59,35 @@ pub enum EditKind {
     Restore,
 }
 
-/// The key, and what is being done with it.
+/// The state of the open key and of any change in progress.
 #[derive(Default)]
 pub struct KeyDetails {
     /// Empty for a new key.
     key: Vec<u8>,
     history: Option<Rc<Page>>,
     failure: Option<Rc<QueryResult>>,
-    /// How often more versions were asked for.
+    /// How many times the user has requested earlier versions.
     depth: usize,
     following: Option<PollHandle>,
     /// The newest version, if the key exists.
     current: Option<Rc<Entry>>,
     form: Option<ValueFormat>,
     shows_all: bool,
+    /// The key's lease ID, its poller and the latest result.
     lease: Option<(i64, PollHandle, Option<Rc<QueryResult>>)>,
     chosen: Option<Rc<SelectedVersion>>,
     compare: Option<Compare>,
     draft: Option<Draft>,
-    /// The revision that the key had when its deletion was asked for.
+    /// The key's revision when the user pressed Delete, while awaiting confirmation.
     pending_delete: Option<u64>,
-    /// A change is under way, or its result has not been read yet.
+    /// A change is in flight, or its result has not been read back yet.
     busy: bool,
-    /// The last change was not done, or may not have been.
+    /// The last change failed, or its outcome is unknown.
     failed_change: Option<(EditKind, Rc<Outcome>)>,
-    /// The value and the chosen version as they are drawn. A lease has the rest drawn every second,
-    /// which a megabyte is too slow for.
+    /// The cached HTML of the value and of the selected version. A lease countdown re-renders the
+    /// component every second, which is too often for a 1 MB value.
     rendered_values: (Html, Html),
-    /// What had the focus is about to leave the page: this gets it.
+    /// The selector to focus after the next render, because the focused element is being removed.
     focus: Option<&'static str>,
 }
 
@@ -95,15 +96,15 @@ impl Component for KeyDetails {
     type Properties = DataProps;
 
     fn create(ctx: &Context<KeyDetails>) -> KeyDetails {
-        let spot = &ctx.props().location;
-        let key = bytes::unescape_key(spot.key.as_deref().unwrap_or_default());
+        let location = &ctx.props().location;
+        let key = bytes::unescape_key(location.key.as_deref().unwrap_or_default());
         let mut item = KeyDetails {
-            draft: Draft::resume(&key, &spot.prefix),
+            draft: Draft::resume(&key, &location.prefix),
             focus: Some("#data-name"),
             key,
             ..KeyDetails::default()
         };
-        item.follow(ctx);
+        item.start_polling(ctx);
         item
     }
 
@@ -125,21 +126,23 @@ impl Component for KeyDetails {
             Msg::Current(_) | Msg::Form(_) | Msg::All | Msg::Chosen(_) | Msg::Compare(_)
         );
         match msg {
-            Msg::History(answer) => return self.read(ctx, answer),
-            Msg::Lease(answer) => self
+            Msg::History(result) => return self.on_history(ctx, result),
+            Msg::Lease(result) => self
                 .lease
                 .iter_mut()
-                .for_each(|lease| lease.2 = Some(answer.clone())),
-            Msg::Current(now) => self.take(ctx, now),
+                .for_each(|lease| lease.2 = Some(result.clone())),
+            Msg::Current(entry) => self.set_current(ctx, entry),
             Msg::Form(form) => self.form = Some(form),
             Msg::All => self.shows_all = true,
             Msg::Earlier => {
-                (self.depth, self.chosen) = (self.depth + 1, None);
-                self.follow(ctx);
+                self.depth += 1;
+                self.chosen = None;
+                self.start_polling(ctx);
             }
             Msg::Choose(at) => self.select_version(ctx, at),
             Msg::Chosen(chosen) => {
-                (self.chosen, self.compare) = (Some(chosen), None);
+                self.chosen = Some(chosen);
+                self.compare = None;
                 // That scrolls it into view. A version of a deleted key also opens without a click.
                 self.focus = self.current.as_ref().map(|_| "#data-chosen");
             }
@@ -167,7 +170,9 @@ impl Component for KeyDetails {
                 (self.pending_delete, self.focus) = (Some(self.revision()), Some("#data-keep"))
             }
             Msg::Cancel => {
-                (self.draft, self.pending_delete, self.failed_change) = (None, None, None);
+                self.draft = None;
+                self.pending_delete = None;
+                self.failed_change = None;
                 self.focus = Some("#data-edit");
                 if self.key.is_empty() {
                     let props = ctx.props();
@@ -176,19 +181,21 @@ impl Component for KeyDetails {
                         .emit(Action::Browse(props.location.with(None)));
                 }
             }
-            Msg::Send(deed, revision) => {
-                let Some(change) = self.change(deed, revision) else {
+            Msg::Send(kind, revision) => {
+                let Some(change) = self.change(kind, revision) else {
                     return false;
                 };
-                (self.busy, self.pending_delete, self.failed_change) = (true, None, None);
-                // An answer from before the change would end `busy`.
+                self.busy = true;
+                self.pending_delete = None;
+                self.failed_change = None;
+                // Stop polling, because a response from before the change would clear `busy`.
                 self.following = None;
                 let link = ctx.link().clone();
                 spawn_local(async move {
-                    link.send_message(Msg::Finished(deed, Rc::new(change.send().await)));
+                    link.send_message(Msg::Finished(kind, Rc::new(change.send().await)));
                 });
             }
-            Msg::Finished(deed, outcome) => self.end(ctx, deed, outcome),
+            Msg::Finished(kind, outcome) => self.on_change_finished(ctx, kind, outcome),
         }
         if redraws {
             self.rendered_values = (self.draw_value(ctx), self.render_selected(ctx));
@@ -202,11 +209,13 @@ impl Component for KeyDetails {
             [] => t!("data.new_key").to_string(),
             key => bytes::escape_key(key),
         };
-        let failure: Option<&QueryError> =
-            self.failure.as_deref().and_then(|one| one.as_ref().err());
+        let failure: Option<&QueryError> = self
+            .failure
+            .as_deref()
+            .and_then(|result| result.as_ref().err());
         let lease = self.lease.as_ref();
         let lease =
-            lease.map(|(id, _, answer)| lease::view(props, *id, &self.key, answer.as_deref()));
+            lease.map(|(id, _, result)| lease::view(props, *id, &self.key, result.as_deref()));
         html! {
             <section class="item" aria-labelledby="data-title">
                 <div class="heading">
@@ -238,42 +247,42 @@ fn callback_for(ctx: &Context<KeyDetails>, msg: Msg) -> Callback<MouseEvent> {
 }
 
 impl KeyDetails {
-    /// The revision of the key as it is shown; 0: it does not exist.
+    /// The displayed revision of the key, or 0 if it does not exist.
     fn revision(&self) -> u64 {
-        self.current.as_ref().map_or(0, |now| now.mod_revision)
+        self.current.as_ref().map_or(0, |entry| entry.mod_revision)
     }
 
     fn range(&self) -> Option<String> {
         self.history.as_ref()?.range.clone()
     }
 
-    fn follow(&mut self, ctx: &Context<KeyDetails>) {
+    fn start_polling(&mut self, ctx: &Context<KeyDetails>) {
         if !self.key.is_empty() {
-            // The version before the last one that is listed is needed for its differences.
-            let question = Query::versions(&self.key, self.version_limit() + 1);
-            let tell = ctx.link().callback(|answer| Msg::History(Rc::new(answer)));
-            self.following = Some(question.poll(0.0, tell));
+            // One extra version is needed to diff the last listed one.
+            let query = Query::versions(&self.key, self.version_limit() + 1);
+            let on_result = ctx.link().callback(|result| Msg::History(Rc::new(result)));
+            self.following = Some(query.poll(0.0, on_result));
         }
     }
 
-    /// Takes in the versions. Returns whether anything is new.
-    fn read(&mut self, ctx: &Context<KeyDetails>, answer: Rc<QueryResult>) -> bool {
+    /// Handles a response with the key's versions. Returns whether anything changed.
+    fn on_history(&mut self, ctx: &Context<KeyDetails>, result: Rc<QueryResult>) -> bool {
         let was_busy = std::mem::take(&mut self.busy);
-        let Ok(page) = &*answer else {
-            self.failure = Some(answer);
+        let Ok(page) = &*result else {
+            self.failure = Some(result);
             return true;
         };
-        let is_news = self.failure.take().is_some() || self.history.as_ref() != Some(page);
+        let has_changed = self.failure.take().is_some() || self.history.as_ref() != Some(page);
         let is_first = self.history.replace(page.clone()).is_none();
         match page.entries.first().filter(|newest| newest.deleted == 0) {
             Some(newest) if newest.mod_revision != self.revision() => {
                 let (link, newest) = (ctx.link().clone(), newest.clone());
                 spawn_local(async move {
                     link.send_message(match newest.with_full_value().await {
-                        Ok(now) => Msg::Current(now),
-                        Err(why) => Msg::History(Rc::new(Err(QueryError {
+                        Ok(entry) => Msg::Current(entry),
+                        Err(err) => Msg::History(Rc::new(Err(QueryError {
                             status: 0,
-                            message: why,
+                            message: err,
                         }))),
                     });
                 });
@@ -281,39 +290,47 @@ impl KeyDetails {
             }
             Some(_) => {}
             None if self.current.take().is_some() || is_first => {
-                (self.lease, self.chosen, self.pending_delete) = (None, None, None);
+                self.lease = None;
+                self.chosen = None;
+                self.pending_delete = None;
                 self.rendered_values = Default::default();
-                // Who looks at a deleted key wants to see what it was.
+                // For a deleted key, open the last version before the deletion.
                 self.select_version(ctx, 1);
             }
             None => {}
         }
-        is_news || was_busy
+        has_changed || was_busy
     }
 
-    /// Shows a newest version, unless the key has been deleted or a later one has arrived meanwhile.
-    fn take(&mut self, ctx: &Context<KeyDetails>, now: Rc<Entry>) {
+    /// Shows a loaded version, unless the key was deleted or a later version arrived meanwhile.
+    fn set_current(&mut self, ctx: &Context<KeyDetails>, entry: Rc<Entry>) {
         let newest = self.history.as_ref().and_then(|page| page.entries.first());
-        let is_due = |newest: &Rc<Entry>| {
-            let (own, listed) = (now.mod_revision, newest.mod_revision);
-            newest.deleted == 0 && (own == listed || own > self.revision())
+        let is_current = |newest: &Rc<Entry>| {
+            let revision = entry.mod_revision;
+            let listed = newest.mod_revision;
+            newest.deleted == 0 && (revision == listed || revision > self.revision())
         };
-        if !newest.is_some_and(is_due) {
+        if !newest.is_some_and(is_current) {
             return;
         }
-        if now.lease != self.lease.as_ref().map(|lease| lease.0) {
-            self.lease = now.lease.map(|id| {
-                let tell = ctx.link().callback(|answer| Msg::Lease(Rc::new(answer)));
-                (id, Query::lease(id, self.range()).poll(0.0, tell), None)
+        if entry.lease != self.lease.as_ref().map(|lease| lease.0) {
+            self.lease = entry.lease.map(|id| {
+                let on_result = ctx.link().callback(|result| Msg::Lease(Rc::new(result)));
+                (
+                    id,
+                    Query::lease(id, self.range()).poll(0.0, on_result),
+                    None,
+                )
             });
         }
         self.busy &= self.following.is_none();
-        self.current = Some(now);
+        self.current = Some(entry);
     }
 
-    fn change(&self, deed: EditKind, revision: u64) -> Option<Change> {
-        let (mut key, mut range) = (self.key.clone(), self.range());
-        let (value, read) = match deed {
+    fn change(&self, kind: EditKind, revision: u64) -> Option<Change> {
+        let mut key = self.key.clone();
+        let mut range = self.range();
+        let (value, base) = match kind {
             EditKind::Delete => (None, None),
             EditKind::Restore => {
                 let (version, _) = self.chosen.as_ref()?.values.as_ref().ok()?;
@@ -330,7 +347,7 @@ impl KeyDetails {
                 )
             }
         };
-        let mut lease = read.and_then(|read| read.lease);
+        let mut lease = base.and_then(|base| base.lease);
         match self.failed_change.as_ref().map(|(_, outcome)| &**outcome) {
             Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if revision == 0 => lease = None,
             Some(Outcome::Conflict(Conflict::Deleted(known))) => range.clone_from(known),
@@ -345,22 +362,29 @@ impl KeyDetails {
         })
     }
 
-    fn end(&mut self, ctx: &Context<KeyDetails>, deed: EditKind, outcome: Rc<Outcome>) {
+    fn on_change_finished(
+        &mut self,
+        ctx: &Context<KeyDetails>,
+        kind: EditKind,
+        outcome: Rc<Outcome>,
+    ) {
         let props = ctx.props();
-        self.follow(ctx);
+        self.start_polling(ctx);
         let Outcome::Done(at) = &*outcome else {
-            (self.busy, self.failed_change) = (false, Some((deed, outcome)));
+            self.busy = false;
+            self.failed_change = Some((kind, outcome));
             self.focus = Some("#data-conflict");
             return;
         };
-        let done = match deed {
+        let done = match kind {
             EditKind::Save => t!("data.written_as", at),
             EditKind::Delete => t!("data.deleted_as", at),
             EditKind::Restore => t!("data.restored_as", at),
         };
         props.dispatch.emit(Action::Toast(done));
-        (self.chosen, self.focus) = (None, Some("#data-title"));
-        let draft = self.draft.take_if(|_| deed == EditKind::Save);
+        self.chosen = None;
+        self.focus = Some("#data-title");
+        let draft = self.draft.take_if(|_| kind == EditKind::Save);
         if let Some(draft) = draft.filter(|_| self.key.is_empty()) {
             let created = props.location.with(Some(&bytes::unescape_key(&draft.name)));
             props.dispatch.emit(Action::Browse(created));
@@ -376,13 +400,13 @@ impl KeyDetails {
             format!(" \u{b7} {}", t!("data.range", range))
         });
         match (&self.current, history.entries.first()) {
-            (Some(now), _) => {
+            (Some(entry), _) => {
                 t!(
                     "data.facts",
-                    version = now.version,
-                    revision = now.mod_revision,
-                    created = now.create_revision,
-                    size = t!("data.bytes", count = grouped(now.bytes))
+                    version = entry.version,
+                    revision = entry.mod_revision,
+                    created = entry.create_revision,
+                    size = t!("data.bytes", count = grouped(entry.bytes))
                 ) + &range
             }
             (None, Some(last)) if last.deleted == 0 => t!("data.reading").to_string(),
@@ -391,19 +415,19 @@ impl KeyDetails {
         }
     }
 
-    /// The button that shows long values to their end, until it is used.
+    /// The handler of the button that expands long values, or `None` once they are expanded.
     fn expand_button(&self, ctx: &Context<KeyDetails>) -> Option<Callback<MouseEvent>> {
         (!self.shows_all).then(|| callback_for(ctx, Msg::All))
     }
 
     fn draw_value(&self, ctx: &Context<KeyDetails>) -> Html {
-        let Some(now) = &self.current else {
+        let Some(entry) = &self.current else {
             return html! {};
         };
-        let forms = ValueFormat::available_for(&now.data);
+        let forms = ValueFormat::available_for(&entry.data);
         let shown = self.form.filter(|form| forms.contains(form));
         let shown = shown.unwrap_or(forms[0]);
-        let one = |form: &ValueFormat| {
+        let format_button = |form: &ValueFormat| {
             choice(
                 form.name(),
                 *form == shown,
@@ -413,11 +437,11 @@ impl KeyDetails {
         html! { <>
             <div class="row between">
                 <div class="choices" role="group" aria-label={t!("data.value_format")}>
-                    { for forms.iter().map(one) }
+                    { for forms.iter().map(format_button) }
                 </div>
-                { editor::export_buttons(now, &ctx.props().dispatch) }
+                { editor::export_buttons(entry, &ctx.props().dispatch) }
             </div>
-            { value::view(&now.data, Some(shown), self.expand_button(ctx)) }
+            { value::view(&entry.data, Some(shown), self.expand_button(ctx)) }
         </> }
     }
 }

@@ -1,4 +1,4 @@
-//! The list of Data: the path above it, its rows, and the line that says what they are.
+//! The Data tab's key list, with its breadcrumb path and summary line.
 
 use super::bytes::{self, hex, is_binary};
 use super::query::{Entry, Page};
@@ -8,14 +8,14 @@ use crate::widgets::units::grouped;
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// Bytes of a value on a row.
-const PREVIEW: usize = 160;
-/// Bytes of it before a difference.
-const LEAD: usize = 12;
-/// Most folders in the path. A key may consist of a thousand slashes.
-const DEEPEST: usize = 12;
+/// The length of the value preview in a row.
+const PREVIEW_BYTES: usize = 160;
+/// How much of a preview precedes the first difference from the previous version.
+const PREVIEW_CONTEXT_BYTES: usize = 12;
+/// The maximum number of folders in the breadcrumb path. A key can consist of a thousand slashes.
+const MAX_PATH_DEPTH: usize = 12;
 
-/// What the list has.
+/// The kind of entries to list.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub enum ListMode {
     #[default]
@@ -34,37 +34,38 @@ impl ListMode {
     }
 }
 
-/// Which entries are wanted.
+/// Selects the entries to list.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ListQuery {
     pub prefix: Vec<u8>,
     pub mode: ListMode,
-    /// What is searched for.
+    /// The search text.
     pub search: String,
+    /// Whether the search includes values.
     pub values: bool,
     /// For this page and those before it, except the first: its cursor, and how many keys precede it.
     pub page_cursors: Vec<(String, u64)>,
 }
 
 impl ListQuery {
-    /// A search finds whole keys, in all folders.
+    /// A search lists full keys from all folders, so it overrides the folder mode.
     pub fn effective_mode(&self) -> ListMode {
         match self.mode {
             ListMode::Folders if !self.search.is_empty() => ListMode::Keys,
-            show => show,
+            mode => mode,
         }
     }
 }
 
-/// An answer, with what was asked.
+/// A response together with its query.
 pub struct ListResult {
     pub query: ListQuery,
     pub page: Rc<Page>,
-    /// The answer before it to the same question. Those to others say nothing about changes.
+    /// The previous response to the same query, which is used to highlight changed rows.
     pub previous: Option<Rc<Page>>,
 }
 
-/// The folders down to the prefix, each a link.
+/// The breadcrumb path to the prefix, with a link for each folder.
 pub fn path(props: &DataProps) -> Html {
     let prefix = bytes::unescape_key(&props.location.prefix);
     let ends = (1..=prefix.len()).filter(|end| prefix[end - 1] == b'/' || *end == prefix.len());
@@ -73,7 +74,7 @@ pub fn path(props: &DataProps) -> Html {
         let name = bytes::escape_key(&prefix[std::mem::replace(&mut start, end)..end]);
         props.link(DataLocation::of(&prefix[..end]), "mono", name.into())
     };
-    let hidden = ends.clone().count().saturating_sub(DEEPEST);
+    let hidden = ends.clone().count().saturating_sub(MAX_PATH_DEPTH);
     html! {
         <nav id="data-path" aria-label={t!("data.folders")} tabindex="-1">
             { props.link(DataLocation::default(), "", t!("data.all_keys").into()) }
@@ -82,13 +83,17 @@ pub fn path(props: &DataProps) -> Html {
     }
 }
 
-/// The beginning of a value, on one line. Versions often begin alike, so with the one `before` it, the
-/// line begins shortly before their first difference.
+/// A one-line preview of a value. Versions often share a prefix, so if the version `before` it is given,
+/// the preview starts shortly before their first difference.
 pub fn preview(entry: &Entry, before: Option<&Rc<Entry>>) -> Html {
-    let data = &entry.data[..entry.data.len().min(PREVIEW)];
+    let data = &entry.data[..entry.data.len().min(PREVIEW_BYTES)];
     let differs = |before: &Rc<Entry>| data.iter().zip(&before.data).position(|(a, b)| a != b);
     let from = before.and_then(differs).unwrap_or(0);
-    let from = if from > 2 * LEAD { from - LEAD } else { 0 };
+    let from = if from > 2 * PREVIEW_CONTEXT_BYTES {
+        from - PREVIEW_CONTEXT_BYTES
+    } else {
+        0
+    };
     let dots = if from > 0 { "\u{2026}" } else { "" };
     let (class, text) = if entry.version == 0 {
         ("preview", String::new())
@@ -114,11 +119,12 @@ fn shortened(text: &str) -> String {
     if count <= 3 * KEPT {
         return text.to_string();
     }
-    let (start, end) = (text.chars().take(KEPT), text.chars().skip(count - KEPT));
+    let start = text.chars().take(KEPT);
+    let end = text.chars().skip(count - KEPT);
     start.chain(['\u{2026}']).chain(end).collect()
 }
 
-/// Says that a page may be out of date, if it may.
+/// A warning that the page came from a stale read, if it did.
 pub fn staleness(page: &Page) -> Html {
     let Some(node) = &page.stale else {
         return html! {};
@@ -131,8 +137,8 @@ impl ListResult {
     /// How many keys precede this page, and how many precede the next.
     fn span(&self) -> (u64, u64) {
         let before = self.query.page_cursors.last().map_or(0, |start| start.1);
-        let own = self.page.entries.iter().map(|entry| entry.keys.max(1));
-        (before, before + own.sum::<u64>())
+        let counts = self.page.entries.iter().map(|entry| entry.keys.max(1));
+        (before, before + counts.sum::<u64>())
     }
 
     /// Where the next page starts.
@@ -141,15 +147,9 @@ impl ListResult {
     }
 
     fn summary(&self) -> String {
-        let (
-            ListResult {
-                query: wanted,
-                page,
-                ..
-            },
-            (before, end),
-        ) = (self, self.span());
-        let all = match wanted.mode {
+        let ListResult { query, page, .. } = self;
+        let (before, end) = self.span();
+        let all = match query.mode {
             ListMode::Deleted => t!("data.deleted_count", count = grouped(page.keys)),
             _ => t!("data.key_count", count = grouped(page.keys)),
         };
@@ -158,7 +158,7 @@ impl ListResult {
             from = grouped((before + 1).min(end)),
             to = grouped(end)
         );
-        match (wanted.search.is_empty(), page.more || before > 0) {
+        match (query.search.is_empty(), page.more || before > 0) {
             _ if page.is_legacy => t!("data.keys_part", part),
             (true, false) => all,
             (true, true) => t!("data.part_of", part, all),
@@ -167,20 +167,20 @@ impl ListResult {
         }
     }
 
-    fn nothing(&self, props: &DataProps) -> Html {
-        let wanted = &self.query;
-        let text = match wanted.mode {
+    fn empty_notice(&self, props: &DataProps) -> Html {
+        let query = &self.query;
+        let text = match query.mode {
             _ if self.page.more => t!("data.no_matches_yet"),
-            _ if !wanted.page_cursors.is_empty() => t!("data.no_more"),
-            _ if !wanted.search.is_empty() => t!("data.no_matches"),
+            _ if !query.page_cursors.is_empty() => t!("data.no_more"),
+            _ if !query.search.is_empty() => t!("data.no_matches"),
             ListMode::Deleted => t!("data.none_deleted"),
-            _ if !wanted.prefix.is_empty() => t!("data.none_with_prefix"),
+            _ if !query.prefix.is_empty() => t!("data.none_with_prefix"),
             _ if self.page.restricted => t!("data.none_permitted"),
             _ => t!("data.none"),
         };
         html! {
             <p class="nothing">{ text }{ " " }
-                if !wanted.search.is_empty() && !wanted.prefix.is_empty() {
+                if !query.search.is_empty() && !query.prefix.is_empty() {
                     { props.link(DataLocation::default(), "", t!("data.search_all").into()) }
                 }
             </p>
@@ -189,24 +189,22 @@ impl ListResult {
 
     /// A key with its common prefix dimmed and the search term marked. Long parts are shortened.
     fn name(&self, name: &[u8]) -> Html {
-        let (shared, own) = name.split_at(self.query.prefix.len().min(name.len()));
-        let (own, find) = (
-            bytes::escape_key(own),
-            self.query.search.to_ascii_lowercase(),
-        );
-        let found = own.to_ascii_lowercase().find(&find);
+        let (shared, suffix) = name.split_at(self.query.prefix.len().min(name.len()));
+        let suffix = bytes::escape_key(suffix);
+        let find = self.query.search.to_ascii_lowercase();
+        let found = suffix.to_ascii_lowercase().find(&find);
         let (from, to) = found.map_or((0, 0), |at| (at, at + find.len()));
         html! {
             <span class="name">
-                <span class="shared">{ shortened(&bytes::escape_key(shared)) }</span>{ shortened(&own[..from]) }
-                if from < to { <mark>{ shortened(&own[from..to]) }</mark> }
-                { shortened(&own[to..]) }
+                <span class="shared">{ shortened(&bytes::escape_key(shared)) }</span>{ shortened(&suffix[..from]) }
+                if from < to { <mark>{ shortened(&suffix[from..to]) }</mark> }
+                { shortened(&suffix[to..]) }
             </span>
         }
     }
 
     fn row(&self, props: &DataProps, entry: &Rc<Entry>) -> Html {
-        let (to, class, fact) = match (entry.keys, entry.deleted) {
+        let (to, class, detail) = match (entry.keys, entry.deleted) {
             (0, 0) => (None, "key", t!("data.bytes", count = grouped(entry.bytes))),
             (0, at) => (None, "key", t!("data.deleted_at", at)),
             (keys, _) => (
@@ -221,7 +219,7 @@ impl ListResult {
             { preview(entry, None) }
             <span class="fact">
                 if entry.lease.is_some() { <span class="badge">{ "lease" }</span> }
-                { fact }
+                { detail }
             </span>
         </> };
         let before = self.previous.as_ref();
@@ -233,21 +231,16 @@ impl ListResult {
         }
     }
 
-    pub fn view(&self, props: &DataProps, turn: &Callback<bool>) -> Html {
-        let (
-            ListResult {
-                query: wanted,
-                page,
-                ..
-            },
-            before,
-        ) = (self, self.span().0);
-        let turn = |on: bool, can: bool| can.then(|| turn.reform(move |_| on));
-        // Another list is another element, which begins at its top.
+    pub fn view(&self, props: &DataProps, on_page_change: &Callback<bool>) -> Html {
+        let ListResult { query, page, .. } = self;
+        let before = self.span().0;
+        let turn =
+            |forward: bool, enabled: bool| enabled.then(|| on_page_change.reform(move |_| forward));
+        // A new key makes Yew replace the element, which resets its scroll position.
         let identity = format!(
             "{before} {} {}",
-            wanted.search,
-            bytes::escape_key(&wanted.prefix)
+            query.search,
+            bytes::escape_key(&query.prefix)
         );
         let rows = html! {
             <ol id="data-keys" key={identity}>
@@ -259,14 +252,14 @@ impl ListResult {
             if page.is_legacy {
                 <p class="note">{ t!("data.older_node") }</p>
             }
-            if page.entries.is_empty() { { self.nothing(props) } } else { { rows } }
+            if page.entries.is_empty() { { self.empty_notice(props) } } else { { rows } }
             <div class="row foot">
                 <p id="data-count" class="grow" role="status">
                     { self.summary() }
                     if page.restricted { { " " }{ t!("data.permitted") } }
                 </p>
-                if page.more || !wanted.page_cursors.is_empty() {
-                    { button("data-before", t!("data.previous"), turn(false, !wanted.page_cursors.is_empty())) }
+                if page.more || !query.page_cursors.is_empty() {
+                    { button("data-before", t!("data.previous"), turn(false, !query.page_cursors.is_empty())) }
                     { button("data-next", t!("data.next"), turn(true, page.more)) }
                 }
             </div>
@@ -279,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_key_keeps_its_start_and_its_end() {
+    fn shortening_keeps_both_ends() {
         assert_eq!(shortened("a/short/key"), "a/short/key");
         let shown = shortened(&format!("start{}end", "\u{e4}".repeat(5_000)));
         assert_eq!(shown.chars().count(), 81);

@@ -1,7 +1,7 @@
-//! What Data reads from a cluster, once or again and again.
+//! The Data tab's queries, which are fetched once or polled.
 //!
-//! If no majority confirms a read, the node's own copy is shown, and marked. A node of an older version
-//! knows only the plain list of keys, which is shown instead.
+//! If no quorum confirms a read, the node's local copy is shown and marked as stale. Older servers support
+//! only a flat key list, which is used as a fallback.
 
 use super::bytes::decode;
 use crate::live::http::send_to_range;
@@ -17,11 +17,12 @@ use yew::platform::time::sleep;
 
 /// Entries on a page.
 pub const PAGE_SIZE: usize = 100;
-/// Most requests for one page of a search. A node ends each when it has done its share of work.
-const ROUNDS: usize = 8;
-/// Shortest pause between two readings (milliseconds), and how many times longer than an answer took.
-const PAUSE: f64 = 1_000.0;
-const REST: f64 = 10.0;
+/// A server limits the work per search request, so filling one page can take several requests.
+const MAX_REQUESTS_PER_PAGE: usize = 8;
+/// The minimum pause between two polls.
+const MIN_POLL_INTERVAL_MS: f64 = 1_000.0;
+/// The pause is also at least this many times the duration of the last query.
+const POLL_INTERVAL_FACTOR: f64 = 10.0;
 
 /// A folder, a key, or a version of a key.
 #[derive(Default, Deserialize, PartialEq)]
@@ -34,12 +35,12 @@ pub struct Entry {
     /// The bytes of the key, or the prefix of the folder.
     #[serde(skip)]
     pub name: Vec<u8>,
-    /// The value, or its beginning.
+    /// The value, possibly truncated.
     #[serde(skip)]
     pub data: Vec<u8>,
     /// The length of the whole value.
     pub bytes: u64,
-    /// How many keys a folder holds; 0: this is no folder.
+    /// The number of keys in a folder, or 0 if this is not a folder.
     pub keys: u64,
     pub create_revision: u64,
     pub mod_revision: u64,
@@ -51,17 +52,17 @@ pub struct Entry {
 
 impl Entry {
     fn decoded(mut self) -> Rc<Entry> {
-        let exact = |text: &mut String, coded: Option<String>| {
+        let to_bytes = |text: &mut String, base64: Option<String>| {
             let text = std::mem::take(text);
-            coded.map_or(text.into_bytes(), |coded| decode(&coded))
+            base64.map_or(text.into_bytes(), |base64| decode(&base64))
         };
-        self.name = exact(&mut self.key, self.key_base64.take());
-        self.data = exact(&mut self.value, self.value_base64.take());
+        self.name = to_bytes(&mut self.key, self.key_base64.take());
+        self.data = to_bytes(&mut self.value, self.value_base64.take());
         self.bytes = self.bytes.max(self.data.len() as u64);
         Rc::new(self)
     }
 
-    /// This version with all of its value.
+    /// Fetches the rest of the value if it was truncated.
     pub async fn with_full_value(self: Rc<Entry>) -> Result<Rc<Entry>, String> {
         if self.bytes == self.data.len() as u64 {
             return Ok(self);
@@ -73,7 +74,7 @@ impl Entry {
     }
 }
 
-/// The answer to any [`Query`]: they share most fields, and one reader is less code than four.
+/// The response to any [`Query`]. The routes share most fields, and one type keeps the Wasm binary small.
 #[derive(Default, Deserialize, PartialEq)]
 #[serde(default)]
 pub struct Page {
@@ -85,59 +86,58 @@ pub struct Page {
     pub next: Option<String>,
     pub restricted: bool,
     pub compacted: u64,
-    /// What is left of a lease, and all of its time.
+    /// A lease's remaining TTL.
     pub seconds: u64,
     pub granted_seconds: u64,
     #[serde(skip)]
     pub range: Option<String>,
-    /// The node whose own copy this is, if no majority has confirmed it.
+    /// The node that served a stale read, if no quorum confirmed it.
     #[serde(skip)]
     pub stale: Option<String>,
-    /// It is the plain list of an older node.
+    /// Whether this is the flat key list of an older server.
     #[serde(skip)]
     pub is_legacy: bool,
 }
 
-/// Why there is no page.
+/// A failed query.
 #[derive(PartialEq)]
 pub struct QueryError {
-    /// 0: nothing has answered.
+    /// The HTTP status, or 0 if there was no response.
     pub status: u16,
     pub message: String,
 }
 
 impl QueryError {
-    /// Whether asking again would only make the browser ask for a password, or be refused again.
+    /// Whether a retry would only be rejected again, or make the browser prompt for a password.
     #[must_use]
     pub fn is_final(&self) -> bool {
         (400..=404).contains(&self.status)
     }
 }
 
-/// How a reading ended.
 pub type QueryResult = Result<Rc<Page>, QueryError>;
 
-/// Something to read.
+/// A read request of the Data tab.
 #[derive(Default)]
 pub struct Query {
     path: String,
-    /// What an older node is asked instead. A question without it is for the leader alone.
+    /// The equivalent path on an older server. Queries without one also never fall back to a stale read.
     fallback_path: Option<String>,
-    /// The only key that it is about.
+    /// Set if the query is about a single key.
     key: Option<Vec<u8>>,
     cursor: Option<String>,
     range: Option<String>,
-    /// Alive while somebody follows it.
-    follower: Weak<()>,
+    /// Dangles once the [`PollHandle`] is dropped.
+    poll_handle: Weak<()>,
 }
 
 impl Query {
-    /// A page of entries; `which` has further parameters.
+    /// Lists a page of entries. `params` holds extra query parameters.
     #[must_use]
-    pub fn list(prefix: &[u8], which: &str, cursor: Option<String>) -> Query {
+    pub fn list(prefix: &[u8], params: &str, cursor: Option<String>) -> Query {
         let query = format!("limit={PAGE_SIZE}&prefix={}", encode_bytes(prefix));
         Query {
-            path: format!("v1/browse?{query}{which}"),
+            path: format!("v1/browse?{query}{params}"),
             fallback_path: Some(format!("v1/kv?{query}")),
             cursor,
             ..Query::default()
@@ -147,19 +147,19 @@ impl Query {
     /// The last versions of a key.
     #[must_use]
     pub fn versions(key: &[u8], limit: usize) -> Query {
-        Query::about(key, 0, &format!("limit={limit}"))
+        Query::for_key(key, 0, &format!("limit={limit}"))
     }
 
-    /// A key with all of its value, at a revision; 0: now.
+    /// Reads a key's full value at a revision, or at the latest revision for 0.
     #[must_use]
     pub fn full_value(key: &[u8], revision: u64) -> Query {
-        Query::about(key, revision, "whole=true")
+        Query::for_key(key, revision, "whole=true")
     }
 
-    fn about(key: &[u8], revision: u64, which: &str) -> Query {
+    fn for_key(key: &[u8], revision: u64, params: &str) -> Query {
         let name = encode_bytes(key);
         Query {
-            path: format!("v1/versions?key={name}&revision={revision}&{which}"),
+            path: format!("v1/versions?key={name}&revision={revision}&{params}"),
             // The first key with this prefix is the key itself, if it exists.
             fallback_path: Some(format!("v1/kv?limit=1&prefix={name}&revision={revision}")),
             key: Some(key.to_vec()),
@@ -167,7 +167,7 @@ impl Query {
         }
     }
 
-    /// The time and the keys of a lease.
+    /// Reads a lease's TTL and keys.
     #[must_use]
     pub fn lease(id: i64, range: Option<String>) -> Query {
         Query {
@@ -177,19 +177,19 @@ impl Query {
         }
     }
 
-    /// The version that was asked for, unless the key did not exist.
+    /// Fetches the requested version, or `None` if the key did not exist.
     pub async fn fetch_first(self) -> Result<Option<Rc<Entry>>, String> {
         let page = self.fetch().await.map_err(|failure| failure.message)?;
         let first = page.entries.first().cloned();
         Ok(first.filter(|entry| entry.deleted == 0))
     }
 
-    /// Reads it once.
+    /// Fetches one page, following the cursor if a search returns a short page.
     pub async fn fetch(&self) -> QueryResult {
         let mut page = self.read(self.cursor.as_deref()).await?;
-        for _ in 1..ROUNDS {
+        for _ in 1..MAX_REQUESTS_PER_PAGE {
             let is_short = page.next.is_some() && !page.is_legacy && page.entries.len() < PAGE_SIZE;
-            if !is_short || !self.is_followed() {
+            if !is_short || !self.is_polled() {
                 break;
             }
             let mut rest = self.read(page.next.as_deref()).await?;
@@ -199,12 +199,15 @@ impl Query {
         Ok(Rc::new(page))
     }
 
-    fn is_followed(&self) -> bool {
-        self.follower.strong_count() > 0
+    fn is_polled(&self) -> bool {
+        self.poll_handle.strong_count() > 0
     }
 
+    /// Sends one request, and retries with the legacy route or as a stale read if needed.
     async fn read(&self, cursor: Option<&str>) -> Result<Page, QueryError> {
-        let (mut path, mut is_plain, mut is_stale) = (&self.path, false, false);
+        let mut path = &self.path;
+        let mut is_legacy = false;
+        let mut is_stale = false;
         let cursor = cursor.map_or(String::new(), |cursor| format!("&next={cursor}"));
         let reply = loop {
             let read = if is_stale { "&read=stale" } else { "" };
@@ -212,15 +215,15 @@ impl Query {
             let is_busy = || problem(&reply).kind == ErrorKind::Overloaded.name();
             match (reply.status, &self.fallback_path) {
                 (200, _) => break reply,
-                (404 | 409, Some(plain)) if !is_plain => (path, is_plain) = (plain, true),
-                // A node that is busy says nothing about a majority.
+                (404 | 409, Some(fallback)) if !is_legacy => {
+                    path = fallback;
+                    is_legacy = true;
+                }
+                // Overload does not mean that the quorum is lost.
                 (503 | 504, Some(_)) if !is_stale && !is_busy() => is_stale = true,
                 (status, _) => {
-                    let why = describe_problem(&reply);
-                    return Err(QueryError {
-                        status,
-                        message: why,
-                    });
+                    let message = describe_problem(&reply);
+                    return Err(QueryError { status, message });
                 }
             }
         };
@@ -230,60 +233,67 @@ impl Query {
         })?;
         let items = std::mem::take(&mut page.items).into_iter();
         page.entries = items.map(Entry::decoded).collect();
-        if let Some(key) = self.key.as_ref().filter(|_| is_plain) {
+        if let Some(key) = self.key.as_ref().filter(|_| is_legacy) {
             page.entries.retain(|entry| entry.name == *key);
             page.more = false;
         }
         page.stale = is_stale.then(|| reply.node.unwrap_or_default());
-        (page.range, page.is_legacy) = (reply.range, is_plain);
+        page.range = reply.range;
+        page.is_legacy = is_legacy;
         Ok(page)
     }
 
     async fn get(&self, path: String) -> Result<Reply, QueryError> {
-        let (method, body) = ("GET", None);
-        let reply = send_to_range(&Request { method, path, body }, self.range.as_deref()).await;
-        reply.map_err(|why| QueryError {
+        let request = Request {
+            method: "GET",
+            path,
+            body: None,
+        };
+        let reply = send_to_range(&request, self.range.as_deref()).await;
+        reply.map_err(|err| QueryError {
             status: 0,
-            message: why.into(),
+            message: err.into(),
         })
     }
 
-    /// Reads it after so many milliseconds, and then again and again, but never so often that this
-    /// takes more than a tenth of the time.
+    /// Polls the query, starting after `delay` milliseconds. Slow queries are polled less often, so that
+    /// they take at most a tenth of the time.
     #[must_use]
-    pub fn poll(mut self, delay: f64, tell: Callback<QueryResult>) -> PollHandle {
-        let following = PollHandle(Rc::new(()));
-        self.follower = Rc::downgrade(&following.0);
+    pub fn poll(mut self, delay: f64, on_result: Callback<QueryResult>) -> PollHandle {
+        let handle = PollHandle(Rc::new(()));
+        self.poll_handle = Rc::downgrade(&handle.0);
         wasm_bindgen_futures::spawn_local(async move {
-            let (mut pause, mut is_first) = (delay, true);
+            let mut pause = delay;
+            let mut is_first = true;
             loop {
                 sleep(Duration::from_millis(pause as u64)).await;
-                if !self.is_followed() {
+                if !self.is_polled() {
                     return;
                 }
                 let document = web_sys::window().and_then(|window| window.document());
                 if !is_first && document.is_some_and(|document| document.hidden()) {
                     continue;
                 }
-                let asked = real_now();
-                let answer = self.fetch().await;
-                if !self.is_followed() {
+                let start = real_now();
+                let result = self.fetch().await;
+                if !self.is_polled() {
                     return;
                 }
-                let ends = answer.as_ref().is_err_and(QueryError::is_final);
-                // Without a majority, the time was spent waiting and not working.
-                let has_worked = answer.as_ref().is_ok_and(|page| page.stale.is_none());
-                let took = if has_worked { real_now() - asked } else { 0.0 };
-                (pause, is_first) = (PAUSE.max(REST * took), false);
-                tell.emit(answer);
-                if ends {
+                let is_final = result.as_ref().is_err_and(QueryError::is_final);
+                // Without a quorum, the time was spent waiting, so it does not count as server load.
+                let has_worked = result.as_ref().is_ok_and(|page| page.stale.is_none());
+                let elapsed = if has_worked { real_now() - start } else { 0.0 };
+                pause = MIN_POLL_INTERVAL_MS.max(POLL_INTERVAL_FACTOR * elapsed);
+                is_first = false;
+                on_result.emit(result);
+                if is_final {
                     return;
                 }
             }
         });
-        following
+        handle
     }
 }
 
-/// A question is asked as long as this lives. No answer arrives after it is dropped.
+/// Keeps a query polling. No result is delivered after it is dropped.
 pub struct PollHandle(Rc<()>);

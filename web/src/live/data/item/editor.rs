@@ -1,4 +1,4 @@
-//! Changing a key: the text field, the buttons, and what is said when a change was not done.
+//! The key editor: its text field, buttons and conflict notices.
 
 use super::{EditKind, KeyDetails, Msg, callback_for};
 use crate::app::action::Action;
@@ -13,29 +13,29 @@ use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
 use yew::prelude::*;
 
-/// Most drafts that are kept of keys that are not open.
-const KEPT: usize = 16;
+/// The maximum number of stashed drafts.
+const MAX_DRAFTS: usize = 16;
 
 thread_local! {
-    /// By key, the latest last. They outlive the editor, which ends with every click on another key or page.
+    /// Stashed drafts by key, oldest first. They outlive the editor, which closes on any navigation.
     static DRAFTS: RefCell<Vec<(Vec<u8>, Draft)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// What was typed and not saved yet.
+/// Unsaved edits.
 pub struct Draft {
     /// The key as it was when editing began, if it existed.
     pub original: Option<Rc<Entry>>,
     /// The name of a new key.
     pub name: String,
-    /// The value with its own line ends, which the text field does not have.
+    /// The value with its original line endings, which a text field would normalize.
     pub text: String,
     was_json: bool,
 }
 
 impl Draft {
-    pub fn of(read: Option<Rc<Entry>>, name: String) -> Draft {
+    pub fn of(original: Option<Rc<Entry>>, name: String) -> Draft {
         let mut draft = Draft {
-            original: read,
+            original,
             name,
             text: String::new(),
             was_json: false,
@@ -45,23 +45,23 @@ impl Draft {
         draft
     }
 
-    /// The draft that was left of a key. A new key always has one, and is named after the prefix at first.
+    /// Takes a key's stashed draft. A new key always gets a draft, initially named after the prefix.
     pub fn resume(key: &[u8], prefix: &str) -> Option<Draft> {
-        let kept = DRAFTS.with_borrow_mut(|all| {
-            let at = all.iter().position(|(own, _)| own == key)?;
-            Some(all.remove(at).1)
+        let kept = DRAFTS.with_borrow_mut(|drafts| {
+            let index = drafts.iter().position(|(draft_key, _)| draft_key == key)?;
+            Some(drafts.remove(index).1)
         });
         kept.or_else(|| key.is_empty().then(|| Draft::of(None, prefix.to_string())))
     }
 
-    /// Keeps it for later, if anything was typed.
+    /// Stashes the draft if it has edits.
     pub fn stash(self, key: &[u8]) {
         if self.text != self.original() {
-            DRAFTS.with_borrow_mut(|all| {
-                if all.len() == KEPT {
-                    all.remove(0);
+            DRAFTS.with_borrow_mut(|drafts| {
+                if drafts.len() == MAX_DRAFTS {
+                    drafts.remove(0);
                 }
-                all.push((key.to_vec(), self));
+                drafts.push((key.to_vec(), self));
             });
         }
     }
@@ -73,7 +73,7 @@ impl Draft {
             .unwrap_or_default()
     }
 
-    /// Follows the text field.
+    /// Applies the text field's new contents.
     pub fn edit(&mut self, field: &str) {
         self.text = if line_endings::normalize(self.original()) == field {
             // All edits were undone, also those that removed a line with its end.
@@ -84,13 +84,13 @@ impl Draft {
     }
 }
 
-/// A value that a text field can hold.
+/// The value as text, if it is valid UTF-8.
 fn text_of(entry: &Entry) -> Option<&str> {
     std::str::from_utf8(&entry.data).ok()
 }
 
 impl KeyDetails {
-    /// What a button that changes the cluster does, if it may now.
+    /// The click handler of a button that changes the cluster, or `None` while changes are not allowed.
     pub(super) fn change_handler(
         &self,
         ctx: &Context<KeyDetails>,
@@ -100,14 +100,14 @@ impl KeyDetails {
         (props.unlocked && !props.past && !self.busy).then(|| callback_for(ctx, msg))
     }
 
-    /// These buttons, or what it takes to get them.
+    /// Returns `buttons` if changes are allowed. Otherwise explains why not, and offers to unlock.
     pub(super) fn buttons_if_unlocked(
         ctx: &Context<KeyDetails>,
         id: &'static str,
         buttons: Html,
     ) -> Html {
         let props = ctx.props();
-        let why = match (props.past, props.unlocked) {
+        let hint = match (props.past, props.unlocked) {
             (true, _) => t!("data.history_read_only"),
             (_, false) => t!("data.to_edit"),
             _ => return buttons,
@@ -116,15 +116,15 @@ impl KeyDetails {
             if !props.past {
                 { button(id, t!("lock.unlock"), Some(props.dispatch.reform(|_| Action::Unlock(true)))) }
             }
-            <span class="soft">{ why }</span>
+            <span class="soft">{ hint }</span>
         </> }
     }
 
-    /// What can be done with the value that is shown.
+    /// The Edit, Delete or Create buttons below the value.
     pub(super) fn buttons(&self, ctx: &Context<KeyDetails>) -> Html {
         let edit = self.change_handler(ctx, Msg::Edit(self.current.clone()));
         let history = self.history.as_ref();
-        let is_read =
+        let is_absent =
             history.is_some_and(|page| page.entries.first().is_none_or(|last| last.deleted > 0));
         let buttons = match (&self.current, self.pending_delete) {
             (Some(_), Some(revision)) => html! { <>
@@ -132,11 +132,11 @@ impl KeyDetails {
                 { button("data-delete-it", t!("data.delete_key"), self.change_handler(ctx, Msg::Send(EditKind::Delete, revision))) }
                 { button("data-keep", t!("common.cancel"), Some(callback_for(ctx, Msg::Cancel))) }
             </> },
-            (Some(now), None) => html! { <>
-                if text_of(now).is_some() { { button("data-edit", t!("data.edit"), edit) } }
+            (Some(entry), None) => html! { <>
+                if text_of(entry).is_some() { { button("data-edit", t!("data.edit"), edit) } }
                 { button("data-delete", t!("data.delete"), self.change_handler(ctx, Msg::Delete)) }
             </> },
-            (None, _) if is_read => button("data-edit", t!("data.create"), edit),
+            (None, _) if is_absent => button("data-edit", t!("data.create"), edit),
             (None, _) => return html! {},
         };
         html! { <div class="row">{ KeyDetails::buttons_if_unlocked(ctx, "data-arm", buttons) }</div> }
@@ -144,25 +144,28 @@ impl KeyDetails {
 
     pub(super) fn editor(&self, ctx: &Context<KeyDetails>, draft: &Draft) -> Html {
         let link = ctx.link();
-        let onname = link.callback(|event: InputEvent| {
+        let on_name_input = link.callback(|event: InputEvent| {
             Msg::Name(event.target_unchecked_into::<HtmlInputElement>().value())
         });
         let oninput = link.callback(|event: InputEvent| {
             Msg::Text(event.target_unchecked_into::<HtmlTextAreaElement>().value())
         });
-        let revision = draft.original.as_ref().map_or(0, |read| read.mod_revision);
+        let revision = draft
+            .original
+            .as_ref()
+            .map_or(0, |original| original.mod_revision);
         let save = self.change_handler(ctx, Msg::Send(EditKind::Save, revision));
         let save = save.filter(|_| !self.key.is_empty() || !draft.name.is_empty());
         let is_json = json::is_json(&draft.text);
         let hint = match &draft.original {
             _ if draft.was_json && !is_json => t!("data.invalid_json"),
-            Some(read) if read.lease.is_some() => t!("data.keeps_lease"),
+            Some(original) if original.lease.is_some() => t!("data.keeps_lease"),
             _ => "",
         };
         html! { <>
             if self.key.is_empty() {
                 <input id="data-name" aria-label={t!("data.key")} placeholder={t!("data.key")} spellcheck="false" autocapitalize="off"
-                    readonly={draft.original.is_some()} value={draft.name.clone()} oninput={onname} />
+                    readonly={draft.original.is_some()} value={draft.name.clone()} oninput={on_name_input} />
             }
             <textarea id="data-value" aria-label={t!("data.value")} placeholder={t!("data.value")} rows="10" spellcheck="false"
                 readonly={self.busy} value={line_endings::normalize(&draft.text)} {oninput} />
@@ -175,18 +178,18 @@ impl KeyDetails {
         </> }
     }
 
-    /// Why the last change was not done, and what can be done now. It stands beside the button that
-    /// asked for it: that of a version, or one below the value.
+    /// Explains why the last change failed and offers a retry. The notice appears next to the button that
+    /// was pressed: in the open version if `at_version` is set, and below the value otherwise.
     pub(super) fn failure_notice(&self, ctx: &Context<KeyDetails>, at_version: bool) -> Html {
-        let refused = self.failed_change.as_ref();
-        let Some((deed, outcome)) =
-            refused.filter(|one| (one.0 == EditKind::Restore) == at_version)
+        let failed = self.failed_change.as_ref();
+        let Some((kind, outcome)) =
+            failed.filter(|(kind, _)| (*kind == EditKind::Restore) == at_version)
         else {
             return html! {};
         };
-        let (text, again, there) = match &**outcome {
+        let (text, retry_label, current) = match &**outcome {
             Outcome::Done(_) => return html! {},
-            Outcome::Failed(why) => (why.clone(), "", None),
+            Outcome::Failed(message) => (message.clone(), "", None),
             Outcome::Conflict(Conflict::Deleted(_)) => {
                 let text = t!("data.was_deleted");
                 (text.to_string(), t!("data.recreate"), None)
@@ -195,36 +198,38 @@ impl KeyDetails {
                 let text = t!("data.lost_lease", lease);
                 (text, t!("data.recreate_without_lease"), None)
             }
-            Outcome::Conflict(Conflict::Changed(there)) => {
+            Outcome::Conflict(Conflict::Changed(current)) => {
                 let conflict = if self.key.is_empty() {
                     t!("data.exists")
                 } else {
                     t!("data.has_changed")
                 };
-                let revision = there.mod_revision;
-                let theirs = match there.lease {
+                let revision = current.mod_revision;
+                let theirs = match current.lease {
                     Some(lease) => t!("data.leased_revision_is", revision, lease),
                     None => t!("data.revision_is", revision),
                 };
                 let text = format!("{conflict} {theirs}");
-                let again = [
+                let retry_label = [
                     t!("data.overwrite"),
                     t!("data.delete_anyway"),
                     t!("data.restore_anyway"),
                 ];
-                (text, again[*deed as usize], Some(there))
+                (text, retry_label[*kind as usize], Some(current))
             }
         };
-        let revision = there.map_or(0, |there| there.mod_revision);
-        let can_repeat = !again.is_empty() && (there.is_some() || *deed != EditKind::Delete);
-        let theirs = there.filter(|there| *deed == EditKind::Save && text_of(there).is_some());
+        let revision = current.map_or(0, |current| current.mod_revision);
+        let can_repeat =
+            !retry_label.is_empty() && (current.is_some() || *kind != EditKind::Delete);
+        let theirs =
+            current.filter(|current| *kind == EditKind::Save && text_of(current).is_some());
         html! {
             <div id="data-conflict" role="alert" tabindex="-1">
                 <p><b>{ text }</b></p>
-                { for there.map(|there| value::view(&there.data, None, self.expand_button(ctx))) }
+                { for current.map(|current| value::view(&current.data, None, self.expand_button(ctx))) }
                 if can_repeat {
                     <div class="row">
-                        { button("data-mine", again, self.change_handler(ctx, Msg::Send(*deed, revision))) }
+                        { button("data-mine", retry_label, self.change_handler(ctx, Msg::Send(*kind, revision))) }
                         if theirs.is_some() {
                             { button("data-theirs", t!("data.use_value"), Some(callback_for(ctx, Msg::Edit(theirs.cloned())))) }
                         }
@@ -235,20 +240,21 @@ impl KeyDetails {
     }
 }
 
-/// Copies a value, or saves it as a file: as it is stored, however it is shown.
-pub fn export_buttons(entry: &Rc<Entry>, act: &Callback<Action>) -> Html {
-    let own = entry.clone();
-    let copy = act.reform(move |_| {
-        if let Some((window, text)) = web_sys::window().zip(text_of(&own)) {
+/// Buttons that copy or download the stored value, regardless of its display format.
+pub fn export_buttons(entry: &Rc<Entry>, dispatch: &Callback<Action>) -> Html {
+    let shared = entry.clone();
+    let copy = dispatch.reform(move |_| {
+        if let Some((window, text)) = web_sys::window().zip(text_of(&shared)) {
             let _ = window.navigator().clipboard().write_text(text);
         }
         Action::Toast(t!("data.copied").to_string())
     });
-    let (own, act) = (entry.clone(), act.clone());
+    let shared = entry.clone();
+    let dispatch = dispatch.clone();
     let save = Callback::from(move |_| {
-        let name = bytes::escape_key(&own.name).replace('/', "-");
-        if let Err(why) = save::bytes(&name, "application/octet-stream", &own.data) {
-            act.emit(Action::Toast(why));
+        let name = bytes::escape_key(&shared.name).replace('/', "-");
+        if let Err(err) = save::bytes(&name, "application/octet-stream", &shared.data) {
+            dispatch.emit(Action::Toast(err));
         }
     });
     html! {

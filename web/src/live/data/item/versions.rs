@@ -1,4 +1,4 @@
-//! The versions of a key, their differences, and putting one back.
+//! A key's version history: listing, comparing and restoring versions.
 
 use super::{EditKind, KeyDetails, Msg, callback_for};
 use crate::live::data::query::{Entry, Page};
@@ -8,19 +8,19 @@ use crate::widgets::units::grouped;
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// Versions that are listed: at first, and each time that earlier ones are asked for.
-const LISTED: [usize; 4] = [10, 50, 250, 999];
+/// The number of versions listed initially, and after each click on "Earlier versions".
+const VERSION_LIMITS: [usize; 4] = [10, 50, 250, 999];
 
-/// A version that is open.
+/// The open version.
 pub struct SelectedVersion {
-    /// The list stands still meanwhile, or a busy key would push the version out of it.
+    /// A frozen copy of the list, because writes to a hot key would push the version out of it.
     history: Rc<Page>,
-    at: usize,
-    /// The version and the one before it, with all of their values.
+    index: usize,
+    /// The version and its predecessor, with their full values.
     pub values: Result<(Rc<Entry>, Option<Rc<Entry>>), String>,
 }
 
-/// What is shown of it.
+/// What the open version is compared with.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Compare {
     Before,
@@ -39,8 +39,8 @@ async fn values(
     Ok((version.with_full_value().await?, before))
 }
 
-/// What there is to say about the time before the last of these versions.
-fn beginning(history: &Page) -> String {
+/// Describes the earlier versions that were compacted, or returns an empty string if there are none.
+fn compaction_notice(history: &Page) -> String {
     let compacted = history.compacted;
     let lost = match history.entries.last() {
         _ if history.is_legacy => {
@@ -56,9 +56,9 @@ fn beginning(history: &Page) -> String {
 }
 
 impl KeyDetails {
-    /// How many versions are listed at most.
+    /// The current maximum number of listed versions.
     pub(super) fn version_limit(&self) -> usize {
-        LISTED[self.depth.min(LISTED.len() - 1)]
+        VERSION_LIMITS[self.depth.min(VERSION_LIMITS.len() - 1)]
     }
 
     fn shown_history(&self) -> Option<&Rc<Page>> {
@@ -66,23 +66,27 @@ impl KeyDetails {
         frozen.or(self.history.as_ref())
     }
 
-    pub(super) fn select_version(&mut self, ctx: &Context<KeyDetails>, at: usize) {
+    pub(super) fn select_version(&mut self, ctx: &Context<KeyDetails>, index: usize) {
         self.failed_change
-            .take_if(|(deed, _)| *deed == EditKind::Restore);
-        if self.chosen.take_if(|chosen| chosen.at == at).is_some() {
+            .take_if(|(kind, _)| *kind == EditKind::Restore);
+        if self
+            .chosen
+            .take_if(|chosen| chosen.index == index)
+            .is_some()
+        {
             return;
         }
         let Some(history) = self.shown_history().cloned() else {
             return;
         };
-        let written = |at: usize| {
+        let live_version = |index: usize| {
             history
                 .entries
-                .get(at)
-                .filter(|one| one.deleted == 0)
+                .get(index)
+                .filter(|entry| entry.deleted == 0)
                 .cloned()
         };
-        let (Some(version), before) = (written(at), written(at + 1)) else {
+        let (Some(version), before) = (live_version(index), live_version(index + 1)) else {
             return;
         };
         let link = ctx.link().clone();
@@ -90,7 +94,7 @@ impl KeyDetails {
             let values = values(version, before).await;
             link.send_message(Msg::Chosen(Rc::new(SelectedVersion {
                 history,
-                at,
+                index,
                 values,
             })));
         });
@@ -99,16 +103,16 @@ impl KeyDetails {
     pub(super) fn render_selected(&self, ctx: &Context<KeyDetails>) -> Html {
         let (version, before) = match self.chosen.as_ref().map(|chosen| &chosen.values) {
             None => return html! {},
-            Some(Err(why)) => return html! { <p class="wrong" role="alert">{ why }</p> },
+            Some(Err(err)) => return html! { <p class="wrong" role="alert">{ err }</p> },
             Some(Ok(values)) => values,
         };
-        let now = self.current.as_ref();
-        let later = now.filter(|now| now.mod_revision != version.mod_revision);
-        let shown = self.compare.unwrap_or(match before.as_ref().and(now) {
+        let current = self.current.as_ref();
+        let later = current.filter(|current| current.mod_revision != version.mod_revision);
+        let shown = self.compare.unwrap_or(match before.as_ref().and(current) {
             Some(_) => Compare::Before,
             None => Compare::Nothing,
         });
-        let one = |text, compare| {
+        let mode_button = |text, compare| {
             choice(
                 text,
                 compare == shown,
@@ -117,50 +121,50 @@ impl KeyDetails {
         };
         let body = match (shown, before, later) {
             (Compare::Before, Some(before), _) => diff::view(&before.data, &version.data),
-            (Compare::Now, _, Some(now)) => diff::view(&version.data, &now.data),
+            (Compare::Now, _, Some(current)) => diff::view(&version.data, &current.data),
             _ => value::view(&version.data, None, self.expand_button(ctx)),
         };
         html! { <>
             <div class="choices" role="group" aria-label={t!("data.version_view")}>
-                if before.is_some() { { one(t!("data.changes"), Compare::Before) } }
-                if later.is_some() { { one(t!("data.compare"), Compare::Now) } }
-                { one(t!("data.value"), Compare::Nothing) }
+                if before.is_some() { { mode_button(t!("data.changes"), Compare::Before) } }
+                if later.is_some() { { mode_button(t!("data.compare"), Compare::Now) } }
+                { mode_button(t!("data.value"), Compare::Nothing) }
             </div>
             { body }
         </> }
     }
 
-    fn version(&self, ctx: &Context<KeyDetails>, all: &[Rc<Entry>], at: usize) -> Html {
-        let entry = &all[at];
+    fn version(&self, ctx: &Context<KeyDetails>, entries: &[Rc<Entry>], index: usize) -> Html {
+        let entry = &entries[index];
         let revision = entry.mod_revision.max(entry.deleted);
         let fact = html! { <span class="fact">{ t!("data.revision", revision) }</span> };
         if entry.deleted > 0 {
             return html! { <li key={revision}><p class="version"><b>{ t!("data.deleted") }</b><span />{ fact }</p></li> };
         }
-        let chosen = self.chosen.as_ref().filter(|chosen| chosen.at == at);
+        let chosen = self.chosen.as_ref().filter(|chosen| chosen.index == index);
         let is_current = revision == self.revision();
-        let back = self.change_handler(ctx, Msg::Send(EditKind::Restore, self.revision()));
-        let back = html! { <>
-            { button("data-put-back", t!("data.restore"), back) }
+        let restore = self.change_handler(ctx, Msg::Send(EditKind::Restore, self.revision()));
+        let restore = html! { <>
+            { button("data-put-back", t!("data.restore"), restore) }
             <span class="soft">{ t!("data.restore_about") }</span>
         </> };
         html! {
             <li key={revision}>
                 <button class="version" data-version={entry.version.to_string()}
                     aria-expanded={if chosen.is_some() { "true" } else { "false" }}
-                    onclick={callback_for(ctx, Msg::Choose(at))}>
+                    onclick={callback_for(ctx, Msg::Choose(index))}>
                     <b>
                         { format!("Version {}", entry.version) }
                         if is_current { <span class="badge">{ "now" }</span> }
                     </b>
-                    { list::preview(entry, all.get(at + 1)) }
+                    { list::preview(entry, entries.get(index + 1)) }
                     { fact }
                 </button>
                 if let Some(chosen) = chosen {
                     <div id="data-chosen" tabindex="-1">
                         { self.rendered_values.1.clone() }
                         if !is_current && chosen.values.is_ok() {
-                            <div class="row">{ KeyDetails::buttons_if_unlocked(ctx, "data-arm-back", back) }</div>
+                            <div class="row">{ KeyDetails::buttons_if_unlocked(ctx, "data-arm-back", restore) }</div>
                         }
                         { self.failure_notice(ctx, true) }
                     </div>
@@ -175,8 +179,8 @@ impl KeyDetails {
         };
         let has_more = history.more || history.entries.len() > self.version_limit();
         let end = match has_more {
-            false => beginning(history),
-            true if self.depth + 1 < LISTED.len() => String::new(),
+            false => compaction_notice(history),
+            true if self.depth + 1 < VERSION_LIMITS.len() => String::new(),
             true => t!(
                 "data.showing_last",
                 count = grouped(self.version_limit() as u64)
@@ -192,7 +196,7 @@ impl KeyDetails {
                 if self.history.as_ref().is_some_and(|newest| newest.entries.first() != history.entries.first()) {
                     <p class="soft">{ t!("data.close_version") }</p>
                 }
-                <ol>{ for rows.map(|at| self.version(ctx, &history.entries, at)) }</ol>
+                <ol>{ for rows.map(|index| self.version(ctx, &history.entries, index)) }</ol>
                 if !end.is_empty() {
                     <p class="soft">{ end }</p>
                 } else if has_more {
