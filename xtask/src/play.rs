@@ -28,7 +28,7 @@ use crate::workspace::Workspace;
 use flags::PlayFlags;
 use playground::{Playground, Progress};
 
-/// Cargo finds within this time that the server is up to date. Then the browser opens with the cluster.
+/// A no-op server build finishes within this time. The browser then opens directly on the cluster.
 const UP_TO_DATE: Duration = Duration::from_secs(2);
 
 /// Build the web UI and the server, and start a local cluster.
@@ -50,7 +50,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let listener = flags.listen().map_err(Error::msg)?;
     flags.listen_shared().map_err(Error::msg)?;
     let playground = Playground::start(listener.try_clone()?, Profile::Quick.folder(workspace))?;
-    say(Progress::NoPage.why());
+    log(Progress::NoPage.why());
     let build = cfg!(unix)
         .then(|| QuickBuild::start(workspace))
         .transpose()?;
@@ -60,7 +60,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let mut show = |progress: Progress| {
         let url = playground.url();
         playground.report(progress);
-        say(&format!(
+        log(&format!(
             "\nThe playground is at {url}\n{}\n",
             progress.why()
         ));
@@ -70,52 +70,52 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     };
     let Some(build) = build else {
         show(Progress::Unsupported);
-        serve_until_ended();
+        serve_forever();
     };
     playground.report(Progress::Building);
     let timeout = if changed { Duration::ZERO } else { UP_TO_DATE };
-    let program = match await_server(build, timeout, || show(Progress::Building)) {
-        Ok(program) => program,
+    let binary = match await_server(build, timeout, || show(Progress::Building)) {
+        Ok(binary) => binary,
         Err(error) => {
-            say(&format!("xtask: {error:#}"));
+            log(&format!("xtask: {error:#}"));
             show(Progress::Failed);
-            serve_until_ended();
+            serve_forever();
         }
     };
-    let mut command = workspace.command(program);
+    let mut command = workspace.command(binary);
     command.arg("play").args(args);
     if shown && !flags.no_open {
         command.arg("--no-open");
     }
     // From here on, connections wait until the server accepts them.
     drop(playground);
-    Err(become_server(command, listener))
+    Err(exec_server(command, listener))
 }
 
-/// Reads the arguments as `raftwerk play` will, so that a mistake costs no build of several minutes.
+/// Parses the arguments as `raftwerk play` will, so that a typo fails before a build of several minutes.
 fn parse(args: &[String]) -> Result<PlayFlags> {
-    let play = Play::try_parse_from(args).map_err(|refused| {
-        let why = refused.to_string();
-        anyhow!("{}", why.trim_start_matches("error: ").trim())
+    let play = Play::try_parse_from(args).map_err(|err| {
+        let message = err.to_string();
+        anyhow!("{}", message.trim_start_matches("error: ").trim())
     })?;
     Ok(play.flags)
 }
 
-/// Waits for the server build, and calls `meanwhile` if that takes longer than `timeout`.
-fn await_server(build: QuickBuild, timeout: Duration, meanwhile: impl FnOnce()) -> Result<PathBuf> {
+/// Waits for the server build, and calls `on_slow` if that takes longer than `timeout`.
+fn await_server(build: QuickBuild, timeout: Duration, on_slow: impl FnOnce()) -> Result<PathBuf> {
     let (done, built) = channel();
     std::thread::scope(|scope| {
         scope.spawn(move || done.send(build.finish()));
         built.recv_timeout(timeout).or_else(|_| {
-            meanwhile();
+            on_slow();
             built.recv()
         })?
     })
 }
 
-/// No real nodes will come, but the playground and the lessons are still of use.
-fn serve_until_ended() -> ! {
-    say("The playground and the lessons work without them. Ctrl-C stops serving them.");
+/// Keeps serving the playground and the lessons when no real nodes can be started.
+fn serve_forever() -> ! {
+    log("The playground and the lessons work without them. Ctrl-C stops serving them.");
     loop {
         std::thread::park();
     }
@@ -124,19 +124,19 @@ fn serve_until_ended() -> ! {
 /// Replaces this process, so that Ctrl-C and other signals reach the server itself. The server takes the
 /// listener from its standard input. Returns only if that fails.
 #[cfg(unix)]
-fn become_server(mut command: Command, listener: TcpListener) -> Error {
+fn exec_server(mut command: Command, listener: TcpListener) -> Error {
     use std::os::unix::process::CommandExt;
-    let why = command.stdin(std::os::fd::OwnedFd::from(listener)).exec();
-    anyhow!("cannot start {}: {why}", command.get_program().display())
+    let err = command.stdin(std::os::fd::OwnedFd::from(listener)).exec();
+    anyhow!("cannot start {}: {err}", command.get_program().display())
 }
 
 #[cfg(not(unix))]
-fn become_server(_: Command, _: TcpListener) -> Error {
+fn exec_server(_: Command, _: TcpListener) -> Error {
     anyhow!(Progress::Unsupported.why())
 }
 
-/// Prints a line among those of cargo. Standard output is left to the server.
-fn say(text: &str) {
+/// Prints to standard error, like cargo. Standard output is reserved for the server.
+fn log(text: &str) {
     eprintln!("{text}");
 }
 
@@ -145,15 +145,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wrong_flags_are_refused_before_the_build() {
+    fn invalid_flags_fail_before_the_build() {
         let check = |line: &str| {
-            let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            parse(&words).map_err(|why| why.to_string())
+            let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+            parse(&args).map_err(|err| err.to_string())
         };
         check("--nodes 3 --port=0 --data x --no-open").unwrap();
         for line in ["--no-opne", "--port x", "--port", "--nodes 10", "5"] {
-            let why = check(line).unwrap_err();
-            assert!(why.contains("--help"), "{line}: {why}");
+            let err = check(line).unwrap_err();
+            assert!(err.contains("--help"), "{line}: {err}");
         }
     }
 }

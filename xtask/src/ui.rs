@@ -12,7 +12,7 @@ use crate::bundle::Bundle;
 use crate::workspace::{Workspace, run_checked};
 use crate::{setup, size};
 
-/// How the page is compiled.
+/// How the web UI is compiled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
     /// Optimized for size, for publishing.
@@ -22,7 +22,7 @@ pub enum Profile {
 }
 
 impl Profile {
-    /// The cargo profile, and the folder of its output.
+    /// The cargo profile, which is also the name of its output directory.
     fn name(self) -> &'static str {
         match self {
             Profile::Release => "wasm",
@@ -30,7 +30,7 @@ impl Profile {
         }
     }
 
-    /// The folder of the bundled page.
+    /// The directory of the bundled web UI.
     pub fn folder(self, workspace: &Workspace) -> PathBuf {
         match self {
             Profile::Release => workspace.dist.clone(),
@@ -41,7 +41,7 @@ impl Profile {
 
 pub const TARGET: &str = "wasm32-unknown-unknown";
 
-/// Compiles and bundles the page unless it is up to date, and prints what it made.
+/// Compiles and bundles the web UI unless it is up to date, and prints the result.
 pub fn run(workspace: &Workspace, profile: Profile) -> Result<()> {
     let folder = profile.folder(workspace);
     if !build(workspace, profile)? {
@@ -54,28 +54,28 @@ pub fn run(workspace: &Workspace, profile: Profile) -> Result<()> {
     Ok(())
 }
 
-/// Compiles and bundles the page; returns whether it changed.
+/// Compiles and bundles the web UI; returns whether it changed.
 pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
     setup::require(workspace, &[setup::WASM])?;
     run_checked(&mut compile(workspace, profile))?;
-    // Two checks may want the page at the same time.
+    // Two checks may build the web UI at the same time.
     fs::create_dir_all(workspace.target.join("xtask"))?;
     let lock = File::create(workspace.target.join("xtask/page.lock"))?;
     lock.lock()?;
     bundle(workspace, profile)
 }
 
-/// The cargo build of the page.
+/// The cargo build of the web UI.
 fn compile(workspace: &Workspace, profile: Profile) -> Command {
     let mut command = workspace.cargo();
     command.args(["build", "-p", "raftwerk-web", "--target", TARGET]);
-    // The page opens runs in which a rule is switched off, such as `mutation` finds.
+    // The web UI replays runs with a disabled rule, such as those that `mutation` finds.
     command.args(["--features", "mutants"]);
     command.args(["--profile", profile.name()]);
     command
 }
 
-/// Bundles the compiled program; returns whether the page changed.
+/// Bundles the compiled Wasm module; returns whether the bundle changed.
 fn bundle(workspace: &Workspace, profile: Profile) -> Result<bool> {
     let wasm: PathBuf = [TARGET, profile.name(), "raftwerk-web.wasm"]
         .iter()

@@ -1,8 +1,8 @@
-//! Measures Live under load, for `cargo xtask bench console-lag`: how old its picture is, and how idle its thread.
+//! Measures the console's display lag and main-thread idle time, for `cargo xtask bench console-lag`.
 //!
-//! The age does not rely on what the page says of itself. The page records when each commit index of
-//! the leader was drawn, and this program asks the cluster when it had that index. The last line is
-//! one JSON array, with an object for each load. The only argument is the seconds of a load.
+//! The browser records when each leader commit index was drawn, and this program polls the cluster to learn
+//! when that index was current. The only argument is the duration of each load in seconds. The last output
+//! line is a JSON array with one object per load.
 
 use anyhow::{Context, Result, ensure};
 use http::Request;
@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::timeout;
 
-/// The flags of `raftwerk bench` for each load, and the panel that is open meanwhile.
+/// Each load's name, its `raftwerk bench` flags, and the panel that is open during it.
 const LOADS: [(&str, &str, &str); 4] = [
     ("100 a second", "--clients 4 --rate 100", "events"),
     ("1,000 a second", "--clients 16 --rate 1000", "events"),
@@ -23,12 +23,12 @@ const LOADS: [(&str, &str, &str); 4] = [
     ("full speed, *Logs* open", "--clients 256", "logs"),
 ];
 const RANGES: u64 = 4;
-/// The beginning of a load, which is not measured.
+/// The initial part of a load, which is not measured.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// Time between two questions to the cluster. An age is too high by at most this much.
-const PAUSE: Duration = Duration::from_millis(40);
+/// The interval between polls of the cluster. It bounds how much the lag is overestimated.
+const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
-/// Notes each commit index of the leader with the time of the frame that shows it.
+/// A script that records each leader commit index with the time of the frame that shows it.
 const RECORD: &str = "window.shown = []; \
     const look = () => { \
         const commit = +document.querySelector('[data-role=leader][data-node]')?.dataset.commit; \
@@ -39,7 +39,7 @@ const RECORD: &str = "window.shown = []; \
 struct Bench {
     browser: Browser,
     address: String,
-    /// That of a node: at the port of `play`, a question would wait in line with the load.
+    /// A node's own address. Requests to the `play` port would queue behind the load.
     node: String,
     seconds: u64,
 }
@@ -61,19 +61,23 @@ async fn main() -> Result<()> {
     bench.node = from.trim_start_matches("http://").to_string();
     let mut rows = Vec::new();
     for (name, flags, panel) in LOADS {
-        rows.push(bench.row(name, flags, panel, None).await?);
+        rows.push(bench.measure(name, flags, panel, None).await?);
     }
-    // The driver scatters its keys over all numbers of 32 bits.
-    let bound = |at: u64| format!("bench/{:010}", (at << 32) / RANGES);
+    // `raftwerk bench` spreads its keys over all 32-bit numbers.
+    let bound = |index: u64| format!("bench/{:010}", (index << 32) / RANGES);
     let cleared = bench.command("del --prefix bench/")?.output()?;
     ensure!(cleared.status.success(), "{cleared:?}");
-    for at in 0..RANGES {
-        let add = format!("range add r{at} {}..{}", bound(at), bound(at + 1));
+    for index in 0..RANGES {
+        let add = format!("range add r{index} {}..{}", bound(index), bound(index + 1));
         let added = bench.command(&add)?.output()?;
         ensure!(added.status.success(), "{added:?}");
     }
     let name = format!("full speed, one of {RANGES} ranges shown");
-    rows.push(bench.row(&name, LOADS[2].1, "events", Some("r0")).await?);
+    rows.push(
+        bench
+            .measure(&name, LOADS[2].1, "events", Some("r0"))
+            .await?,
+    );
     println!("{}", Value::from(rows));
     Ok(())
 }
@@ -86,7 +90,7 @@ impl Bench {
         Ok(command)
     }
 
-    async fn row(
+    async fn measure(
         &self,
         name: &str,
         flags: &str,
@@ -100,21 +104,23 @@ impl Bench {
         browser.find("[data-role='leader']").await?;
         browser.click(&format!("#tab-{panel}")).await?;
         browser.devtools("Performance.enable", json!({})).await?;
-        // Longer than the measurement: an index that no longer grows would seem to be old.
-        let lasts = self.seconds + 2 * WARM_UP.as_secs();
-        let mut load = self.command(&format!("bench --json --seconds {lasts} {flags}"))?;
+        // The load outlasts the measurement, because an index that stops growing would look like lag.
+        let duration = self.seconds + 2 * WARM_UP.as_secs();
+        let mut load = self.command(&format!("bench --json --seconds {duration} {flags}"))?;
         let load = load.stdout(Stdio::piped()).spawn()?;
         browser.script(RECORD).await?;
-        let mut commits = self.follow(range, WARM_UP).await?;
-        let (begin, before) = (now()?, self.thread().await?);
+        let mut commits = self.sample_commits(range, WARM_UP).await?;
+        let start = now()?;
+        let before = self.main_thread_times().await?;
         commits.extend(
-            self.follow(range, Duration::from_secs(self.seconds))
+            self.sample_commits(range, Duration::from_secs(self.seconds))
                 .await?,
         );
-        let (end, after) = (now()?, self.thread().await?);
+        let end = now()?;
+        let after = self.main_thread_times().await?;
         let shown = browser.script("return shown").await?;
         let load: Value = serde_json::from_slice(&load.wait_with_output()?.stdout)?;
-        let ages = ages(serde_json::from_value(shown)?, &commits, (begin, end));
+        let ages = ages(serde_json::from_value(shown)?, &commits, (start, end));
         eprintln!("{name}: done");
         Ok(json!({
             "load": name,
@@ -125,54 +131,55 @@ impl Bench {
         }))
     }
 
-    /// The browser's clock, and the time that the page's thread has spent in tasks (seconds).
-    async fn thread(&self) -> Result<(f64, f64)> {
+    /// The browser's clock and the main thread's total task time, both in seconds.
+    async fn main_thread_times(&self) -> Result<(f64, f64)> {
         let all = self.browser.devtools("Performance.getMetrics", json!({}));
         let all = all.await?;
         let metric = |name: &str| {
             let mut all = all["metrics"].as_array()?.iter();
-            all.find(|one| one["name"] == name)?["value"].as_f64()
+            all.find(|metric| metric["name"] == name)?["value"].as_f64()
         };
         let both = metric("Timestamp").zip(metric("TaskDuration"));
         both.context("the browser does not report its tasks")
     }
 
-    /// The commit index of the cluster for a while, each with a time at which it was no higher.
-    async fn follow(&self, range: Option<&str>, time: Duration) -> Result<Vec<(u64, u64)>> {
-        let (begin, mut commits) = (std::time::Instant::now(), Vec::new());
+    /// Polls the commit index for `time`. Returns pairs of the request's send time and the index.
+    async fn sample_commits(&self, range: Option<&str>, time: Duration) -> Result<Vec<(u64, u64)>> {
+        let start = std::time::Instant::now();
+        let mut commits = Vec::new();
         let client = Client::builder(TokioExecutor::new()).build_http::<String>();
         // No route has the commit index of a range. Its revision is only a few entries lower.
         let (path, field) = range.map_or(("cluster", "commit"), |_| ("kv?limit=1", "revision"));
-        while begin.elapsed() < time {
-            let (asked, mut request) = (
-                now()?,
-                Request::get(format!("http://{}/v1/{path}", self.node)),
-            );
+        while start.elapsed() < time {
+            let sent_at = now()?;
+            let mut request = Request::get(format!("http://{}/v1/{path}", self.node));
             if let Some(range) = range {
                 request = request.header("Raftwerk-Range", range);
             }
-            let answer = async {
+            let body = async {
                 let response = client.request(request.body(String::new())?).await?;
                 anyhow::Ok(response.into_body().collect().await?.to_bytes())
             };
-            let status: Value = serde_json::from_slice(&timeout(WAIT_TIMEOUT, answer).await??)?;
-            commits.extend(status[field].as_u64().map(|commit| (asked, commit)));
-            tokio::time::sleep(PAUSE).await;
+            let status: Value = serde_json::from_slice(&timeout(WAIT_TIMEOUT, body).await??)?;
+            commits.extend(status[field].as_u64().map(|commit| (sent_at, commit)));
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         ensure!(!commits.is_empty(), "the cluster reports no commit index");
         Ok(commits)
     }
 }
 
-/// The age of each picture at its oldest, when the next one replaced it, in order of age. Times are
-/// milliseconds since 1970.
-fn ages(shown: Vec<(u64, u64)>, commits: &[(u64, u64)], (begin, end): (u64, u64)) -> Vec<u64> {
-    let shown = Vec::from_iter(shown.into_iter().filter(|(at, _)| *at < end));
-    let replaced = shown.iter().skip(1).map(|(at, _)| *at).chain([end]);
-    let pictures = shown.iter().zip(replaced).filter(|(_, at)| *at >= begin);
-    let mut ages = Vec::from_iter(pictures.map(|((_, commit), replaced)| {
-        let mut earlier = commits.iter().filter(|(at, _)| *at <= replaced);
-        let last_true = earlier.rfind(|(_, real)| real <= commit);
+/// The sorted lag of each frame, measured when the next frame replaced it. Times are Unix milliseconds.
+fn ages(shown: Vec<(u64, u64)>, commits: &[(u64, u64)], (start, end): (u64, u64)) -> Vec<u64> {
+    let shown = Vec::from_iter(shown.into_iter().filter(|(time, _)| *time < end));
+    let replaced = shown.iter().skip(1).map(|(time, _)| *time).chain([end]);
+    let frames = shown
+        .iter()
+        .zip(replaced)
+        .filter(|(_, time)| *time >= start);
+    let mut ages = Vec::from_iter(frames.map(|((_, commit), replaced)| {
+        let mut earlier = commits.iter().filter(|(time, _)| *time <= replaced);
+        let last_true = earlier.rfind(|(_, actual)| actual <= commit);
         replaced - last_true.unwrap_or(&commits[0]).0
     }));
     ages.sort_unstable();

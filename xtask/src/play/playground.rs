@@ -1,5 +1,5 @@
-//! What answers on the port of `cargo xtask play` until the real server does: the page, with a tag that
-//! says how far the real nodes are. The page fetches itself again to read that tag (`web/src/app/host.rs`).
+//! A temporary server for `cargo xtask play`, which holds the port until the real server is built. It
+//! serves the web UI with a tag for the build progress, which the UI polls (`web/src/app/host.rs`).
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ use anyhow::Result;
 use crate::files::{Request, Response, Server};
 use crate::html;
 
-/// How far the start is.
+/// The state of the build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// The page is being built.
+    /// The web UI is being built.
     NoPage,
     /// The server is being built.
     Building,
@@ -24,7 +24,7 @@ pub enum Progress {
 }
 
 impl Progress {
-    /// The word for the page's tag, if there is a page.
+    /// The value of the progress tag, or `None` if the web UI is not built yet.
     fn mode(self) -> Option<&'static str> {
         match self {
             Progress::NoPage => None,
@@ -34,7 +34,7 @@ impl Progress {
         }
     }
 
-    /// Why no real node answers.
+    /// Explains why real nodes are not available.
     pub fn why(self) -> &'static str {
         match self {
             Progress::NoPage => {
@@ -50,14 +50,14 @@ impl Progress {
     }
 }
 
-/// Serves the page until it is dropped.
+/// Serves the web UI until it is dropped.
 pub struct Playground {
     server: Server,
     progress: Arc<Mutex<Progress>>,
 }
 
 impl Playground {
-    /// Starts to answer; the folder may still lack the page.
+    /// Starts serving the directory `page`, which may still be empty.
     pub fn start(listener: TcpListener, page: PathBuf) -> Result<Self> {
         let progress = Arc::new(Mutex::new(Progress::NoPage));
         let shared = Arc::clone(&progress);
@@ -69,12 +69,12 @@ impl Playground {
         Ok(Self { server, progress })
     }
 
-    /// The address of the page.
+    /// The URL of the web UI.
     pub fn url(&self) -> String {
         self.server.url()
     }
 
-    /// Changes what it answers.
+    /// Updates the reported progress.
     pub fn report(&self, progress: Progress) {
         *self.progress.lock().unwrap_or_else(PoisonError::into_inner) = progress;
     }
@@ -91,12 +91,14 @@ fn file(page: &Path, request: &Request, mode: &str) -> Option<Response> {
     Some(file)
 }
 
-/// The answer to everything but the page, such as `/healthz` and the API.
+/// The response to all other requests, such as `/healthz` and the API.
 fn unavailable(progress: Progress) -> Response {
-    let mut answer = Response::text("503 Service Unavailable", progress.why());
+    let mut response = Response::text("503 Service Unavailable", progress.why());
     if matches!(progress, Progress::NoPage | Progress::Building) {
-        // A browser that came too early gets what it asked for without a reload by hand.
-        answer.headers.push_str("Refresh: 2\r\nRetry-After: 2\r\n");
+        // A browser that connects too early reloads automatically.
+        response
+            .headers
+            .push_str("Refresh: 2\r\nRetry-After: 2\r\n");
     }
-    answer
+    response
 }
