@@ -1,10 +1,10 @@
-//! From the reports of the nodes to one picture, of now or of a moment in the last minutes.
+//! Combines the nodes' reports into one cluster view, of the present or of any time in the last minutes.
 //!
-//! Every fact about a node comes from that node, with its age; the supervisor adds only the state
-//! of the processes. Nothing about one node is inferred from another. Clocks of nodes are not
-//! trusted: a time on a node's clock is moved to the page's clock by the smallest difference ever
-//! seen between the two, and is only a label. Where something was not received, the node is
-//! unknown. All buffers are bounded (see `past` and `flights`).
+//! Every fact about a node comes from that node and carries its age. The supervisor adds only process
+//! states, and nothing about one node is inferred from another. Node clocks are not trusted: a node's
+//! timestamp is converted to the browser's clock with the smallest offset seen so far, and is used only as
+//! a label. A node's state is unknown wherever reports are missing. All buffers are bounded (see `history`
+//! and `flights`).
 
 use super::backfill;
 use super::flights::{Flights, Link};
@@ -18,57 +18,60 @@ use raftwerk_wire::recording::{EventPriority, priority};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// How many events of each worth the panels get.
+/// The number of events of each priority that the panels get.
 const SHOWN_EVENTS: usize = 80;
-/// Most numbers of events remembered, for causes.
+/// The maximum number of event IDs remembered for resolving causes.
 const MAX_EVENT_IDS: usize = 20_000;
-/// Most nodes listened to.
+/// Reports from further nodes are ignored.
 const MAX_NODES: usize = 32;
-/// Messages reported later than this are history, not traffic (microseconds).
-const OLD_NEWS: u64 = 2_000_000;
-/// An item that is this much older than the last one came over another socket, or was read late, and
-/// keeps its moment (microseconds).
-const EARLIER: u64 = 5_000;
+/// A message that is reported later than this is not animated (microseconds).
+const MAX_MESSAGE_DELAY: u64 = 2_000_000;
+/// An item that is more than this much older than the previous one keeps its own time. It came over
+/// another socket or was read late (microseconds).
+const MAX_REORDERING: u64 = 5_000;
 
 /// Everything received so far.
 #[derive(Default)]
 pub struct Aggregator {
-    /// When the page began, on its own clock.
+    /// The start time, on the browser's clock.
     started_at: u64,
     nodes: BTreeMap<u64, Node>,
-    /// Boot and last number of each node.
+    /// Each node's boot ID and last report number.
     last_reports: BTreeMap<u64, (u64, u64)>,
     history: LiveHistory,
     flights: Flights,
-    /// Page number of an event by (node, boot, number there), for causes.
+    /// Maps (node, boot, the node's event ID) to the UI's event ID, for resolving causes.
     event_ids: BTreeMap<(u64, u64, u64), u64>,
+    /// The keys of `event_ids` in insertion order, for eviction.
     keys: VecDeque<(u64, u64, u64)>,
     next_event: u64,
-    /// Moment of the newest item; each has its own.
+    /// The time of the newest item.
     last: u64,
-    /// When the page read the last text, and whether routine was left out of it on purpose.
+    /// When the last batch arrived.
     arrived: u64,
+    /// Whether the server sampled the last batch, so that missing report numbers are not gaps.
     is_sample: bool,
     supervisor: bool,
     chaos: bool,
-    /// The warning of the node that serves the page, if it lacks TLS or users.
+    /// The serving node's warning if it runs without TLS or authentication.
     pub security_warning: String,
 }
 
 impl Aggregator {
-    /// Nothing was received yet; `begun` is now.
+    /// Creates an empty aggregator that starts at the given time.
     #[must_use]
-    pub fn new(begun: u64) -> Aggregator {
+    pub fn new(started_at: u64) -> Aggregator {
         Aggregator {
-            started_at: begun,
-            last: begun,
+            started_at,
+            last: started_at,
             ..Aggregator::default()
         }
     }
 
-    /// The items that follow were read now, whenever they happened.
+    /// Starts a batch. Its items arrived at `now`, whenever they were created.
     pub fn on_batch(&mut self, now: u64, is_sample: bool) {
-        (self.arrived, self.is_sample) = (now, is_sample);
+        self.arrived = now;
+        self.is_sample = is_sample;
     }
 
     /// When the newest report of any node was made.
@@ -80,51 +83,56 @@ impl Aggregator {
             .max()
     }
 
-    /// Takes in one item of a supervisor's stream.
+    /// Handles an item of the supervisor's stream.
     pub fn on_item(&mut self, now: u64, item: SupervisorEvent) {
-        let at = self.moment(now);
+        let at = self.unique_time(now);
         self.supervisor = true;
         match item {
             SupervisorEvent::Processes { nodes, chaos } => {
                 self.chaos = chaos;
                 for process in nodes {
-                    self.process(at, process);
+                    self.on_process(at, process);
                 }
             }
             SupervisorEvent::Node(report) => {
                 self.connect(report.node, true);
-                self.take(at, at, at.max(self.arrived), *report);
+                self.apply_report(at, at, at.max(self.arrived), *report);
             }
             SupervisorEvent::Kept { age_ms, report } => {
-                let heard = at.saturating_sub(age_ms.saturating_mul(1_000));
-                self.take(at, heard, heard, *report);
+                let reported_at = at.saturating_sub(age_ms.saturating_mul(1_000));
+                self.apply_report(at, reported_at, reported_at, *report);
             }
             SupervisorEvent::Stream { node, connected } => {
                 self.connect(node, connected);
-                self.note(at, node);
+                self.record_state(at, node);
             }
         }
     }
 
-    /// Takes in one item of a node's own stream, when a node serves the page itself.
+    /// Handles an item of a node's own stream, when that node serves the web UI.
     pub fn on_report(&mut self, now: u64, report: Report) {
-        let at = self.moment(now);
+        let at = self.unique_time(now);
         self.connect(report.node, true);
-        self.take(at, at, at.max(self.arrived), report);
+        self.apply_report(at, at, at.max(self.arrived), report);
     }
 
-    /// Takes in one item that a node kept. It was made at `made`, which may be before the oldest moment
-    /// that is shown, and the node is known to have run until `ran`.
-    pub fn on_backfilled(&mut self, now: u64, made: u64, ran: u64, mut report: Report) {
-        let at = self.moment(now);
-        // Most of what has a number was not kept, and that is not a gap.
+    /// Handles an item from a node's stored history. `created_at` may be earlier than the oldest time shown.
+    pub fn on_backfilled(
+        &mut self,
+        now: u64,
+        created_at: u64,
+        alive_until: u64,
+        mut report: Report,
+    ) {
+        let at = self.unique_time(now);
+        // Nodes store only a few of their reports, so skipped numbers are not a gap.
         report.number = 0;
         self.connect(report.node, true);
         let (id, event) = (report.node, backfill::event(&report));
-        self.take(at, made, ran, report);
+        self.apply_report(at, created_at, alive_until, report);
         // The oldest events may have outlived every state before them.
         if let Some(event) = event.filter(|_| !self.has_state(id)) {
-            self.follow(at, id, &event);
+            self.apply_event(at, id, &event);
         }
     }
 
@@ -132,22 +140,22 @@ impl Aggregator {
         self.nodes.get(&id).is_some_and(|node| node.view.is_some())
     }
 
-    /// States come only now and then: what a node was in between follows from its events.
-    fn follow(&mut self, at: u64, id: u64, event: &Event) {
+    /// Derives a node's state from an event, since full states are only reported periodically.
+    fn apply_event(&mut self, at: u64, id: u64, event: &Event) {
         if let Some(node) = self.nodes.get_mut(&id)
             && let Some(view) = backfill::apply_event(node.view.as_ref(), event)
         {
             node.view = Some(view);
-            self.note(at, id);
+            self.record_state(at, id);
         }
     }
 
-    /// Something of a node was not kept.
+    /// Records a period for which a node's reports are missing.
     pub fn record_gap(&mut self, id: u64, gap: Gap) {
         self.history.record_gap(id, gap);
     }
 
-    /// Adds what the nodes kept themselves of a time that the page has missed.
+    /// Merges the nodes' stored history for a period that the browser missed.
     pub fn backfill(&mut self, kept: Aggregator, from: u64, to: u64) {
         self.history
             .backfill(kept.history, Gap { from, to }, self.next_event);
@@ -177,7 +185,7 @@ impl Aggregator {
         self.keys.push_back(key);
     }
 
-    /// Whether an item is an event that the page has.
+    /// Whether the item is an event that was already received.
     #[must_use]
     pub fn has_event(&self, item: &SupervisorEvent) -> bool {
         let SupervisorEvent::Node(report) = item else {
@@ -187,26 +195,29 @@ impl Aggregator {
         matches!(&report.kind, ReportKind::Event(event) if self.event_ids.contains_key(&key(event)))
     }
 
-    /// Takes in one item of another node's stream, which that node passed on. Faults are asked for
-    /// where the page comes from, so what others allow does not count.
+    /// Handles another node's report, relayed by the serving node. Faults are requested from the serving
+    /// node, so the other node's chaos flag and security warning are ignored.
     pub fn on_relayed(&mut self, now: u64, report: Report) {
-        let own = (self.chaos, std::mem::take(&mut self.security_warning));
+        let chaos = self.chaos;
+        let security_warning = std::mem::take(&mut self.security_warning);
         self.on_report(now, report);
-        (self.chaos, self.security_warning) = own;
+        self.chaos = chaos;
+        self.security_warning = security_warning;
     }
 
-    /// The stream of a node is gone.
+    /// Marks a node as unreachable after its stream closed.
     pub fn on_stream_closed(&mut self, now: u64, id: u64) {
-        let at = self.moment(now);
+        let at = self.unique_time(now);
         if let Some(node) = self.node(id) {
-            (node.connected, node.is_unreachable) = (false, true);
+            node.connected = false;
+            node.is_unreachable = true;
         }
-        self.note(at, id);
+        self.record_state(at, id);
     }
 
-    /// The moment of an item: never that of another.
-    fn moment(&mut self, now: u64) -> u64 {
-        if now + EARLIER < self.last {
+    /// Assigns an item a strictly increasing time, unless it is much older than the previous item.
+    fn unique_time(&mut self, now: u64) -> u64 {
+        if now + MAX_REORDERING < self.last {
             return now;
         }
         self.last = now.max(self.last + 1);
@@ -220,10 +231,11 @@ impl Aggregator {
         }
     }
 
-    /// Takes in a report that counts from `at` on and was made at `heard`. The node is known to have
-    /// run until `ran`.
-    fn take(&mut self, at: u64, heard: u64, ran: u64, report: Report) {
-        let (id, boot, clock) = (report.node, report.boot, report.clock);
+    /// Applies a report that takes effect at `at` and was created at `reported_at`.
+    fn apply_report(&mut self, at: u64, reported_at: u64, alive_until: u64, report: Report) {
+        let id = report.node;
+        let boot = report.boot;
+        let clock = report.clock;
         let Some(node) = self.node(id) else { return };
         let before = node.last_seen;
         if node.boot != boot {
@@ -231,19 +243,21 @@ impl Aggregator {
             node.offset = None;
             node.cuts.clear();
         }
-        node.last_seen = Some(before.map_or(ran, |before| before.max(ran)));
-        let seen = signed(heard) - signed(clock);
-        let mut offset = node.offset.map_or(seen, |known| known.min(seen));
-        // A state is never replayed. So the two clocks have drifted apart, or one stood still.
-        if matches!(report.kind, ReportKind::View(_)) && seen - offset > signed(OLD_NEWS / 4) {
-            offset = seen;
+        node.last_seen = Some(before.map_or(alive_until, |before| before.max(alive_until)));
+        let sample = signed(reported_at) - signed(clock);
+        let mut offset = node.offset.map_or(sample, |known| known.min(sample));
+        // States are never replayed, so a late one means that the clocks drifted or one was suspended.
+        if matches!(report.kind, ReportKind::View(_))
+            && sample - offset > signed(MAX_MESSAGE_DELAY / 4)
+        {
+            offset = sample;
         }
         node.offset = Some(offset);
-        // A message is shown from when the page has it, or only the end of its way would be seen.
+        // Animate a message from its arrival in the browser, or only the end of its flight would be visible.
         let shown = at.max(self.arrived);
-        let fresh = seen - offset + signed(shown - at) < signed(OLD_NEWS);
+        let is_recent = sample - offset + signed(shown - at) < signed(MAX_MESSAGE_DELAY);
         let link = |from, boot, to| Link { from, boot, to };
-        self.count(at, before, &report);
+        self.detect_gap(at, before, &report);
         match report.kind {
             ReportKind::Hello {
                 members,
@@ -252,31 +266,31 @@ impl Aggregator {
                 ..
             } => {
                 self.security_warning = unguarded;
-                self.hello(&members, chaos);
+                self.on_hello(&members, chaos);
             }
             ReportKind::View(view) => {
                 if let Some(node) = self.nodes.get_mut(&id) {
                     node.view = Some(SharedView::new(*view, node.view.as_ref()));
-                    node.reported_at = Some(heard);
+                    node.reported_at = Some(reported_at);
                 }
             }
-            ReportKind::Event(event) => return self.event(at, id, boot, &event),
+            ReportKind::Event(event) => return self.on_event(at, id, boot, &event),
             ReportKind::Sent {
                 serial,
                 to,
                 content,
-            } if fresh => {
+            } if is_recent => {
                 self.flights
                     .sent(shown, link(id, boot, to), serial, content);
-                return self.word(at, id);
+                return self.record_contact(at, id);
             }
-            ReportKind::Received { serial, from, boot } if fresh => {
+            ReportKind::Received { serial, from, boot } if is_recent => {
                 self.flights.received(shown, link(from, boot, id), serial);
-                return self.word(at, id);
+                return self.record_contact(at, id);
             }
             ReportKind::Dropped { serial, to, .. } => {
                 self.flights.dropped(shown, link(id, boot, to), serial);
-                return self.word(at, id);
+                return self.record_contact(at, id);
             }
             ReportKind::Cuts { to } => {
                 if let Some(node) = self.nodes.get_mut(&id) {
@@ -284,19 +298,19 @@ impl Aggregator {
                 }
             }
             ReportKind::Sent { .. } | ReportKind::Received { .. } | ReportKind::Gap { .. } => {
-                return self.word(at, id);
+                return self.record_contact(at, id);
             }
         }
-        self.note(at, id);
+        self.record_state(at, id);
     }
 
-    /// Detects missing numbers: then there is a gap since the last report of the node.
-    fn count(&mut self, at: u64, before: Option<u64>, report: &Report) {
+    /// Records a gap since the node's last report if report numbers were skipped.
+    fn detect_gap(&mut self, at: u64, before: Option<u64>, report: &Report) {
         let missing = match &report.kind {
             ReportKind::Gap { .. } => true,
             _ if report.number == 0 || self.is_sample => false,
             _ => {
-                // Numbers of another life begin anew; before the first one nothing is missing.
+                // Numbering restarts with each boot, and the first report seen never implies a gap.
                 let known = self.last_reports.get(&report.node);
                 known.is_some_and(|(boot, last)| *boot == report.boot && report.number > last + 1)
             }
@@ -308,50 +322,47 @@ impl Aggregator {
         if last > 0 {
             self.last_reports.insert(report.node, (report.boot, last));
         }
-        // Of what is read late, the last word may have been read after this one was made.
+        // For an item that was read late, the last contact may be later than `at`.
         if let (true, Some(from)) = (missing, before.map(|before| before.min(at))) {
             self.history.record_gap(report.node, Gap { from, to: at });
         }
     }
 
     /// Records the current state of a node.
-    fn note(&mut self, at: u64, id: u64) {
+    fn record_state(&mut self, at: u64, id: u64) {
         if let Some(node) = self.nodes.get(&id) {
             self.history.record_state(at, id, node);
         }
         self.flights.evict_before(at.saturating_sub(RETENTION));
     }
 
-    /// Records that a node was heard.
-    fn word(&mut self, at: u64, id: u64) {
+    /// Updates the time of the last contact with a node.
+    fn record_contact(&mut self, at: u64, id: u64) {
         if let Some(node) = self.nodes.get(&id) {
             self.history.record_contact(at, id, node);
         }
     }
 
-    /// The connection of the page is gone: everything known grows old from here.
+    /// Handles the loss of the browser's connection. All known state ages from here on.
     pub fn on_disconnect(&mut self, now: u64) {
-        let at = self.moment(now);
+        let at = self.unique_time(now);
         for node in self.nodes.values_mut() {
             node.connected = false;
             node.process = None;
         }
         for id in self.members() {
-            self.note(at, id);
+            self.record_state(at, id);
         }
     }
 
-    /// Nodes that are heard now, and all that are known of. An open stream alone proves nothing.
+    /// The number of nodes with recent reports, and of all known nodes. An open stream alone does not count.
     #[must_use]
     pub fn connected(&self, now: u64) -> (usize, usize) {
-        let is_heard = |node: &&Node| node.condition(now) == NodeCondition::Up;
-        (
-            self.nodes.values().filter(is_heard).count(),
-            self.nodes.len(),
-        )
+        let is_up = |node: &&Node| node.condition(now) == NodeCondition::Up;
+        (self.nodes.values().filter(is_up).count(), self.nodes.len())
     }
 
-    /// Whether faults may be asked for.
+    /// Whether fault injection is enabled.
     #[must_use]
     pub fn chaos(&self) -> bool {
         self.chaos
@@ -363,23 +374,23 @@ impl Aggregator {
         self.supervisor
     }
 
-    /// Gets to know the members that a node names. Its hello lacks those that have joined since.
+    /// Adds the members in a node's reported configuration, including those that joined after its hello.
     pub fn discover_members(&mut self, id: u64) {
-        let Some(said) = self.nodes.get(&id).and_then(Node::reported_state) else {
+        let Some(state) = self.nodes.get(&id).and_then(Node::reported_state) else {
             return;
         };
-        for member in [&said.voters[..], &said.outgoing, &said.learners].concat() {
+        for member in [&state.voters[..], &state.outgoing, &state.learners].concat() {
             let _ = self.node(member);
         }
     }
 
-    /// Ids of all nodes known of.
+    /// The IDs of all known nodes.
     #[must_use]
     pub fn members(&self) -> Vec<u64> {
         self.nodes.keys().copied().collect()
     }
 
-    /// The last events up to a moment, newest last, with times on the page's clock.
+    /// The latest events up to `moment`, newest last, with times on the browser's clock.
     #[must_use]
     pub fn events(&self, moment: u64) -> Vec<EventView> {
         self.history.events(moment, SHOWN_EVENTS)
@@ -391,24 +402,23 @@ impl Aggregator {
         &self.history
     }
 
-    /// The earliest moment from which on messages are kept.
+    /// The earliest time from which all messages are retained.
     #[must_use]
     pub fn flights_from(&self) -> u64 {
         let from = self.history.complete_from().max(self.started_at);
         from.max(self.flights.complete_from())
     }
 
-    /// Where a node's own stream is to go on: life and last number. A supervisor has none.
+    /// The boot ID and report number at which to resume a node's stream. `None` with a supervisor.
     #[must_use]
     pub fn resume_position(&self, id: u64) -> Option<(u64, u64)> {
-        let place = self.last_reports.get(&id).filter(|_| !self.supervisor);
-        place.copied()
+        let position = self.last_reports.get(&id).filter(|_| !self.supervisor);
+        position.copied()
     }
 
-    /// The picture at a moment of the page's clock, without clients; logs and keys only in the
-    /// whole of it.
+    /// The cluster view at a time on the browser's clock, without clients. Logs and keys are details.
     #[must_use]
-    pub fn view(&self, now: u64, whole: bool) -> ClusterView {
+    pub fn view(&self, now: u64, with_details: bool) -> ClusterView {
         let known = || {
             self.nodes
                 .keys()
@@ -417,7 +427,7 @@ impl Aggregator {
         let options = CardOptions {
             now,
             started_at: self.started_at,
-            with_details: whole,
+            with_details,
         };
         let card = |(id, node)| NodeCard {
             last_event: self.history.last_event(id, now).cloned(),
@@ -462,7 +472,7 @@ impl Aggregator {
         Some(self.nodes.entry(id).or_default())
     }
 
-    fn process(&mut self, at: u64, process: ProcessView) {
+    fn on_process(&mut self, at: u64, process: ProcessView) {
         let Some(node) = self.node(process.node) else {
             return;
         };
@@ -470,10 +480,10 @@ impl Aggregator {
         if process.condition == NodeCondition::Crashed {
             node.connected = false;
         }
-        self.note(at, process.node);
+        self.record_state(at, process.node);
     }
 
-    fn hello(&mut self, members: &[(u64, String)], chaos: bool) {
+    fn on_hello(&mut self, members: &[(u64, String)], chaos: bool) {
         if !self.supervisor {
             self.chaos = chaos;
         }
@@ -483,8 +493,8 @@ impl Aggregator {
         }
     }
 
-    /// Numbers of events are per node and life; on the page each gets a number of its own.
-    fn event(&mut self, at: u64, id: u64, boot: u64, original: &EventView) {
+    /// Records an event under a UI-wide ID, since a node's event IDs are unique only within one boot.
+    fn on_event(&mut self, at: u64, id: u64, boot: u64, original: &EventView) {
         let key = event_key(id, boot, original);
         if self.event_ids.contains_key(&key) {
             return;
@@ -500,9 +510,9 @@ impl Aggregator {
         self.remember(key, event.id);
         self.history.record_event(at, id, event);
         if self.has_state(id) && priority(&original.event.kind) != EventPriority::Routine {
-            self.follow(at, id, &original.event);
+            self.apply_event(at, id, &original.event);
         }
-        self.word(at, id);
+        self.record_contact(at, id);
     }
 }
 

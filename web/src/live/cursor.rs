@@ -1,55 +1,54 @@
-//! Where the live picture stands: now, or at a moment of the last minutes while the cluster runs
-//! on. Only looking: nothing of the past can be changed.
+//! The position in a live cluster's history: the present, or a read-only time in the last minutes.
 
 use super::aggregator::Aggregator;
 use super::overview::nearest_mark;
 use crate::app::action::Action;
 use crate::text::t;
 
-/// How far the keys for a small step of time go (microseconds).
-const STEP: u64 = 1_000_000;
+/// The distance of one keyboard time step (microseconds).
+const TIME_STEP: u64 = 1_000_000;
 
-/// What a journey led to.
+/// The result of a seek.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SeekOutcome {
-    /// At another moment, or back at now.
+    /// The cursor is at the requested time, or follows the present again.
     Moved,
-    /// Nowhere; here is why.
+    /// There is nothing to seek to, for this reason.
     Failed(&'static str),
-    /// The action is not about time.
+    /// The action is not a playback action.
     NotHandled,
 }
 
-/// The moment shown; `None`: now, whenever that is.
+/// The time shown. `None` follows the present.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cursor(pub Option<u64>);
 
 impl Cursor {
-    /// Moves as an action says; `now` is the page's clock.
-    pub fn seek(&mut self, action: &Action, fold: &Aggregator, now: u64) -> SeekOutcome {
-        let here = self.0.unwrap_or(now);
-        let past = fold.history();
-        let there = match action {
+    /// Applies a playback action. `now` is on the browser's clock.
+    pub fn seek(&mut self, action: &Action, aggregator: &Aggregator, now: u64) -> SeekOutcome {
+        let current = self.0.unwrap_or(now);
+        let history = aggregator.history();
+        let target = match action {
             Action::TogglePlay if self.0.is_some() => return self.follow(),
             Action::Play(true) | Action::End => return self.follow(),
-            Action::TogglePlay | Action::Play(false) => Some(here),
-            Action::Back => past.adjacent_event_time(here, true),
-            Action::Forward => past.adjacent_event_time(here, false),
-            Action::PreviousLandmark => nearest_mark(past, here, true),
-            Action::NextLandmark => nearest_mark(past, here, false),
-            Action::BackTime => Some(here.saturating_sub(STEP)),
-            Action::ForwardTime => Some(here.saturating_add(STEP)),
+            Action::TogglePlay | Action::Play(false) => Some(current),
+            Action::Back => history.adjacent_event_time(current, true),
+            Action::Forward => history.adjacent_event_time(current, false),
+            Action::PreviousLandmark => nearest_mark(history, current, true),
+            Action::NextLandmark => nearest_mark(history, current, false),
+            Action::BackTime => Some(current.saturating_sub(TIME_STEP)),
+            Action::ForwardTime => Some(current.saturating_add(TIME_STEP)),
             Action::Start => Some(0),
-            // The step of an event or a fault is its moment.
-            Action::Seek(step) => Some(*step).filter(|step| *step >= past.complete_from()),
+            // In Live, the position of an event or fault is its time.
+            Action::Seek(step) => Some(*step).filter(|step| *step >= history.complete_from()),
             Action::SeekTime(moment) => Some(*moment),
             _ => return SeekOutcome::NotHandled,
         };
-        match there {
-            // At the right edge there is nothing more to look at but now.
-            Some(there) if there > now => self.follow(),
-            Some(there) => {
-                self.0 = Some(there.max(past.complete_from().min(now)));
+        match target {
+            // Seeking past the present resumes following it.
+            Some(target) if target > now => self.follow(),
+            Some(target) => {
+                self.0 = Some(target.max(history.complete_from().min(now)));
                 SeekOutcome::Moved
             }
             None if matches!(action, Action::Seek(_)) => {

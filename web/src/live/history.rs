@@ -1,10 +1,9 @@
-//! What was received in the last minutes, node by node, to look back at.
+//! The last minutes of each node's states, events and gaps, for looking back in time.
 //!
-//! Per node its states, its events, and its gaps. All are bounded, in time, in number and in bytes.
-//! Of old states only one in two seconds is left, unless something changed; then the oldest go, and
-//! each ring says how far back it reaches, so that dropped data is not taken for silence. Moments are on
-//! the page's clock, and no two items of a node have the same. What the nodes kept themselves stands in
-//! for what the page has missed ([`LiveHistory::backfill`]).
+//! Each buffer is bounded by age, count and bytes. Old states are first thinned to one per two seconds,
+//! keeping significant changes, and then evicted. Each buffer records how far back it reaches, so that
+//! evicted data is not mistaken for silence. Times are on the browser's clock and unique per node. Periods
+//! that the browser missed are filled from the nodes' own history ([`LiveHistory::backfill`]).
 
 mod events;
 
@@ -14,48 +13,47 @@ use events::{EventLog, EventRecord, LEVELS, closest};
 use raftwerk_wire::view::{EventView, NodeCondition};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Nothing is kept longer (microseconds): ten minutes.
+/// Ten minutes, in microseconds.
 pub const RETENTION: u64 = 600_000_000;
-/// Most states of one node, and their bytes.
+/// The limits on one node's states.
 const MAX_STATES: usize = 6_000;
-const STATE_BYTES: usize = 8 << 20;
-/// Most gaps of one node.
-const MOST_GAPS: usize = 256;
-/// States older than the first are joined when they are closer than the second and only routine lies
-/// between them (microseconds).
+const MAX_STATE_BYTES: usize = 8 << 20;
+/// The limit on one node's gaps.
+const MAX_GAPS: usize = 256;
+/// Thinning tiers as (age, interval) in microseconds. Similar states older than the age are merged if they
+/// are closer together than the interval.
 const MERGE_INTERVALS: [(u64, u64); 2] = [(15_000_000, ROUTINE), (60_000_000, 2_000_000)];
 const ROUTINE: u64 = 250_000;
 
-/// A node from a moment on.
+/// A node's state, which holds until the next one.
 #[derive(Clone, Debug)]
 pub struct State {
-    /// When it began.
+    /// When the state began.
     pub at: u64,
-    /// How it was.
     pub node: Node,
 }
 
-/// A stretch for which something of a node was not received.
+/// A period for which some of a node's reports are missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// Its last word before.
+    /// The time of the last report before the gap.
     pub from: u64,
-    /// Its first word after.
+    /// The time of the first report after the gap.
     pub to: u64,
 }
 
 impl Gap {
-    /// Whether a moment lies in it.
+    /// Whether the time is strictly inside the gap.
     fn holds(self, moment: u64) -> bool {
         self.from < moment && moment < self.to
     }
 }
 
-/// What is kept of one node.
+/// One node's retained history.
 #[derive(Default)]
 pub struct NodeHistory {
     states: VecDeque<State>,
-    /// How many of them, from the oldest on, have been joined, for each of [`MERGE_INTERVALS`].
+    /// The number of oldest states that each tier of [`MERGE_INTERVALS`] has processed.
     merged: [usize; 2],
     state_bytes: usize,
     states_from: u64,
@@ -63,17 +61,18 @@ pub struct NodeHistory {
     gaps: VecDeque<Gap>,
 }
 
-/// What is kept of all nodes.
+/// The retained history of all nodes.
 #[derive(Default)]
 pub struct LiveHistory {
     nodes: BTreeMap<u64, NodeHistory>,
-    /// Moment of the first item, and the first one at which every node had reported.
+    /// The time of the first item.
     first: Option<u64>,
+    /// The first time at which every node had reported.
     begun: Option<u64>,
 }
 
 impl LiveHistory {
-    /// A node is like this from now on.
+    /// Appends a node's state, unless it is unchanged.
     pub fn record_state(&mut self, at: u64, id: u64, node: &Node) {
         self.first.get_or_insert(at);
         let track = self.nodes.entry(id).or_default();
@@ -84,8 +83,8 @@ impl LiveHistory {
         let node = node.clone();
         let at = track.states.back().map_or(at, |last| at.max(last.at));
         track.states.push_back(State { at, node });
-        track.join(at);
-        track.forget(at);
+        track.merge_states(at);
+        track.evict(at);
         if self.begun.is_none() && self.nodes.values().all(NodeHistory::is_known) {
             self.begun = Some(at);
         }
@@ -93,7 +92,10 @@ impl LiveHistory {
 
     /// Records a report that changes nothing but when the node was last heard.
     pub fn record_contact(&mut self, at: u64, id: u64, node: &Node) {
-        let newest = self.nodes.get_mut(&id).and_then(|t| t.states.back_mut());
+        let newest = self
+            .nodes
+            .get_mut(&id)
+            .and_then(|track| track.states.back_mut());
         match newest {
             // A report after a silence must not hide the silence.
             Some(last) if at.saturating_sub(last.node.last_seen.unwrap_or(0)) < ROUTINE => {
@@ -107,32 +109,39 @@ impl LiveHistory {
     pub fn record_event(&mut self, at: u64, id: u64, event: EventView) {
         let track = self.nodes.entry(id).or_default();
         track.events.push(at, event);
-        track.forget(at);
+        track.evict(at);
     }
 
-    /// Adds what the nodes kept themselves of a time that the page has missed, which is from 0 for the
-    /// time before it was opened. The numbers of those events grow by `shift`.
+    /// Merges the nodes' stored history for a missed period, and adds `shift` to its event IDs. The period
+    /// before the web UI was opened starts at 0.
     pub fn backfill(&mut self, kept: LiveHistory, missed: Gap, shift: u64) {
         let is_first = missed.from == 0;
         for (id, old) in kept.nodes {
             let track = self.nodes.entry(id).or_default();
-            // The first items of a stream say that a node runs, and only the next what it is.
+            // A stream's first items only say that the node is up, so the stored states replace them.
             let mut states = track.states.iter();
             let unknown = states.position(|state| state.node.reported_state().is_some());
             if let Some(unknown) = unknown.filter(|_| is_first && old.is_known()) {
-                for gone in track.states.drain(..unknown) {
-                    track.state_bytes -= gone.node.estimated_size();
+                for removed in track.states.drain(..unknown) {
+                    track.state_bytes -= removed.node.estimated_size();
                 }
             }
-            let mut own = track.states.iter().map(|state| state.at);
-            let back = own.find(|at| is_first || *at >= missed.to);
-            let (from, to) = (missed.from, back.unwrap_or(u64::MAX));
+            let mut times = track.states.iter().map(|state| state.at);
+            let resumed_at = times.find(|at| is_first || *at >= missed.to);
+            let from = missed.from;
+            let to = resumed_at.unwrap_or(u64::MAX);
             let missed = Gap { from, to };
-            for state in old.states.into_iter().filter(|one| missed.holds(one.at)) {
-                let place = track.states.partition_point(|own| own.at <= state.at);
-                track.merged = track.merged.map(|done| done + usize::from(place <= done));
+            for state in old
+                .states
+                .into_iter()
+                .filter(|state| missed.holds(state.at))
+            {
+                let index = track
+                    .states
+                    .partition_point(|existing| existing.at <= state.at);
+                track.merged = track.merged.map(|done| done + usize::from(index <= done));
                 track.state_bytes += state.node.estimated_size();
-                track.states.insert(place, state);
+                track.states.insert(index, state);
             }
             track.events.backfill(old.events, missed, shift);
             if !is_first {
@@ -150,16 +159,16 @@ impl LiveHistory {
         }
     }
 
-    /// Something of a node is missing between two of its words.
+    /// Records a gap in a node's reports.
     pub fn record_gap(&mut self, id: u64, gap: Gap) {
         let gaps = &mut self.nodes.entry(id).or_default().gaps;
-        if gaps.len() >= MOST_GAPS {
+        if gaps.len() >= MAX_GAPS {
             gaps.pop_front();
         }
         gaps.push_back(gap);
     }
 
-    /// How a node was at a moment; `None`: nothing is known, or kept, of it.
+    /// A node's state at a time, or `None` if it is unknown or was evicted.
     #[must_use]
     pub fn state_at(&self, id: u64, moment: u64) -> Option<&Node> {
         let states = &self.nodes.get(&id)?.states;
@@ -180,22 +189,22 @@ impl LiveHistory {
     #[must_use]
     pub fn last_event(&self, id: u64, moment: u64) -> Option<&EventView> {
         let events = &self.nodes.get(&id)?.events;
-        let last = (0..LEVELS).flat_map(|worth| events.last(worth, moment, 1));
+        let last = (0..LEVELS).flat_map(|priority| events.last(priority, moment, 1));
         last.max_by_key(|record| record.at)
             .map(|record| &*record.event)
     }
 
-    /// The last events of all nodes up to a moment, newest last: so many of each worth, so that no
-    /// routine hides an election.
+    /// The latest events of all nodes up to a time, newest last. The limit applies per priority, so that
+    /// routine events cannot crowd out an election.
     #[must_use]
-    pub fn events(&self, moment: u64, most: usize) -> Vec<EventView> {
+    pub fn events(&self, moment: u64, limit: usize) -> Vec<EventView> {
         let mut all: Vec<&EventRecord> = Vec::new();
-        for worth in 0..LEVELS {
+        for priority in 0..LEVELS {
             let tracks = self.nodes.values();
-            let last = tracks.flat_map(|track| track.events.last(worth, moment, most));
+            let last = tracks.flat_map(|track| track.events.last(priority, moment, limit));
             let mut last = Vec::from_iter(last);
             last.sort_by_key(|record| record.at);
-            all.extend(&last[last.len().saturating_sub(most)..]);
+            all.extend(&last[last.len().saturating_sub(limit)..]);
         }
         // A new stream replays old events. They belong where they happened, not where they arrived.
         let placed = |record: &&EventRecord| {
@@ -210,7 +219,7 @@ impl LiveHistory {
         events
     }
 
-    /// An event by its number on the page.
+    /// Finds an event by its UI-wide ID.
     #[must_use]
     pub fn find_event(&self, id: u64) -> Option<&EventRecord> {
         self.nodes.values().find_map(|track| track.events.find(id))
@@ -252,7 +261,7 @@ impl LiveHistory {
 }
 
 impl NodeHistory {
-    /// Whether it is known what the node is.
+    /// Whether the node has reported its state, or is known to have crashed.
     fn is_known(&self) -> bool {
         let last = self.states.back();
         last.is_some_and(|state| {
@@ -261,7 +270,7 @@ impl NodeHistory {
         })
     }
 
-    /// From when on it is known what the node was.
+    /// The time of the node's first reported state.
     #[must_use]
     pub fn known_from(&self) -> Option<u64> {
         let known = |state: &&State| state.node.reported_state().is_some();
@@ -286,42 +295,43 @@ impl NodeHistory {
         &self.gaps
     }
 
-    /// Drops states that are not new any more and so close to the one before and the one after that
-    /// they are not missed.
-    fn join(&mut self, now: u64) {
-        for (which, (age, close)) in MERGE_INTERVALS.into_iter().enumerate() {
+    /// Thins old states by removing each one that resembles its predecessor and has close neighbors.
+    fn merge_states(&mut self, now: u64) {
+        for (tier, (age, interval)) in MERGE_INTERVALS.into_iter().enumerate() {
             let old = now.saturating_sub(age);
-            while let Some(next) = self.states.get(self.merged[which] + 2)
+            while let Some(next) = self.states.get(self.merged[tier] + 2)
                 && next.at <= old
             {
-                let place = self.merged[which] + 1;
-                let (before, this) = (&self.states[place - 1], &self.states[place]);
-                if next.at - before.at >= close || !this.node.is_similar(&before.node) {
-                    self.merged[which] += 1;
+                let index = self.merged[tier] + 1;
+                let before = &self.states[index - 1];
+                let candidate = &self.states[index];
+                if next.at - before.at >= interval || !candidate.node.is_similar(&before.node) {
+                    self.merged[tier] += 1;
                     continue;
                 }
-                if let Some(gone) = self.states.remove(place) {
-                    self.state_bytes -= gone.node.estimated_size();
+                if let Some(removed) = self.states.remove(index) {
+                    self.state_bytes -= removed.node.estimated_size();
                 }
-                // Those that were joined before are one fewer.
-                for joined in self.merged.iter_mut().filter(|joined| **joined >= place) {
-                    *joined -= 1;
+                // Keep the other tier's position valid after the removal.
+                for count in self.merged.iter_mut().filter(|count| **count >= index) {
+                    *count -= 1;
                 }
             }
         }
     }
 
-    fn forget(&mut self, now: u64) {
+    /// Drops the states, events and gaps that exceed the retention limits.
+    fn evict(&mut self, now: u64) {
         let oldest = now.saturating_sub(RETENTION);
         // A state holds until the next one: the last before the limit is still needed.
         while self.states.len() > 1
             && (self.states.len() > MAX_STATES
-                || self.state_bytes > STATE_BYTES
+                || self.state_bytes > MAX_STATE_BYTES
                 || self.states[1].at <= oldest)
         {
-            if let Some(gone) = self.states.pop_front() {
-                self.state_bytes -= gone.node.estimated_size();
-                self.merged = self.merged.map(|joined| joined.saturating_sub(1));
+            if let Some(removed) = self.states.pop_front() {
+                self.state_bytes -= removed.node.estimated_size();
+                self.merged = self.merged.map(|count| count.saturating_sub(1));
                 self.states_from = self.states[0].at.max(oldest);
             }
         }

@@ -1,7 +1,7 @@
-//! The streams of the other nodes, when the page is served by a node and not by a supervisor.
+//! The other nodes' event streams, used when a node rather than a supervisor serves the web UI.
 //!
-//! A node reports only itself; it relays the streams of the nodes it knows. Each has a socket of
-//! its own here, tried again with growing pauses, and goes on after the last number heard.
+//! A node reports only its own state, but relays its peers' streams. Each stream has its own socket, which
+//! reconnects with exponential backoff and resumes after the last report received.
 
 use super::reader::Item;
 use super::socket::{Socket, SocketEvent};
@@ -12,33 +12,33 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 
-/// Sockets of the page beside the one to its own server.
+/// The relayed streams, by node ID.
 #[derive(Default)]
 pub struct PeerStreams(RefCell<BTreeMap<u64, PeerStream>>);
 
 struct PeerStream {
-    /// Kept open, or kept waiting for the next try, by being here.
+    /// Dropping these closes the socket and cancels the retry.
     _socket: Option<Socket>,
     _retry: Option<Timeout>,
     pause: u32,
 }
 
 impl PeerStreams {
-    /// Hangs up on all: the page's own connection is gone, and they came through it.
+    /// Closes all streams, because the connection to the relaying node was lost.
     pub fn clear(&self) {
         self.0.borrow_mut().clear();
     }
 }
 
-/// Opens the streams of all nodes known of that have none yet.
+/// Opens a stream for each known peer that has none.
 pub fn follow(inner: &Rc<Inner>) {
     let own = match inner.own.get() {
         Some(own) if !inner.aggregator.borrow().supervisor() => own,
         _ => return,
     };
     inner.aggregator.borrow_mut().discover_members(own);
-    let known = inner.aggregator.borrow().members();
-    for node in known.into_iter().filter(|node| *node != own) {
+    let members = inner.aggregator.borrow().members();
+    for node in members.into_iter().filter(|node| *node != own) {
         if !inner.others.0.borrow().contains_key(&node) {
             open(inner, node, FIRST_PAUSE);
         }
@@ -50,58 +50,63 @@ fn open(inner: &Rc<Inner>, node: u64, pause: u32) {
     let resume = inner.aggregator.borrow().resume_position(node);
     let socket = Socket::open(inner.range.as_deref(), Some(node), resume, move |report| {
         if let Some(inner) = weak.upgrade() {
-            take(&inner, node, report);
+            on_socket_event(&inner, node, report);
         }
     });
-    let refused = socket.is_err();
-    let other = PeerStream {
+    let failed = socket.is_err();
+    let stream = PeerStream {
         _socket: socket.ok(),
         _retry: None,
         pause,
     };
-    inner.others.0.borrow_mut().insert(node, other);
-    if refused {
-        again(inner, node, pause);
+    inner.others.0.borrow_mut().insert(node, stream);
+    if failed {
+        schedule_retry(inner, node, pause);
     }
 }
 
-fn take(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
+fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
     match event {
-        SocketEvent::Message(news) => {
-            let mut fold = inner.aggregator.borrow_mut();
-            fold.on_batch(browser_now(), news.is_batch);
-            for (at, item) in news.items {
+        SocketEvent::Message(message) => {
+            let mut aggregator = inner.aggregator.borrow_mut();
+            aggregator.on_batch(browser_now(), message.is_batch);
+            for (at, item) in message.items {
                 if let Item::Node(report) = item
                     && report.node == node
                 {
-                    fold.on_relayed(at, report);
+                    aggregator.on_relayed(at, report);
                 }
             }
-            if news.has_unknown_items {
+            if message.has_unknown_items {
                 *inner.message.borrow_mut() = t!("live.other_version").to_string();
             }
         }
-        SocketEvent::Interrupted => again(inner, node, 0),
+        SocketEvent::Interrupted => schedule_retry(inner, node, 0),
         SocketEvent::Failed => {
             inner
                 .aggregator
                 .borrow_mut()
                 .on_stream_closed(browser_now(), node);
-            let pause = inner.others.0.borrow().get(&node).map(|other| other.pause);
-            again(inner, node, pause.unwrap_or(FIRST_PAUSE));
+            let pause = inner
+                .others
+                .0
+                .borrow()
+                .get(&node)
+                .map(|stream| stream.pause);
+            schedule_retry(inner, node, pause.unwrap_or(FIRST_PAUSE));
         }
     }
     inner.dirty.set(true);
 }
 
-fn again(inner: &Rc<Inner>, node: u64, pause: u32) {
+fn schedule_retry(inner: &Rc<Inner>, node: u64, pause: u32) {
     let mut others = inner.others.0.borrow_mut();
-    let Some(other) = others.get_mut(&node) else {
+    let Some(stream) = others.get_mut(&node) else {
         return;
     };
     let next = (pause * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE);
     let weak: Weak<Inner> = Rc::downgrade(inner);
-    other._retry = Some(Timeout::new(pause, move || {
+    stream._retry = Some(Timeout::new(pause, move || {
         if let Some(inner) = weak.upgrade() {
             open(&inner, node, next);
         }

@@ -1,5 +1,5 @@
-//! A recording of a live cluster: the last minutes that it kept, opened from a file. A real cluster
-//! does not run twice in the same way, so it is a past to look at and nothing can be done to it.
+//! A recording of a live cluster's last minutes, opened from a file. A real cluster is not deterministic,
+//! so a recording can be viewed but not branched.
 
 mod check;
 
@@ -15,12 +15,12 @@ use std::cell::Cell;
 use std::rc::Rc;
 use yew::Callback;
 
-/// Longest recording that is opened (bytes).
+/// The size limit of a recording file.
 pub const MAX_RECORDING_BYTES: usize = 64 << 20;
-/// Its end on the page's clock; see `BEGUN`.
+/// The recording's end time on the browser's clock; see `BEGUN`.
 const END: u64 = super::BEGUN;
 
-/// What the page knows of a recording.
+/// An open recording and its playback state.
 pub struct Recorded {
     /// When it was taken, in milliseconds since 1970.
     recorded_at: u64,
@@ -49,44 +49,48 @@ impl Playback {
     }
 }
 
-/// Reads a file; `None`: it is not a recording.
+/// Parses a file. Returns `None` if it is not a cluster recording.
 #[must_use]
 pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterRecording>, String>> {
     let text = decode(bytes)?;
     let text = strip_code_fence(&text);
-    // Only a recording has this field. Inside a text its quotes would be escaped.
+    // Only a recording has this field. Inside a JSON string, the quotes would be escaped.
     let mut after_name = text.split("\"past\"").skip(1);
     if !after_name.any(|rest| rest.trim_start().starts_with(':')) {
         return None;
     }
-    // From a text, as the stream is read: reading bytes would compile every type a second time.
-    let read = serde_json::from_str::<ClusterRecording>(text);
-    let version = |version: &u32| *version > VERSION;
-    Some(match read {
-        Ok(past) if version(&past.past) => Err(t!("recording.newer").to_string()),
-        Ok(past) if past.items.is_empty() => Err(t!("recording.empty").to_string()),
-        Ok(past) => Ok(Box::new(past)),
-        Err(why) => Err(t!("recording.damaged", why)),
+    // Use `from_str` like the event stream does, since `from_slice` would instantiate every type again.
+    Some(match serde_json::from_str::<ClusterRecording>(text) {
+        // The field `past` holds the format version.
+        Ok(recording) if recording.past > VERSION => Err(t!("recording.newer").to_string()),
+        Ok(recording) if recording.items.is_empty() => Err(t!("recording.empty").to_string()),
+        Ok(recording) => Ok(Box::new(recording)),
+        Err(err) => Err(t!("recording.damaged", why = err)),
     })
 }
 
 impl Live {
     /// Shows a recording instead of a cluster.
     #[must_use]
-    pub fn open(mut past: ClusterRecording, on_change: Callback<()>) -> Live {
-        let (taken, check) = (past.taken, past.check.take());
-        let fold = backfill::rebuild(past.clone(), END);
-        let names: Vec<String> = fold.members().iter().map(|id| format!("S{id}")).collect();
+    pub fn open(mut recording: ClusterRecording, on_change: Callback<()>) -> Live {
+        let taken = recording.taken;
+        let check = recording.check.take();
+        let aggregator = backfill::rebuild(recording.clone(), END);
+        let names: Vec<String> = aggregator
+            .members()
+            .iter()
+            .map(|id| format!("S{id}"))
+            .collect();
         let recorded = Recorded {
             recorded_at: taken,
             nodes: names.join(", "),
             check,
             playback: Cell::default(),
-            source: past,
+            source: recording,
         };
         let inner = Rc::new(Inner {
             recorded: Some(recorded),
-            ..Inner::of(fold, on_change, Callback::noop())
+            ..Inner::of(aggregator, on_change, Callback::noop())
         });
         inner.cursor.set(Cursor(Some(END)));
         let weak = Rc::downgrade(&inner);
@@ -105,7 +109,7 @@ impl Live {
         Live(inner)
     }
 
-    /// When the recording was taken, in milliseconds since 1970; `None`: this is a cluster.
+    /// When the recording was taken, in Unix milliseconds. `None` for a live cluster.
     #[must_use]
     pub fn recorded_at(&self) -> Option<u64> {
         self.0
@@ -121,7 +125,7 @@ impl Live {
         recorded.is_some_and(|recorded| recorded.source.replay.is_some())
     }
 
-    /// Whether the picture moves by itself.
+    /// Whether the displayed time is advancing.
     #[must_use]
     pub fn is_playing(&self) -> bool {
         match &self.0.recorded {
@@ -138,27 +142,32 @@ impl Recorded {
         excerpt
     }
 
-    /// The moment that is shown while it runs.
+    /// The time shown during playback, or `None` while paused.
     pub fn now(&self) -> Option<u64> {
         let Playback { since, from, until } = self.playback.get()?;
         Some((from + browser_now().saturating_sub(since)).min(until))
     }
 
-    /// Goes to another moment, or lets time run from here.
-    pub fn seek(&self, cursor: &mut Cursor, action: &Action, fold: &Aggregator) -> SeekOutcome {
-        let here = self.now().or(cursor.0).unwrap_or(END);
-        cursor.0 = Some(here);
+    /// Applies a playback action.
+    pub fn seek(
+        &self,
+        cursor: &mut Cursor,
+        action: &Action,
+        aggregator: &Aggregator,
+    ) -> SeekOutcome {
+        let current = self.now().or(cursor.0).unwrap_or(END);
+        cursor.0 = Some(current);
         let playback = self.playback.take();
-        if let Some(there) = self.step(here, action) {
-            cursor.0 = Some(there);
+        if let Some(target) = self.step(current, action) {
+            cursor.0 = Some(target);
             return SeekOutcome::Moved;
         }
         match action {
             Action::Play(true) | Action::TogglePlay if playback.is_none() => {
-                let from = if here == END {
-                    fold.history().complete_from()
+                let from = if current == END {
+                    aggregator.history().complete_from()
                 } else {
-                    here
+                    current
                 };
                 self.playback.set(Some(Playback::new(from, END)));
                 return SeekOutcome::Moved;
@@ -166,15 +175,15 @@ impl Recorded {
             Action::Play(_) | Action::TogglePlay => return SeekOutcome::Moved,
             _ => {}
         }
-        let arrival = cursor.seek(action, fold, END);
-        if arrival == SeekOutcome::NotHandled {
+        let outcome = cursor.seek(action, aggregator, END);
+        if outcome == SeekOutcome::NotHandled {
             self.playback.set(playback);
         }
         cursor.0.get_or_insert(END);
-        arrival
+        outcome
     }
 
-    /// What it is, in words.
+    /// A localized description with the recording's nodes and date.
     pub fn description(&self) -> String {
         let date = js_sys::Date::new(&(self.recorded_at as f64).into());
         let date = String::from(date.to_locale_string("en-GB", &wasm_bindgen::JsValue::UNDEFINED));
@@ -187,16 +196,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recording_opens_after_an_editor_has_saved_it() {
+    fn reformatted_recording_opens() {
         let text = r#"{
             "cluster" : "c",
             "items" : [{"age": 1, "item": {"stream": {"node": 1, "connected": true}}}],
             "past" : 1,
             "taken" : 7
         }"#;
-        let marked = format!("\u{feff}{text}");
-        let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for bytes in [text.as_bytes(), marked.as_bytes(), &wide] {
+        let with_bom = format!("\u{feff}{text}");
+        let utf16: Vec<u8> = with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), with_bom.as_bytes(), &utf16] {
             assert_eq!(read(bytes).unwrap().unwrap().taken, 7);
         }
         let remarks = br#"{"remarks": [{"text": "past"}, {"text": "\"past\": 1"}]}"#;
@@ -204,15 +213,15 @@ mod tests {
     }
 
     #[test]
-    fn files_that_are_damaged_are_explained() {
+    fn invalid_files_get_specific_errors() {
         assert!(
             read(b"{\"version\":2}").is_none(),
             "a run of the playground"
         );
-        let why = |text: &str| read(text.as_bytes()).unwrap().unwrap_err();
+        let error = |text: &str| read(text.as_bytes()).unwrap().unwrap_err();
         let rest = "\"cluster\":\"c\",\"taken\":1,\"items\":[]}";
-        assert!(why(&format!("{{\"past\":1,{rest}")).contains("empty"));
-        assert!(why(&format!("{{\"past\":9,{rest}")).contains("newer version"));
-        assert!(why("{\"past\":1,\"clus").contains("damaged"));
+        assert!(error(&format!("{{\"past\":1,{rest}")).contains("empty"));
+        assert!(error(&format!("{{\"past\":9,{rest}")).contains("newer version"));
+        assert!(error("{\"past\":1,\"clus").contains("damaged"));
     }
 }

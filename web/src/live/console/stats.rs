@@ -1,5 +1,4 @@
-//! What the nodes have measured. The page asks once a second for as long as somebody looks, and only
-//! for the seconds that it lacks.
+//! Polls the cluster's metrics once a second while they are shown, and fetches only the missing samples.
 
 use crate::app::action::Action;
 use crate::app::host::Host;
@@ -16,19 +15,19 @@ use wasm_bindgen_futures::JsFuture;
 use web_sys::Response;
 use yew::prelude::*;
 
-/// From one request to the next (milliseconds).
-const PAUSE: f64 = 1_000.0;
+/// The time between requests (milliseconds).
+const POLL_INTERVAL: f64 = 1_000.0;
 /// How often a user without the root role checks that their login is still valid (milliseconds).
 const LOGIN_CHECK: f64 = 10_000.0;
-/// So many seconds are asked for again: a node may have been late with them.
-const AGAIN: u64 = 4;
-/// Figures of this age are no longer those of now (microseconds).
-const OLD: u64 = 5_000_000;
+/// The most recent samples are fetched again, because a node may have reported them late.
+const OVERLAP_SECONDS: u64 = 4;
+/// Older metrics no longer describe the present (microseconds).
+const MAX_AGE: u64 = 5_000_000;
 
 thread_local! {
-    static KNOWN: RefCell<Rc<CachedStats>> = RefCell::default();
-    /// When to ask again.
-    static DUE: Cell<f64> = const { Cell::new(0.0) };
+    static CACHE: RefCell<Rc<CachedStats>> = RefCell::default();
+    /// When the next request is due.
+    static NEXT_POLL: Cell<f64> = const { Cell::new(0.0) };
 }
 
 /// What the user's credentials allow.
@@ -43,17 +42,17 @@ pub enum Access {
     Expired,
 }
 
-/// What the server has answered.
+/// The accumulated metrics responses.
 #[derive(Clone, Debug, Default)]
 pub struct CachedStats {
-    /// Its last answer, with the seconds of those before.
+    /// The last response, merged with the samples of earlier ones.
     pub stats: Option<ClusterMetrics>,
     /// Why the last request failed.
     pub error: Option<String>,
     pub access: Access,
-    /// When that answer arrived, on the clock of the timeline.
+    /// When that response arrived, on the timeline's clock.
     arrived: u64,
-    /// That clock less the clock of the cluster (microseconds).
+    /// The timeline's clock minus the cluster's clock (microseconds).
     offset: i64,
 }
 
@@ -82,25 +81,26 @@ impl CachedStats {
         date.saturating_add_signed(self.offset)
     }
 
-    /// The age of the figures in words, if they are no longer those of now.
+    /// The formatted age of the metrics, if they are out of date.
     #[must_use]
     pub fn too_old(&self) -> Option<String> {
         let age = browser_now().saturating_sub(self.arrived);
-        (age > OLD).then(|| format_coarse(age))
+        (age > MAX_AGE).then(|| format_coarse(age))
     }
 
-    /// What is known after an answer.
+    /// Returns the cache updated with a new response.
     fn with(&self, mut new: ClusterMetrics, arrived: u64) -> CachedStats {
         let mut offset = (arrived as i64).wrapping_sub(new.taken.wrapping_mul(1_000) as i64);
         if let Some(old) = &self.stats {
-            // The answer that was quickest says most about the two clocks, unless one was set.
-            if offset.abs_diff(self.offset) < OLD {
+            // The fastest response gives the best clock offset, unless a clock was stepped.
+            if offset.abs_diff(self.offset) < MAX_AGE {
                 offset = offset.min(self.offset);
             }
-            new.seconds = joined(&old.seconds, &new.seconds, new.taken / 1_000);
+            new.seconds = merge_samples(&old.seconds, &new.seconds, new.taken / 1_000);
             for node in new.nodes.iter_mut().filter(|node| node.version.is_empty()) {
                 if let Some(before) = old.nodes.iter().find(|before| before.id == node.id) {
-                    (node.version, node.older) = (before.version.clone(), before.older);
+                    node.version = before.version.clone();
+                    node.older = before.older;
                 }
             }
         }
@@ -114,9 +114,9 @@ impl CachedStats {
     }
 }
 
-/// The seconds of the last ten minutes. Of two accounts of one second, that with more requests is
-/// from more nodes.
-fn joined(old: &[MetricsSample], new: &[MetricsSample], now: u64) -> Vec<MetricsSample> {
+/// Merges samples and drops those older than ten minutes. Of two samples for the same second, the one with
+/// more requests wins, because it covers more nodes.
+fn merge_samples(old: &[MetricsSample], new: &[MetricsSample], now: u64) -> Vec<MetricsSample> {
     let is_kept = |second: &&MetricsSample| second.at <= now && now - second.at <= HISTORY_SECONDS;
     let mut all: Vec<MetricsSample> = old.iter().filter(is_kept).copied().collect();
     for second in new {
@@ -133,33 +133,33 @@ fn joined(old: &[MetricsSample], new: &[MetricsSample], now: u64) -> Vec<Metrics
 /// The latest statistics.
 #[must_use]
 pub fn cached_stats() -> Rc<CachedStats> {
-    KNOWN.with_borrow(Rc::clone)
+    CACHE.with_borrow(Rc::clone)
 }
 
 /// Returns the latest statistics, and requests new ones if it is time.
 #[must_use]
 pub fn poll(live: &Live) -> Rc<CachedStats> {
     // A node may reject the event stream because of the login, and only this request reveals that.
-    if DUE.get() <= real_now() && (Host::is_node() || live.status().connected_nodes > 0) {
-        DUE.set(f64::INFINITY);
-        wasm_bindgen_futures::spawn_local(ask(cached_stats()));
+    if NEXT_POLL.get() <= real_now() && (Host::is_node() || live.status().connected_nodes > 0) {
+        NEXT_POLL.set(f64::INFINITY);
+        wasm_bindgen_futures::spawn_local(fetch(cached_stats()));
     }
     cached_stats()
 }
 
-async fn ask(known: Rc<CachedStats>) {
-    let lacking = browser_now().saturating_sub(known.arrived) / 1_000_000;
+async fn fetch(known: Rc<CachedStats>) {
+    let missing_seconds = browser_now().saturating_sub(known.arrived) / 1_000_000;
     let request = Request {
         method: "GET",
         path: format!(
             "v1/figures?seconds={}",
-            (lacking + AGAIN).min(HISTORY_SECONDS)
+            (missing_seconds + OVERLAP_SECONDS).min(HISTORY_SECONDS)
         ),
         body: None,
     };
     let mut access = known.access;
-    let mut due = real_now() + PAUSE;
-    let answer = match send(&request).await {
+    let mut due = real_now() + POLL_INTERVAL;
+    let result = match send(&request).await {
         Ok(reply) if reply.status == 200 => {
             serde_json::from_str(&reply.body).map_err(|_| t!("live.other_version").to_string())
         }
@@ -173,33 +173,33 @@ async fn ask(known: Rc<CachedStats>) {
             }
             Err(t!("console.metrics_failed", why = describe_problem(&reply)))
         }
-        Err(why) => Err(t!("console.metrics_failed", why)),
+        Err(err) => Err(t!("console.metrics_failed", why = err)),
     };
-    KNOWN.set(Rc::new(match answer {
-        Ok(figures) => known.with(figures, browser_now()),
+    CACHE.set(Rc::new(match result {
+        Ok(metrics) => known.with(metrics, browser_now()),
         Err(problem) => CachedStats {
             error: Some(problem),
             access,
             ..CachedStats::clone(&known)
         },
     }));
-    DUE.set(due);
+    NEXT_POLL.set(due);
 }
 
-/// A button that sends a request for which the server wants a user. The browser then asks for the
-/// password, and sends it with all later requests.
-pub fn sign_in(act: &Callback<Action>) -> Html {
-    let act = act.clone();
+/// A button that sends a request that needs authentication. The browser then prompts for a password, and
+/// sends it with all later requests.
+pub fn sign_in(dispatch: &Callback<Action>) -> Html {
+    let dispatch = dispatch.clone();
     let onclick = Callback::from(move |_| {
         // Without the usual time limit, which would close the browser's dialog.
-        let asked = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
-        let (Some(asked), act) = (asked, act.clone()) else {
+        let request = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
+        let (Some(request), dispatch) = (request, dispatch.clone()) else {
             return;
         };
         wasm_bindgen_futures::spawn_local(async move {
-            let answer = JsFuture::from(asked).await;
-            if answer.is_ok_and(|answer| Response::from(answer).status() == 403) {
-                act.emit(Action::Toast(t!("console.not_root").to_string()));
+            let result = JsFuture::from(request).await;
+            if result.is_ok_and(|result| Response::from(result).status() == 403) {
+                dispatch.emit(Action::Toast(t!("console.not_root").to_string()));
             }
         });
     });
@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seconds_stay_ten_minutes_and_a_silent_node_takes_none_away() {
+    fn merge_keeps_ten_minutes_and_the_fuller_sample() {
         let seconds = |all: &[(u64, u64)]| {
             let second = |&(at, requests)| MetricsSample {
                 at,
@@ -223,6 +223,6 @@ mod tests {
         let old = seconds(&[(1, 5), (700, 9), (702, 1), (9_000, 1)]);
         let new = seconds(&[(700, 2), (701, 3), (702, 4), (703, 5)]);
         let expected = seconds(&[(700, 9), (701, 3), (702, 4), (703, 5)]);
-        assert_eq!(joined(&old, &new, 704), expected);
+        assert_eq!(merge_samples(&old, &new, 704), expected);
     }
 }

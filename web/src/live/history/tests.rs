@@ -101,7 +101,7 @@ fn idle_node_keeps_ten_minutes_of_history() {
         "{retained}"
     );
     assert!(track.states.len() < 3_600, "similar states are merged");
-    assert!(track.state_bytes <= STATE_BYTES);
+    assert!(track.state_bytes <= MAX_STATE_BYTES);
     // Merging must not move a state far from the time at which it was reported.
     let state = aggregator
         .history()
@@ -125,7 +125,7 @@ fn busy_node_history_is_bounded_in_bytes() {
         aggregator.on_report(now, report(tick + 1, now, event(tick, routine())));
     }
     let (_, track) = aggregator.history().nodes().next().unwrap();
-    assert!(track.state_bytes <= STATE_BYTES && track.states.len() <= MAX_STATES);
+    assert!(track.state_bytes <= MAX_STATE_BYTES && track.states.len() <= MAX_STATES);
     assert!(aggregator.history().events(u64::MAX, usize::MAX).len() <= events::MAX_EVENTS);
     let total_size: usize = track
         .states
