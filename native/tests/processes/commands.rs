@@ -330,8 +330,8 @@ async fn node_restarts_with_only_data_and_listen_flags() {
 #[tokio::test]
 async fn status_ignores_a_removed_node() {
     let cluster = Cluster::start(3, &[]);
-    status(&cluster, &["put", "a", "1", "--timeout", "60"]);
-    status(&cluster, &["member", "remove", "3", "--timeout", "60"]);
+    stdout_of(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    stdout_of(&cluster, &["member", "remove", "3", "--timeout", "60"]);
     let knows = async || {
         cluster
             .try_status(3)
