@@ -5,9 +5,9 @@
 //! running node, relays the nodes' event streams and injects faults, so the UI survives the loss of
 //! any node. It listens only on loopback, except for the poll example (`--share`).
 //!
-//! Reading order: this file (startup and shutdown), `folder` and `ports` (persistent state),
-//! `process` and `fleet` (child processes), `server` (routes), `forward`, `board`, `relay`,
-//! `pages`, `chaos`, `cuts`.
+//! Reading order: this file (startup and shutdown), `data_dir` and `ports` (persistent state),
+//! `process` and `fleet` (child processes), `server` (routes), `forward`, `event_hub`, `relay`,
+//! `observe`, `chaos`, `cuts`.
 
 mod browser;
 mod chaos;

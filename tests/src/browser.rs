@@ -198,7 +198,7 @@ impl Browser {
         .await
     }
 
-    /// Presses a key or a chord: `a`, `SpaceStatus`, `ArrowLeft`, `Control+Shift+z`.
+    /// Presses a key or a chord: `a`, `Space`, `ArrowLeft`, `Control+Shift+z`.
     pub async fn press(&self, keys: &str) -> Result<()> {
         self.perform(input::chord(keys)?).await
     }

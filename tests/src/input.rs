@@ -12,7 +12,7 @@ use fantoccini::key::Key;
 /// The duration of each pointer move, long enough for the page to see motion.
 const MOVE_DURATION: Duration = Duration::from_millis(30);
 
-/// The actions for a key or a chord such as `a`, `SpaceStatus`, `ArrowLeft`, `Control+Shift+z`.
+/// The actions for a key or a chord such as `a`, `Space`, `ArrowLeft`, `Control+Shift+z`.
 pub(crate) fn chord(keys: &str) -> Result<KeyActions> {
     let values = if keys == "+" {
         vec!['+']

@@ -3,7 +3,7 @@
 /// The URL of a node: `http://host:port` or `https://host:port`, with nothing after it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerUrl {
-    /// `host:port`, for connecting and for the `NodeLoad` header. The name is resolved on every
+    /// `host:port`, for connecting and for the `Host` header. The name is resolved on every
     /// connection.
     pub authority: String,
     /// Whether the scheme is `https`.

@@ -91,7 +91,7 @@ impl<C: Caller> Node<C> {
         replica
     }
 
-    /// What [`ReconfigureStep::Queued`](super::ReconfigureStep::Queued) would give to a replica, for a driver that records it.
+    /// What [`ReplicaWork::Queued`](super::ReplicaWork::Queued) would give to a replica, for a driver that records it.
     #[must_use]
     pub fn next_work(&self, group: u32) -> Option<Work<'_>> {
         let state = self.groups.get(group as usize)?;

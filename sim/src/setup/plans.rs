@@ -21,7 +21,7 @@ pub struct FaultPlan {
     /// The rate of single-node faults that target the leader.
     #[serde(rename = "aim_per_million")]
     pub target_leader_per_million: u32,
-    /// Weight of crashes, which lose all or most unsynced writes (see [`DiskModel`]).
+    /// Weight of crashes, which lose all or most unsynced writes (see [`DiskModel`](crate::DiskModel)).
     pub crash: u32,
     /// Weight of freezes.
     pub freeze: u32,

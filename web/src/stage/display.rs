@@ -1,7 +1,7 @@
 //! What the stage and the logs show: only what a lesson has explained, with the things that its caption
 //! names highlighted.
 //!
-//! `lesson` derives these options from a lesson's file, `names` finds what a caption names, and
+//! `lesson` derives these options from a lesson's file, `mentions` finds what a caption names, and
 //! `sentence` emphasizes those names in the text.
 
 mod lesson;

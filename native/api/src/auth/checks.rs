@@ -48,7 +48,7 @@ fn need(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     match route.split_once('/').unwrap_or((route, "")) {
         // `connection` keeps all but nodes away from `peer`.
         ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
-        // Nodes find each other by it, and new ones get their ids. `figures` checks its caller itself.
+        // Nodes find each other by it, and new ones get their ids. `stats` checks its caller itself.
         ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
             RequiredAccess::Public
         }

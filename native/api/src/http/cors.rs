@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_wire::client::HEADER_CLUSTER;
 
-/// Removes the `RequestContext` header if it names a cluster node, so that the cross-origin check accepts
+/// Removes the `Origin` header if it names a cluster node, so that the cross-origin check accepts
 /// the request. Returns the removed value.
 pub(crate) fn take_sibling_origin(
     node: &LocalNode,

@@ -4,7 +4,7 @@
 //! docs/reference/http-api.md is generated from this document, and a test compares it with the
 //! actual routes.
 //!
-//! The table is also what a node goes by: `accepted` refuses whatever it does not list for a route.
+//! The table is also what a node goes by: `validation` refuses whatever it does not list for a route.
 
 mod descriptions;
 

@@ -4,7 +4,7 @@
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, KeyboardEvent};
 
-/// Normalizes a key to its name in the shortcut table, such as `X`, `Shift+T`, `SpaceStatus` or `,`.
+/// Normalizes a key to its name in the shortcut table, such as `X`, `Shift+T`, `Space` or `,`.
 #[must_use]
 pub fn name(key: &str, shift: bool) -> String {
     let is_letter = key.len() == 1 && key.as_bytes()[0].is_ascii_alphabetic();

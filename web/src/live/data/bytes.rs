@@ -5,7 +5,7 @@
 const BYTES_PER_LINE: usize = 16;
 
 /// Escapes a key for display. Invalid UTF-8 and invisible characters are written as `\xff`. The
-/// encoding is lossless, and [`key`] reverses it.
+/// encoding is lossless, and [`unescape_key`] reverses it.
 #[must_use]
 pub fn escape_key(key: &[u8]) -> String {
     let mut text = String::new();
@@ -31,7 +31,7 @@ pub fn escape_key(key: &[u8]) -> String {
     text
 }
 
-/// Unescapes the output of [`text`].
+/// Unescapes the output of [`escape_key`].
 #[must_use]
 pub fn unescape_key(text: &str) -> Vec<u8> {
     let digit = |digit: &u8| char::from(*digit).to_digit(16);
