@@ -88,7 +88,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     let (phase, phases) = tokio::sync::watch::channel(ShutdownPhase::default());
     let listeners = vec![(listener, ListenerPolicy::OPEN)];
     let mut serving = tokio::spawn(listener::serve(listeners, routes, None, phases.clone()));
-    say(&describe(&fleet, &dir, port, new));
+    print_line(&describe(&fleet, &dir, port, new));
     if let Some((listener, address)) = shared {
         let routes = server::shared_routes(&board, &client, address.ip());
         let policy = ListenerPolicy {
@@ -101,13 +101,13 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
             None,
             phases,
         ));
-        say(&format!(
+        print_line(&format!(
             "The poll is at http://{address}/poll\nWARNING: that address has no TLS. Unless \
              authentication is enabled, anyone who can reach it can change all keys and users."
         ));
     }
     if let Some(warning) = file_limit_warning {
-        say(&warning);
+        print_line(&warning);
     }
     if !flags.no_open {
         browser::open(&format!("http://127.0.0.1:{port}/"));
@@ -117,7 +117,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
         served = &mut serving => Some(format!("the server on port {port} stopped: {served:?}")),
     };
     phase.send_replace(ShutdownPhase::Closing);
-    say("Stopping all nodes.");
+    print_line("Stopping all nodes.");
     fleet.stop(signals.next()).await;
     if failed.is_none() {
         // Deliver the nodes' last responses.
@@ -182,7 +182,7 @@ async fn start(
                 .any(|child| child.node == *node && child.pid.is_none())
         };
         if unresponsive.iter().any(|node| down(node) && taken(node)) {
-            say("A port is already in use; retrying with different ports.");
+            print_line("A port is already in use; retrying with different ports.");
             fleet.kill_all().await;
             continue;
         }
@@ -227,6 +227,6 @@ fn describe(fleet: &Fleet, folder: &PlayDir, port: u16, new: bool) -> String {
 }
 
 /// Prints a line to standard output. A closed stdout must not stop the supervisor.
-fn say(text: &str) {
+fn print_line(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }

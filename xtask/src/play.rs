@@ -50,7 +50,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let listener = flags.listen().map_err(Error::msg)?;
     flags.listen_shared().map_err(Error::msg)?;
     let playground = Playground::start(listener.try_clone()?, Profile::Quick.folder(workspace))?;
-    log(Progress::NoPage.why());
+    print_line(Progress::NoPage.why());
     let build = cfg!(unix)
         .then(|| QuickBuild::start(workspace))
         .transpose()?;
@@ -60,7 +60,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let mut show = |progress: Progress| {
         let url = playground.url();
         playground.report(progress);
-        log(&format!(
+        print_line(&format!(
             "\nThe playground is at {url}\n{}\n",
             progress.why()
         ));
@@ -77,7 +77,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let binary = match await_server(build, timeout, || show(Progress::Building)) {
         Ok(binary) => binary,
         Err(error) => {
-            log(&format!("xtask: {error:#}"));
+            print_line(&format!("xtask: {error:#}"));
             show(Progress::Failed);
             serve_forever();
         }
@@ -115,7 +115,7 @@ fn await_server(build: QuickBuild, timeout: Duration, on_slow: impl FnOnce()) ->
 
 /// Keeps serving the playground and the lessons when no real nodes can be started.
 fn serve_forever() -> ! {
-    log("The playground and the lessons work without them. Ctrl-C stops serving them.");
+    print_line("The playground and the lessons work without them. Ctrl-C stops serving them.");
     loop {
         std::thread::park();
     }
@@ -136,7 +136,7 @@ fn exec_server(_: Command, _: TcpListener) -> Error {
 }
 
 /// Prints to standard error, like cargo. Standard output is reserved for the server.
-fn log(text: &str) {
+fn print_line(text: &str) {
     eprintln!("{text}");
 }
 

@@ -3,7 +3,7 @@
 //! `cargo xtask play` also compiles this file, including on Windows, so it may use only the
 //! standard library.
 
-use super::say;
+use super::print_line;
 use std::process::{Command, Stdio};
 
 /// Opens a URL. If that fails, it prints the URL.
@@ -19,7 +19,7 @@ pub fn open(url: &str) {
         .iter()
         .any(|name| std::env::var_os(name).is_some());
     if program == "xdg-open" && !has_display {
-        say(&format!("No display found; open {url} in a browser."));
+        print_line(&format!("No display found; open {url} in a browser."));
         return;
     }
     let mut command = Command::new(program);
@@ -34,7 +34,7 @@ pub fn open(url: &str) {
     std::thread::spawn(move || {
         let result = command.status();
         if !result.is_ok_and(|status| status.success()) {
-            say(&format!("Could not launch a browser; open {url} manually."));
+            print_line(&format!("Could not launch a browser; open {url} manually."));
         }
     });
 }

@@ -6,7 +6,7 @@
 
 use super::cuts::{Cuts, LinkChanges, PartitionError, partition};
 use super::fleet::{Fleet, FleetError};
-use super::say;
+use super::print_line;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -125,7 +125,7 @@ impl FaultHandler {
             }
             let mut cuts = handler.cuts.lock().await;
             if handler.sync_links(&mut cuts, &[node]).await.is_err() {
-                say(&format!(
+                print_line(&format!(
                     "Node {node} did not apply the link faults; heal the network or cut the links \
                      again."
                 ));

@@ -4,8 +4,8 @@
 //! its last log lines, and stays down until it is restarted. No process is left after
 //! [`Fleet::stop`].
 
+use super::print_line;
 use super::process::{Exit, Process};
-use super::say;
 use hyper::http::{HeaderMap, Method};
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_wire::observe::ProcessView;
@@ -320,7 +320,7 @@ impl Fleet {
         }
         self.signal_all(Signal::KILL);
         if !self.until(KILL_WAIT, all_gone).await {
-            say("Some nodes did not exit; they will be terminated when this process exits.");
+            print_line("Some nodes did not exit; they will be terminated when this process exits.");
         }
     }
 
@@ -355,7 +355,7 @@ impl Fleet {
             let status = &exit.status;
             let lines = exit.lines.join("\n    ");
             let log = self.launch.data[&node].join("log.txt");
-            say(&format!(
+            print_line(&format!(
                 "Node {node} (process {pid}) exited unexpectedly with {status}. It stays down \
                  until you restart it in the web UI.\n  Last lines of {}:\n    {lines}",
                 log.display()

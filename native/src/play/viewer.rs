@@ -1,6 +1,6 @@
 //! Serves the web UI with one recording and no cluster, for `raftwerk check --open`.
 
-use super::{browser, say, server};
+use super::{browser, print_line, server};
 use crate::ui;
 use axum::body::Bytes;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
@@ -30,7 +30,7 @@ pub async fn serve(listener: TcpListener, recording: Vec<u8>) -> Result<(), Stri
         ui::routes(ui::STANDALONE).route("/recording.json", get((headers, Bytes::from(recording))));
     let routes = server::guarded(routes, address.ip());
     let url = format!("http://{address}/?check");
-    say(&format!(
+    print_line(&format!(
         "\nShowing the failure at {url}\nPress Ctrl-C to stop."
     ));
     browser::open(&url);
