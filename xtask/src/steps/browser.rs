@@ -26,6 +26,7 @@ const VIEWS: &[&str] = &[
     "playground::spacetime::diagram_selects_messages",
     "playground::released::",
     "console::the_leader_is_killed_under_load",
+    "replay::the_static_site",
     "data::changes::edits_detect_concurrent_writes",
     "check::failure_viewer",
     "sign_in::",
