@@ -54,7 +54,7 @@ pub struct PeerObservation {
     pub node: NodeId,
     /// The member's `matchIndex`.
     pub matched: Index,
-    /// When it was last heard in this term.
+    /// When the member last replied in this term.
     pub heard: Option<Time>,
     /// Its log is corrupt: it is live, but does not vote until that is restored.
     pub suspect: bool,
@@ -142,6 +142,7 @@ impl Autopilot {
         {
             return None;
         }
+        // The first rule that yields a safe decision wins.
         let rules = [Self::shrink, Self::replace, Self::promote, Self::forget];
         let mut decisions = rules.iter().filter_map(|rule| rule(self, now, observation));
         let decision =
@@ -161,6 +162,7 @@ impl Autopilot {
     /// Updates the health of every member.
     fn update_health(&mut self, now: Time, observation: &Observation<'_>) {
         let policy = self.policy;
+        // After a gap between observations, the leader cannot know how the members behaved.
         let has_gap = self
             .last_observed
             .is_none_or(|last_observed| now.since(last_observed) > policy.contact);
@@ -188,33 +190,34 @@ impl Autopilot {
     }
 
     /// For how long a learner has been steady, if that is long enough.
-    fn steady(&self, now: Time, node: NodeId) -> Option<Span> {
+    fn steady_for(&self, now: Time, node: NodeId) -> Option<Span> {
         let span = now.since(self.health.get(&node)?.steady?);
         let enough = span >= self.policy.stable_after || !self.is_enabled(Guard::Steady);
         enough.then_some(span)
     }
 
     /// For how long a member has been silent, if that is at least `limit`.
-    fn silent(&self, now: Time, node: NodeId, limit: Span) -> Option<Span> {
+    fn silent_for(&self, now: Time, node: NodeId, limit: Span) -> Option<Span> {
         let span = now.since(self.health.get(&node)?.silent?);
         (span >= limit || !self.is_enabled(Guard::Dead)).then_some(span)
     }
 
     /// The voter that has been dead for longest.
-    fn dead(&self, now: Time, members: &Members) -> Option<(NodeId, Span)> {
+    fn longest_dead_voter(&self, now: Time, members: &Members) -> Option<(NodeId, Span)> {
         let limit = self.policy.dead_after;
         let voters = members.voters.iter();
-        let dead = voters.filter_map(|node| Some((*node, self.silent(now, *node, limit)?)));
+        let dead = voters.filter_map(|node| Some((*node, self.silent_for(now, *node, limit)?)));
         dead.max_by_key(|(node, span)| (span.0, Reverse(*node)))
     }
 
     /// The learner that has been steady for longest.
-    fn spare(&self, now: Time, members: &Members) -> Option<(NodeId, Span)> {
+    fn steadiest_learner(&self, now: Time, members: &Members) -> Option<(NodeId, Span)> {
         let learners = members.learners.iter();
-        let steady = learners.filter_map(|node| Some((*node, self.steady(now, *node)?)));
+        let steady = learners.filter_map(|node| Some((*node, self.steady_for(now, *node)?)));
         steady.max_by_key(|(node, span)| (span.0, Reverse(*node)))
     }
 
+    /// With too many voters, demotes a dead voter, or else the least healthy one.
     fn shrink(&self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
         let members = observation.members;
         let wanted = self.policy.target;
@@ -222,7 +225,7 @@ impl Autopilot {
         if voters <= wanted {
             return None;
         }
-        let dead = self.dead(now, members);
+        let dead = self.longest_dead_voter(now, members);
         let voter = match dead {
             Some((node, _)) => node,
             // Prefer a voter that cannot vote, and then the one with the lowest `matchIndex`.
@@ -247,9 +250,10 @@ impl Autopilot {
         })
     }
 
+    /// Swaps a dead voter for a steady learner.
     fn replace(&self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
-        let (dead, silent) = self.dead(now, observation.members)?;
-        let (spare, steady) = self.spare(now, observation.members)?;
+        let (dead, silent) = self.longest_dead_voter(now, observation.members)?;
+        let (spare, steady) = self.steadiest_learner(now, observation.members)?;
         let target = promoted(&demoted(observation.members, dead), spare);
         let reason = Reason::Replace {
             dead,
@@ -260,13 +264,14 @@ impl Autopilot {
         Some(Decision { target, reason })
     }
 
+    /// With too few voters, promotes a steady learner.
     fn promote(&self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
         let voters = observation.members.voters.len() as u64;
         let wanted = self.policy.target;
         if voters >= wanted {
             return None;
         }
-        let (learner, steady) = self.spare(now, observation.members)?;
+        let (learner, steady) = self.steadiest_learner(now, observation.members)?;
         let target = promoted(observation.members, learner);
         let reason = Reason::Promote {
             learner,
@@ -277,10 +282,11 @@ impl Autopilot {
         Some(Decision { target, reason })
     }
 
+    /// Removes a learner that has not replied for `forget_after`.
     fn forget(&self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
         let limit = self.policy.forget_after;
         let learners = observation.members.learners.iter();
-        let lost = learners.filter_map(|node| Some((*node, self.silent(now, *node, limit)?)));
+        let lost = learners.filter_map(|node| Some((*node, self.silent_for(now, *node, limit)?)));
         let (learner, silent) = lost.max_by_key(|(node, span)| (span.0, Reverse(*node)))?;
         let mut target = observation.members.clone();
         target.learners.retain(|node| *node != learner);
@@ -297,12 +303,12 @@ impl Autopilot {
                 || seen.is_some_and(|peer| peer.may_elect(now, &self.policy))
         };
         // How many more live voters can fail before the quorum is lost, or `None` if it already is.
-        let spare = |voters: &[NodeId]| {
+        let fault_tolerance = |voters: &[NodeId]| {
             let live = voters.iter().filter(|node| is_live(node)).count();
             live.checked_sub(voters.len() / 2 + 1)
         };
-        let before = spare(&observation.members.voters);
-        let after = spare(&target.voters);
+        let before = fault_tolerance(&observation.members.voters);
+        let after = fault_tolerance(&target.voters);
         let safe = match (before, after) {
             (Some(before), Some(after)) => after >= before.min(self.policy.tolerated()),
             _ => false,
@@ -334,7 +340,7 @@ impl PeerObservation {
     }
 }
 
-/// The members with `voter` demoted to a learner, so that it becomes a spare if it returns.
+/// The members with `voter` demoted to a learner, so that it can be promoted again later.
 fn demoted(members: &Members, voter: NodeId) -> Members {
     let mut members = members.clone();
     members.voters.retain(|node| *node != voter);

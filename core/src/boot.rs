@@ -40,7 +40,7 @@ impl fmt::Display for BootError {
             BootError::Config(reasons) => {
                 write!(f, "invalid configuration: {}", reasons.join("; "))
             }
-            BootError::Log(why) => write!(f, "the data on disk is inconsistent: {why}"),
+            BootError::Log(reason) => write!(f, "the data on disk is inconsistent: {reason}"),
         }
     }
 }
@@ -84,12 +84,12 @@ impl Raft {
         let first = entries.first().map(|entry| entry.id.index);
         let log = Log::restore(snapshot.as_ref(), entries).map_err(BootError::Log)?;
         if log.last().term > hard_state.term {
-            let why = format!(
+            let reason = format!(
                 "entry {} is newer than the stored term {}",
                 log.last(),
                 hard_state.term
             );
-            return Err(BootError::Log(why));
+            return Err(BootError::Log(reason));
         }
         let last = log.last().index;
         // A log that ends before the snapshot would leave a gap, so the first write deletes it.
@@ -139,6 +139,7 @@ impl Raft {
             tracer: Tracer::default(),
             uncapped_commit: Default::default(),
         };
+        // Request IDs start at a random value, so that replies from before a restart cannot match.
         raft.reads.request = raft.rng.bits();
         raft.quorum_reads.request = raft.reads.request;
         raft.staleness.token = raft.reads.request;

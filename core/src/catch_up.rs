@@ -24,6 +24,7 @@ pub(crate) struct CatchUp {
 }
 
 impl CatchUp {
+    /// When the change is aborted unless the peer replies.
     fn silent_due(&self, peer: &Progress, timeout: Span) -> Time {
         peer.heard.unwrap_or_default().max(self.since) + timeout
     }
@@ -46,19 +47,19 @@ impl Raft {
             return;
         };
         let mut done = Vec::new();
-        let mut lost = None;
+        let mut failed_learner = None;
         for (node, round) in rounds.iter_mut().filter(|(_, round)| !round.done) {
             let Some(peer) = leading.peers.get(node) else {
                 continue;
             };
             // At most two iterations: after a new round begins, its goal is ahead of the peer.
-            while peer.match_index >= round.goal && !round.done && lost.is_none() {
+            while peer.match_index >= round.goal && !round.done && failed_learner.is_none() {
                 let took = now.since(round.since);
                 if took < timing.election_min {
                     round.done = true;
                     done.push((*node, round.round, took));
                 } else if round.round >= limit {
-                    lost = Some(*node);
+                    failed_learner = Some(*node);
                 } else {
                     round.round += 1;
                     round.goal = last;
@@ -66,13 +67,13 @@ impl Raft {
                 }
             }
             if !round.done && now >= round.silent_due(peer, timeout) {
-                lost = Some(*node);
+                failed_learner = Some(*node);
             }
         }
         for (peer, round, took) in done {
             self.trace(|_| Kind::LearnerCaughtUp { peer, round, took });
         }
-        if let Some(node) = lost {
+        if let Some(node) = failed_learner {
             self.abort_change(Abort::NotCaughtUp(node));
         }
     }

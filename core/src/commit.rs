@@ -23,6 +23,7 @@ impl Raft {
             .log
             .term_at(to)
             .expect("what a majority matches is in the log");
+        // Counting replicas never commits an entry from an earlier term (paper 5.4.2).
         if term < self.hard_state.term {
             return self.trace_commit_withheld(LogId { term, index: to });
         }
@@ -44,8 +45,11 @@ impl Raft {
 
     /// A node's `matchIndex`. For the leader itself, this is its last durable index.
     fn counted_match(&self, leading: &LeaderState, node: NodeId) -> Index {
-        let own = self.durability.index;
-        leading.peers.get(&node).map_or(own, Progress::counted)
+        let own_durable = self.durability.index;
+        leading
+            .peers
+            .get(&node)
+            .map_or(own_durable, Progress::counted)
     }
 
     fn commit_up_to(&mut self, to: Index) {

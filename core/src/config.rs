@@ -212,9 +212,9 @@ impl Config {
     /// Returns one message per invalid setting.
     pub fn validate(&self) -> Result<(), Vec<String>> {
         let mut problems = Vec::new();
-        let mut require = |holds: bool, why: &str| {
+        let mut require = |holds: bool, message: &str| {
             if !holds {
-                problems.push(why.to_string());
+                problems.push(message.to_string());
             }
         };
         let timing = &self.timing;
@@ -270,9 +270,9 @@ impl Config {
             "drift_ppm and lease_safety leave nothing of election_min for a lease: lower drift_ppm \
              or raise election_min",
         );
-        let pilot = self.autopilot.iter();
+        let autopilot_policy = self.autopilot.iter();
         problems.extend(
-            pilot
+            autopilot_policy
                 .flat_map(|policy| policy.wrong(timing))
                 .map(str::to_string),
         );
@@ -422,7 +422,10 @@ mod tests {
         for config in [server, demo] {
             assert_eq!(config.validate(), Ok(()));
             assert!(config.limits.command_bytes > 1 << 20, "a value has 1 MiB");
-            assert!(config.limits.term_jump > 1 << 30, "nodes may be away long");
+            assert!(
+                config.limits.term_jump > 1 << 30,
+                "a node may miss many terms"
+            );
         }
     }
 }

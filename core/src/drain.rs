@@ -57,6 +57,7 @@ impl Raft {
         }
     }
 
+    /// The full drain: advances every pending operation, and then builds all outputs.
     #[inline(never)]
     fn drain_all(&mut self) {
         if self.fenced.is_none() {
@@ -176,7 +177,7 @@ impl Raft {
         let applying = self.applying;
         let term = self.hard_state.term;
         if let State::Leader(leading) = &mut self.state {
-            let reached = |proposal: &mut (Index, Ticket)| proposal.0 <= applying;
+            let reached = |(index, _): &mut (Index, Ticket)| *index <= applying;
             while let Some((index, ticket)) = leading.pending.pop_front_if(reached) {
                 let id = LogId { term, index };
                 self.settled.push_back((ticket, Outcome::Committed(id)));
@@ -184,6 +185,7 @@ impl Raft {
         }
     }
 
+    /// Emits the result of each completed request.
     #[inline(always)]
     fn drain_settled(&mut self) {
         while let Some((ticket, outcome)) = self.settled.pop_front() {
@@ -191,6 +193,7 @@ impl Raft {
         }
     }
 
+    /// Reports the proposals, membership changes, transfers and reads that have completed.
     fn drain_responses(&mut self) {
         let applying = self.applying;
         self.settle_committed();
@@ -278,6 +281,7 @@ impl Raft {
         if std::mem::take(&mut self.trust_restored) {
             self.outputs.push(|| Output::Trusted);
         }
+        // A fenced node has halted. `why` is the cause.
         if let Some(why) = self.fenced
             && !self.reported_fence
         {

@@ -14,6 +14,7 @@ struct PendingWrite {
     hard_state: HardState,
     /// The last index that is durable once this write completes.
     covers: Index,
+    /// When the write was issued.
     at: Time,
 }
 

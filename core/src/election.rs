@@ -73,6 +73,7 @@ impl Raft {
     /// snapshot.
     pub(crate) fn may_campaign(&self) -> bool {
         let stalled = self.disk_stalled_due().is_some_and(|due| self.now >= due);
+        // `open` means that the latest membership is not committed yet.
         let votes = |membership: &Membership| membership.members.is_voter(self.id());
         let newest = self.membership();
         let open = newest.is_some_and(|newest| newest.index() > self.commit_index);
@@ -236,10 +237,12 @@ impl Raft {
     pub(crate) fn on_pre_vote(&mut self, to: NodeId, proposed: Term, theirs: LogId) {
         let term = self.hard_state.term;
         let mine = self.log.last();
+        // The first reason to reject applies. `heard` is the time since contact with the leader,
+        // and a suspect node is one with a corrupt log.
         let refusal = if let Some((leader, heard)) = self.live_leader() {
             Some(VoteRefusal::LeaderAlive { leader, heard })
-        } else if let Some(silence) = self.silence() {
-            Some(silence)
+        } else if let Some(promise_refusal) = self.silence() {
+            Some(promise_refusal)
         } else if self.is_suspect() {
             Some(VoteRefusal::Suspect)
         } else if self.knows_no_members() {
@@ -282,6 +285,7 @@ impl Raft {
             },
         );
         if refusal.is_none() {
+            // During a fast failover, delay this node's own pre-vote so that the candidate can win.
             self.yield_to(to, theirs);
         }
     }
@@ -292,14 +296,16 @@ impl Raft {
         let term = self.hard_state.term;
         let mine = self.log.last();
         let behind = is_behind(theirs, mine);
-        let silence = self.silence().filter(|_| !transfer);
+        // With lease reads, this node may have promised not to vote for a while, because a leader's
+        // lease relies on it. A leadership transfer is exempt from that promise.
+        let promise_refusal = self.silence().filter(|_| !transfer);
         let refusal = match self.hard_state.vote {
             // A corrupt log may lack committed entries, so the comparison would be unsafe.
             _ if self.is_suspect() => Some(VoteRefusal::Suspect),
             _ if self.knows_no_members() => Some(VoteRefusal::NoMembership),
             // A repeated request is granted again, unless the candidate's log is now behind.
             Some(vote) if vote == to && !behind => None,
-            _ if silence.is_some() => silence,
+            _ if promise_refusal.is_some() => promise_refusal,
             Some(_) if matches!(self.state, State::Leader(_)) => Some(VoteRefusal::Leading),
             Some(vote) if vote != to => Some(VoteRefusal::VotedFor(vote)),
             _ if behind => Some(VoteRefusal::LogBehind { theirs, mine }),
@@ -316,6 +322,7 @@ impl Raft {
             return self.send(to, Body::VoteReply { granted: false });
         }
         self.hard_state.vote = Some(to);
+        // The reply is withheld until `votedFor` is durable. `on_hard_state_durable` sends it.
         self.held_vote = Some(to);
         self.reset_election_timer();
         self.promise_not_to_vote(Silence::Voted);
@@ -361,6 +368,7 @@ impl Raft {
             });
             self.send(to, Body::VoteReply { granted: true });
         }
+        // A candidate counts its own vote once that is durable, and only then sends RequestVote.
         let own_id = self.id();
         if let State::Candidate {
             votes, transfer, ..
@@ -416,7 +424,7 @@ impl Raft {
         };
         // Keyed by voter, so a duplicate reply counts once.
         votes.insert(from, granted);
-        let counts = |vote: &(&NodeId, &bool)| *vote.1 && members.is_voter(*vote.0);
+        let counts = |(node, granted): &(&NodeId, &bool)| **granted && members.is_voter(**node);
         let yes = votes.iter().filter(counts).count();
         let tally = quorum::tally(&members, |node| votes.get(&node).copied());
         let need = quorum::majority(members.voters.len());

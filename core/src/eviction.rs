@@ -23,6 +23,7 @@ impl Raft {
         let tail = self
             .log
             .tail(self.last_applied, entries, limits.snapshot_bytes);
+        // Only durable entries are evicted, and on a leader only those that every peer has.
         let mut end = tail.min(self.durability.index);
         if let State::Leader(leading) = &self.state {
             end = leading

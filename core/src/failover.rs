@@ -36,11 +36,13 @@ const RECONNECT_HEARTBEATS: u64 = 3;
 pub(crate) struct Failover {
     /// Set while the leader of the current term is reported as stopped.
     next: Option<EarlyPreVote>,
+    /// No early pre-vote starts before this time, after a reconnect.
     not_before: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct EarlyPreVote {
+    /// The leader that was reported as stopped.
     stopped: NodeId,
     due: Time,
 }
@@ -85,6 +87,7 @@ impl Raft {
         }
     }
 
+    /// Sends a ReadIndex request, to which a live leader responds with a heartbeat round.
     fn probe_leader(&mut self, leader: NodeId) {
         // No read may reuse this number, or the response could serve it with an outdated index.
         let request = self.reads.request.wrapping_add(1);
@@ -92,6 +95,8 @@ impl Raft {
         self.send(leader, Body::ReadIndex { request });
     }
 
+    /// Cancels the early pre-vote when a voter reconnects, and gives the leader time to do the
+    /// same.
     pub(crate) fn on_reconnect(&mut self, peer: NodeId) {
         if self
             .membership()
@@ -109,6 +114,7 @@ impl Raft {
         }
     }
 
+    /// Starts the pre-vote that `peer_stopped` scheduled, and schedules its retry.
     pub(crate) fn early_pre_vote_if_due(&mut self) {
         let Some(next) = self.failover.next.take_if(|next| self.now >= next.due) else {
             return;
@@ -134,6 +140,7 @@ impl Raft {
         }
     }
 
+    /// Schedules an early pre-vote after `delay`. Voters are staggered by ID to avoid split votes.
     fn schedule_pre_vote(&mut self, stopped: NodeId, delay: Span) {
         let voters = self.other_voters().into_iter();
         let ahead = voters.filter(|voter| *voter != stopped && *voter < self.id());

@@ -126,6 +126,7 @@ impl Raft {
         let lane = self.ack.lane;
         let round = self.ack.round;
         let age_token = self.age_token();
+        // A node that is recovering from log corruption says so in its result.
         let result = if self.is_suspect() {
             AppendResult::Lacking { probe: prev, hint }
         } else {
@@ -150,6 +151,7 @@ impl Raft {
         for entry in entries.iter() {
             let index = entry.id.index;
             match self.log.term_at(index) {
+                // Compacted entries are committed, so they match.
                 _ if index < base.index => {}
                 Some(term) if term == entry.id.term => {}
                 Some(mine) => {
@@ -193,6 +195,8 @@ impl Raft {
         }
     }
 
+    /// Deletes the entries from `at` on. `mine` and `theirs` are the conflicting terms at that
+    /// index.
     fn truncate_log(&mut self, at: Index, mine: Term, theirs: Term) {
         assert!(
             at > self.commit_index,
@@ -278,6 +282,7 @@ impl Raft {
         if !self.ack.reply_due && durable <= self.ack.acknowledged {
             return;
         }
+        // Trace the release of an acknowledgement that was waiting for the disk.
         if self.ack.acknowledged > Index(0) && !self.ack.reply_due {
             let what = Held::Acknowledgement {
                 to: leader,
@@ -291,6 +296,8 @@ impl Raft {
         let lane = self.ack.lane;
         let round = self.ack.round;
         let token = self.age_token();
+        // `Regaining` is the `Accepted` of a node that is recovering from log corruption. The lane
+        // identifies the replication session.
         let received = proven;
         let result = if self.is_suspect() {
             AppendResult::Regaining { durable, received }

@@ -175,10 +175,11 @@ mod tests {
             |h| h.write_u128(7 << 64),
         ];
         for (at, value) in values.iter().enumerate() {
-            let mut one = StableHasher::new();
-            value(&mut one);
+            let mut single = StableHasher::new();
+            value(&mut single);
+            // The first ten write the value 7, whose hash must not depend on the integer type.
             if at < 10 {
-                assert_eq!(one.finish(), 0x52e8_5eeb_5a37_2794, "{at}");
+                assert_eq!(single.finish(), 0x52e8_5eeb_5a37_2794, "{at}");
             }
             value(&mut hasher);
         }

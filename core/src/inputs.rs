@@ -76,6 +76,7 @@ impl Raft {
             id,
             body: EntryBody::Command(command),
         };
+        // The limit never rejects the only uncommitted entry, however large it is.
         let full = leading.uncommitted + entry.size() > limits.uncommitted_bytes;
         if full && leading.uncommitted > 0 {
             return Err(Refusal::Overloaded);
@@ -178,6 +179,7 @@ impl Raft {
             && let Some(progress) = leading.peers.get_mut(&peer)
         {
             if up {
+                // A probe sent over the old connection may be lost, so allow another.
                 progress.probe_in_flight = false;
             } else {
                 progress.start_probing(progress.match_index.next(), first);

@@ -86,10 +86,11 @@ impl Raft {
         let require = |holds, name, detail: &dyn Fn() -> String| self.require(holds, name, detail);
         let base = self.log.base();
         let snapshot = self.snapshots.last();
-        let is_on_disk = self.snapshots.evicted.back() == Some(&base.index)
+        // Evicted entries are still on disk, so no snapshot has to cover them yet.
+        let is_evicted = self.snapshots.evicted.back() == Some(&base.index)
             && base.index <= durable.min(self.last_applied);
         require(
-            is_on_disk || (base.index <= snapshot.index && base.term <= snapshot.term),
+            is_evicted || (base.index <= snapshot.index && base.term <= snapshot.term),
             "what was dropped from the log is in a snapshot",
             &|| format!("the log starts after {base}, snapshot up to {snapshot}"),
         )?;
@@ -121,11 +122,13 @@ impl Raft {
         let on_disk = disk.hard_state;
         let last = self.log.last();
         let written = disk.index;
+        // State that is not durable must be part of a write in flight.
         let covered = on_disk == mine && written == last.index && !self.is_installing();
         if !covered && disk.in_flight() == 0 {
             let detail = format!("{mine:?} to {last}, disk {on_disk:?} to {written}");
             return broken("what the disk lacks is on its way", detail);
         }
+        // A vote reply is withheld only while `votedFor` is not durable.
         if let Some(to) = self.held_vote
             && (mine.vote != Some(to) || on_disk == mine)
         {
@@ -148,6 +151,8 @@ impl Raft {
         if follows && (ack.reply_due || ack.offer_reply_due) {
             return broken("what needs no disk is answered at once", format!("{ack:?}"));
         }
+        // The last index known to match the current leader's log. A follower must acknowledge the
+        // durable part of that prefix, and nothing beyond the prefix.
         let proven = if self.leader_match.leader_term == mine.term {
             self.leader_match.index
         } else {
@@ -173,6 +178,7 @@ impl Raft {
             }
             return Ok(());
         }
+        // A promise not to vote (`quiet`, for leases) can postpone the timer.
         let latest = (set + self.config.timing.election_max).max(self.quiet.until);
         if set > self.now || due <= set || due > latest {
             return self.broken("a node that does not lead has an election timer", detail());
@@ -274,6 +280,7 @@ impl Raft {
     fn check_peer(&self, id: NodeId, peer: &Progress) -> Result<(), Violation> {
         let broken = |name, detail| self.broken(name, detail);
         let base = self.log.base().index;
+        // `pace` is the peer's replication mode: probe, replicate or snapshot.
         if peer.pace != Pace::Snapshot && peer.next_index <= base {
             let detail = format!("{id}: next {}, log starts after {base}", peer.next_index);
             return broken("what is sent next is in the log", detail);

@@ -28,7 +28,10 @@ impl Raft {
             unreachable!("only a candidate wins");
         };
         let asked_at = *asked_at;
-        let granted = votes.iter().filter(|vote| *vote.1).map(|vote| *vote.0);
+        let granted = votes
+            .iter()
+            .filter(|(_, granted)| **granted)
+            .map(|(node, _)| *node);
         let votes: Vec<NodeId> = granted.filter(|node| members.is_voter(*node)).collect();
         assert!(
             self.durability.hard_state == self.hard_state,
@@ -42,6 +45,7 @@ impl Raft {
         let membership = self
             .membership()
             .map_or(Index(0), |membership| membership.index());
+        // Each peer starts a new replication session (a lane) in this term.
         let lane = Lane::first(term, membership);
         let own_id = self.id();
         let removed_peers = self.peers_to_notify(members, membership);
@@ -131,6 +135,7 @@ impl Raft {
             return Time(0);
         };
         let contact = |node: NodeId| match leading.peers.get(&node) {
+            // The peer's last reply. A new leader or membership starts with a full timeout.
             Some(peer) => peer.heard.unwrap_or_default().max(leading.since).0,
             None => self.now.0,
         };
@@ -165,6 +170,7 @@ impl Raft {
             return;
         }
         let members = self.members();
+        // Count the voters that replied in time, for the trace.
         let in_time = |node: &&NodeId| match leading.peers.get(node) {
             Some(peer) => {
                 let heard = peer.heard.unwrap_or_default().max(leading.since);

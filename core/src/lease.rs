@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct QuietPeriod {
     pub until: Time,
+    /// The event that caused the promise.
     pub why: Silence,
 }
 
@@ -57,7 +58,7 @@ impl Lease {
         if self
             .rounds
             .back()
-            .is_some_and(|last| last.1 + min_interval > now)
+            .is_some_and(|(_, start)| *start + min_interval > now)
         {
             return;
         }
@@ -66,7 +67,7 @@ impl Lease {
         while self
             .rounds
             .get(1)
-            .is_some_and(|next| next.1 + timing.election_max < now)
+            .is_some_and(|(_, start)| *start + timing.election_max < now)
         {
             self.rounds.pop_front();
         }
@@ -80,28 +81,30 @@ impl Lease {
     /// When each peer's promise began, in microseconds.
     pub fn contacts(&self) -> Vec<(NodeId, u64)> {
         let contact = self.contact.iter();
-        contact.map(|(node, known)| (*node, known.1.0)).collect()
+        contact.map(|(node, (_, start))| (*node, start.0)).collect()
     }
 
     /// The starts of the rounds from which a lease may still count, oldest first.
     pub fn round_starts(&self) -> impl Iterator<Item = Time> {
-        self.rounds.iter().map(|begun| begun.1)
+        self.rounds.iter().map(|(_, start)| *start)
     }
 
     /// Records a peer's echo. Its promise counts from the start of the round.
     pub fn note_echo(&mut self, from: NodeId, round: Round) {
-        let known = self.contact.entry(from).or_default();
-        if round <= known.0 {
+        let (echoed, promise_start) = self.contact.entry(from).or_default();
+        if round <= *echoed {
             return;
         }
         let began = began(&self.rounds, round).unwrap_or(Time(0));
-        *known = (round, known.1.max(began));
+        *echoed = round;
+        *promise_start = (*promise_start).max(began);
     }
 }
 
+/// The start time of `round`, or of the latest recorded round before it.
 fn began(rounds: &VecDeque<(Round, Time)>, round: Round) -> Option<Time> {
-    let begun = rounds.iter().rev().find(|begun| begun.0 <= round);
-    begun.map(|begun| begun.1)
+    let recorded = rounds.iter().rev().find(|(number, _)| *number <= round);
+    recorded.map(|(_, start)| *start)
 }
 
 impl Timing {
@@ -133,9 +136,10 @@ impl Raft {
         }
         let own_id = self.id();
         let now = self.now;
+        // The lease starts at the latest time at which a quorum had promised not to vote.
         let contact = |node: NodeId| match leading.lease.contact.get(&node) {
             _ if node == own_id => now.0,
-            Some(contact) => contact.1.0,
+            Some((_, promise_start)) => promise_start.0,
             None => 0,
         };
         let start = Time(quorum::agreed(&membership.members, contact));
@@ -163,9 +167,9 @@ impl Raft {
         let State::Leader(leading) = &self.state else {
             return false;
         };
-        let can_win = |request: &(NodeId, Index)| {
-            let peer = leading.peers.get(&request.0);
-            self.commit_index <= request.1 && peer.is_none_or(|peer| peer.counted() <= request.1)
+        let can_win = |(target, last): &(NodeId, Index)| {
+            let peer = leading.peers.get(target);
+            self.commit_index <= *last && peer.is_none_or(|peer| peer.counted() <= *last)
         };
         // `lease_end` handles a transfer that is still in progress.
         let is_in_progress = leading.transfer.is_some_and(|transfer| transfer.sent);
@@ -179,7 +183,7 @@ impl Raft {
             leading
                 .lease
                 .campaign_requests
-                .retain(|request| request.0 != to);
+                .retain(|(target, _)| *target != to);
             leading.lease.campaign_requests.push((to, last));
         }
         if let Some(until) = lease {

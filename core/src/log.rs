@@ -173,6 +173,7 @@ impl Log {
         let removed = to.0 - self.base.index.0;
         self.entries.trim(to);
         self.base = base;
+        // Of the memberships up to `to`, keep only the latest, which is in effect at the new base.
         let old = self.memberships.iter();
         let old = old.filter(|membership| membership.index() <= to).count();
         self.memberships.drain(..old.saturating_sub(1));
@@ -246,6 +247,7 @@ mod tests {
     use super::*;
     use crate::types::NodeId;
 
+    /// A log of no-ops with these terms, starting at index 1.
     fn log(terms: &[u64]) -> Log {
         let entry = |(i, term): (usize, &u64)| Entry {
             id: LogId::new(*term, i as u64 + 1),
@@ -297,6 +299,7 @@ mod tests {
             let (run, size) = log.batch(Index(from), bytes);
             (run.len(), size)
         };
+        // `batch(from, byte limit)` returns the entry count and size. A no-op counts as 32 bytes.
         assert_eq!(batch(1, 1), (1, 32));
         assert_eq!(batch(1, 64), (2, 64));
         assert_eq!(batch(4, 64), (0, 0));
@@ -340,6 +343,8 @@ mod tests {
     fn head_respects_both_limits() {
         let mut log = log(&[1, 1, 1, 1, 1]);
         log.trim(Index(1));
+        // The arguments are the end index, the entry limit and the byte limit. An entry has 32
+        // bytes.
         assert_eq!(log.head(Index(4), 9, 999), Index(4));
         assert_eq!(log.head(Index(4), 2, 999), Index(3));
         assert_eq!(log.head(Index(4), 9, 2 * 32), Index(3));
@@ -349,6 +354,8 @@ mod tests {
     #[test]
     fn tail_respects_both_limits() {
         let mut log = log(&[1, 1, 1, 1, 1]);
+        // The arguments are the end index, the entry limit and the byte limit. An entry has 32
+        // bytes.
         assert_eq!(log.tail(Index(4), 2, 999), Index(2));
         assert_eq!(log.tail(Index(4), 9, 3 * 32), Index(1));
         assert_eq!(log.tail(Index(4), 9, 3 * 32 - 1), Index(2));

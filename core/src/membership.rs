@@ -167,6 +167,7 @@ mod tests {
     use super::*;
     use crate::quorum::reached;
 
+    /// The voters whose IDs are the set bits of `set`.
     fn members(set: u32) -> Members {
         let bits = (0..7).filter(|bit| set & (1 << bit) != 0);
         Members::of_voters(bits.map(NodeId))
@@ -195,7 +196,9 @@ mod tests {
     #[test]
     fn m4_quorums_overlap_at_every_step() {
         for (from, to) in (1..1u32 << 7).flat_map(|from| (1..1u32 << 7).map(move |to| (from, to))) {
-            let (from, to, changed_voters) = (members(from), members(to), (from ^ to).count_ones());
+            let changed_voters = (from ^ to).count_ones();
+            let from = members(from);
+            let to = members(to);
             let next = from.toward(&to);
             assert_eq!(next.is_joint(), changed_voters > 1, "{from:?} {to:?}");
             assert!(quorums_overlap(&from, &next), "{from:?} {next:?}");

@@ -94,7 +94,7 @@ fn e18_round_overflow_halts() {
         }
         let outputs = settle(&mut raft);
         assert!(fenced(&outputs));
-        let why = Refusal::Fenced;
+        let refusal = Refusal::Fenced;
         let lost = |output: &Output| matches!(output, Output::ReadFailed { .. });
         assert_eq!(
             outputs.iter().filter(|output| lost(output)).count(),
@@ -102,7 +102,7 @@ fn e18_round_overflow_halts() {
         );
         assert_eq!(
             raft.propose(Time(0), Ticket(2), Payload::from(&b"x"[..])),
-            Err(why)
+            Err(refusal)
         );
     }
 }
@@ -123,7 +123,7 @@ fn e18_write_sequence_overflow_halts() {
     };
     assert!(
         !outputs.iter().any(is_work),
-        "it asks for nothing more: {outputs:?}"
+        "a halted node requests no more work: {outputs:?}"
     );
     let settles_ticket = |output: &&Output| {
         matches!(
@@ -149,6 +149,7 @@ fn e18_impossible_indexes_are_ignored() {
         id: LogId::new(1, index),
         body: EntryBody::Noop,
     };
+    // Each case is a `prevLogIndex` and the entries that follow it.
     let cases = [
         (u64::MAX, vec![entry(u64::MAX)]),
         (u64::MAX, vec![entry(0)]),

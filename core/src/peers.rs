@@ -11,13 +11,13 @@ pub(crate) struct Peers(Vec<(NodeId, Progress)>);
 
 impl Peers {
     pub fn get(&self, node: &NodeId) -> Option<&Progress> {
-        let peer = self.0.iter().find(|peer| peer.0 == *node);
-        peer.map(|peer| &peer.1)
+        let peer = self.0.iter().find(|(id, _)| id == node);
+        peer.map(|(_, progress)| progress)
     }
 
     pub fn get_mut(&mut self, node: &NodeId) -> Option<&mut Progress> {
-        let peer = self.0.iter_mut().find(|peer| peer.0 == *node);
-        peer.map(|peer| &mut peer.1)
+        let peer = self.0.iter_mut().find(|(id, _)| *id == *node);
+        peer.map(|(_, progress)| progress)
     }
 
     pub fn contains_key(&self, node: &NodeId) -> bool {
@@ -27,16 +27,16 @@ impl Peers {
     /// Adds a peer, or replaces what was known about it.
     pub fn insert(&mut self, node: NodeId, progress: Progress) {
         self.remove(&node);
-        let at = self.0.partition_point(|peer| peer.0 < node);
+        let at = self.0.partition_point(|(id, _)| *id < node);
         self.0.insert(at, (node, progress));
     }
 
     pub fn remove(&mut self, node: &NodeId) {
-        self.0.retain(|peer| peer.0 != *node);
+        self.0.retain(|(id, _)| id != node);
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &NodeId> + Clone {
-        self.0.iter().map(|peer| &peer.0)
+        self.0.iter().map(|(id, _)| id)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&NodeId, &Progress)> {

@@ -39,7 +39,7 @@ pub(crate) struct Progress {
     /// The highest `matchIndex` before the peer reported corruption. Entries committed with its
     /// help stay safe, because it does not vote until it has recovered them.
     pub promised: Index,
-    /// It reports a corrupt log that is not restored yet.
+    /// The peer reports a corrupt log that is not restored yet.
     pub suspect: bool,
     /// Unacknowledged requests, oldest first.
     pub in_flight: VecDeque<InFlight>,
@@ -55,15 +55,15 @@ pub(crate) struct Progress {
     pub age_token_at: Time,
     /// The confirmation time and token of the last `Proof` sent to the peer.
     pub sent_proof: (Time, AgeToken),
-    /// Highest round sent to it.
+    /// Highest round sent to the peer.
     pub sent_round: Round,
-    /// Highest commit index sent to it.
+    /// Highest commit index sent to the peer.
     pub sent_commit: Index,
     /// Highest round of an offer of a snapshot. Offers carry no commit index.
     pub offer_round: Round,
     /// The last index that the peer reported in memory, and the round in which that changed.
     pub reported: (Round, Index),
-    /// Last reply in this lane.
+    /// When the peer last replied in this session.
     pub heard: Option<Time>,
     /// The snapshot being sent, while `pace` is `Snapshot`.
     pub snapshot: Option<OutgoingSnapshot>,
@@ -112,7 +112,7 @@ impl Progress {
         }
     }
 
-    /// Whether it must not be relied on: its log is corrupt, or it has lost entries that it
+    /// Whether the peer must not be relied on: its log is corrupt, or it has lost entries that it
     /// acknowledged.
     pub fn is_suspect(&self) -> bool {
         self.suspect || self.broke_promise
@@ -169,19 +169,19 @@ impl Progress {
         }
     }
 
-    /// Whether the oldest request in flight is presumably lost: it was sent before `then`, and the
+    /// Whether the oldest request in flight is presumably lost: it was sent before `cutoff`, and the
     /// peer has since echoed a later round.
-    pub fn lost_before(&self, echoed: Round, then: Time) -> bool {
+    pub fn lost_before(&self, echoed: Round, cutoff: Time) -> bool {
         self.in_flight
             .front()
-            .is_some_and(|flight| flight.round < echoed && flight.sent < then)
+            .is_some_and(|flight| flight.round < echoed && flight.sent < cutoff)
     }
 
     /// Records the last index that the peer has in memory. Returns true if it is lower than in an
     /// earlier round, which means that a crash lost unsynced entries and they must be resent.
     pub fn note_received(&mut self, round: Round, received: Index) -> bool {
-        let (then, highest) = self.reported;
-        let regressed = received < highest && round > then;
+        let (reported_in, highest) = self.reported;
+        let regressed = received < highest && round > reported_in;
         if regressed || received > highest {
             self.reported = (round, received);
         }

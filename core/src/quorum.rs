@@ -35,6 +35,7 @@ pub fn tally(members: &Members, mut vote: impl FnMut(NodeId) -> Option<bool>) ->
         return Tally::Lost;
     }
     let mut result = Tally::Won;
+    // `outgoing` is empty except during joint consensus.
     for half in [&members.voters, &members.outgoing] {
         if half.is_empty() {
             continue;
@@ -75,6 +76,7 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
                 let [a, b, c] = [value(a), value(b), value(c)];
                 let low = a.min(b);
                 let high = a.max(b);
+                // The three values in ascending order, of which a majority reaches the middle one.
                 [low.min(c), c.clamp(low, high), high.max(c)][3 - majority(3)]
             }
             _ => agreed_by(half, &mut value),
@@ -148,6 +150,7 @@ mod tests {
         for size in 1..=7u32 {
             let members = Members::of_voters(subset((1 << size) - 1, size));
             for code in 0..3u64.pow(size) {
+                // Each base-3 digit of `code` is one node's value.
                 let value = |node: NodeId| code / 3u64.pow(node.0 as u32) % 3;
                 let expect = (0..3u64)
                     .rev()

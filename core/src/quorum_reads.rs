@@ -84,6 +84,7 @@ impl QuorumReads {
         let open = round.clone().flat_map(|round| &round.reads);
         let waiting = self.waiting.iter().map(|pending| &pending.read);
         let reads = self.queued.iter().chain(open).chain(waiting);
+        // Reads that will also try ReadIndex, because their index may never commit.
         let escalations = self
             .waiting
             .iter()
@@ -110,10 +111,10 @@ impl Raft {
         if self.quorum_reads.count() >= self.config.limits.open_reads {
             return Err(Refusal::Overloaded);
         }
-        let own = self.id();
+        let own_id = self.id();
         if self
             .committed_membership()
-            .is_some_and(|basis| !basis.members.contains(own))
+            .is_some_and(|basis| !basis.members.contains(own_id))
         {
             return Err(Refusal::UnknownMember);
         }
@@ -141,6 +142,8 @@ impl Raft {
             return;
         }
         let reads = std::mem::take(&mut self.quorum_reads.queued);
+        // The round asks the voters of the committed membership (`basis`). If the log has a newer
+        // membership, that may miss a write, so fall back to ReadIndex.
         let basis = self.committed_membership().cloned();
         let newest = self.membership().map(|newest| newest.id);
         let Some(basis) = basis.filter(|basis| self.is_newest(newest, basis.id)) else {
@@ -148,7 +151,7 @@ impl Raft {
         };
         self.quorum_reads.request = self.quorum_reads.request.wrapping_add(1);
         let request = self.quorum_reads.request;
-        let own = self.id();
+        let own_id = self.id();
         let membership = basis.id;
         let count = reads.len();
         let last = self.log.last().index;
@@ -156,13 +159,14 @@ impl Raft {
         let mut voters: Vec<NodeId> = voters
             .filter(|node| basis.members.is_voter(*node))
             .collect();
-        let votes = voters.contains(&own) && !self.is_suspect();
-        voters.retain(|voter| *voter != own);
+        // This node's own last index (its mark) counts only if it is a voter with an intact log.
+        let votes = voters.contains(&own_id) && !self.is_suspect();
+        voters.retain(|voter| *voter != own_id);
         self.quorum_reads.round = Some(QuorumRound {
             request,
             reads,
             basis,
-            marks: votes.then_some((own, last)).into_iter().collect(),
+            marks: votes.then_some((own_id, last)).into_iter().collect(),
             retry: self.now + self.two_heartbeats(),
         });
         self.trace(|_| Kind::AskedMarks {
@@ -182,6 +186,8 @@ impl Raft {
         named.is_none_or(|named| named <= basis)
     }
 
+    /// Records a voter's last index (its mark), or falls back to ReadIndex if the voter knows a
+    /// newer membership.
     pub(crate) fn on_read_mark_reply(
         &mut self,
         from: NodeId,
@@ -289,12 +295,12 @@ impl Raft {
             return false;
         }
         if let State::Leader(leading) = &mut self.state {
-            let own = self
+            let local_reads = self
                 .quorum_reads
                 .waiting
                 .extract_if(.., |pending| needs_leader(pending));
-            let own = own.map(|pending| Reader::Local(pending.read.ticket));
-            leading.reads.queued.extend(own);
+            let local_reads = local_reads.map(|pending| Reader::Local(pending.read.ticket));
+            leading.reads.queued.extend(local_reads);
         } else {
             for pending in self
                 .quorum_reads
@@ -310,7 +316,7 @@ impl Raft {
         true
     }
 
-    /// Lowers the read indexs of the quorum reads that the leader's reply covers.
+    /// Lowers the read indexes of the quorum reads that the leader's reply covers.
     pub(crate) fn lower_quorum_reads(&mut self, request: u64, index: Index) {
         let covered = self.quorum_reads.waiting.iter_mut();
         for pending in covered.filter(|pending| pending.leader_request == Some(request)) {
@@ -342,7 +348,8 @@ impl Raft {
         }
         self.cause = Cause::Timer(Timer::ReadMark);
         let now = self.now;
-        let own = self.id();
+        let own_id = self.id();
+        // A read can time out in any stage: queued, in a round, or waiting for its index.
         let is_expired = |read: &mut WaitingRead| read.deadline <= now;
         let mut expired: Vec<WaitingRead> = self
             .quorum_reads
@@ -361,6 +368,7 @@ impl Raft {
         for read in expired {
             self.fail_read(read.ticket, Refusal::TimedOut);
         }
+        // Resend the request to the voters whose last index (mark) is still missing.
         let retry = now + self.two_heartbeats();
         let Some(round) = self
             .quorum_reads
@@ -373,9 +381,13 @@ impl Raft {
         round.retry = retry;
         let request = round.request;
         let members = &round.basis.members;
-        let silent = |node: &NodeId| members.is_voter(*node) && !round.marks.contains_key(node);
-        let silent = members.all().into_iter().filter(silent);
-        for voter in silent.filter(|node| *node != own).collect::<Vec<_>>() {
+        let unresponsive =
+            |node: &NodeId| members.is_voter(*node) && !round.marks.contains_key(node);
+        let unresponsive = members.all().into_iter().filter(unresponsive);
+        for voter in unresponsive
+            .filter(|node| *node != own_id)
+            .collect::<Vec<_>>()
+        {
             self.send(voter, Body::ReadMark { request });
         }
     }

@@ -59,9 +59,11 @@ pub struct Raft {
     pub(crate) last_applied: Index,
     /// The candidate whose vote response is waiting for `votedFor` to reach the disk.
     pub(crate) held_vote: Option<NodeId>,
+    /// Set on a learner that must campaign, because its newer log blocks every candidate.
     pub(crate) blocks_election: BlocksElection,
     /// With lease reads, this node grants no vote until this period ends.
     pub(crate) quiet: QuietPeriod,
+    /// The replies that this follower still has to send.
     pub(crate) ack: AckState,
     pub(crate) reads: FollowerReads,
     pub(crate) quorum_reads: QuorumReads,
@@ -73,6 +75,7 @@ pub struct Raft {
     pub(crate) suspect: Option<Suspicion>,
     /// The log is restored, and the host has not been notified yet.
     pub(crate) trust_restored: bool,
+    /// Why the node has halted, if it has.
     pub(crate) fenced: Option<Fence>,
     /// Completed requests, to be reported at the next drain.
     pub(crate) settled: VecDeque<(Ticket, Outcome)>,
@@ -87,6 +90,7 @@ pub struct Raft {
     pub(crate) outputs: Outputs,
     /// An input has arrived since the last drain.
     pub(crate) dirty: bool,
+    /// Whether the next drain may take the replication fast path.
     pub(crate) steady: Steady,
     /// The current input, for trace events.
     pub(crate) cause: Cause,
@@ -118,6 +122,7 @@ impl Raft {
         if theirs.0 > bound {
             return self.ignore(from, IgnoreReason::TermJump { theirs });
         }
+        // A removed node that still campaigns has missed its removal.
         if matches!(message.body, Body::PreVote { .. } | Body::Vote { .. }) {
             self.notify_if_removed(from, theirs);
         }

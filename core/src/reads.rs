@@ -42,7 +42,8 @@ pub(crate) struct LeaderReads {
 }
 
 impl LeaderReads {
-    fn holds(&self, reader: Reader) -> bool {
+    /// Whether this reader is already queued or part of a batch.
+    fn contains(&self, reader: Reader) -> bool {
         let mut open = self.open.iter();
         self.queued.contains(&reader) || open.any(|batch| batch.readers.contains(&reader))
     }
@@ -185,6 +186,7 @@ impl Raft {
             return;
         }
         if !self.quorum_reads.waiting.is_empty() {
+            // The request ID is unused, because the leader queues these reads locally.
             self.ask_leader_for_quorum_reads(0);
         }
         let commit = self.commit_index;
@@ -224,6 +226,7 @@ impl Raft {
         };
         let echoed = |node: NodeId| match leading.peers.get(&node) {
             Some(peer) => peer.echoed.0,
+            // The leader itself, which has seen every round.
             None => u64::MAX,
         };
         let round = Round(quorum::agreed(&membership.members, echoed));
@@ -271,7 +274,7 @@ impl Raft {
         let reader = Reader::Remote { node, request };
         if let State::Leader(leading) = &mut self.state {
             // A retransmission of a pending request needs no second reply.
-            if leading.reads.holds(reader) {
+            if leading.reads.contains(reader) {
                 return;
             }
             if leading.reads.count() < limit {

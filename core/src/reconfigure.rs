@@ -66,10 +66,10 @@ impl Raft {
         let target = target.checked().map_err(Refusal::BadMembers);
         match self.may_change_members() {
             // Report an invalid target rather than a temporary error, since a retry cannot help.
-            Err(why @ (Refusal::NotReady | Refusal::ChangePending)) => {
-                Err(target.err().unwrap_or(why))
+            Err(refusal @ (Refusal::NotReady | Refusal::ChangePending)) => {
+                Err(target.err().unwrap_or(refusal))
             }
-            Err(why) => Err(why),
+            Err(refusal) => Err(refusal),
             Ok(()) => self.change_members(Some(ticket), target?),
         }
     }
@@ -142,6 +142,7 @@ impl Raft {
         let stage = if target == *current {
             Stage::Final(id)
         } else {
+            // The first step adds the new voters as learners.
             let mut first = current.clone();
             let joining = new_voters.iter().filter(|node| !current.contains(**node));
             first.learners.extend(joining);
@@ -239,6 +240,7 @@ impl Raft {
         self.become_follower(term, None, FollowerReason::Removed);
     }
 
+    /// Appends the next membership of a change, and records the stage that the change has reached.
     fn append_step(&mut self, members: Members, step: Step) {
         let joint = members.is_joint();
         let appended = self.append_members(members, step);
@@ -271,12 +273,13 @@ impl Raft {
         let size = entry.size();
         self.log.push(entry);
         self.note_membership(false);
-        let own = self.id();
+        let own_id = self.id();
         let now = self.now;
         if let State::Leader(leading) = &mut self.state {
             leading.uncommitted += size;
+            // New peers get a full timeout before check-quorum counts them as unreachable.
             leading.since = now;
-            leading.update_peers(&members, own, id);
+            leading.update_peers(&members, own_id, id);
         }
         // With fewer voters, more entries may already have a quorum.
         self.advance_commit();
@@ -313,9 +316,9 @@ impl Raft {
 impl LeaderState {
     /// Starts replicating to new members, and marks removed ones. A returning peer gets a new
     /// session, so its old replies do not count.
-    fn update_peers(&mut self, members: &Members, own: NodeId, id: LogId) {
+    fn update_peers(&mut self, members: &Members, own_id: NodeId, id: LogId) {
         let lane = Lane::first(id.term, id.index);
-        for node in members.all().into_iter().filter(|node| *node != own) {
+        for node in members.all().into_iter().filter(|node| *node != own_id) {
             let was_removed = self.removed_peers.remove(&node).is_some();
             if was_removed || !self.peers.contains_key(&node) {
                 self.peers.insert(node, Progress::new(lane, id.index));

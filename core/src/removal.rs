@@ -65,16 +65,17 @@ impl Raft {
         let Some(membership) = membership.filter(|membership| membership.index() <= commit) else {
             return;
         };
-        let outside = !membership.members.contains(from);
+        let is_non_member = !membership.members.contains(from);
         let removed = membership.index();
         let (State::Leader(leading), Some(next)) = (&mut self.state, last.index.following()) else {
             return;
         };
-        let known = leading.peers.contains_key(&from);
+        let is_peer = leading.peers.contains_key(&from);
         let full = leading.removed_peers.len() >= MAX_REMOVED_PEERS;
-        if !outside || known || full || theirs > term {
+        if !is_non_member || is_peer || full || theirs > term {
             return;
         }
+        // Give the non-member a replication session (a lane) that no earlier session has used.
         let Some(generation) = leading.outsiders.checked_add(GENERATIONS_PER_SESSION) else {
             return;
         };

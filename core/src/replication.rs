@@ -97,6 +97,7 @@ impl Raft {
                 body,
             })
         };
+        // `pace` is the peer's replication mode: probe, replicate (pipelining) or snapshot.
         let is_caught_up = |peer: &Progress| peer.pace == Pace::Replicate && peer.next_index > last;
         let mut has_offers = false;
         for (to, peer) in leading.peers.iter_mut() {
@@ -111,6 +112,7 @@ impl Raft {
                     .expect("next follows something that is in the log");
                 // Probes are rejected until the snapshot is ready, so one entry is enough.
                 let is_waiting = self.snapshots.is_needed && peer.pace == Pace::Probe;
+                // The byte limit for this request.
                 let most = if is_waiting { 1 } else { limits.append_bytes };
                 let (entries, bytes) = self.log.batch(peer.next_index, most);
                 match entries.last() {
@@ -160,11 +162,14 @@ impl Raft {
         }
         let now = self.now;
         let peer = self.peer(from);
+        // The token's arrival time lets the peer bound the age of its stale reads.
         if peer.age_token != token {
             peer.age_token = token;
             peer.age_token_at = now;
         }
         use AppendResult::{Accepted, Refused};
+        // A peer with a corrupt log replies `Regaining` or `Lacking` instead of `Accepted` or
+        // `Refused`, so an ordinary result means that it has recovered.
         if peer.suspect && matches!(result, Accepted { .. } | Refused { .. }) {
             self.note_trusted(from);
         }
@@ -239,6 +244,7 @@ impl Raft {
             peer.match_index = durable;
             peer.matched_in = round;
         }
+        // Remove the acknowledged requests from the flow control window.
         peer.free(received);
         let regressed = peer.note_received(round, received);
         let lost = peer.lost_before(round, lost_if_sent_before);
@@ -301,6 +307,7 @@ impl Raft {
     pub(crate) fn on_refused(&mut self, from: NodeId, probe: LogId, hint: LogId) {
         let peer = self.peer(from);
         let matched = peer.match_index;
+        // Ignore the rejection of any request other than the outstanding one.
         let relevant = match peer.pace {
             Pace::Probe => probe.index == peer.next_index.prev(),
             Pace::Replicate => probe.index > matched,

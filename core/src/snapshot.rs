@@ -34,7 +34,7 @@ pub(crate) struct Snapshots {
     pub evicted: VecDeque<Index>,
     /// A peer lacks evicted entries that `latest` does not cover.
     pub is_needed: bool,
-    /// A received snapshot, on disk beside the log, that is neither installed nor discarded yet.
+    /// A received snapshot, stored apart from the log, that is neither installed nor discarded yet.
     pub staged: Option<StagedSnapshot>,
     /// Received snapshots that are not needed, reported at the next drain.
     pub discarded: Vec<SnapshotMeta>,
@@ -172,8 +172,9 @@ impl Raft {
         let last = self.snapshots.last();
         self.enter(now, Cause::Snapshot(last));
         let old = std::mem::replace(&mut self.config.limits.snapshot_bytes, bytes);
-        let counted_from = self.snapshots.due.1.saturating_sub(old);
-        self.snapshots.due.1 = counted_from.saturating_add(bytes);
+        let (_, due_bytes) = &mut self.snapshots.due;
+        let counted_from = due_bytes.saturating_sub(old);
+        *due_bytes = counted_from.saturating_add(bytes);
         // A received snapshot may not be installed yet.
         let has_tail = (self.log.first()..=self.last_applied).contains(&last.index);
         if bytes < old && has_tail && self.fenced.is_none() {
@@ -190,7 +191,8 @@ impl Raft {
     /// Whether the log has grown past a limit since the last snapshot, or the last request for one.
     pub(crate) fn snapshot_due(&self) -> bool {
         let Snapshots { bytes, due, .. } = self.snapshots;
-        let due = self.last_applied >= due.0 || bytes >= due.1;
+        let (due_index, due_bytes) = due;
+        let due = self.last_applied >= due_index || bytes >= due_bytes;
         due && self.config.switches.snapshots && self.fenced.is_none()
     }
 

@@ -20,7 +20,7 @@ use crate::trace::{
 use crate::types::{Index, Lane, Match, NodeId, Round, SnapshotMeta};
 
 /// Whether a received snapshot is needed.
-enum Verdict {
+enum SnapshotNeed {
     Useless(SnapshotUseless),
     /// The log ends before the snapshot, or conflicts with it.
     Needed(InstallReason),
@@ -48,7 +48,7 @@ impl Raft {
         self.note_contact(lane, round);
         self.ack.reply_due = reply_was_due;
         self.ack.offer_reply_due = true;
-        if let Verdict::Useless(why) = self.assess_snapshot(meta)
+        if let SnapshotNeed::Useless(why) = self.assess_snapshot(meta)
             && !self.is_installing()
         {
             self.ignore_snapshot(meta, why);
@@ -94,38 +94,38 @@ impl Raft {
             return;
         }
         let verdict = match &self.state {
-            State::Leader(_) => Verdict::Useless(SnapshotUseless::Leading),
+            State::Leader(_) => SnapshotNeed::Useless(SnapshotUseless::Leading),
             _ => self.assess_snapshot(&staged.meta),
         };
         // Wait until the state machine has applied the entries that it was given.
         let busy = self.last_applied < self.applying;
-        if matches!(verdict, Verdict::Needed(_)) && busy {
+        if matches!(verdict, SnapshotNeed::Needed(_)) && busy {
             return;
         }
         let Some(StagedSnapshot { meta, .. }) = self.snapshots.staged.take() else {
             return;
         };
         match verdict {
-            Verdict::Useless(why) => {
+            SnapshotNeed::Useless(why) => {
                 self.ignore_snapshot(&meta, why);
                 self.snapshots.discarded.push(meta);
             }
-            Verdict::Needed(reason) => self.install(meta, reason),
+            SnapshotNeed::Needed(reason) => self.install(meta, reason),
         }
     }
 
-    fn assess_snapshot(&self, meta: &SnapshotMeta) -> Verdict {
+    fn assess_snapshot(&self, meta: &SnapshotMeta) -> SnapshotNeed {
         let last = meta.last;
         let commit = self.commit_index;
         if last.index <= commit {
-            return Verdict::Useless(SnapshotUseless::Committed { commit });
+            return SnapshotNeed::Useless(SnapshotUseless::Committed { commit });
         }
         match self.log.term_at(last.index) {
-            Some(term) if term == last.term => Verdict::Useless(SnapshotUseless::InLog),
-            Some(mine) => Verdict::Needed(InstallReason::Conflict { mine }),
+            Some(term) if term == last.term => SnapshotNeed::Useless(SnapshotUseless::InLog),
+            Some(mine) => SnapshotNeed::Needed(InstallReason::Conflict { mine }),
             None => {
                 let end = self.log.last();
-                Verdict::Needed(InstallReason::Ahead { end })
+                SnapshotNeed::Needed(InstallReason::Ahead { end })
             }
         }
     }

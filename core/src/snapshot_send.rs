@@ -56,9 +56,9 @@ impl Raft {
         let State::Leader(leading) = &self.state else {
             return;
         };
-        let to_send = |snapshot: &OutgoingSnapshot| !snapshot.requested;
+        let is_unstarted = |snapshot: &OutgoingSnapshot| !snapshot.requested;
         let peers = leading.peers.iter();
-        let renewed = peers.filter(|(_, peer)| peer.snapshot.as_ref().is_some_and(to_send));
+        let renewed = peers.filter(|(_, peer)| peer.snapshot.as_ref().is_some_and(is_unstarted));
         let renewed: Vec<NodeId> = renewed.map(|(id, _)| *id).collect();
         for peer in renewed {
             self.send_snapshot(peer);
@@ -172,6 +172,7 @@ impl Raft {
         let State::Leader(leading) = &mut self.state else {
             return (to, None);
         };
+        // The lowest index that a peer has reserved (`keep`), and that peer.
         let mut kept = (to, None);
         for (id, peer) in leading.peers.iter_mut() {
             let Some(keep) = peer.keep.map(|keep| keep.max(peer.match_index)) else {

@@ -65,6 +65,8 @@ impl Hash for Staleness {
 }
 
 impl Staleness {
+    /// Records that once `upto` is applied, the state includes every operation that finished before
+    /// `since`.
     fn learn(&mut self, upto: Index, since: Time, applied: Index) {
         let coverage = Some(Coverage { upto, since });
         match self.next {
@@ -99,9 +101,9 @@ impl Raft {
     #[must_use]
     pub fn staleness(&self, now: Time) -> Option<Span> {
         let now = now.max(self.now);
-        let own = self.confirmed_at(now);
-        let own = own.filter(|_| self.covers() <= self.last_applied);
-        let since = self.staleness.since.max(own)?;
+        let own_confirmation = self.confirmed_at(now);
+        let own_confirmation = own_confirmation.filter(|_| self.covers() <= self.last_applied);
+        let since = self.staleness.since.max(own_confirmation)?;
         Some(now.since(since))
     }
 
@@ -160,8 +162,8 @@ impl Raft {
         let Some(proof) = standing.0 else {
             return;
         };
-        let last = proof.heard == AgeToken(self.staleness.token);
-        if self.leader != Some(from) || !last {
+        let is_latest_token = proof.heard == AgeToken(self.staleness.token);
+        if self.leader != Some(from) || !is_latest_token {
             return;
         }
         let covers = proof.covers;

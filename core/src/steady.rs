@@ -34,6 +34,7 @@ impl Raft {
         let Some(membership) = self.membership() else {
             return false;
         };
+        // A leader must have no membership change, transfer, removal notice or read in progress.
         let only_replicates = match &self.state {
             State::Leader(leading) => {
                 leading.change.is_none()

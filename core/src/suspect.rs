@@ -91,7 +91,8 @@ impl Raft {
         self.trace(|_| Kind::Trusted { reason, durable });
     }
 
-    /// The two cases, see the module documentation.
+    /// A corrupt log is trusted again once it durably matches a leader's up to the last index that
+    /// may have been acknowledged, or has a durable entry from a term after the corruption.
     fn reason_to_trust(&self, suspicion: Suspicion) -> Option<TrustReason> {
         let Suspicion { to, since, .. } = suspicion;
         let durable = self.durability.index;

@@ -99,10 +99,10 @@ impl Raft {
         let members = self.members();
         let now = self.now;
         let limit = self.config.timing.election_min;
-        let heard = |heard: Option<Time>| heard.is_some_and(|heard| now.since(heard) < limit);
+        let is_recent = |heard: Option<Time>| heard.is_some_and(|heard| now.since(heard) < limit);
         let live = leading.peers.iter().filter(|(id, peer)| {
             members.voters.binary_search(id).is_ok()
-                && heard(peer.heard)
+                && is_recent(peer.heard)
                 && !self.is_peer_suspect(**id)
         });
         live.max_by_key(|(id, peer)| (peer.match_index, Reverse(**id)))
@@ -210,7 +210,7 @@ impl Raft {
             .get_mut(&transfer.to)
             .filter(|_| transfer.sent)
         {
-            // What is known about the peer stays valid; only the session is new.
+            // What is known about the peer stays valid; only the session (lane) is new.
             peer.lane.generation += 1;
             peer.start_probing(peer.match_index.next(), first);
         }

@@ -38,15 +38,15 @@ pub struct Peer {
     pub full: bool,
     /// Highest round it echoed.
     pub echoed: Round,
-    /// Last reply in this term.
+    /// When the peer last replied in this term.
     pub heard: Option<Time>,
-    /// It was removed and does not know it yet.
+    /// The peer was removed and does not know it yet.
     pub leaving: bool,
     /// Last entry of the snapshot that is in flight to it.
     pub snapshot: Option<LogId>,
-    /// It must not be relied on: its log is corrupt, or it has lost what it acknowledged.
+    /// The peer is unreliable: its log is corrupt, or it has lost what it acknowledged.
     pub suspect: bool,
-    /// The most it acknowledged in this term before its log was corrupt.
+    /// The highest index that the peer acknowledged in this term before its log was corrupted.
     pub promised: Index,
 }
 
@@ -278,7 +278,7 @@ impl<'a> View<'a> {
             _ => None,
         }
     }
-    /// When a leader that hears no majority steps down.
+    /// When the leader steps down unless it hears from a majority.
     #[must_use]
     pub fn check_quorum(self) -> Option<Deadline> {
         let due = self.0.check_quorum_due()?;

@@ -82,7 +82,7 @@ impl Policy {
             ),
         ];
         let broken = rules.into_iter().filter(|(holds, _)| !holds);
-        broken.map(|(_, why)| why).collect()
+        broken.map(|(_, message)| message).collect()
     }
 
     /// How many voters may fail at the target size.

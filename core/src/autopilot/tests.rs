@@ -23,10 +23,12 @@ struct Fixture {
     pilot: Autopilot,
     now: Time,
     members: Members,
+    /// No other membership change is running.
     free: bool,
     silent: BTreeSet<u64>,
     behind: BTreeSet<u64>,
     suspect: BTreeSet<u64>,
+    /// When each peer last replied.
     heard: BTreeMap<u64, Time>,
 }
 
@@ -53,10 +55,10 @@ impl Fixture {
             if !self.silent.contains(&node.0) {
                 self.heard.insert(node.0, self.now);
             }
-            let lacks = u64::from(self.behind.contains(&node.0)) * 1_000;
+            let lag = u64::from(self.behind.contains(&node.0)) * 1_000;
             peers.push(PeerObservation {
                 node,
-                matched: Index(5_000 - lacks),
+                matched: Index(5_000 - lag),
                 heard: self.heard.get(&node.0).copied(),
                 suspect: self.suspect.contains(&node.0),
             });
@@ -331,7 +333,11 @@ fn invalid_policy_reports_each_problem() {
     }
     assert_eq!(Policy::server(4).wrong(&server).len(), 1);
     let day = Span::millis(86_400_000);
-    assert_eq!(Policy::server(3).forget_after, day, "a machine may be away");
+    assert_eq!(
+        Policy::server(3).forget_after,
+        day,
+        "a host may be down for a day"
+    );
     let none = Span(0);
     let invalid = Policy {
         target: 0,

@@ -14,7 +14,7 @@ use crate::types::{
 use crate::{Config, Raft};
 
 /// A freshly bootstrapped voter in a three-node cluster.
-fn one_of_three() -> Raft {
+fn voter_of_three() -> Raft {
     let config = Config::demo(NodeId(1), ClusterId(7), 1);
     let members = Members::of_voters([1, 2, 3].map(NodeId));
     let mut raft = Raft::boot(config, Durable::bootstrap(&members), Time(0)).expect("boots");
@@ -68,7 +68,7 @@ fn lane() -> Lane {
 
 /// A candidate in term 1, whose vote is not durable yet.
 fn campaigning() -> Raft {
-    let mut raft = one_of_three();
+    let mut raft = voter_of_three();
     raft.config.switches.pre_vote = false;
     raft.fire(Time(0) + Span::millis(1_000), Timer::Election);
     drain(&mut raft);
@@ -89,7 +89,7 @@ fn leading() -> Raft {
 
 /// A follower of S2 in term 1, whose entry 2 is not durable yet.
 fn following() -> Raft {
-    let mut raft = one_of_three();
+    let mut raft = voter_of_three();
     let body = Body::Append {
         lane: lane(),
         round: Round(1),
@@ -127,7 +127,9 @@ fn detects_wrong_commit_index() {
     settle(&mut raft);
     assert_eq!(raft.view().commit(), Index(2));
     let behind = |raft: &mut Raft| {
-        (raft.commit_index, raft.applying, raft.last_applied) = Default::default()
+        raft.commit_index = Index(0);
+        raft.applying = Index(0);
+        raft.last_applied = Index(0);
     };
     assert_eq!(
         violation_after(raft, behind),
@@ -144,13 +146,16 @@ fn detects_wrong_commit_index() {
 fn detects_inconsistent_indexes() {
     let applied = |raft: &mut Raft| raft.last_applied = Index(1);
     let name = "applied, commit and last index are in order";
-    assert_eq!(violation_after(one_of_three(), applied), name);
-    let handed_out = |raft: &mut Raft| (raft.commit_index, raft.applying) = (Index(2), Index(2));
+    assert_eq!(violation_after(voter_of_three(), applied), name);
+    let handed_out = |raft: &mut Raft| {
+        raft.commit_index = Index(2);
+        raft.applying = Index(2);
+    };
     let name = "only durable entries are applied";
     assert_eq!(violation_after(following(), handed_out), name);
     let dropped = |raft: &mut Raft| _ = raft.log.trim(Index(1));
     let name = "what was dropped from the log is in a snapshot";
-    assert_eq!(violation_after(one_of_three(), dropped), name);
+    assert_eq!(violation_after(voter_of_three(), dropped), name);
 }
 
 #[test]
@@ -168,9 +173,15 @@ fn detects_inconsistent_peer_progress() {
         "what is sent next is in the log"
     );
     let name = "next stays above match, match inside the log";
-    let again = change(|peer| (peer.next_index, peer.match_index) = (Index(1), Index(1)));
+    let again = change(|peer| {
+        peer.next_index = Index(1);
+        peer.match_index = Index(1);
+    });
     assert_eq!(violation_after(leading(), again), name);
-    let beyond = change(|peer| (peer.next_index, peer.match_index) = (Index(9), Index(8)));
+    let beyond = change(|peer| {
+        peer.next_index = Index(9);
+        peer.match_index = Index(8);
+    });
     assert_eq!(violation_after(leading(), beyond), name);
     let bytes = change(|peer| peer.in_flight_bytes = 1);
     assert_eq!(
@@ -190,12 +201,12 @@ fn uncommitted_entry_from_an_earlier_term_is_valid() {
 #[test]
 fn detects_wrong_election_timer() {
     let late = |raft: &mut Raft| raft.election.due = Time::NEVER;
-    let none = "a node that does not lead has an election timer";
-    for raft in [one_of_three(), campaigning(), following()] {
-        assert_eq!(violation_after(raft, late), none);
+    let name = "a node that does not lead has an election timer";
+    for raft in [voter_of_three(), campaigning(), following()] {
+        assert_eq!(violation_after(raft, late), name);
     }
     let over = |raft: &mut Raft| raft.election.due = raft.election.set;
-    assert_eq!(violation_after(following(), over), none);
+    assert_eq!(violation_after(following(), over), name);
     let running = |raft: &mut Raft| raft.reset_election_timer();
     assert_eq!(
         violation_after(leading(), running),
@@ -221,7 +232,7 @@ fn detects_missing_write() {
 
 #[test]
 fn detects_needlessly_held_vote() {
-    let mut raft = one_of_three();
+    let mut raft = voter_of_three();
     raft.now = Time(0) + Span::millis(1_000);
     let last = raft.log.last();
     let transfer = false;
@@ -294,7 +305,7 @@ fn detects_timer_beyond_the_maximum_timeout() {
 
 #[test]
 fn violation_names_node_invariant_and_values() {
-    let mut raft = one_of_three();
+    let mut raft = voter_of_three();
     raft.leader_match.index = Index(5);
     let text = raft.check().expect_err("broken").to_string();
     assert_eq!(

@@ -43,6 +43,7 @@ impl Log {
         {
             return Ok(log);
         }
+        // The first retained entry becomes the base, and so is not stored in the log itself.
         let kept = first.filter(|first| first.index <= last.index);
         log.base = kept.unwrap_or(last);
         log.last = log.base;
@@ -84,6 +85,8 @@ impl Log {
                 EntryBody::Membership(members) => Some(&**members),
                 _ => None,
             };
+            // An entry must precede the snapshot's membership, be that membership, or be a later
+            // entry that is not a membership.
             let before = entry.id.index < membership.id.index;
             let is_same_membership =
                 entry.id == membership.id && members == Some(&membership.members);

@@ -156,6 +156,7 @@ impl Runs {
         } else {
             self.runs_before(to)
         };
+        // An index past the sealed runs refers to the open entries.
         let inside = |at: usize| match self.sealed.get(at) {
             Some(run) => slice_between(&run.entries, from, to),
             None => slice_between(&self.open, from, to),
@@ -366,9 +367,10 @@ mod tests {
                     _ => {}
                 }
                 prop_assert!(runs.all().eq(&model));
-                let one = Runs { sealed: Vec::new(), open: model.clone() };
-                prop_assert_eq!(hash(&runs), hash(&one));
-                prop_assert_eq!(&runs, &one);
+                // Run boundaries must affect neither equality nor the hash.
+                let unsealed = Runs { sealed: Vec::new(), open: model.clone() };
+                prop_assert_eq!(hash(&runs), hash(&unsealed));
+                prop_assert_eq!(&runs, &unsealed);
                 for index in base..=base + model.len() as u64 + 1 {
                     let expected = index.checked_sub(base + 1).and_then(|at| model.get(at as usize));
                     prop_assert_eq!(runs.get(Index(index)), expected);

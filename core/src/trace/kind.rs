@@ -69,7 +69,7 @@ pub enum Kind {
         proposed: Term,
         /// The candidate's last entry.
         theirs: LogId,
-        /// Own last entry.
+        /// This node's last entry.
         mine: LogId,
     },
     /// The node rejected a vote request.
@@ -122,11 +122,11 @@ pub enum Kind {
     AcceptedAppend {
         /// The sender.
         leader: NodeId,
-        /// The entry before them, which matched.
+        /// `prevLogTerm` and `prevLogIndex`, which matched.
         prev: LogId,
-        /// The last of them.
+        /// The last of those entries.
         last: Index,
-        /// How many were new here.
+        /// How many entries were not in the log yet.
         new: usize,
     },
     /// An AppendEntries failed the consistency check.
@@ -144,9 +144,9 @@ pub enum Kind {
     CutLog {
         /// First removed index.
         at: Index,
-        /// Its own term there.
+        /// The follower's term at that index.
         mine: Term,
-        /// The leader's term there.
+        /// The leader's term at that index.
         theirs: Term,
         /// How many were removed.
         removed: u64,
@@ -264,7 +264,7 @@ pub enum Kind {
     },
     /// A read index was confirmed: it covers every write that completed before these reads arrived.
     ReadConfirmed {
-        /// What proves it.
+        /// The evidence for the read index.
         proof: ReadProof,
         /// Read index.
         index: Index,
@@ -368,7 +368,7 @@ pub enum Kind {
     Parted {
         /// The peer.
         peer: NodeId,
-        /// It is known to have learned of its removal.
+        /// Whether the peer is known to have learned of its removal.
         told: bool,
     },
     /// A message had no effect.
@@ -387,7 +387,7 @@ pub enum Kind {
     SnapshotTaken {
         /// The snapshot's last entry.
         last: LogId,
-        /// Its length.
+        /// The snapshot's size.
         bytes: u64,
     },
     /// A snapshot had no effect.
@@ -399,7 +399,7 @@ pub enum Kind {
     },
     /// Entries that a snapshot covers were dropped from the log.
     Trimmed {
-        /// The last of them.
+        /// The last of those entries.
         base: LogId,
         /// The count.
         removed: u64,
@@ -408,7 +408,7 @@ pub enum Kind {
     },
     /// The log has grown past a limit: the host is asked for a snapshot.
     SnapshotDue {
-        /// It should cover at least this.
+        /// The snapshot should include this index.
         at_least: Index,
         /// Entries applied since the last one.
         entries: u64,
@@ -450,28 +450,28 @@ pub enum Kind {
     /// The node starts although its log is corrupt. It is suspect: it neither votes nor answers
     /// quorum reads.
     FoundRot {
-        /// What it may have lost.
+        /// The entries that the node may have lost.
         suspicion: Suspicion,
         /// It is the only voter, so no other node can restore its log.
         alone: bool,
     },
-    /// Its timer fired, and it does not campaign because it is suspect.
+    /// The election timer fired, but the node does not campaign because its log is corrupt.
     ElectionForgone {
-        /// What it may have lost.
+        /// The entries that the node may have lost.
         suspicion: Suspicion,
     },
     /// The node has recovered its corrupt log.
     Trusted {
         /// The reason.
         reason: TrustReason,
-        /// Up to where its log is on disk.
+        /// The last durable index.
         durable: Index,
     },
     /// The leader learned that the log of a peer is corrupt, and starts a new session with it.
     PeerSuspect {
         /// The peer.
         peer: NodeId,
-        /// The most it acknowledged in this term.
+        /// The highest index that the peer acknowledged in this term.
         promised: Index,
     },
     /// The leader learned that a peer has restored its corrupt log.

@@ -66,9 +66,9 @@ pub enum ElectionReason {
 pub enum TransferReason {
     /// A client asked for it.
     Asked,
-    /// Its own disk hangs.
+    /// The leader's disk has stalled.
     DiskStalled,
-    /// It is not a voter any more (thesis 4.2.2).
+    /// The leader is no longer a voter (thesis 4.2.2).
     Removed,
 }
 
@@ -110,7 +110,7 @@ pub enum VoteRefusal {
     LogBehind {
         /// The candidate's last entry.
         theirs: LogId,
-        /// Own last entry.
+        /// This node's last entry.
         mine: LogId,
     },
     /// This node is the leader of the term.
@@ -149,7 +149,7 @@ pub enum IgnoreReason {
     StaleTerm {
         /// Term of the message.
         theirs: Term,
-        /// Own term.
+        /// This node's term.
         mine: Term,
     },
     /// The message belongs to an earlier replication session.
@@ -173,7 +173,7 @@ pub enum IgnoreReason {
     LogDiffers {
         /// Last entry of the leader.
         theirs: LogId,
-        /// Own last entry.
+        /// This node's last entry.
         mine: LogId,
     },
     /// TimeoutNow arrived, but this node may not campaign.
@@ -236,7 +236,7 @@ pub enum FallBack {
     /// The highest reported index is still uncommitted after a heartbeat interval, and may never
     /// commit.
     NotCommitted {
-        /// Own commit index.
+        /// This node's commit index.
         commit: Index,
     },
 }
@@ -264,17 +264,17 @@ pub enum Held {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SnapshotUseless {
-    /// A newer one is in effect already.
+    /// A newer snapshot is already in effect.
     Older {
-        /// Last entry of that one.
+        /// The newer snapshot's last entry.
         newest: LogId,
     },
-    /// Everything in it is known to be committed here.
+    /// The snapshot ends at or before this node's commit index.
     Committed {
-        /// Own commit index.
+        /// This node's commit index.
         commit: Index,
     },
-    /// Its last entry is in the log, so the log has all of it and more.
+    /// The log contains the snapshot's last entry, and so everything that the snapshot covers.
     InLog,
     /// This node leads: it has everything that was ever committed.
     Leading,
@@ -284,12 +284,12 @@ pub enum SnapshotUseless {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum InstallReason {
-    /// The log ends before it does.
+    /// The log ends before the snapshot's last entry.
     Ahead {
         /// Last entry of the log.
         end: LogId,
     },
-    /// The log has another entry where it ends.
+    /// The log has a different entry at the snapshot's last index.
     Conflict {
         /// Term of that entry.
         mine: Term,
@@ -300,7 +300,7 @@ pub enum InstallReason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SendEnd {
-    /// Its host could not deliver all bytes.
+    /// The host could not deliver all bytes.
     Failed,
     /// The bytes were delivered, but the peer does not report that the snapshot is in effect.
     Unanswered,
@@ -310,7 +310,7 @@ pub enum SendEnd {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum CommitReason {
-    /// A majority has it on disk, and it is of the leader's own term.
+    /// An entry of the leader's current term is durable on a majority.
     Quorum {
         /// Every voter with its durable match.
         matched: Vec<(NodeId, Index)>,

@@ -53,6 +53,7 @@ impl Kind {
             Kind::HeldForDisk { .. } | Kind::Released { .. } | Kind::Persisted { .. } => {
                 "T3.8, T10.2.1"
             }
+            // Leader leases. "P" is a section of the paper, and "T" of the thesis.
             Kind::LeaseTaken { .. }
             | Kind::LeaseSurrendered { .. }
             | Kind::ElectionPutOff { .. }
@@ -68,6 +69,7 @@ impl Kind {
                 proof: ReadProof::Lease { .. },
                 ..
             } => "T6.4.1",
+            // Quorum reads, in which a mark is a voter's last log index.
             Kind::AskedMarks { .. }
             | Kind::ToldMark { .. }
             | Kind::ReadFellBack { .. }
@@ -93,10 +95,12 @@ impl Kind {
                 Step::Direct => "T4.1",
                 Step::Joint | Step::Leave => "P6, T4.3",
             },
+            // Notifying a removed node.
             Kind::MetOutsider { .. } | Kind::Parted { .. } => "T4.2.3",
             Kind::TransferStarted { .. }
             | Kind::SentTimeoutNow { .. }
             | Kind::TransferAborted { .. } => "T3.10",
+            // Recovery from log corruption.
             Kind::Ignored {
                 reason: IgnoreReason::Suspect,
                 ..
@@ -198,7 +202,7 @@ mod tests {
 
     /// One event has several sections if different rules can cause it.
     #[test]
-    fn the_section_is_that_of_the_reason() {
+    fn section_depends_on_the_reason() {
         let heard = Span(1);
         let id = LogId::new(1, 1);
         let leader = NodeId(1);
@@ -235,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_landmark_is_what_changes_the_story() {
+    fn only_significant_events_are_landmarks() {
         let lost = FollowerReason::VoteLost;
         assert!(follows(Role::Candidate, lost).is_landmark());
         assert!(!follows(Role::Follower, lost).is_landmark());

@@ -43,16 +43,16 @@ impl<'a> View<'a> {
         {
             held.push(Held::OwnVote);
         }
-        let proven = raft.leader_match;
+        let leader_prefix = raft.leader_match;
         let durable = raft.durability.index;
         if let Some(to) = raft.leader
             && to != raft.config.id
-            && proven.leader_term == raft.hard_state.term
-            && proven.index > durable
+            && leader_prefix.leader_term == raft.hard_state.term
+            && leader_prefix.index > durable
         {
             held.push(Held::Acknowledgement {
                 to,
-                received: proven.index,
+                received: leader_prefix.index,
                 durable,
             });
         }
@@ -64,7 +64,11 @@ impl<'a> View<'a> {
         let round = self.0.quorum_reads.round.as_ref()?;
         Some(QuorumReadRound {
             membership: &round.basis,
-            marks: round.marks.iter().map(|mark| (*mark.0, *mark.1)).collect(),
+            marks: round
+                .marks
+                .iter()
+                .map(|(node, last)| (*node, *last))
+                .collect(),
             reads: round.reads.len(),
         })
     }
@@ -82,20 +86,21 @@ impl<'a> View<'a> {
             }));
             waiting.push(PendingReads::queued(leading.reads.queued.len()));
         }
-        let asked = raft
+        let forwarded = raft
             .reads
             .pending
             .as_ref()
             .map_or(0, |request| request.tickets.len());
-        waiting.push(PendingReads::queued(asked + raft.reads.queued.len()));
+        waiting.push(PendingReads::queued(forwarded + raft.reads.queued.len()));
         let ready = raft.reads.ready.iter().map(|read| read.index);
         waiting.extend(ready.map(PendingReads::at));
         waiting.push(PendingReads {
+            // Quorum reads that still wait for the voters' last indexes (marks).
             marks: true,
             ..PendingReads::queued(raft.quorum_reads.awaiting_marks())
         });
-        let marked = raft.quorum_reads.waiting.iter().map(|read| read.index);
-        waiting.extend(marked.map(PendingReads::at));
+        let quorum_indexes = raft.quorum_reads.waiting.iter().map(|read| read.index);
+        waiting.extend(quorum_indexes.map(PendingReads::at));
         waiting.retain(|group| group.count > 0);
         waiting
     }

@@ -39,11 +39,12 @@ fn action() -> impl Strategy<Value = Action> {
 /// A policy and a membership in which S1 votes, and each of S2 to S8 is a voter, a learner or
 /// absent.
 fn start() -> impl Strategy<Value = (Policy, Members)> {
-    let part = prop::collection::vec(0..4u8, 7);
-    (prop::sample::select(vec![3, 5, 7]), part).prop_map(|(target, parts)| {
+    // Roles 0 and 1 are voters, 2 is a learner, and 3 is absent.
+    let role = prop::collection::vec(0..4u8, 7);
+    (prop::sample::select(vec![3, 5, 7]), role).prop_map(|(target, roles)| {
         let nodes_where = |wanted: &[u8]| {
-            let all = (2..=8).zip(&parts);
-            let some = all.filter(|(_, part)| wanted.contains(part));
+            let all = (2..=8).zip(&roles);
+            let some = all.filter(|(_, role)| wanted.contains(role));
             some.map(|(id, _)| id).collect::<Vec<u64>>()
         };
         let voters = [&[1][..], &nodes_where(&[0, 1])].concat();
@@ -83,13 +84,13 @@ impl ActualHealth {
 }
 
 /// Runs the actions with an optional guard disabled, and checks each decision against the model.
-fn play(
+fn run_model(
     policy: Policy,
-    first: &Members,
+    initial: &Members,
     actions: &[Action],
     broken: Option<Guard>,
 ) -> Result<(), String> {
-    let mut fixture = Fixture::new(policy, first.clone());
+    let mut fixture = Fixture::new(policy, initial.clone());
     fixture.pilot.broken = broken;
     let mut actual: BTreeMap<u64, ActualHealth> = BTreeMap::new();
     // When the members last changed, and the decision that is being applied.
@@ -107,9 +108,10 @@ fn play(
             Action::Freeze(_) => actual.values_mut().for_each(ActualHealth::reset),
             Action::Wait(_) => {}
         }
+        // The number of heartbeat intervals before each observation.
         let steps = match action {
-            Action::Wait(beats) => vec![1; usize::try_from(*beats).expect("few")],
-            Action::Freeze(beats) => vec![*beats],
+            Action::Wait(heartbeats) => vec![1; usize::try_from(*heartbeats).expect("few")],
+            Action::Freeze(heartbeats) => vec![*heartbeats],
             _ => continue,
         };
         for step in steps {
@@ -140,6 +142,7 @@ fn play(
                 &decision,
                 DecisionContext { free, changed },
             )?;
+            // A decision takes effect three heartbeat intervals later.
             in_progress = Some((fixture.now + Span(3 * HEARTBEAT.0), decision));
         }
     }
@@ -201,6 +204,7 @@ fn check_decision(
         "more than one voter comes or goes",
     )?;
     require(*before != *after, "nothing changes")?;
+    // The stated reason must be true of the model, not only of the autopilot's observations.
     let span = |since: Option<Time>| since.map_or(Span(0), |since| now.since(since));
     let health_of = |node: NodeId| actual.get(&node.0).copied().unwrap_or_default();
     let steady = |node| span(health_of(node).steady) >= policy.stable_after;
@@ -234,21 +238,21 @@ proptest! {
 
     #[test]
     fn decisions_are_safe_and_justified(
-        (policy, first) in start(), actions in prop::collection::vec(action(), 1..400)
+        (policy, initial) in start(), actions in prop::collection::vec(action(), 1..400)
     ) {
-        prop_assert_eq!(play(policy, &first, &actions, None), Ok(()));
+        prop_assert_eq!(run_model(policy, &initial, &actions, None), Ok(()));
     }
 
     /// Without further events, the autopilot reaches the target size if there are enough nodes, and
     /// then stops.
     #[test]
     fn converges_to_the_target_size(
-        (policy, first) in start(), silent in prop::collection::btree_set(2..=8u64, 0..3)
+        (policy, initial) in start(), silent in prop::collection::btree_set(2..=8u64, 0..3)
     ) {
-        let mut fixture = Fixture::new(policy, first.clone());
+        let mut fixture = Fixture::new(policy, initial.clone());
         let down = |node: &NodeId| silent.contains(&node.0);
-        let voters_up = first.voters.iter().filter(|node| !down(node)).count();
-        prop_assume!(voters_up > first.voters.len() / 2);
+        let voters_up = initial.voters.iter().filter(|node| !down(node)).count();
+        prop_assume!(voters_up > initial.voters.len() / 2);
         fixture.silent.clone_from(&silent);
         let mut decisions = 0;
         while let Some((_, decision)) = fixture.run(Span::millis(5_000)) {
@@ -268,10 +272,10 @@ proptest! {
 
     #[test]
     fn decisions_are_deterministic(
-        (policy, first) in start(), actions in prop::collection::vec(action(), 1..100)
+        (policy, initial) in start(), actions in prop::collection::vec(action(), 1..100)
     ) {
-        let mut left = Fixture::new(policy, first.clone());
-        let mut right = Fixture::new(policy, first);
+        let mut left = Fixture::new(policy, initial.clone());
+        let mut right = Fixture::new(policy, initial);
         for action in actions {
             for fixture in [&mut left, &mut right] {
                 match action {
@@ -302,14 +306,14 @@ fn without_a_guard_the_property_fails() {
         let mut runner = TestRunner::new_with_rng(Cases::default(), rng);
         let history = (start(), prop::collection::vec(action(), 300..400));
         for _ in 0..600 {
-            let ((policy, first), actions) =
+            let ((policy, initial), actions) =
                 history.new_tree(&mut runner).expect("drawn").current();
-            found.extend(play(policy, &first, &actions, Some(guard)).err());
-            if found.iter().any(|why| why.contains(expected)) {
+            found.extend(run_model(policy, &initial, &actions, Some(guard)).err());
+            if found.iter().any(|failure| failure.contains(expected)) {
                 break;
             }
         }
-        let caught = found.iter().any(|why| why.contains(expected));
+        let caught = found.iter().any(|failure| failure.contains(expected));
         assert!(caught, "no check misses {guard:?}: {:?}", found.first());
     }
 }
