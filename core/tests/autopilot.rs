@@ -48,7 +48,7 @@ fn healthy_cluster_needs_no_decision() {
     let mut cluster = autopilot_cluster(3);
     cluster.run_for(Span::millis(20_000));
     assert!(decisions(&cluster, S1).is_empty());
-    assert_eq!(voters(&cluster, 1), [1, 2, 3]);
+    assert_eq!(voters(&cluster, S1), [1, 2, 3]);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn off_unless_configured() {
     let mut cluster = Cluster::of(&members, |_| {});
     cluster.elect(S1);
     cluster.run_for(Span::millis(20_000));
-    assert_eq!(voters(&cluster, 1), [1, 2]);
+    assert_eq!(voters(&cluster, S1), [1, 2]);
     assert!(cluster.view(S1).autopilot().is_none() && decisions(&cluster, S1).is_empty());
 }
 
@@ -68,7 +68,7 @@ fn off_unless_configured() {
 fn steady_learners_are_promoted_one_at_a_time() {
     let mut cluster = autopilot_cluster(5);
     cluster.run_for(Span::millis(20_000));
-    assert_eq!(voters(&cluster, 1), [1, 2, 3, 4, 5]);
+    assert_eq!(voters(&cluster, S1), [1, 2, 3, 4, 5]);
     let decisions = decisions(&cluster, S1);
     assert_eq!(decisions.len(), 2);
     assert!(matches!(
@@ -108,7 +108,7 @@ fn dead_voter_is_replaced_and_traced() {
     cluster.run_for(Span::millis(3_000));
     isolate(&mut cluster, S3);
     cluster.run_for(Span::millis(20_000));
-    assert_eq!(voters(&cluster, 1), [1, 2, 4]);
+    assert_eq!(voters(&cluster, S1), [1, 2, 4]);
     assert_eq!(cluster.members(S1).learners, [NodeId(3), NodeId(5)]);
     let decisions = decisions(&cluster, S1);
     assert_eq!(decisions.len(), 1, "{decisions:?}");
@@ -126,7 +126,7 @@ fn dead_voter_is_replaced_and_traced() {
             .expect("traced")
     };
     let decision = event_index(&|kind| matches!(kind, Kind::Decided { .. }));
-    let begun = event_index(&|kind| matches!(kind, Kind::ChangeStarted { ticket: None, .. }));
+    let started = event_index(&|kind| matches!(kind, Kind::ChangeStarted { ticket: None, .. }));
     let joint = event_index(&|kind| {
         matches!(
             kind,
@@ -136,27 +136,27 @@ fn dead_voter_is_replaced_and_traced() {
             }
         )
     });
-    assert!(decision < begun && begun < joint);
+    assert!(decision < started && started < joint);
     assert_eq!(events[decision].cause, Cause::Timer(Timer::Heartbeat));
     assert_eq!(events[decision].kind.section(), "T4.4");
-    let pilot = cluster
+    let autopilot = cluster
         .view(S1)
         .autopilot()
         .expect("the node is the leader");
     assert!(
-        pilot
+        autopilot
             .last()
             .is_some_and(|(_, last)| last.reason == decisions[0])
     );
 
-    // When S3 returns it is a spare, and replaces the next voter that fails.
+    // When S3 returns it stays a learner, and replaces the next voter that fails.
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(5_000));
-    assert_eq!(voters(&cluster, 1), [1, 2, 4]);
+    assert_eq!(voters(&cluster, S1), [1, 2, 4]);
     isolate(&mut cluster, S2);
     cluster.run_for(Span::millis(20_000));
-    assert_eq!(voters(&cluster, 1).len(), 3);
-    assert!(!voters(&cluster, 1).contains(&2));
+    assert_eq!(voters(&cluster, S1).len(), 3);
+    assert!(!voters(&cluster, S1).contains(&2));
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn waits_for_an_operators_change() {
         cluster.outcomes(S1)[..],
         [(1, Outcome::Aborted(Abort::NotCaughtUp(NodeId(6))))]
     ));
-    assert_eq!(voters(&cluster, 1), [1, 2, 3, 4, 5]);
+    assert_eq!(voters(&cluster, S1), [1, 2, 3, 4, 5]);
 }
 
 #[test]
@@ -198,8 +198,12 @@ fn new_leader_restarts_health_timers() {
         "it has not been silent to S2 for long"
     );
     cluster.run_for(Span::millis(20_000));
-    assert_eq!(voters(&cluster, 2), [1, 2, 4]);
-    let Some((when, _)) = cluster.view(S2).autopilot().and_then(|pilot| pilot.last()) else {
+    assert_eq!(voters(&cluster, S2), [1, 2, 4]);
+    let Some((when, _)) = cluster
+        .view(S2)
+        .autopilot()
+        .and_then(|autopilot| autopilot.last())
+    else {
         panic!("S2 decided it");
     };
     assert!(when.since(elected) >= Policy::demo(3).dead_after);
@@ -211,14 +215,14 @@ fn joined_learner_is_promoted() {
     cluster.elect(S1);
     cluster.boot(config(3), Durable::default(), crate::kit::Files::new());
     cluster.run_for(Span::millis(5_000));
-    assert_eq!(voters(&cluster, 1), [1, 2]);
+    assert_eq!(voters(&cluster, S1), [1, 2]);
     let mut target = cluster.members(S1);
     target.learners.push(NodeId(3));
     cluster
         .reconfigure(S1, Ticket(1), &target)
         .expect("accepted");
     cluster.run_for(Span::millis(10_000));
-    assert_eq!(voters(&cluster, 3), [1, 2, 3]);
+    assert_eq!(voters(&cluster, S3), [1, 2, 3]);
 }
 
 #[test]
@@ -255,13 +259,13 @@ fn view_reports_health_and_last_decision() {
         .collect();
     assert_eq!(silent, [(2, false), (3, false), (4, false), (5, true)]);
     cluster.run_for(config(1).timing.heartbeat);
-    let pilot = cluster
+    let autopilot = cluster
         .view(S1)
         .autopilot()
         .expect("the node is the leader");
-    let (event_index, decision) = pilot.last().expect("S4 is promoted");
+    let (decided_at, decision) = autopilot.last().expect("S4 is promoted");
     assert_eq!(
-        (*event_index, vec![decision.reason]),
+        (*decided_at, vec![decision.reason]),
         (cluster.now, decisions(&cluster, S1))
     );
 }

@@ -59,6 +59,7 @@ fn new_leader_snapshots_for_a_peer_behind_evicted_entries() {
             cluster.snapshot(S2);
         }
         commit_and_evict(&mut cluster);
+        // S1 fails. The new leader S2 has evicted the entries that S3 lacks.
         cluster.nodes.remove(&S1);
         cluster.blocked_links.clear();
         cluster.run_for(Span::millis(2_000));

@@ -17,16 +17,17 @@ fn new_cluster(size: u64, change: fn(&mut Switches)) -> Cluster {
     cluster
 }
 
-fn hint(cluster: &mut Cluster, nodes: impl IntoIterator<Item = u64>) {
+/// Gives these nodes the hint that S1's process has stopped.
+fn report_leader_stopped(cluster: &mut Cluster, nodes: impl IntoIterator<Item = u64>) {
     for node in nodes {
         cluster.feed(node, [Input::PeerStopped(NodeId(1))]);
     }
 }
 
-fn assert_leads(cluster: &Cluster, node: u64, term: u64) {
+fn assert_leads(cluster: &Cluster, node: u64, term: Term) {
     assert_eq!(
         (cluster.leaders(), cluster.view(node).term()),
-        (vec![node], Term(term))
+        (vec![node], term)
     );
 }
 
@@ -39,9 +40,9 @@ fn the_first_follower_takes_over_within_a_heartbeat() {
     for size in [3, 5, 7] {
         let mut cluster = new_cluster(size, |_| {});
         cluster.nodes.remove(&S1);
-        hint(&mut cluster, 2..=size);
+        report_leader_stopped(&mut cluster, 2..=size);
         cluster.run_for(Span::millis(10));
-        assert_leads(&cluster, 2, 2);
+        assert_leads(&cluster, S2, Term(2));
         cluster.run_for(Span::millis(3_000));
         assert!((3..=size).all(|node| !has_campaigned(&cluster, node)));
     }
@@ -55,12 +56,12 @@ fn the_newest_log_wins_even_if_another_hint_is_late() {
         cluster.propose(S1, Ticket(1), "committed").unwrap();
         cluster.deliver_all();
         cluster.nodes.remove(&S1);
-        hint(&mut cluster, [ahead]);
+        report_leader_stopped(&mut cluster, [ahead]);
         cluster.run_for(Span::millis(30));
         assert!(has_campaigned(&cluster, ahead) && cluster.leaders().is_empty());
-        hint(&mut cluster, [behind]);
+        report_leader_stopped(&mut cluster, [behind]);
         cluster.run_for(Span::millis(60));
-        assert_leads(&cluster, ahead, 2);
+        assert_leads(&cluster, ahead, Term(2));
     }
 }
 
@@ -69,11 +70,11 @@ fn simultaneous_pre_votes_do_not_split_the_vote() {
     for size in [3, 5] {
         let mut cluster = new_cluster(size, |_| {});
         cluster.nodes.remove(&S1);
-        hint(&mut cluster, 2..=size);
+        report_leader_stopped(&mut cluster, 2..=size);
         cluster.advance_clock(Span::millis(50));
         assert!((2..=size).all(|node| cluster.view(node).role() == Role::PreCandidate));
         cluster.deliver_all();
-        assert_leads(&cluster, 2, 2);
+        assert_leads(&cluster, S2, Term(2));
     }
 }
 
@@ -82,22 +83,24 @@ fn retries_do_not_disrupt_a_candidate_with_a_slow_disk() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.nodes.remove(&S1);
     cluster.slow_disks.insert(S2);
-    hint(&mut cluster, [2, 3]);
+    report_leader_stopped(&mut cluster, [2, 3]);
     cluster.run_for(Span::millis(500));
     cluster.complete_writes(S2);
     cluster.deliver_all();
-    assert_leads(&cluster, 2, 2);
+    assert_leads(&cluster, S2, Term(2));
 }
 
 #[test]
 fn false_hints_at_a_minority_do_not_depose_the_leader() {
     for (size, minority) in [(2, &[2][..]), (3, &[2]), (5, &[2, 3])] {
         let mut cluster = new_cluster(size, |_| {});
+        // The minority keeps getting false hints. Halfway through, it is also cut off from the
+        // leader.
         for round in 0..100 {
             if round == 50 && size > 2 {
                 cluster.partition(&[S1], minority);
             }
-            hint(&mut cluster, minority.iter().copied());
+            report_leader_stopped(&mut cluster, minority.iter().copied());
             cluster.run_for(Span::millis(65));
         }
         assert_eq!(
@@ -106,7 +109,7 @@ fn false_hints_at_a_minority_do_not_depose_the_leader() {
             "only while it is cut off"
         );
         assert_eq!(cluster.view(S2).term(), Term(1));
-        assert_leads(&cluster, 1, 1);
+        assert_leads(&cluster, S1, Term(1));
     }
 }
 
@@ -114,9 +117,9 @@ fn false_hints_at_a_minority_do_not_depose_the_leader() {
 fn false_hints_at_all_followers_do_not_depose_the_leader() {
     for size in [3, 5] {
         let mut cluster = new_cluster(size, |_| {});
-        hint(&mut cluster, 2..=size);
+        report_leader_stopped(&mut cluster, 2..=size);
         cluster.run_for(Span::millis(200));
-        assert_leads(&cluster, 1, 1);
+        assert_leads(&cluster, S1, Term(1));
     }
 }
 
@@ -125,9 +128,9 @@ fn a_false_hint_and_a_restarted_voter_do_not_depose_the_leader() {
     for (hinted, restarted) in [(2, 3), (3, 2)] {
         let mut cluster = new_cluster(3, |_| {});
         cluster.restart(restarted);
-        hint(&mut cluster, [hinted]);
+        report_leader_stopped(&mut cluster, [hinted]);
         cluster.run_for(Span::millis(200));
-        assert_leads(&cluster, 1, 1);
+        assert_leads(&cluster, S1, Term(1));
     }
 }
 
@@ -137,7 +140,7 @@ fn a_hint_waits_until_the_leader_can_reach_a_restarted_voter() {
     cluster.partition(&[S1], &[S2, S3]);
     cluster.restart(S3);
     cluster.feed(S2, [Input::Link(NodeId(3), true)]);
-    hint(&mut cluster, [2]);
+    report_leader_stopped(&mut cluster, [2]);
     cluster.run_for(Span::millis(150));
     assert!(!has_campaigned(&cluster, S2));
     cluster.run_for(Span::millis(10));
@@ -150,7 +153,7 @@ fn a_reconnect_cancels_the_hint() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.partition(&[S1], &[S2, S3]);
     cluster.partition(&[S2], &[S3]);
-    hint(&mut cluster, [2, 3]);
+    report_leader_stopped(&mut cluster, [2, 3]);
     cluster.run_for(Span::millis(200));
     cluster
         .blocked_links
@@ -160,14 +163,14 @@ fn a_reconnect_cancels_the_hint() {
     cluster.run_for(Span::millis(200));
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(3_000));
-    assert_leads(&cluster, 1, 1);
+    assert_leads(&cluster, S1, Term(1));
 }
 
 #[test]
 fn a_late_response_to_the_probe_serves_no_read() {
     let is_response = |message: &Message| matches!(message.body, Body::ReadIndexReply { .. });
     let mut cluster = new_cluster(3, |_| {});
-    hint(&mut cluster, [2]);
+    report_leader_stopped(&mut cluster, [2]);
     while cluster.deliver_if(|message| !is_response(message)) > 0 {}
     let late = cluster.messages.remove(0);
     cluster.read(S2, Ticket(1), ReadPath::Follower).unwrap();
@@ -178,7 +181,7 @@ fn a_late_response_to_the_probe_serves_no_read() {
 #[test]
 fn a_message_from_the_leader_cancels_the_hint() {
     let mut cluster = new_cluster(3, |_| {});
-    hint(&mut cluster, [2, 3]);
+    report_leader_stopped(&mut cluster, [2, 3]);
     cluster.heartbeat(S1);
     cluster.run_for(Span::millis(200));
     assert!(!has_campaigned(&cluster, S2) && !has_campaigned(&cluster, S3));
@@ -189,7 +192,7 @@ fn a_message_from_the_leader_cancels_the_hint() {
 fn a_voter_without_a_hint_waits_for_the_election_timeout() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.nodes.remove(&S1);
-    hint(&mut cluster, [2]);
+    report_leader_stopped(&mut cluster, [2]);
     cluster.run_for(Span::millis(995));
     assert_eq!(cluster.view(S2).term(), Term(1));
     cluster.run_for(Span::millis(100));
@@ -200,7 +203,7 @@ fn a_voter_without_a_hint_waits_for_the_election_timeout() {
 fn early_pre_votes_end_at_the_election_timeout() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.nodes.retain(|id, _| *id == 2);
-    hint(&mut cluster, [2]);
+    report_leader_stopped(&mut cluster, [2]);
     cluster.run_for(Span::millis(2_000));
     assert_eq!(
         cluster.node(S2).raft.deadline(),
@@ -216,7 +219,7 @@ fn a_learner_does_not_campaign() {
     cluster.reconfigure(S1, Ticket(1), &members).unwrap();
     cluster.run_for(Span::millis(200));
     cluster.nodes.remove(&S1);
-    hint(&mut cluster, [2, 3]);
+    report_leader_stopped(&mut cluster, [2, 3]);
     cluster.run_for(Span::millis(200));
     assert!(!has_campaigned(&cluster, S2) && has_campaigned(&cluster, S3));
 }
@@ -229,9 +232,11 @@ fn irrelevant_and_unsafe_hints_are_ignored() {
         assert_eq!(cluster.view(node).leader(), Some(NodeId(1)));
         assert_eq!(cluster.node(node).raft.deadline(), deadline);
     };
-    assert_ignored(new_cluster(3, |on| on.lease_reads = true), 2, 1);
-    assert_ignored(new_cluster(3, |on| on.pre_vote = false), 2, 1);
-    assert_ignored(new_cluster(3, |on| on.stickiness = false), 2, 1);
+    // Fast failover is off with these settings.
+    assert_ignored(new_cluster(3, |switches| switches.lease_reads = true), 2, 1);
+    assert_ignored(new_cluster(3, |switches| switches.pre_vote = false), 2, 1);
+    assert_ignored(new_cluster(3, |switches| switches.stickiness = false), 2, 1);
+    // The hint names a node that is not the leader, or arrives at the leader itself.
     for (node, peer) in [(2, 3), (2, 9), (1, 2), (1, 1)] {
         assert_ignored(new_cluster(3, |_| {}), node, peer);
     }

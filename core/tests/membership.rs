@@ -49,9 +49,10 @@ fn cluster_with_learners() -> Cluster {
     cluster
 }
 
+/// Whether the request with this ticket has committed.
 fn committed(cluster: &Cluster, id: u64, ticket: Ticket) -> bool {
-    let ended = cluster.outcomes(id);
-    ended
+    let outcomes = cluster.outcomes(id);
+    outcomes
         .iter()
         .any(|(settled, outcome)| *settled == ticket.0 && matches!(outcome, Outcome::Committed(_)))
 }
@@ -60,6 +61,7 @@ fn addressed_to(ids: &'static [u64]) -> impl Fn(&Message) -> bool {
     move |message| ids.contains(&message.to.0)
 }
 
+/// The kind of each membership entry that this node appended as leader, in order.
 fn steps(cluster: &Cluster, id: u64) -> Vec<Step> {
     let step = |kind: &Kind| match kind {
         Kind::AppendedMembership { step, .. } => Some(*step),

@@ -55,6 +55,7 @@ fn e4_votes_from_before_a_restart_do_not_count() {
     let mut cluster = committed_but_unsynced_on_s3(true);
     cluster.fire_election_timer(S3);
     cluster.deliver_if(|message| matches!(message.body, Body::PreVote { .. }));
+    // Collect the replies to S3's first campaign, to deliver them after its restart.
     let mut late = cluster.messages.clone();
     cluster.deliver_if(|message| matches!(message.body, Body::PreVoteReply { .. }));
     cluster.deliver_if(|message| matches!(message.body, Body::Vote { .. }));
@@ -130,6 +131,7 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     cluster.messages.clear();
     cluster.blocked_links.clear();
     cluster.fire_election_timer(S1);
+    // S1 is re-elected, but none of its entries are delivered.
     let carries_no_entries = |message: &Message| match &message.body {
         Body::Append { entries, .. } => entries.is_empty(),
         _ => true,

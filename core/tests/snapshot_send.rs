@@ -54,6 +54,7 @@ fn s8_matching_reply_ends_the_snapshot_transfer() {
         (peer(&cluster).pace, peer(&cluster).snapshot),
         (Pace::Snapshot, Some(snapshot.last))
     );
+    // The snapshot ends at index 6. `pace` is the replication mode, and a lane is a session.
     let reply = |lane, received| Body::AppendReply {
         lane,
         round: Round(1),
@@ -96,6 +97,7 @@ fn s8_failed_transfer_is_retried() {
         1,
         "one transfer despite several heartbeats"
     );
+    // A failure report from another replication session (lane) is ignored.
     let other = Input::Streamed(NodeId(3), Lane::default(), Streamed::Failed);
     cluster.feed(S1, [other]);
     assert_eq!(
@@ -259,6 +261,7 @@ fn s10_log_is_retained_during_a_transfer() {
 fn sending_snapshot() -> Cluster {
     let mut cluster = Cluster::with(3, |config| {
         retain_no_entries(config);
+        // A one-byte command counts as 33 bytes.
         config.limits.snapshot_bytes = 2 * 33;
     });
     cluster.elect(S1);
@@ -310,7 +313,7 @@ fn s10_large_snapshot_retains_more_log() {
 
 #[test]
 fn snapshot_is_requested_at_either_limit() {
-    let asked = |change: &dyn Fn(&mut Config), texts: &[&str]| {
+    let snapshot_requests_for = |change: &dyn Fn(&mut Config), texts: &[&str]| {
         let mut cluster = Cluster::with(1, |config| {
             config.switches.snapshots = true;
             change(config);
@@ -320,7 +323,8 @@ fn snapshot_is_requested_at_either_limit() {
         (cluster.node(S1).snapshot_requests.clone(), cluster)
     };
     let six = ["a", "b", "c", "d", "e", "f"];
-    let (indexes, mut cluster) = asked(&|config| config.limits.snapshot_entries = 4, &six);
+    let (indexes, mut cluster) =
+        snapshot_requests_for(&|config| config.limits.snapshot_entries = 4, &six);
     assert_eq!(
         indexes,
         [Index(4), Index(8)],
@@ -337,9 +341,9 @@ fn snapshot_is_requested_at_either_limit() {
     assert_eq!(cluster.node(S1).snapshot_requests.last(), Some(&Index(12)));
     // An entry's size is its command plus 32 bytes.
     let bytes = |config: &mut Config| config.limits.snapshot_bytes = 3 * 32 + 8 + 1;
-    let (indexes, _) = asked(&bytes, &["x"]);
+    let (indexes, _) = snapshot_requests_for(&bytes, &["x"]);
     assert_eq!(indexes, [Index(3)]);
-    let (indexes, _) = asked(&|config| config.switches.snapshots = false, &six);
+    let (indexes, _) = snapshot_requests_for(&|config| config.switches.snapshots = false, &six);
     assert_eq!(indexes, []);
 }
 
@@ -383,6 +387,7 @@ fn the_newest_snapshot_is_sent() {
 
 #[test]
 fn a_snapshot_is_large_above_16_mib() {
+    // Only above 16 MiB does the leader retain the log from index 3, instead of compacting to 6.
     for (bytes, base) in [(16 << 20, 6), ((16 << 20) + 1, 3)] {
         let mut cluster = sending_snapshot();
         cluster.commit_all(S1, &["e", "f", "g"]);
@@ -393,6 +398,7 @@ fn a_snapshot_is_large_above_16_mib() {
 
 #[test]
 fn nothing_is_retained_for_a_silent_peer() {
+    // One microsecond before the peer counts as unreachable, its entries are still retained.
     for (early, base) in [(1, 3), (0, 4)] {
         let mut cluster = sending_snapshot();
         cluster.commit_all(S1, &["e"]);

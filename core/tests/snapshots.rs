@@ -169,6 +169,7 @@ fn long_log_is_compacted_one_step_per_write() {
             .last()
             .and_then(|write| write.trim_to)
     };
+    // One write trims at most 16 MiB, which is 33 of these commands after the first two entries.
     assert_eq!(trimmed(&mut cluster), Some(Index(35)));
     cluster.complete_write(S1);
     assert_eq!(trimmed(&mut cluster), Some(Index(42)));

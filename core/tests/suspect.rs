@@ -24,11 +24,11 @@ fn request_vote(
     cluster: &mut Cluster,
     voter: u64,
     from: u64,
-    term: u64,
+    term: Term,
     body: Body,
 ) -> Option<bool> {
     cluster.messages.clear();
-    cluster.inject(from, voter, Term(term), body);
+    cluster.inject(from, voter, term, body);
     let reply = cluster
         .messages
         .iter()

@@ -63,8 +63,8 @@ fn t4_2_1_unreachable_new_voter_times_out() {
     let timeout = config.timing.election_max.0 * config.limits.catch_up_rounds;
     assert_eq!(cluster.now.since(began), Span(timeout));
     let mut events = cluster.node(S1).events.iter().rev();
-    let given_up = events.find(|event| matches!(event.kind, Kind::ChangeAborted { .. }));
-    let cause = given_up.map(|event| event.cause);
+    let abort_event = events.find(|event| matches!(event.kind, Kind::ChangeAborted { .. }));
+    let cause = abort_event.map(|event| event.cause);
     assert_eq!(cause, Some(Cause::Timer(Timer::Member)));
 }
 
@@ -124,6 +124,7 @@ fn t6_2_check_quorum_fires_after_one_election_timeout() {
 
 #[test]
 fn t4_2_1_last_catch_up_round_is_below_the_election_timeout() {
+    // In microseconds. A round that takes a full election timeout (1 s) needs another round.
     for (took, rounds) in [(999_999, 1), (1_000_000, 2)] {
         let mut cluster = idle_cluster(3);
         cluster.join(S4);
@@ -141,6 +142,7 @@ fn t4_2_1_last_catch_up_round_is_below_the_election_timeout() {
 
 #[test]
 fn t3_10_silent_voter_is_not_a_transfer_target() {
+    // Microseconds since the last reply, on either side of the election timeout (1 s).
     for (silent, result) in [(999_999, Ok(())), (1_000_000, Err(Refusal::NoTarget))] {
         let mut cluster = idle_cluster(3);
         cluster.now = cluster.now + Span(silent);

@@ -13,7 +13,7 @@ fn traced<T>(cluster: &Cluster, id: u64, pick: impl Fn(&Kind) -> Option<T>) -> V
 }
 
 /// RequestVote for a leadership transfer.
-fn transferred(last: LogId) -> Body {
+fn transfer_vote(last: LogId) -> Body {
     Body::Vote {
         last,
         transfer: true,
@@ -30,10 +30,11 @@ fn p5_2_rejected_vote_is_not_counted() {
     cluster.fire_election_timer(S1);
     cluster.inject(S2, S1, Term(1), vote_reply(false));
     cluster.inject(S3, S1, Term(1), vote_reply(true));
-    let counted = traced(&cluster, 1, |kind| match kind {
+    let counted = traced(&cluster, S1, |kind| match kind {
         Kind::CountedVote { yes, need, .. } => Some((*yes, *need)),
         _ => None,
     });
+    // `(granted, needed)` after S1's own vote, S2's rejection and S3's vote.
     assert_eq!(counted, [(1, 2), (1, 2), (2, 2)]);
 }
 
@@ -58,7 +59,7 @@ fn t6_2_step_down_reports_the_reachable_voters() {
     cluster.run_for(Span::millis(100));
     cluster.partition(&[S1, S2], &[S3, S4, S5]);
     cluster.run_for(Span::millis(400));
-    let heard = traced(&cluster, 1, |kind| match kind {
+    let heard = traced(&cluster, S1, |kind| match kind {
         Kind::BecameFollower {
             was: Role::Leader,
             reason: FollowerReason::QuorumSilent { heard, need },
@@ -76,28 +77,29 @@ fn t10_2_1_an_acknowledgement_is_held_and_released() {
     cluster.slow_disks.insert(S2);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
-    let of_x = |what: &Held| match what {
+    // "x" is at index 3. Its acknowledgement is withheld at durable index 2, and released at 3.
+    let durable_index_if_for_x = |what: &Held| match what {
         Held::Acknowledgement {
             received, durable, ..
         } if *received == Index(3) => Some(durable.0),
         _ => None,
     };
     let held = |kind: &Kind| match kind {
-        Kind::HeldForDisk { what } => of_x(what),
+        Kind::HeldForDisk { what } => durable_index_if_for_x(what),
         _ => None,
     };
     let released = |kind: &Kind| match kind {
-        Kind::Released { what } => of_x(what),
+        Kind::Released { what } => durable_index_if_for_x(what),
         _ => None,
     };
     assert_eq!(
-        (traced(&cluster, 2, held), traced(&cluster, 2, released)),
+        (traced(&cluster, S2, held), traced(&cluster, S2, released)),
         (vec![2], vec![])
     );
     cluster.complete_writes(S2);
     cluster.run_for(Span::millis(200));
     assert_eq!(
-        (traced(&cluster, 2, held), traced(&cluster, 2, released)),
+        (traced(&cluster, S2, held), traced(&cluster, S2, released)),
         (vec![2], vec![3])
     );
 }
@@ -112,19 +114,20 @@ fn p7_snapshot_due_counts_from_the_last_snapshot() {
     cluster.commit_all(S1, &["a", "b"]);
     cluster.snapshot(S1);
     cluster.commit_all(S1, &["c", "d", "e", "f"]);
-    let due = traced(&cluster, 1, |kind| match kind {
+    let due = traced(&cluster, S1, |kind| match kind {
         Kind::SnapshotDue {
             at_least, entries, ..
         } => Some((at_least.0, *entries)),
         _ => None,
     });
+    // `(applied index, entries since the last snapshot)`
     assert_eq!(due, [(4, 4), (8, 4)]);
 }
 
 #[test]
 fn p7_install_reports_the_replaced_log() {
     let (cluster, snapshot) = installing_on_s3();
-    let installing = traced(&cluster, 3, |kind| match kind {
+    let installing = traced(&cluster, S3, |kind| match kind {
         Kind::InstallingSnapshot {
             last,
             reason,
@@ -145,11 +148,16 @@ fn p5_3_commit_reports_each_match_index() {
     cluster.partition(&[S3], &[S1, S2]);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
-    let commits = traced(&cluster, 1, |kind| match kind {
+    let commits = traced(&cluster, S1, |kind| match kind {
         Kind::Committed {
             reason: CommitReason::Quorum { matched },
             ..
-        } => Some(matched.iter().map(|has| (has.0.0, has.1.0)).collect()),
+        } => Some(
+            matched
+                .iter()
+                .map(|(node, index)| (node.0, index.0))
+                .collect(),
+        ),
         _ => None,
     });
     assert_eq!(commits.last(), Some(&vec![(1, 3), (2, 3), (3, 2)]));
@@ -162,7 +170,7 @@ fn p5_3_heartbeats_are_not_traced() {
     cluster.run_for(Span::millis(200));
     let accepted = |kind: &Kind| matches!(kind, Kind::AcceptedAppend { .. });
     assert_eq!(cluster.count_events(S2, accepted), 1, "the no-op entry");
-    let paces = traced(&cluster, 1, |kind| match kind {
+    let paces = traced(&cluster, S1, |kind| match kind {
         Kind::ChangedPace { peer, pace, .. } => Some((peer.0, *pace)),
         _ => None,
     });
@@ -174,7 +182,7 @@ fn p7_switch_to_snapshot_mode_is_traced() {
     let (mut cluster, _) = s3_behind_a_snapshot();
     cluster.fast_streams = false;
     cluster.run_heartbeats(S1);
-    let paces = traced(&cluster, 1, |kind| match kind {
+    let paces = traced(&cluster, S1, |kind| match kind {
         Kind::ChangedPace { peer, pace, .. } if peer.0 == 3 => Some(*pace),
         _ => None,
     });
@@ -187,9 +195,9 @@ fn p5_2_vote_rejection_reports_its_reason() {
     cluster.elect(S1);
     cluster.inject(S3, S1, Term(1), vote(LogId::new(1, 9)));
     // S2 votes for S1 in term 2. Then S3 asks, and S1 asks again with a shorter log.
-    cluster.inject(S1, S2, Term(2), transferred(LogId::new(1, 9)));
-    cluster.inject(S3, S2, Term(2), transferred(LogId::new(1, 9)));
-    cluster.inject(S1, S2, Term(2), transferred(LogId::new(0, 1)));
+    cluster.inject(S1, S2, Term(2), transfer_vote(LogId::new(1, 9)));
+    cluster.inject(S3, S2, Term(2), transfer_vote(LogId::new(1, 9)));
+    cluster.inject(S1, S2, Term(2), transfer_vote(LogId::new(0, 1)));
     let refused = |id| {
         traced(&cluster, id, |kind| match kind {
             Kind::RefusedVote { reason, .. } => Some(*reason),
@@ -258,7 +266,7 @@ fn a_match_is_traced_only_when_it_grows() {
     let mut cluster = Cluster::new(2);
     cluster.elect(S1);
     cluster.run_heartbeats(S1);
-    let matched = traced(&cluster, 1, |kind| match kind {
+    let matched = traced(&cluster, S1, |kind| match kind {
         Kind::Matched { to, .. } => Some(to.0),
         _ => None,
     });

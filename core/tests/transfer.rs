@@ -34,8 +34,8 @@ fn t3_10_target_becomes_leader() {
         "one election"
     );
     assert_eq!(cluster.outcomes(S1), [(9, Outcome::HandedOver(NodeId(3)))]);
-    let asked = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
-    assert!(!cluster.has_event(S3, asked), "no pre-vote");
+    let started_pre_vote = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
+    assert!(!cluster.has_event(S3, started_pre_vote), "no pre-vote");
     assert!(cluster.has_event(S3, |kind| matches!(
         kind,
         Kind::StartedElection {
@@ -176,7 +176,7 @@ fn l7_stale_timeout_now_is_ignored() {
         cluster.deliver_all();
     }
     assert_eq!(cluster.leaders(), [S1]);
-    // Nothing was appended since, so only the lane shows that it is late.
+    // Nothing was appended since, so only the replication session (lane) shows that it is late.
     assert_eq!(cluster.view(S3).last(), cluster.view(S1).last());
     cluster
         .feed_one(S3, Input::Receive(late.clone()))
@@ -284,7 +284,7 @@ fn m11_target_must_be_a_voter() {
     };
     cluster.inject(S1, S4, term, Body::TimeoutNow { last, lane });
     assert_eq!(cluster.view(S4).role(), Role::Follower);
-    let may_not = |kind: &Kind| {
+    let may_not_campaign = |kind: &Kind| {
         matches!(
             kind,
             Kind::Ignored {
@@ -293,7 +293,7 @@ fn m11_target_must_be_a_voter() {
             }
         )
     };
-    assert!(cluster.has_event(S4, may_not));
+    assert!(cluster.has_event(S4, may_not_campaign));
 }
 
 #[test]
@@ -449,12 +449,12 @@ fn d8_stalled_sole_voter_keeps_leading() {
     cluster.fast_disk = true;
     cluster.complete_writes(S1);
     cluster.deliver_all();
-    let done = |ended: &(u64, Outcome)| matches!(ended.1, Outcome::Committed(_));
+    let done = |(_, outcome): &(u64, Outcome)| matches!(outcome, Outcome::Committed(_));
     assert_eq!(
         cluster
             .outcomes(S1)
             .iter()
-            .filter(|ended| done(ended))
+            .filter(|result| done(result))
             .count(),
         2
     );

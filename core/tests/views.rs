@@ -18,10 +18,10 @@ fn t3_8_view_shows_held_votes() {
         (vec![Held::OwnVote], vec![])
     );
     cluster.complete_writes(S1);
-    let own = vec![(NodeId(1), true)];
+    let own_vote = vec![(NodeId(1), true)];
     assert_eq!(
         (cluster.view(S1).held(), cluster.view(S1).votes()),
-        (vec![], own)
+        (vec![], own_vote)
     );
     assert_eq!(cluster.view(S1).sent(), [cluster.now], "when it asked");
     cluster.deliver_if(|message| message.to == NodeId(2));
@@ -76,13 +76,13 @@ fn only_a_leader_shows_leader_state() {
         (quorum.set, quorum.due),
         (cluster.now, cluster.now + timing.election_max)
     );
-    let ids: Vec<NodeId> = leader.contacts().iter().map(|contact| contact.0).collect();
+    let ids: Vec<NodeId> = leader.contacts().iter().map(|(node, _)| *node).collect();
     assert_eq!(ids, [1, 2, 3].map(NodeId));
     assert!(
         leader
             .contacts()
             .iter()
-            .all(|contact| contact.1 == cluster.now.0)
+            .all(|(_, promised_at)| *promised_at == cluster.now.0)
     );
     assert_eq!(leader.sent(), [cluster.now]);
     assert_eq!((leader.noop(), leader.election()), (Some(Index(2)), None));
@@ -140,15 +140,19 @@ fn t6_4_view_groups_pending_reads() {
     cluster.elect(S1);
     cluster.heartbeat(S1);
     cluster.deliver_all();
-    let shown = |cluster: &Cluster, id| {
+    let read_groups = |cluster: &Cluster, id| {
         let reads = cluster.view(id).reads().into_iter();
-        let shown = reads.map(|read| (read.round.is_some(), read.marks, read.index, read.count));
-        shown.collect::<Vec<_>>()
+        let read_groups =
+            reads.map(|read| (read.round.is_some(), read.marks, read.index, read.count));
+        read_groups.collect::<Vec<_>>()
     };
     cluster
         .read(S1, Ticket(1), ReadPath::Leader)
         .expect("accepted");
-    assert_eq!(shown(&cluster, 1), [(true, false, Some(Index(2)), 1)]);
+    assert_eq!(
+        read_groups(&cluster, S1),
+        [(true, false, Some(Index(2)), 1)]
+    );
     cluster
         .read(S1, Ticket(2), ReadPath::Leader)
         .expect("accepted");
@@ -156,20 +160,27 @@ fn t6_4_view_groups_pending_reads() {
         .read(S1, Ticket(3), ReadPath::Leader)
         .expect("accepted");
     let next = (false, false, None, 2);
-    assert_eq!(shown(&cluster, 1), [(true, false, Some(Index(2)), 1), next]);
+    assert_eq!(
+        read_groups(&cluster, S1),
+        [(true, false, Some(Index(2)), 1), next]
+    );
     cluster
         .read(S2, Ticket(4), ReadPath::Follower)
         .expect("accepted");
     cluster
         .read(S2, Ticket(5), ReadPath::Follower)
         .expect("accepted");
-    assert_eq!(shown(&cluster, 2), [next], "one is asked about, one waits");
+    assert_eq!(
+        read_groups(&cluster, S2),
+        [next],
+        "one is forwarded, one is queued"
+    );
     cluster
         .read(S3, Ticket(6), ReadPath::Quorum)
         .expect("accepted");
-    assert_eq!(shown(&cluster, 3), [(false, true, None, 1)]);
+    assert_eq!(read_groups(&cluster, S3), [(false, true, None, 1)]);
     cluster.deliver_all();
-    assert!((1..=3).all(|id| shown(&cluster, id).is_empty()));
+    assert!((1..=3).all(|id| read_groups(&cluster, id).is_empty()));
 }
 
 #[test]

@@ -31,6 +31,7 @@ pub fn apply(file: &str, text: &str, rules: &[Mutant]) -> Result<String, String>
         let all = rules.flat_map(|rule| rule.edits.iter().map(move |edit| (rule, edit)));
         all.filter(|(_, edit)| edit.file == file)
     };
+    // Edits named `always` are applied as plain text, before the others are located.
     for (rule, edit) in edits(true) {
         let lines: Vec<&str> = text.lines().collect();
         let (changed, new) = edit.find(&lines).map_err(|err| failed(rule, err))?;
@@ -76,7 +77,8 @@ fn groups<'a>(lines: &[&str], mut placed: Vec<PlacedEdit<'a>>) -> Vec<Vec<Placed
         placed.sort_by_key(|edit| (edit.span.start, edit.span.end));
         let mut groups: Vec<Vec<PlacedEdit>> = Vec::new();
         for edit in placed {
-            let (span, last) = (edit.span.clone(), groups.last_mut());
+            let span = edit.span.clone();
+            let last = groups.last_mut();
             match last.filter(|group| span == group[0].span || span.start < group[0].span.end) {
                 Some(group) => {
                     let end = group[0].span.end.max(span.end);
@@ -85,7 +87,8 @@ fn groups<'a>(lines: &[&str], mut placed: Vec<PlacedEdit<'a>>) -> Vec<Vec<Placed
                     let kind = largest.kind;
                     group.push(edit);
                     for edit in group {
-                        (edit.span, edit.kind) = (all.clone(), kind);
+                        edit.span = all.clone();
+                        edit.kind = kind;
                     }
                 }
                 None => groups.push(vec![edit]),
@@ -152,6 +155,7 @@ fn shared_binding(lines: &[&str], group: &[PlacedEdit]) -> Option<String> {
     switches(group).iter().all(same).then_some(name)
 }
 
+/// Generates the code that selects between a group's original lines and each mutated version.
 fn branches(lines: &[&str], group: &[PlacedEdit]) -> String {
     let old = lines[group[0].span.clone()].join("\n");
     match group[0].kind {
@@ -189,7 +193,9 @@ fn conditions(lines: &[&str], group: &[PlacedEdit], old: &str) -> String {
 
 /// Puts the mutated `match` arms, with guards, before the original ones.
 fn arms(lines: &[&str], group: &[PlacedEdit], old: &str) -> String {
-    let (mut text, mut kept) = (String::new(), Vec::new());
+    let mut text = String::new();
+    // Guards that disable the original arms for the mutants that delete them.
+    let mut kept = Vec::new();
     for rule in switches(group) {
         let new = mutated(lines, group, rule);
         if new.trim().is_empty() {
@@ -207,7 +213,10 @@ fn arms(lines: &[&str], group: &[PlacedEdit], old: &str) -> String {
 
 /// Adds a condition to the guard of each arm.
 fn guarded(arms: &str, condition: &str) -> String {
-    let (mut text, mut head, mut body) = (String::new(), String::new(), None);
+    let mut text = String::new();
+    // The current arm's pattern so far, and its body once `=>` has been seen.
+    let mut head = String::new();
+    let mut body = None;
     for line in arms.lines().filter(|line| is_code(&line)) {
         let rest = match (&mut body, line.find("=>")) {
             (None, None) => {

@@ -13,7 +13,9 @@ pub fn core_switch(rule: &str) -> String {
 
 /// Makes each public method of `Raft` activate its node's mutant. Invariant checks run unmutated.
 pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
-    let (mut patched, mut signature) = (String::new(), String::new());
+    let mut patched = String::new();
+    // The lines of the public method signature that is being read, if any.
+    let mut signature = String::new();
     let mut in_raft_impl = false;
     for line in text.lines() {
         patched += line;
@@ -58,7 +60,8 @@ pub fn rule_enum(rules: &[Mutant]) -> String {
     let list =
         |part: &dyn Fn(&Mutant) -> String| rules.iter().map(|rule| part(rule)).collect::<String>();
     let kinds = list(&|rule| {
-        let (name, ident) = (&rule.name, ident(&rule.name));
+        let name = &rule.name;
+        let ident = ident(&rule.name);
         format!("#[cfg_attr(feature = \"serde\", serde(rename = {name:?}))] {ident},\n")
     });
     let all = list(&|rule| format!("Rule::{}, ", ident(&rule.name)));

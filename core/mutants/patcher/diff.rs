@@ -44,7 +44,8 @@ pub fn read(text: &str, switch: fn(&str) -> String) -> Result<Vec<Mutant>, Strin
             .ok_or(format!("no rule before {line:?}"))?
             .edits;
         if let Some(file) = line.strip_prefix("--- ") {
-            let (file, lines) = (file.to_string(), Vec::new());
+            let file = file.to_string();
+            let lines = Vec::new();
             edits.push(Edit { file, lines });
         } else {
             let edit = edits.last_mut().ok_or(format!("no file before {line:?}"))?;
@@ -64,7 +65,8 @@ impl Edit {
 
     /// Where the edit applies: the lines that change, and the new ones.
     pub fn find(&self, lines: &[&str]) -> Result<(Range<usize>, Vec<&str>), String> {
-        let (old, new) = (self.side('+'), self.side('-'));
+        let old = self.side('+');
+        let new = self.side('-');
         let is_match = |window: &[&str]| {
             window
                 .iter()
@@ -79,6 +81,7 @@ impl Edit {
                 old.join("\n")
             ));
         };
+        // Drop the context lines that both sides share at the start and at the end.
         let same = |(old, new): &(&&str, &&str)| old == new;
         let head = old.iter().zip(&new).take_while(same).count();
         let tails = old[head..].iter().rev().zip(new[head..].iter().rev());

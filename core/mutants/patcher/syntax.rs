@@ -89,6 +89,8 @@ pub fn enclosing_span(
     let around = changed.start.saturating_sub(1)..changed.end + 1;
     let indents = lines[around].iter().filter(is_code);
     let deepest = indents.map(|line| indent(line)).max()?;
+    // Try each indentation level from the innermost out, until the span holds whole statements or
+    // arms.
     for level in (4..=deepest).rev().filter(|level| level % 4 == 0) {
         let is_boundary = |at: &usize| is_boundary(lines, *at, level);
         let start = (0..=changed.start).rev().find(is_boundary);
@@ -140,7 +142,9 @@ pub fn split_binding(statement: &str) -> Option<(&str, &str)> {
         .map_or(0, |end| end + 3);
     let (name, value) = statement.split_at(name.len() + 3 + inside);
     // One statement, and no `let ... else`.
-    let one = !value.contains(";\n") || value.ends_with('}');
-    (name.starts_with("let ") && one && (value.starts_with("if ") || !value.contains(" else {")))
-        .then_some((name, value))
+    let is_single_statement = !value.contains(";\n") || value.ends_with('}');
+    (name.starts_with("let ")
+        && is_single_statement
+        && (value.starts_with("if ") || !value.contains(" else {")))
+    .then_some((name, value))
 }

@@ -19,6 +19,7 @@ fn s9_an_install_waits_for_the_running_apply() {
         cluster.view(S3).applying() > cluster.view(S3).applied(),
         "S3 is still applying"
     );
+    // The leader moves on without S3, and takes a snapshot that S3 then receives.
     cluster.partition(&[S3], &[S1, S2]);
     cluster.fast_apply = true;
     cluster.commit_all(S1, &["d", "e"]);
@@ -69,6 +70,7 @@ fn r22_requests_survive_an_install() {
     let settled = cluster.node(S1).settled.len();
     cluster.propose(S1, Ticket(77), "lost?").expect("accepted");
     cluster.deliver_all();
+    // Much later, S2 is elected and compacts the entries that S1 lacks.
     cluster.now = Time(10_000_000);
     cluster.elect(S2);
     cluster.commit_all(S2, &["b", "c"]);
@@ -80,6 +82,7 @@ fn r22_requests_survive_an_install() {
         cluster.node(S1).settled[settled..],
         [(Ticket(77), Outcome::Unknown)]
     );
+    // S1 starts a read while it still waits for the snapshot.
     cluster.fast_disk = false;
     cluster
         .read(S1, Ticket(5), ReadPath::Follower)
@@ -129,6 +132,7 @@ fn e8_offer_counts_as_a_heartbeat() {
         cluster.now
     );
     assert_eq!(cluster.view(S3).leader_heard(), Some(cluster.now));
+    // A snapshot from a term after the sender's is malformed.
     let mut wrong = snapshot.clone();
     wrong.last.term = Term(2);
     let body = Body::SnapshotOffer {
@@ -147,6 +151,7 @@ fn e8_offer_counts_as_a_heartbeat() {
         )
     };
     assert!(cluster.has_event(S3, malformed), "newer than its leader");
+    // An offer from a second leader in the same term halts (fences) the node.
     cluster.inject(S2, S3, Term(1), offer(1));
     assert_eq!(cluster.node(S3).fenced, Some(Fence::TwoLeaders));
 }

@@ -93,6 +93,7 @@ fn s2_matching_snapshot_only_advances_the_commit_index() {
     cluster.deliver_if(|message| message.to == NodeId(2));
     cluster.deliver_if(|message| message.from == NodeId(2));
     assert!(cluster.view(S1).commit() > cluster.view(S3).commit());
+    // The snapshot ends at an entry that S3 already has.
     let meta = cluster.snapshot(S1);
     let state = cluster.node(S1).applied.clone();
     cluster.stage(S3, Term(1), &meta, &state);
@@ -122,7 +123,7 @@ fn s2_offer_reply_reports_the_matching_index() {
     };
     cluster.inject(S1, S2, Term(1), body(&snapshot));
     assert_eq!(replies(&cluster, S2), [snapshot.last.index]);
-    assert_eq!(cluster.messages.len(), 1, "one answer for one offer");
+    assert_eq!(cluster.messages.len(), 1, "one reply per offer");
     cluster.messages.clear();
     cluster.inject(S1, S3, Term(1), body(&snapshot));
     assert_eq!(
@@ -168,8 +169,9 @@ fn s6_snapshot_membership_replaces_the_logs() {
     cluster.stage(S3, Term(1), &snapshot, &state);
     assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
     let known = snapshot.membership.id;
-    let in_force = |kind: &Kind| matches!(kind, Kind::MembershipInForce { id, .. } if *id == known);
-    assert!(cluster.has_event(S3, in_force));
+    let took_effect =
+        |kind: &Kind| matches!(kind, Kind::MembershipInForce { id, .. } if *id == known);
+    assert!(cluster.has_event(S3, took_effect));
     // Truncating a later membership reverts to the snapshot's.
     let after = snapshot.last;
     let index = after.index.0 + 1;
@@ -232,6 +234,7 @@ fn install_does_not_count_compacted_entries() {
     );
     let state = cluster.node(S1).applied.clone();
     cluster.stage(S3, Term(1), &snapshot, &state);
-    let one = |kind: &Kind| matches!(kind, Kind::InstallingSnapshot { removed: 1, .. });
-    assert!(cluster.has_event(S3, one));
+    let removed_one_entry =
+        |kind: &Kind| matches!(kind, Kind::InstallingSnapshot { removed: 1, .. });
+    assert!(cluster.has_event(S3, removed_one_entry));
 }

@@ -18,14 +18,15 @@ fn s3_acknowledgement_and_load_wait_for_the_install() {
     cluster.messages.clear();
     cluster.heartbeat(S1);
     cluster.deliver_all();
+    // Until the write completes, the leader still has S3 (its second peer) in snapshot mode.
     assert!(cluster.view(S1).peers()[1].matched < snapshot.last.index);
     assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Snapshot);
     cluster.complete_write(S3);
     assert!(!cluster.view(S3).installing());
     assert_eq!(replies(&cluster, S3), [snapshot.last.index]);
-    let answered = |body: &Body| matches!(body, Body::SnapshotReply { .. });
+    let is_offer_reply = |body: &Body| matches!(body, Body::SnapshotReply { .. });
     assert!(
-        cluster.is_in_flight(S3, S1, answered),
+        cluster.is_in_flight(S3, S1, is_offer_reply),
         "the offer is answered once more"
     );
     assert_eq!(cluster.commands(S3), ["a", "b", "c", "d"]);
@@ -138,6 +139,7 @@ fn s3_consecutive_snapshots_install_in_order() {
         [],
         "the first is not worth loading any more"
     );
+    // The disk must be bootable between the two installs.
     let mut crashed = cluster.node(S3).disk.clone();
     crashed.condition = Condition::Clean;
     assert!(Raft::boot(crate::kit::config(3), crashed, Time(0)).is_ok());

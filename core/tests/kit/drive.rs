@@ -5,10 +5,10 @@ use raftwerk_core::trace::{Kind, Role, Timer};
 use raftwerk_core::*;
 
 impl Cluster {
-    /// Delivers the messages in flight that match `pick`, and returns how many arrived.
-    pub fn deliver_if(&mut self, pick: impl Fn(&Message) -> bool) -> usize {
+    /// Delivers the messages in flight that match `predicate`, and returns how many arrived.
+    pub fn deliver_if(&mut self, predicate: impl Fn(&Message) -> bool) -> usize {
         let messages = std::mem::take(&mut self.messages);
-        let (picked, remaining): (Vec<_>, Vec<_>) = messages.into_iter().partition(&pick);
+        let (picked, remaining): (Vec<_>, Vec<_>) = messages.into_iter().partition(&predicate);
         self.messages = remaining;
         let arrived = picked.into_iter().map(|message| self.deliver(message));
         arrived.filter(|arrived| *arrived).count()
@@ -209,8 +209,11 @@ impl Cluster {
     }
 
     /// Whether a node's trace holds an event.
-    pub fn has_event(&self, id: u64, pick: impl Fn(&Kind) -> bool) -> bool {
-        self.nodes[&id].events.iter().any(|event| pick(&event.kind))
+    pub fn has_event(&self, id: u64, predicate: impl Fn(&Kind) -> bool) -> bool {
+        self.nodes[&id]
+            .events
+            .iter()
+            .any(|event| predicate(&event.kind))
     }
 
     /// The number of elections won by the nodes since they last started.
@@ -221,9 +224,9 @@ impl Cluster {
     }
 
     /// Whether a message of this kind from one node to another is in flight.
-    pub fn is_in_flight(&self, from: u64, to: u64, pick: impl Fn(&Body) -> bool) -> bool {
+    pub fn is_in_flight(&self, from: u64, to: u64, predicate: impl Fn(&Body) -> bool) -> bool {
         let link = (NodeId(from), NodeId(to));
         let mut messages = self.messages.iter();
-        messages.any(|message| (message.from, message.to) == link && pick(&message.body))
+        messages.any(|message| (message.from, message.to) == link && predicate(&message.body))
     }
 }

@@ -22,7 +22,7 @@ impl Node {
                     let mut applied = self.applied.iter().rev();
                     assert!(applied.any(|entry| entry.id == id), "applied first");
                 }
-                self.end(ticket);
+                self.complete_ticket(ticket);
                 self.settled.push((ticket, outcome));
             }
             Output::ReadAt {
@@ -35,14 +35,14 @@ impl Node {
                     index <= self.last_applied,
                     "the read index is applied first"
                 );
-                self.end(ticket);
+                self.complete_ticket(ticket);
                 self.reads.push((ticket, Ok(index)));
             }
             Output::ReadFailed { ticket, why } => {
-                self.end(ticket);
+                self.complete_ticket(ticket);
                 self.reads.push((ticket, Err(why)));
             }
-            Output::Fenced(why) => self.fenced = Some(why),
+            Output::Fenced(cause) => self.fenced = Some(cause),
             Output::Removed => self.removed += 1,
             Output::Trusted => {
                 assert!(
@@ -62,7 +62,7 @@ impl Node {
         }
     }
 
-    fn end(&mut self, ticket: Ticket) {
+    fn complete_ticket(&mut self, ticket: Ticket) {
         assert!(
             self.pending_tickets.remove(&ticket),
             "{ticket} ends exactly once"
@@ -95,6 +95,7 @@ pub fn assert_output_order(outputs: &[Output]) {
         Output::Fenced(_) | Output::TakeSnapshot { .. } | Output::Discard { .. } => 6,
     };
     assert!(outputs.is_sorted_by_key(rank), "out of order: {outputs:?}");
+    // The ranks of `Write`, `Install` and `Apply`.
     for once in [0, 3, 4] {
         let count = outputs.iter().filter(|output| rank(output) == once).count();
         assert!(count <= 1, "repeated in one drain: {outputs:?}");

@@ -90,6 +90,7 @@ impl Cluster {
     pub fn commit_all(&mut self, leader: u64, texts: &[&str]) {
         for text in texts {
             self.tickets += 1;
+            // Start above the tickets that tests choose themselves.
             let ticket = (1 << 20) + self.tickets;
             self.propose(leader, Ticket(ticket), text)
                 .expect("accepted");

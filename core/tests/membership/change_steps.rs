@@ -51,11 +51,15 @@ fn p6_changing_two_voters_uses_joint_consensus() {
         outgoing: voters(&[S1, S2, S3]).voters,
         ..voters(&[S1, S2, S4])
     };
-    let in_force = |kind: &Kind| {
+    let took_effect = |kind: &Kind| {
         matches!(kind, Kind::MembershipInForce { members, rolled_back: false, .. }
             if *members == joint)
     };
-    assert!([1, 2, 4].iter().all(|id| cluster.has_event(*id, in_force)));
+    assert!(
+        [1, 2, 4]
+            .iter()
+            .all(|id| cluster.has_event(*id, took_effect))
+    );
 }
 
 #[test]
@@ -132,9 +136,17 @@ fn call_off_cancels_a_pending_promotion() {
         .expect("accepted");
     cluster.run_for(Span::millis(60));
     let refused = cluster.reconfigure(S1, Ticket(2), &voters(&[S1, S2, S3]));
-    assert_eq!(refused, Err(Refusal::ChangePending), "S4 is not there");
+    assert_eq!(
+        refused,
+        Err(Refusal::ChangePending),
+        "the first change still waits for S4"
+    );
+    // `call_off` cancels a change only if it is waiting for that node.
     cluster.call_off(S1, Ticket(3), S2);
-    assert!(cluster.view(S1).change().is_some(), "S2 is not waited for");
+    assert!(
+        cluster.view(S1).change().is_some(),
+        "canceling S2 does not affect S4"
+    );
     cluster.call_off(S1, Ticket(3), S4);
     let called_off = Outcome::Aborted(Abort::CalledOff(NodeId(4)));
     assert_eq!(cluster.outcomes(S1), [(1, called_off)]);
@@ -160,7 +172,7 @@ fn t4_2_1_slow_new_voter_aborts_the_change() {
     }
     let aborted = Outcome::Aborted(Abort::NotCaughtUp(NodeId(4)));
     assert!(cluster.outcomes(S1).contains(&(1, aborted)));
-    let answered = |kind: &Kind| {
+    let s4_made_progress = |kind: &Kind| {
         matches!(
             kind,
             Kind::Matched {
@@ -170,8 +182,8 @@ fn t4_2_1_slow_new_voter_aborts_the_change() {
         )
     };
     assert!(
-        cluster.has_event(S1, answered),
-        "it was not silent, only slow"
+        cluster.has_event(S1, s4_made_progress),
+        "S4 was slow, not unreachable"
     );
     assert_eq!(
         cluster.members(S1),
@@ -213,16 +225,17 @@ fn invalid_or_untimely_changes_are_rejected() {
         outgoing: vec![NodeId(1)],
         ..voters(&[S2])
     };
-    for (target, why) in [
+    for (target, expected_error) in [
         (no_voters, BadMembers::NoVoters),
         (two_roles, BadMembers::TwoRoles(NodeId(3))),
         (joint, BadMembers::Joint),
     ] {
         assert_eq!(
             cluster.reconfigure(S1, Ticket(1), &target),
-            Err(Refusal::BadMembers(why))
+            Err(Refusal::BadMembers(expected_error))
         );
     }
+    // A valid target is still rejected on a follower, during a transfer, and during another change.
     let fewer = voters(&[S1, S2]);
     let refused = cluster.reconfigure(S2, Ticket(1), &fewer);
     assert!(matches!(refused, Err(Refusal::NotLeader { .. })));
@@ -325,13 +338,13 @@ fn m10_a_node_without_members_neither_campaigns_nor_votes() {
             last,
         },
     );
-    let yes = |message: &Message| {
+    let grants_vote = |message: &Message| {
         matches!(
             message.body,
             Body::VoteReply { granted: true } | Body::PreVoteReply { granted: true, .. }
         )
     };
-    assert!(!cluster.messages.iter().any(yes));
+    assert!(!cluster.messages.iter().any(grants_vote));
     assert_eq!(cluster.view(S9).vote(), None);
 }
 

@@ -64,7 +64,7 @@ fn m6_removed_leader_commits_and_then_transfers() {
     cluster.deliver_all();
     assert!(
         committed(&cluster, S1, Ticket(1)) && committed(&cluster, S1, Ticket(2)),
-        "both are answered first"
+        "both requests complete before the transfer"
     );
     assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
     let next = cluster.leaders()[0];
@@ -167,6 +167,7 @@ fn m7_removed_node_is_notified_and_stops_campaigning() {
     assert_eq!(cluster.node(S4).removed, 1);
     assert!(cluster.has_event(S1, |kind| matches!(
         kind,
+        // The leader stopped replicating to S4, after S4 learned of its removal.
         Kind::Parted {
             peer: NodeId(4),
             told: true
@@ -185,8 +186,8 @@ fn m7_removed_node_is_notified_and_stops_campaigning() {
         (cluster.view(S4).term(), cluster.leaders()),
         (term, vec![1])
     );
-    let asked = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
-    assert!(!cluster.has_event(S4, asked));
+    let started_pre_vote = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
+    assert!(!cluster.has_event(S4, started_pre_vote));
     assert_eq!(cluster.node(S4).removed, 1, "once");
 }
 
@@ -217,12 +218,13 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
         peer.snapshot.is_some() && peer.matched == removal,
         "{peer:?}"
     );
+    // S4 echoes the rounds of snapshot offers, but the leader must keep replicating to it.
     let before = cluster.peer(S1, S4).echoed;
-    let is_released = |kind: &Kind| matches!(kind, Kind::Parted { .. });
+    let stopped_replicating = |kind: &Kind| matches!(kind, Kind::Parted { .. });
     cluster.run_heartbeats(S1);
     assert!(cluster.peer(S1, S4).echoed > before, "it answers offers");
     assert!(
-        !cluster.has_event(S1, is_released),
+        !cluster.has_event(S1, stopped_replicating),
         "and was never notified"
     );
     assert_eq!(cluster.node(S4).removed, 0);
@@ -281,6 +283,7 @@ fn m11_transfer_aborts_when_its_target_loses_its_vote() {
 fn m12_outgoing_voter_counts_until_the_change_commits() {
     let (mut cluster, entry) = joint_cluster();
     cluster.partition(&[S1, S2], &[S3]);
+    // The new voters alone do not commit the joint entry.
     cluster.deliver_if(addressed_to(&[S4, S5]));
     cluster.deliver_if(addressed_to(&[S1]));
     assert!(cluster.view(S1).commit() < entry);
@@ -328,6 +331,7 @@ fn r4_readded_node_starts_a_new_session() {
         .collect();
     assert!(!late.is_empty());
     cluster.deliver_all();
+    // Remove S3 and add it again, while its replies from before are delayed.
     for (ticket, target) in [(2, voters(&[S1, S2])), (3, with_learners(&[S1, S2], &[S3]))] {
         cluster.messages.clear();
         cluster
@@ -345,6 +349,7 @@ fn r4_readded_node_starts_a_new_session() {
             .map(|peer| peer.matched)
     };
     assert_eq!(matched(&cluster), Some(Index(0)));
+    // The delayed replies belong to the old replication session (lane), and are ignored.
     for message in late {
         cluster
             .feed_one(S1, Input::Receive(message))

@@ -5,7 +5,7 @@ use crate::kit::*;
 
 /// Only S1 has the entry that leads to `target`. S3 won term 2, replicated its first entry only to
 /// the learners S4 and S5, and is unreachable.
-fn blocked(target: &Members, configure: impl Fn(&mut Config)) -> Cluster {
+fn blocked_election(target: &Members, configure: impl Fn(&mut Config)) -> Cluster {
     let mut cluster = Cluster::of(&with_learners(&[S1, S2, S3], &[S4, S5]), configure);
     let timeout = cluster.view(S1).config().timing.election_max;
     cluster.now = cluster.now + timeout;
@@ -41,7 +41,7 @@ fn blocking_learner_wins_and_transfers_leadership() {
     let joint = voters(&[S1, S4, S5]);
     for target in [single, joint] {
         for (pre_vote, leases) in [(true, true), (true, false), (false, true), (false, false)] {
-            let mut cluster = blocked(&target, |config| {
+            let mut cluster = blocked_election(&target, |config| {
                 config.switches.pre_vote = pre_vote;
                 config.switches.lease_reads = leases;
             });
@@ -61,9 +61,10 @@ fn blocking_learner_wins_and_transfers_leadership() {
 
 #[test]
 fn learner_campaigns_once_without_its_own_vote() {
-    let mut cluster = blocked(&voters(&[S1, S2, S3, S4]), |_| {});
+    let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
     cluster.partition(&[S2], &[S1, S4]);
     cluster.now = cluster.now + Span::millis(1_000);
+    // S1's requests show S4 that it blocks the election. Only S4's first timeout starts a campaign.
     for id in [1, 1, 4, 4] {
         cluster.fire_election_timer(id);
         cluster.deliver_all();
@@ -74,7 +75,7 @@ fn learner_campaigns_once_without_its_own_vote() {
 
 #[test]
 fn contact_with_a_leader_cancels_the_campaign() {
-    let mut cluster = blocked(&voters(&[S1, S2, S3, S4]), |_| {});
+    let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
     cluster.fire_election_timer(S4);
     cluster.inject(S1, S4, Term(2), pre_vote(Term(3), LogId::new(1, 3)));
     cluster.blocked_links.clear();
@@ -99,7 +100,7 @@ fn stale_candidate_does_not_trigger_a_learner_campaign() {
 
 #[test]
 fn a_learner_that_grants_a_pre_vote_does_not_campaign() {
-    let mut cluster = blocked(&voters(&[S1, S2, S3, S4]), |_| {});
+    let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
     cluster.fire_election_timer(S4);
     cluster.inject(S1, S4, Term(3), pre_vote(Term(4), LogId::new(3, 9)));
     cluster.fire_election_timer(S4);
@@ -108,7 +109,7 @@ fn a_learner_that_grants_a_pre_vote_does_not_campaign() {
 
 #[test]
 fn a_failover_hint_does_not_make_the_learner_campaign_repeatedly() {
-    let mut cluster = blocked(&voters(&[S1, S2, S3, S4]), |_| {});
+    let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
     cluster.feed(S4, [crate::kit::Input::PeerStopped(NodeId(3))]);
     cluster.inject(S1, S4, Term(2), pre_vote(Term(3), LogId::new(1, 3)));
     cluster.partition(&[S4], &[S1, S2]);

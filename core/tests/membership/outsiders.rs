@@ -16,12 +16,13 @@ fn remove_s4_unnoticed(mut cluster: Cluster) -> Cluster {
         .reconfigure(S1, Ticket(1), &voters(&[S1, S2, S3]))
         .expect("accepted");
     cluster.run_for(Span::millis(2_000));
-    let given_up = |kind: &Kind| matches!(kind, Kind::Parted { told: false, .. });
-    assert!(cluster.has_event(S1, given_up));
+    let gave_up_notifying = |kind: &Kind| matches!(kind, Kind::Parted { told: false, .. });
+    assert!(cluster.has_event(S1, gave_up_notifying));
     assert_eq!(cluster.node(S4).removed, 0);
     cluster
 }
 
+/// How many replication sessions the leader has started with non-members that requested votes.
 fn outsider_sessions(cluster: &Cluster, leader: u64) -> usize {
     cluster.count_events(leader, |kind| matches!(kind, Kind::MetOutsider { .. }))
 }
@@ -39,11 +40,11 @@ fn assert_s4_is_notified(mut cluster: Cluster) -> Cluster {
         *kind == Kind::Parted { peer, told: true }
     };
     assert!(cluster.has_event(leaders[0], notified));
-    let asked = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
-    let before = cluster.count_events(S4, asked);
+    let started_pre_vote = |kind: &Kind| matches!(kind, Kind::StartedPreVote { .. });
+    let before = cluster.count_events(S4, started_pre_vote);
     cluster.run_for(Span::millis(5_000));
     assert_eq!(
-        cluster.count_events(S4, asked),
+        cluster.count_events(S4, started_pre_vote),
         before,
         "S4 starts no more pre-votes"
     );
@@ -183,6 +184,7 @@ fn m7_outsider_sessions_are_limited() {
             cluster.inject(id, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
         }
     }
+    // The limit is `MAX_REMOVED_PEERS`.
     assert_eq!(outsider_sessions(&cluster, S1), 16);
     assert_eq!(cluster.view(S1).peers().len(), 2 + 16);
     cluster.messages.clear();
@@ -195,6 +197,7 @@ fn m7_outsider_sessions_are_limited() {
 #[test]
 fn r4_each_outsider_session_has_a_new_lane() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
+    // A lane identifies a replication session. Start two sessions, and let each time out.
     let mut lanes = Vec::new();
     for _ in 0..2 {
         cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
@@ -213,6 +216,7 @@ fn r4_each_outsider_session_has_a_new_lane() {
     assert!(lanes[0] < lanes[1], "{lanes:?}");
     cluster.inject(S4, S1, Term(1), pre_vote(Term(2), LogId::new(0, 1)));
     let last = cluster.view(S1).last().index;
+    // In a third session, an acknowledgement for the second must be ignored.
     let lane = lanes[1];
     let round = Round(1);
     let result = AppendResult::Accepted {

@@ -165,6 +165,7 @@ fn m3_uncommitted_change_survives_restart_until_truncated() {
 
 #[test]
 fn m4_commits_need_both_halves() {
+    // With S1, `half` is a majority of one voter set, and `other` completes the other set's.
     for (half, other) in [(&[4, 5], &[2]), (&[2, 3], &[4])] {
         let (mut cluster, entry) = joint_cluster();
         cluster.deliver_if(addressed_to(half));

@@ -45,9 +45,10 @@ fn p5_2_split_vote_ends_by_timeout() {
     let mut cluster = Cluster::with(4, |config| config.switches.pre_vote = false);
     cluster.fire_election_timer(S1);
     cluster.fire_election_timer(S2);
+    // S3 votes for S1 and S4 for S2, so neither gets three of four votes.
     let vote = |message: &Message, to: u64, from: u64| message.to.0 == to && message.from.0 == from;
-    cluster.deliver_if(|message| vote(message, 3, 1));
-    cluster.deliver_if(|message| vote(message, 4, 2));
+    cluster.deliver_if(|message| vote(message, S3, S1));
+    cluster.deliver_if(|message| vote(message, S4, S2));
     cluster.deliver_all();
     assert!(cluster.leaders().is_empty());
     cluster.run_for(Span::millis(2_000));

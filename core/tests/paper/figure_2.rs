@@ -28,12 +28,12 @@ fn figure_2_candidate_increments_term_and_requests_votes() {
     let state = (view.role(), view.term(), view.vote());
     assert_eq!(state, (Role::Candidate, Term(1), Some(NodeId(3))));
     assert_eq!(view.election().map(|timer| timer.set), Some(Time(77_000)));
-    let asked: Vec<u64> = cluster
+    let receivers: Vec<u64> = cluster
         .messages
         .iter()
         .map(|message| message.to.0)
         .collect();
-    assert_eq!(asked, [1, 2, 4, 5]);
+    assert_eq!(receivers, [1, 2, 4, 5]);
     assert!(
         cluster
             .messages
@@ -75,8 +75,12 @@ fn figure_2_follower_campaigns_exactly_at_the_timeout() {
 fn figure_2_leader_sends_initial_and_idle_heartbeats() {
     let mut cluster = Cluster::new(3);
     cluster.elect_without_replicating(S1);
-    let opening = [(NodeId(2), 1), (NodeId(3), 1)];
-    assert_eq!(appends(&cluster, S1), opening, "with the no-op entry in it");
+    let initial_appends = [(NodeId(2), 1), (NodeId(3), 1)];
+    assert_eq!(
+        appends(&cluster, S1),
+        initial_appends,
+        "with the no-op entry in it"
+    );
     cluster.deliver_all();
     for _ in 0..3 {
         assert_eq!(appends(&cluster, S1), []);

@@ -8,7 +8,7 @@ fn core() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The text of every source file below a folder.
+/// The text of every source file below a directory.
 fn sources(directory: PathBuf) -> String {
     let entries = fs::read_dir(directory).expect("the directory exists");
     let text = |entry: std::io::Result<fs::DirEntry>| {
@@ -24,8 +24,9 @@ fn sources(directory: PathBuf) -> String {
 
 #[test]
 fn listed_tests_exist_and_are_complete() {
-    let page = fs::read_to_string(core().join("tests/paper/FIGURE-2.md")).expect("the file exists");
-    let rows = page.lines().filter(|line| line.starts_with("| "));
+    let table =
+        fs::read_to_string(core().join("tests/paper/FIGURE-2.md")).expect("the file exists");
+    let rows = table.lines().filter(|line| line.starts_with("| "));
     let listed: BTreeSet<&str> = rows
         .flat_map(|row| row.split('`').skip(1).step_by(2))
         .collect();
@@ -42,5 +43,5 @@ fn listed_tests_exist_and_are_complete() {
     let missing: Vec<_> = figure_2_tests
         .filter(|test| !listed.contains(*test))
         .collect();
-    assert!(missing.is_empty(), "not on the page: {missing:?}");
+    assert!(missing.is_empty(), "not in FIGURE-2.md: {missing:?}");
 }

@@ -11,6 +11,7 @@ pub enum Stimulus {
     Receive(usize),
     /// Like `Receive`, but a duplicate stays in flight.
     ReceiveDuplicate(usize),
+    /// Proposes a command with this many bytes of padding.
     Propose(usize),
     Read(ReadPath),
     /// Calls `expire`, even if no timer is due.
@@ -24,6 +25,7 @@ pub enum Stimulus {
     Evict,
     /// Sends the paper's `leaderCommit` until the next restart, so clusters mix both settings.
     UncapLeaderCommit,
+    /// Reports the link to this peer as up or down.
     Link(u64, bool),
     /// Transfers leadership to this node, or to the best candidate.
     Transfer(Option<u64>),
@@ -49,7 +51,9 @@ pub enum Action {
     AdvanceTime(u64),
     /// Advances the clock without firing timers.
     AdvanceTimeOnly(u64),
+    /// Drops a message in flight, selected modulo their number.
     Lose(usize),
+    /// Blocks the link from the first node to the second.
     Cut(u64, u64),
     Heal,
     Restart(u64),
@@ -157,7 +161,7 @@ fn request() -> impl Strategy<Value = Stimulus> {
         10 => (0usize..400).prop_map(Stimulus::Propose),
         2 => Just(Stimulus::Read(ReadPath::Leader)),
         1 => prop::option::of(1..=5u64).prop_map(Stimulus::Transfer),
-        3 => members.prop_map(|(voters, rest)| Stimulus::Reconfigure(voters, rest)),
+        3 => members.prop_map(|(voters, learners)| Stimulus::Reconfigure(voters, learners)),
     ]
 }
 

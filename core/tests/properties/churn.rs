@@ -36,7 +36,7 @@ pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
         8 => Just(Stimulus::Propose(0)),
         2 => Just(Stimulus::Read(ReadPath::Leader)),
         3 => prop::option::of(node()).prop_map(Stimulus::Transfer),
-        10 => (1..64u8, 0..64u8).prop_map(|(voters, rest)| Stimulus::Reconfigure(voters, rest)),
+        10 => (1..64u8, 0..64u8).prop_map(|(voters, learners)| Stimulus::Reconfigure(voters, learners)),
     ];
     let action = prop_oneof![
         30 => message.prop_map(|(at, duplicates)| Action::Deliver(at, duplicates)),
@@ -65,8 +65,10 @@ impl World {
         assert_eq!(result, Ok(()));
         self.cluster.run_for(Span::millis(1_500));
         self.check();
-        let ended = self.cluster.node(leaders[0]).settled.iter();
-        let outcome = ended.rev().find(|(ended, _)| *ended == ticket);
+        let results = self.cluster.node(leaders[0]).settled.iter();
+        let outcome = results
+            .rev()
+            .find(|(settled_ticket, _)| *settled_ticket == ticket);
         let outcome = outcome
             .map(|(_, outcome)| *outcome)
             .expect("the request completed");
@@ -104,6 +106,7 @@ proptest! {
 fn schedules_cover_all_membership_events() {
     let mut runner = TestRunner::deterministic();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    // Substrings of the `Debug` output of trace events and outcomes. Each must occur often.
     let expect = [
         "step: Learners",
         "step: Direct",

@@ -74,6 +74,7 @@ impl World {
     /// Performs an action, and then checks safety.
     pub fn perform(&mut self, action: &Action) {
         let size = self.cluster.nodes.len() as u64;
+        // Maps an arbitrary ID to an existing node.
         let node = |id: u64| (id - 1) % size + 1;
         match action {
             Action::Feed(id, stimuli) => {
@@ -201,12 +202,13 @@ impl World {
         Ticket(self.tickets)
     }
 
+    /// Takes one of the messages in flight to this node. With `copy`, a duplicate stays in flight.
     fn take_message_for(&mut self, id: u64, pick: usize, copy: bool) -> Option<Message> {
         let cluster = &mut self.cluster;
-        let cut = &cluster.blocked_links;
+        let blocked = &cluster.blocked_links;
         cluster
             .messages
-            .retain(|message| !cut.contains(&(message.from.0, message.to.0)));
+            .retain(|message| !blocked.contains(&(message.from.0, message.to.0)));
         let to = |(at, message): (usize, &Message)| (message.to == NodeId(id)).then_some(at);
         let waiting: Vec<usize> = cluster.messages.iter().enumerate().filter_map(to).collect();
         let at = waiting[pick.checked_rem(waiting.len())?];
@@ -261,6 +263,8 @@ impl World {
         self.unfinished_snapshots.remove(&id);
     }
 
+    /// Finishes the node's snapshot in progress, or starts one. With `postpones`, it starts one
+    /// only if a peer needs it.
     fn snapshot(&mut self, id: u64, postpones: bool) {
         let node = self.cluster.nodes.get_mut(&id).expect("known node");
         if let Some((meta, state)) = self.unfinished_snapshots.remove(&id) {
@@ -287,6 +291,8 @@ impl World {
     /// Election safety, leader completeness, state machine safety and legal membership steps.
     pub fn check(&mut self) {
         for (id, node) in &self.cluster.nodes {
+            // State machine safety: each newly applied entry extends or matches the agreed
+            // sequence.
             let compared = self.compared.insert(*id, node.applied.len()).unwrap_or(0);
             for (at, entry) in node.applied.iter().enumerate().skip(compared) {
                 if at == self.agreed.len() {
@@ -302,6 +308,7 @@ impl World {
             if view.role() != Role::Leader {
                 continue;
             }
+            // Election safety, and then leader completeness.
             let leader = *self.leaders.entry(view.term()).or_insert(*id);
             assert_eq!(leader, *id, "two leaders in term {}", view.term());
             // A deposed leader may lack entries that were committed in later terms.
@@ -350,8 +357,8 @@ impl World {
         assert_eq!(leaders.len(), 1, "exactly one leader");
         let propose = self.proposal(0);
         let ticket = propose.ticket().expect("a proposal has a ticket");
-        let taken = self.cluster.feed(leaders[0], [propose]);
-        assert_eq!(taken, [Ok(())]);
+        let results = self.cluster.feed(leaders[0], [propose]);
+        assert_eq!(results, [Ok(())]);
         self.cluster.run_for(Span::millis(300));
         self.check();
         let last = self.agreed.last().map(|entry| entry.body.clone());

@@ -14,12 +14,14 @@ fn r5_suspect_peer_gets_its_lost_entries_again() {
         (Index(5), Index(5))
     );
     cluster.slow_disks = [S2].into();
+    // S2 restarts with its log corrupt from index 3 on, which makes it suspect.
     cluster.restart_corrupted(S2, Index(3));
     cluster.messages.clear();
     cluster.heartbeat(S1);
     cluster.deliver_all();
     let peer = cluster.peer(S1, S2);
     assert!(peer.suspect);
+    // `promised` remembers the `matchIndex` from before the corruption.
     assert_eq!((peer.matched, peer.promised), (Index(2), Index(5)));
     assert_eq!(
         cluster.view(S1).commit(),
@@ -111,8 +113,8 @@ fn d3_further_corruption_starts_another_session() {
     cluster.run_heartbeats(S1);
     assert_eq!(cluster.peer(S1, S2).matched, Index(5));
     assert_eq!(cluster.commands(S2), ["a", "b", "c"]);
-    let new = |kind: &Kind| matches!(kind, Kind::PeerSuspect { .. });
-    assert_eq!(cluster.count_events(S1, new), 2);
+    let is_new_session = |kind: &Kind| matches!(kind, Kind::PeerSuspect { .. });
+    assert_eq!(cluster.count_events(S1, is_new_session), 2);
 }
 
 /// A peer that loses acknowledged entries without reporting corruption is neither repaired nor
@@ -203,7 +205,7 @@ fn e16_no_transfer_to_a_suspect_peer() {
     let mut cluster = cluster_with_two_commits(3);
     cluster.partition(&[S2], &[S1, S3]);
     cluster.commit_all(S1, &["c"]);
-    cluster.transfer(S1, Ticket(5), Some(S2)).expect("begun");
+    cluster.transfer(S1, Ticket(5), Some(S2)).expect("accepted");
     cluster.messages.clear();
     cluster.restart_corrupted_to_unknown_end(S2, Index(4));
     cluster.blocked_links.clear();
@@ -247,6 +249,7 @@ fn repeated_acknowledgement_does_not_hide_data_loss() {
             refused(LogId::new(1, 4), LogId::new(1, 2)),
         ),
     );
+    // S2 rejected an entry that it had acknowledged, so the leader marks it as having lost data.
     assert_eq!(cluster.view(S1).broken(), [NodeId(2)]);
 }
 

@@ -17,16 +17,25 @@ fn e16_suspect_node_grants_no_votes() {
     let mut cluster = cluster_with_two_commits(3);
     cluster.restart_corrupted(S2, Index(4));
     cluster.now = cluster.now + Span::millis(1_000);
-    let granted = request_vote(&mut cluster, 2, 3, 1, pre_vote(Term(2), LogId::new(1, 3)));
+    let granted = request_vote(
+        &mut cluster,
+        S2,
+        S3,
+        Term(1),
+        pre_vote(Term(2), LogId::new(1, 3)),
+    );
     assert_eq!(granted, Some(false));
-    let granted = request_vote(&mut cluster, 2, 3, 2, vote(LogId::new(1, 3)));
+    let granted = request_vote(&mut cluster, S2, S3, Term(2), vote(LogId::new(1, 3)));
     assert_eq!((granted, cluster.view(S2).term()), (Some(false), Term(2)));
     let vote = Body::Vote {
         last: LogId::new(1, 3),
         transfer: true,
     };
-    assert_eq!(request_vote(&mut cluster, 2, 3, 3, vote), Some(false));
-    assert_eq!(refused_as_suspect(&cluster, 2), 3, "each with its reason");
+    assert_eq!(
+        request_vote(&mut cluster, S2, S3, Term(3), vote),
+        Some(false)
+    );
+    assert_eq!(refused_as_suspect(&cluster, S2), 3, "each with its reason");
     let section = cluster
         .node(S2)
         .events
@@ -103,6 +112,7 @@ fn l13_suspect_node_ignores_quorum_reads() {
         "one of three is not a majority"
     );
     assert_eq!(
+        // The quorum read has only one reply: S3's own last index.
         cluster.view(S3).marking().map(|round| round.marks.len()),
         Some(1)
     );
@@ -129,6 +139,7 @@ fn l13_suspect_reader_does_not_count_itself() {
         .expect("accepted");
     cluster.deliver_all();
     assert_eq!(
+        // Only S3's last index counts toward the quorum read.
         cluster.view(S2).marking().map(|round| round.marks.len()),
         Some(1)
     );

@@ -149,7 +149,7 @@ fn d3_suspicion_survives_restarts() {
         );
         cluster.now = cluster.now + Span::millis(1_000);
         assert_eq!(
-            request_vote(&mut cluster, 2, 3, 2, vote(LogId::new(1, 4))),
+            request_vote(&mut cluster, S2, S3, Term(2), vote(LogId::new(1, 4))),
             Some(false)
         );
     }

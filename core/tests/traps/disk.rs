@@ -84,6 +84,7 @@ fn d9_leader_halts_on_reported_data_loss() {
     cluster.elect(S1);
     cluster.fast_disk = false;
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
+    // The host reports the data loss, which halts (fences) the node.
     cluster.feed(S1, [Input::Forgot]);
     assert_eq!(cluster.node(S1).fenced, Some(Fence::Forgot));
     assert_eq!(cluster.node(S1).settled, [(Ticket(1), Outcome::Unknown)]);

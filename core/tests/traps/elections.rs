@@ -40,7 +40,7 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
             3,
             1,
             pre_vote(Term(2), LogId::new(9, 9)),
-            "a pre-vote given: it promises nothing",
+            "a granted pre-vote: it promises nothing",
         ),
         (
             3,
@@ -57,10 +57,11 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
             mismatched,
             "the leader's append, even when it is rejected",
         ),
-        (3, 6, vote(LogId::new(9, 9)), "a vote given"),
+        (3, 6, vote(LogId::new(9, 9)), "a granted vote"),
     ];
     let mut cluster = Cluster::new(3);
     cluster.elect(S2);
+    // The vote in term 6 comes after a longer wait, so that leader stickiness has expired.
     let steps = keeps_timer.into_iter().map(|step| (step, false));
     for ((from, term, body, case), reset) in steps.chain(resets.map(|step| (step, true))) {
         cluster.now = cluster.now + Span::millis(if term == 6 { 200 } else { 40 });
@@ -345,6 +346,7 @@ fn e18_absurd_indexes_are_harmless() {
     for body in bodies {
         let mut cluster = Cluster::new(3);
         cluster.elect(S1);
+        // Replies go to the leader, and requests to a follower.
         let to = if body.is_reply() { 1 } else { 3 };
         cluster.inject(if to == 1 { 2 } else { 1 }, to, Term(1), body.clone());
         assert_eq!(cluster.terms(to), [0, 1], "{body:?}");

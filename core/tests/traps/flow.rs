@@ -242,8 +242,13 @@ fn rejections_report_their_cause() {
         Err(Refusal::TooLarge)
     );
     let full = &"x".repeat(90);
-    let taken = (10..1_000).take_while(|ticket| cluster.propose(S1, Ticket(*ticket), full).is_ok());
-    assert_eq!(taken.count(), 4_096 / 122, "commands of 122 bytes");
+    let accepted_proposals =
+        (10..1_000).take_while(|ticket| cluster.propose(S1, Ticket(*ticket), full).is_ok());
+    assert_eq!(
+        accepted_proposals.count(),
+        4_096 / 122,
+        "commands of 122 bytes"
+    );
     assert_eq!(
         cluster.propose(S1, Ticket(5_000), full),
         Err(Refusal::Overloaded)
@@ -389,6 +394,8 @@ fn impossible_acknowledgement_is_ignored() {
 
 #[test]
 fn reordered_request_is_lost_only_after_a_heartbeat() {
+    // S2 echoes a later round without the entry. The leader falls back to probing only once the
+    // request is more than one heartbeat interval old.
     for (late, pace) in [(0, Pace::Replicate), (1, Pace::Probe)] {
         let mut cluster = replicating();
         cluster.propose(S1, Ticket(1), "x").expect("accepted");

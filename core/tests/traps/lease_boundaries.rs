@@ -40,6 +40,7 @@ fn slow_votes_grant_no_lease() {
 
 #[test]
 fn slow_heartbeat_replies_grant_no_lease() {
+    // The replies arrive `early` microseconds before the lease from their round would expire.
     for (early, count) in [(1, 2), (0, 1)] {
         let mut cluster = cluster_with_commit(3);
         cluster.advance_clock(timing().heartbeat);
@@ -51,6 +52,7 @@ fn slow_heartbeat_replies_grant_no_lease() {
 
 #[test]
 fn lease_is_extended_only_before_it_expires() {
+    // A heartbeat just before the expiry extends the lease. At the expiry, a new lease is taken.
     for (early, count) in [(1, 1), (0, 2)] {
         let mut cluster = cluster_with_commit(3);
         cluster.now = cluster.view(S1).lease().expect("a lease") - Span(early);
@@ -73,9 +75,10 @@ fn expired_lease_is_not_surrendered() {
 
 #[test]
 fn expired_lease_is_not_regained_after_a_transfer() {
+    // The commit arrives `early` microseconds before the lease would expire.
     for (early, regained) in [(1, true), (0, false)] {
         let mut cluster = cluster_with_commit(3);
-        fail_transfer(&mut cluster, 2);
+        fail_transfer(&mut cluster, S2);
         cluster.propose(S1, Ticket(9), "y").expect("accepted");
         cluster.now = cluster.now + timing().lease() - Span(early);
         cluster.deliver_all();
@@ -86,8 +89,8 @@ fn expired_lease_is_not_regained_after_a_transfer() {
 #[test]
 fn no_lease_while_any_transfer_target_may_win() {
     let mut cluster = cluster_with_commit(5);
-    fail_transfer(&mut cluster, 2);
-    fail_transfer(&mut cluster, 3);
+    fail_transfer(&mut cluster, S2);
+    fail_transfer(&mut cluster, S3);
     cluster.propose(S1, Ticket(9), "y").expect("accepted");
     cluster.deliver_if(|message| message.to == NodeId(3));
     cluster.deliver_if(|message| message.to == NodeId(1));

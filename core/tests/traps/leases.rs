@@ -4,6 +4,10 @@ use crate::kit::*;
 use raftwerk_core::trace::{FallBack, Kind, ReadProof, Role, Silence, VoteRefusal};
 use raftwerk_core::*;
 
+/// The `transfer` flag of RequestVote. A leadership transfer is exempt from a promise not to vote.
+const TRANSFER: bool = true;
+const NO_TRANSFER: bool = false;
+
 pub fn leases(config: &mut Config) {
     config.switches.lease_reads = true;
 }
@@ -29,26 +33,27 @@ pub fn has_lease(cluster: &Cluster, id: u64) -> bool {
         .is_some_and(|end| end > cluster.now)
 }
 
+/// Whether the node rejected a vote because of a promise not to vote that had this cause.
 fn rejected_by_promise(cluster: &Cluster, id: u64, why: Silence) -> bool {
     cluster.has_event(id, |kind| match kind {
         Kind::RefusedVote {
-            reason: VoteRefusal::Silent { why: cause, .. },
+            reason: VoteRefusal::Silent { why: actual, .. },
             ..
-        } => *cause == why,
+        } => *actual == why,
         _ => false,
     })
 }
 
 /// Asks a node for its vote in a newer term. Returns whether it was granted.
-fn request_vote(cluster: &mut Cluster, from: u64, to: u64, term: u64, transfer: bool) -> bool {
-    let last = LogId::new(term - 1, 90);
-    cluster.inject(from, to, Term(term), Body::Vote { last, transfer });
+fn request_vote(cluster: &mut Cluster, from: u64, to: u64, term: Term, transfer: bool) -> bool {
+    let last = LogId::new(term.0 - 1, 90);
+    cluster.inject(from, to, term, Body::Vote { last, transfer });
     let before = cluster.messages.len();
     cluster
         .messages
         .retain(|message| (message.from, message.to) != (NodeId(to), NodeId(from)));
     assert!(cluster.messages.len() < before, "the node replies");
-    cluster.view(to).vote() == Some(NodeId(from)) && cluster.view(to).term() == Term(term)
+    cluster.view(to).vote() == Some(NodeId(from)) && cluster.view(to).term() == term
 }
 
 #[test]
@@ -241,6 +246,7 @@ fn l7_no_lease_while_timeout_now_may_arrive() {
         cluster.node(S1).leased.is_empty(),
         "the read used ReadIndex"
     );
+    // A new entry makes the delayed TimeoutNow stale, which restores the lease.
     cluster.propose(S1, Ticket(3), "y").expect("accepted");
     cluster.deliver_all();
     cluster.heartbeat(S1);
@@ -286,22 +292,27 @@ fn l7_later_commit_makes_timeout_now_harmless() {
         cluster.heartbeat(S1);
         cluster.deliver_all();
         assert!(!has_lease(&cluster, S1), "heartbeat replies are not enough");
-        let asked = if removed {
+        let result = if removed {
             cluster.reconfigure(S1, Ticket(3), &Members::of_voters([1, 2, 3].map(NodeId)))
         } else {
             cluster.propose(S1, Ticket(3), "y")
         };
-        asked.expect("accepted");
+        result.expect("accepted");
         assert!(!has_lease(&cluster, S1), "not before it is committed");
         cluster.deliver_all();
         assert!(has_lease(&cluster, S1));
-        let taken = |kind: &Kind| matches!(kind, Kind::LeaseTaken { .. });
-        assert_eq!(cluster.count_events(S1, taken), 2, "and that is traced");
+        let is_lease_taken = |kind: &Kind| matches!(kind, Kind::LeaseTaken { .. });
+        assert_eq!(
+            cluster.count_events(S1, is_lease_taken),
+            2,
+            "and that is traced"
+        );
         // The delayed TimeoutNow arrives while S4 still follows S1.
         cluster.blocked_links.clear();
         let term = cluster.view(S4).term();
         let last = cluster.view(S4).last();
-        let refused = cluster.count_events(S2, |kind| matches!(kind, Kind::RefusedVote { .. }));
+        let rejections_before =
+            cluster.count_events(S2, |kind| matches!(kind, Kind::RefusedVote { .. }));
         cluster.deliver(late);
         assert_eq!(cluster.view(S4).role(), Role::Candidate);
         assert_eq!(
@@ -310,8 +321,8 @@ fn l7_later_commit_makes_timeout_now_harmless() {
         );
         cluster.deliver_all();
         assert_ne!(cluster.view(S4).role(), Role::Leader);
-        let now = cluster.count_events(S2, |kind| matches!(kind, Kind::RefusedVote { .. }));
-        assert!(now > refused, "its log is too short");
+        let rejections = cluster.count_events(S2, |kind| matches!(kind, Kind::RefusedVote { .. }));
+        assert!(rejections > rejections_before, "its log is too short");
     }
 }
 
@@ -339,39 +350,43 @@ fn l7_no_lease_during_the_next_transfer() {
 fn l8_restarted_node_waits_before_voting() {
     let mut cluster = cluster_with_commit(3);
     cluster.restart(S2);
+    // S2 may have promised not to vote before the crash, so it rejects votes until `quiet()`.
     let started = cluster.now;
     assert_eq!(
         cluster.view(S2).quiet(),
         Some(started + timing().election_min)
     );
-    assert!(!request_vote(&mut cluster, 3, 2, 7, false));
+    assert!(!request_vote(&mut cluster, S3, S2, Term(7), NO_TRANSFER));
     assert_eq!(
         cluster.view(S2).term(),
         Term(1),
         "and the term is not taken"
     );
-    assert!(rejected_by_promise(&cluster, 2, Silence::Started));
+    assert!(rejected_by_promise(&cluster, S2, Silence::Started));
     cluster.inject(S3, S2, Term(1), pre_vote(Term(2), LogId::new(9, 9)));
     assert!(cluster.is_in_flight(S2, S3, |body| *body == pre_vote_reply(Term(2), false)));
     // Learning the newer term from another message does not end the promise.
     cluster.inject(S3, S2, Term(7), vote_reply(false));
     assert_eq!(cluster.view(S2).term(), Term(7));
-    assert!(!request_vote(&mut cluster, 3, 2, 7, false));
+    assert!(!request_vote(&mut cluster, S3, S2, Term(7), NO_TRANSFER));
     cluster.now = started + timing().election_min;
-    assert!(request_vote(&mut cluster, 3, 2, 7, false));
+    assert!(request_vote(&mut cluster, S3, S2, Term(7), NO_TRANSFER));
 }
 
 #[test]
 fn l9_voter_rejects_other_candidates() {
     let mut cluster = Cluster::with(3, leases);
     cluster.now = Time(10_000_000);
-    assert!(request_vote(&mut cluster, 3, 2, 5, false));
+    assert!(request_vote(&mut cluster, S3, S2, Term(5), NO_TRANSFER));
     let voted = cluster.now;
-    assert!(request_vote(&mut cluster, 3, 2, 5, false), "asked again");
-    assert!(!request_vote(&mut cluster, 1, 2, 6, false));
-    assert!(rejected_by_promise(&cluster, 2, Silence::Voted));
+    assert!(
+        request_vote(&mut cluster, S3, S2, Term(5), NO_TRANSFER),
+        "asked again"
+    );
+    assert!(!request_vote(&mut cluster, S1, S2, Term(6), NO_TRANSFER));
+    assert!(rejected_by_promise(&cluster, S2, Silence::Voted));
     cluster.now = voted + timing().election_min;
-    assert!(request_vote(&mut cluster, 1, 2, 6, false));
+    assert!(request_vote(&mut cluster, S1, S2, Term(6), NO_TRANSFER));
 }
 
 /// Only a leadership transfer is exempt.
@@ -386,12 +401,12 @@ fn l9_promise_survives_a_term_change() {
         (cluster.view(S2).term(), cluster.view(S2).leader()),
         (Term(7), None)
     );
-    assert!(!request_vote(&mut cluster, 3, 2, 7, false));
-    assert!(!request_vote(&mut cluster, 3, 2, 8, false));
-    assert!(rejected_by_promise(&cluster, 2, Silence::HeardLeader));
+    assert!(!request_vote(&mut cluster, S3, S2, Term(7), NO_TRANSFER));
+    assert!(!request_vote(&mut cluster, S3, S2, Term(8), NO_TRANSFER));
+    assert!(rejected_by_promise(&cluster, S2, Silence::HeardLeader));
     cluster.now = heard + Span(timing().election_min.0 - 1);
-    assert!(!request_vote(&mut cluster, 3, 2, 8, false));
-    assert!(request_vote(&mut cluster, 3, 2, 9, true));
+    assert!(!request_vote(&mut cluster, S3, S2, Term(8), NO_TRANSFER));
+    assert!(request_vote(&mut cluster, S3, S2, Term(9), TRANSFER));
 }
 
 #[test]
@@ -421,19 +436,24 @@ fn l9_voting_ends_the_own_pre_vote() {
     cluster.now = Time(10_000_000);
     cluster.fire_election_timer(S1);
     assert_eq!(cluster.view(S1).role(), Role::PreCandidate);
-    let asked = cluster.view(S1).term();
+    let pre_vote_term = cluster.view(S1).term();
     cluster.messages.clear();
-    let late = Body::Vote {
+    let vote_request = Body::Vote {
         last: cluster.view(S1).last(),
         transfer: false,
     };
-    cluster.inject(S2, S1, asked, late);
+    cluster.inject(S2, S1, pre_vote_term, vote_request);
     assert!(cluster.is_in_flight(S1, S2, |body| *body == vote_reply(true)));
     assert_eq!(cluster.view(S1).role(), Role::Follower);
-    cluster.inject(S3, S1, asked, pre_vote_reply(Term(asked.0 + 1), true));
+    cluster.inject(
+        S3,
+        S1,
+        pre_vote_term,
+        pre_vote_reply(Term(pre_vote_term.0 + 1), true),
+    );
     assert_eq!(
         (cluster.view(S1).role(), cluster.view(S1).term()),
-        (Role::Follower, asked)
+        (Role::Follower, pre_vote_term)
     );
 }
 
@@ -453,7 +473,7 @@ fn m4_a_lease_needs_both_halves() {
     cluster.heartbeat(S1);
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).role(), Role::Leader);
-    assert!(!has_lease(&cluster, S1), "the new half alone");
+    assert!(!has_lease(&cluster, S1), "only the new voters have replied");
     cluster.blocked_links.clear();
     cluster.heartbeat(S1);
     cluster.deliver_all();

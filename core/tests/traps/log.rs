@@ -99,6 +99,7 @@ fn r1_committed_entry_is_never_truncated() {
             Index(3),
         ),
     );
+    // The request conflicts with committed entry 3, so the node halts instead of truncating.
     assert_eq!(cluster.node(S1).fenced, Some(Fence::CommittedCut));
     assert_eq!(cluster.terms(S1), [0, 1, 1]);
 }
@@ -142,6 +143,7 @@ fn r3_stale_replies_never_lower_match_index() {
     cluster
         .propose(S1, Ticket(4), "in flight")
         .expect("accepted");
+    // Stale and reordered results. `refused` takes the rejected `prev` and the follower's hint.
     let results = [
         accepted(Index(3)),
         refused(LogId::new(1, 2), LogId::new(0, 1)),
@@ -228,6 +230,7 @@ fn r2_match_with_an_old_leader_is_not_acknowledged() {
         membership: cluster.view(S3).membership().expect("bootstrapped").clone(),
         ..SnapshotMeta::default()
     };
+    // The leader of term 2 offers a snapshot. S3 has matched nothing with that leader yet.
     let lane = lane(2);
     let round = Round(1);
     let meta = meta.into();
@@ -264,9 +267,9 @@ fn r5_leader_commit_is_capped_at_match_index() {
     };
     let all = Index(7);
     let before = Index(2);
-    assert_eq!(sent(&cluster, 2), Some((all, all)));
+    assert_eq!(sent(&cluster, S2), Some((all, all)));
     assert_eq!(
-        sent(&cluster, 3),
+        sent(&cluster, S3),
         Some((before, before)),
         "where S3 is known to agree"
     );

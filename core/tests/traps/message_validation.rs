@@ -88,23 +88,29 @@ fn assert_always_ignored(alter: impl Fn(&mut Message), expect: impl Fn(&IgnoreRe
 
 #[test]
 fn e20_other_cluster_is_ignored() {
-    let wrong = |reason: &IgnoreReason| *reason == IgnoreReason::WrongAddress;
-    assert_always_ignored(|message| message.cluster = ClusterId(8), wrong);
+    let is_wrong_address = |reason: &IgnoreReason| *reason == IgnoreReason::WrongAddress;
+    assert_always_ignored(|message| message.cluster = ClusterId(8), is_wrong_address);
     assert_always_ignored(
-        |message| (message.cluster, message.term) = (ClusterId(8), Term(message.term.0 + 1)),
-        wrong,
+        |message| {
+            message.cluster = ClusterId(8);
+            message.term = Term(message.term.0 + 1);
+        },
+        is_wrong_address,
     );
 }
 
 #[test]
 fn e20_wrong_address_is_ignored() {
-    let wrong = |reason: &IgnoreReason| *reason == IgnoreReason::WrongAddress;
-    assert_always_ignored(|message| message.to = NodeId(99), wrong);
+    let is_wrong_address = |reason: &IgnoreReason| *reason == IgnoreReason::WrongAddress;
+    assert_always_ignored(|message| message.to = NodeId(99), is_wrong_address);
     assert_always_ignored(
-        |message| (message.to, message.term) = (NodeId(3), Term(message.term.0 + 1)),
-        wrong,
+        |message| {
+            message.to = NodeId(3);
+            message.term = Term(message.term.0 + 1);
+        },
+        is_wrong_address,
     );
-    assert_always_ignored(|message| message.from = NodeId(1), wrong);
+    assert_always_ignored(|message| message.from = NodeId(1), is_wrong_address);
 }
 
 #[test]
@@ -191,8 +197,8 @@ fn e20_stale_term_has_no_effect() {
 fn e20_pre_vote_grant_from_an_older_term_counts() {
     for (role, cluster) in in_every_role() {
         let mut raft = cluster.node(S1).raft.clone();
-        let asked = pre_vote_reply(Term(cluster.view(S1).term().0 + 1), true);
-        receive(&mut raft, cluster.now, message(Term(0), asked));
+        let grant = pre_vote_reply(Term(cluster.view(S1).term().0 + 1), true);
+        receive(&mut raft, cluster.now, message(Term(0), grant));
         let moved = raft.view().role() != role;
         assert_eq!(moved, role == Role::PreCandidate, "{role:?}");
     }
@@ -215,8 +221,8 @@ fn e20_newer_term_is_adopted() {
             let mut raft = cluster.node(S1).raft.clone();
             receive(&mut raft, cluster.now, message(newer, body));
             assert_eq!(raft.view().term() == newer, raises, "{case}");
-            let now = if raises { Role::Follower } else { role };
-            assert_eq!(raft.view().role(), now, "{case}");
+            let expected_role = if raises { Role::Follower } else { role };
+            assert_eq!(raft.view().role(), expected_role, "{case}");
             raft.check().expect("invariants hold");
         }
     }

@@ -103,7 +103,7 @@ fn e15_leader_that_cannot_receive_steps_down() {
         cluster.blocked_links.extend([(S2, S1), (S3, S1)]);
         cluster.run_for(Span::millis(2_000));
         if rules == Rules::NoCheckQuorum {
-            assert_eq!(cluster.leaders(), [S1], "heard by all, it stays");
+            assert_eq!(cluster.leaders(), [S1], "its heartbeats prevent elections");
             assert!(!commits(&mut cluster, "x"));
         } else {
             assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
@@ -170,7 +170,7 @@ fn e15_hub_with_a_stale_log_cannot_lead() {
     cluster.partition(&[S1], &[S2, S4, S5]);
     cluster
         .blocked_links
-        .retain(|link| link.0 == 1 || link.1 == 1);
+        .retain(|(from, to)| *from == S1 || *to == S1);
     for (a, b) in [(2, 4), (2, 5), (4, 5)] {
         cluster.partition(&[a], &[b]);
     }

@@ -68,9 +68,9 @@ fn e10c_pre_candidate_forgets_its_leader() {
     assert_eq!(state, (Role::PreCandidate, None));
     cluster.messages.clear();
     cluster.inject(S3, S2, Term(1), pre_vote(Term(2), LogId::new(1, 2)));
-    let yes = pre_vote_reply(Term(2), true);
+    let grant = pre_vote_reply(Term(2), true);
     assert!(
-        cluster.is_in_flight(S2, S3, |body| *body == yes),
+        cluster.is_in_flight(S2, S3, |body| *body == grant),
         "the old leader is no reason to reject"
     );
 }
@@ -84,8 +84,8 @@ fn e10d_deposed_leader_grants_pre_votes() {
     assert_ne!(cluster.view(S1).role(), Role::Leader);
     assert_eq!(cluster.view(S1).leader(), None);
     cluster.inject(S2, S1, Term(1), pre_vote(Term(90), LogId::new(80, 9)));
-    let yes = pre_vote_reply(Term(90), true);
-    assert!(cluster.is_in_flight(S1, S2, |body| *body == yes));
+    let grant = pre_vote_reply(Term(90), true);
+    assert!(cluster.is_in_flight(S1, S2, |body| *body == grant));
 }
 
 /// The followers reject it for at most `election_min`, because its pre-votes do not count as leader
@@ -167,6 +167,7 @@ fn e10e_simultaneous_pre_candidates_grant_each_other() {
 fn pre_vote_predicts_the_real_vote() {
     let mut cluster = Cluster::new(3);
     cluster.inject(S2, S1, Term(5), vote(LogId::new(0, 1)));
+    // S1 has voted for S2 in term 5. Each pre-vote gets the result that a real vote would.
     for (from, proposed, granted) in [(2, 4, false), (2, 5, true), (3, 5, false), (3, 6, true)] {
         cluster.messages.clear();
         cluster.inject(

@@ -44,14 +44,14 @@ fn l13_a_quorum_read_needs_no_leader() {
     assert!(cluster.node(S2).reads.is_empty());
     cluster.deliver_all();
     assert_eq!(cluster.node(S2).reads, [(Ticket(1), OK_AT_INDEX_3)]);
-    let asked = cluster.has_event(S2, |kind| match kind {
+    let confirmed_by_s2_and_s3 = cluster.has_event(S2, |kind| match kind {
         Kind::ReadConfirmed {
             proof: ReadProof::Marks { marks, .. },
             ..
         } => marks[..] == [(NodeId(2), Index(3)), (NodeId(3), Index(3))],
         _ => false,
     });
-    assert!(asked);
+    assert!(confirmed_by_s2_and_s3);
 }
 
 /// The write has completed, but neither the reader nor the first voter to reply has it.
@@ -70,6 +70,7 @@ fn l13_read_waits_for_the_highest_mark() {
     cluster.deliver_if(|message| matches!(message.body, Body::ReadMark { .. }));
     cluster.deliver_if(|message| message.from == NodeId(4));
     assert_eq!(
+        // Two of five voters have reported their last index (mark), which is not a quorum yet.
         cluster.view(S5).marking().map(|round| round.marks.len()),
         Some(2)
     );
@@ -95,7 +96,9 @@ fn l13_reads_share_rounds_and_are_bounded() {
     assert!(results.iter().all(Result::is_ok));
     assert_eq!(mark_requests(&cluster, S2), 2);
     let results = cluster.feed(S2, (51..=61).map(read));
-    let refused = results.iter().filter(|a| **a == Err(Refusal::Overloaded));
+    let refused = results
+        .iter()
+        .filter(|result| **result == Err(Refusal::Overloaded));
     assert_eq!(
         (refused.count(), mark_requests(&cluster, S2)),
         (1, 2),
@@ -142,7 +145,7 @@ fn l13_replies_to_an_earlier_round_are_ignored() {
     assert_eq!(
         cluster.node(S2).reads.len(),
         1,
-        "\"y\" was answered before this read"
+        "\"y\" completed before this read"
     );
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(500));
@@ -159,11 +162,11 @@ fn l13_lost_requests_are_resent() {
     cluster.deliver_if(|message| message.from == NodeId(5));
     cluster.messages.clear();
     let request_id = |cluster: &Cluster| {
-        let mut asked = cluster
+        let mut requests = cluster
             .messages
             .iter()
             .filter(|message| message.from == NodeId(4));
-        asked.find_map(|message| match message.body {
+        requests.find_map(|message| match message.body {
             Body::ReadMark { request } => Some(request),
             _ => None,
         })
@@ -197,6 +200,7 @@ fn l13_uncommittable_mark_falls_back_to_read_index() {
     cluster.deliver_if(|message| {
         message.from == NodeId(1) && matches!(message.body, Body::ReadMarkReply { .. })
     });
+    // The read index is the deposed leader's last index, which will never commit.
     assert_eq!(cluster.view(S3).reads()[0].index, Some(Index(7)));
     cluster.blocked_links.clear();
     cluster.partition(&[S1], &[S2, S3]);
@@ -224,6 +228,7 @@ fn l13_leader_falls_back_to_its_own_read_index() {
     quorum_read(&mut cluster, S2, Ticket(1));
     cluster.deliver_if(|message| matches!(message.body, Body::ReadMark { .. }));
     cluster.deliver_if(|message| matches!(message.body, Body::ReadMarkReply { .. }));
+    // The read index is the deposed leader's last index, which will never commit.
     assert_eq!(cluster.view(S2).reads()[0].index, Some(Index(7)));
     cluster.blocked_links.clear();
     cluster.partition(&[S1], &[S2, S3]);

@@ -29,6 +29,7 @@ fn l13_uncommitted_membership_is_not_used() {
         (cluster.view(S1).last(), cluster.view(S5).last()),
         (LogId::new(1, 3), LogId::new(1, 3))
     );
+    // S3 wins term 2, promotes S6 instead, and commits "x" without S1, S2 and S5.
     cluster.now = Time(10_000_000);
     cluster.elect_without_replicating(S3);
     cluster.deliver_all();
@@ -67,7 +68,13 @@ fn l13_uncommitted_membership_is_not_used() {
             Index(3),
         ),
     );
-    assert!(!cluster.node(S1).reads.iter().any(|read| read.1.is_ok()));
+    assert!(
+        !cluster
+            .node(S1)
+            .reads
+            .iter()
+            .any(|(_, result)| result.is_ok())
+    );
     assert!(fell_back(&cluster, S1));
     // After healing, a read succeeds and includes the write.
     cluster.blocked_links.clear();
@@ -90,13 +97,13 @@ fn l13_uncommitted_membership_is_not_used() {
 fn l13_newer_membership_in_a_reply_forces_a_fallback() {
     let mut cluster = cluster_with_commit(3);
     cluster.join(S4);
-    let four = Members {
+    let with_learner_s4 = Members {
         learners: vec![NodeId(4)],
         ..Members::of_voters([1, 2, 3].map(NodeId))
     };
     cluster.partition(&[S2], &[S1, S3]);
     cluster
-        .reconfigure(S1, Ticket(90), &four)
+        .reconfigure(S1, Ticket(90), &with_learner_s4)
         .expect("accepted");
     cluster.deliver_all();
     assert_eq!(
@@ -139,7 +146,7 @@ fn l13_newer_membership_in_a_reply_forces_a_fallback() {
 fn l13_memberships_are_compared_by_term_first() {
     let mut cluster = cluster_with_commit(3);
     cluster.join(S4);
-    let four = Members {
+    let with_learner_s4 = Members {
         learners: vec![NodeId(4)],
         ..Members::of_voters([1, 2, 3].map(NodeId))
     };
@@ -148,7 +155,7 @@ fn l13_memberships_are_compared_by_term_first() {
     cluster.blocked_links.insert((S3, S1));
     cluster.propose(S1, Ticket(2), "never").expect("accepted");
     cluster
-        .reconfigure(S1, Ticket(90), &four)
+        .reconfigure(S1, Ticket(90), &with_learner_s4)
         .expect("accepted");
     cluster.deliver_all();
     assert_eq!(

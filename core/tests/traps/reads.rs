@@ -109,7 +109,7 @@ fn l4_read_needs_a_confirmed_round() {
     cluster.partition(&[S3], &[S1, S2]);
     cluster
         .blocked_links
-        .retain(|way| *way != (1, 2) && *way != (2, 1));
+        .retain(|link| *link != (S1, S2) && *link != (S2, S1));
     cluster.heartbeat(S1);
     assert!(cluster.node(S1).reads.is_empty());
     cluster.deliver_all();
@@ -270,13 +270,13 @@ fn l2_retransmitted_request_is_queued_once() {
     }
     cluster
         .read(S1, Ticket(1), ReadPath::Leader)
-        .expect("a place is left");
+        .expect("only two distinct requests are queued");
     assert_eq!(
         cluster.read(S1, Ticket(2), ReadPath::Leader),
         Err(Refusal::Overloaded)
     );
     cluster.heartbeat(S1);
-    let answered =
+    let is_read_index_reply =
         |message: &Message| matches!(message.body, Body::ReadIndexReply { index: Some(_), .. });
     cluster.deliver_if(|message| message.to == NodeId(3));
     cluster.deliver_if(|message| message.to == NodeId(1));
@@ -284,7 +284,7 @@ fn l2_retransmitted_request_is_queued_once() {
         cluster
             .messages
             .iter()
-            .filter(|message| answered(message))
+            .filter(|message| is_read_index_reply(message))
             .count(),
         2
     );

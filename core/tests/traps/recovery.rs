@@ -77,7 +77,7 @@ fn r19_entry_is_never_durable_before_its_term() {
         cluster.complete_write(S1);
         disks.push(cluster.node(S1).disk.clone());
     }
-    assert!(disks.len() >= 4, "several moments: {}", disks.len());
+    assert!(disks.len() >= 4, "too few crash points: {}", disks.len());
     for disk in disks {
         let term = disk.hard_state.term;
         let last = disk.entries.last().map(|entry| entry.id.term);
@@ -175,7 +175,7 @@ fn r23_recall_reapplies_without_a_leader() {
     disk.hard_state.term = Term(2);
     let applied = |disk: &Durable, known: LogId| {
         let mut raft = Raft::boot(config(1), disk.clone(), Time(0)).expect("valid state");
-        let taken = raft.recall(known);
+        let is_recalled = raft.recall(known);
         let mut upto = Index(0);
         while let Some(output) = raft.poll() {
             if let Output::Apply { to, .. } = output {
@@ -183,7 +183,7 @@ fn r23_recall_reapplies_without_a_leader() {
             }
         }
         raft.check().expect("invariants hold");
-        (taken, upto)
+        (is_recalled, upto)
     };
     assert_eq!(applied(&disk, LogId::new(1, 3)), (true, Index(3)));
     // The entry is missing, or has a different term.

@@ -33,7 +33,7 @@ fn l14_healthy_age_is_about_one_heartbeat() {
         assert!(reported <= two_heartbeats(), "S{id}: {reported:?}");
     }
     cluster.restart(S2);
-    assert_eq!(age(&cluster, S2), None, "the state machine begins anew");
+    assert_eq!(age(&cluster, S2), None, "a restart clears the bound");
     cluster.run_for(Span::millis(500));
     assert!(age(&cluster, S2).is_some());
 }
@@ -136,13 +136,13 @@ fn l14_delayed_messages_do_not_reduce_the_age() {
         let late = std::mem::take(&mut cluster.messages);
         cluster.now = cluster.now + Span::millis(700);
         cluster.messages = late;
-        let reported = age(&cluster, S2).expect("present");
+        let age_before = age(&cluster, S2).expect("present");
         cluster.deliver_if(|_| true);
-        let now = age(&cluster, S2).expect("present");
-        assert!(now <= reported, "a message never increases the age");
+        let age_after = age(&cluster, S2).expect("present");
+        assert!(age_after <= age_before, "a message never increases the age");
         assert!(
-            now >= Span::millis(700),
-            "{now:?} after {:?}",
+            age_after >= Span::millis(700),
+            "{age_after:?} after {:?}",
             cluster.now.since(sent)
         );
         cluster.heartbeat(S1);
@@ -156,6 +156,8 @@ fn l14_proof_for_an_old_token_is_ignored() {
     let mut cluster = running_cluster();
     let prev = cluster.view(S2).last();
     let term = cluster.view(S2).term();
+    // Delivers a heartbeat with an optional proof of leadership, and returns the token in S2's
+    // reply.
     let send_heartbeat = |cluster: &mut Cluster, round, proof: Option<Proof>| {
         cluster.messages.clear();
         let mut body = heartbeat(term, Round(round), prev, Index(0));

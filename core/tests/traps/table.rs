@@ -24,9 +24,9 @@ fn root() -> PathBuf {
 }
 
 fn rows() -> Vec<Row> {
-    let page =
+    let table =
         fs::read_to_string(root().join("core/tests/traps/TRAPS.md")).expect("the file exists");
-    let lines = page.lines().filter_map(|line| line.strip_prefix("| "));
+    let lines = table.lines().filter_map(|line| line.strip_prefix("| "));
     let cells = lines.map(|line| line.trim_end_matches(" |").split(" | ").collect::<Vec<_>>());
     let rows = cells.filter(|cells| cells[0] != "id");
     let row = |cells: Vec<&str>| {
@@ -86,7 +86,7 @@ fn id_in_name(test: &str) -> Option<String> {
         .next()
         .filter(|letter| "erldsmcx".contains(*letter))?;
     let number = first[1..].trim_end_matches(char::is_lowercase);
-    let is_id = !number.is_empty() && number.chars().all(|cluster| cluster.is_ascii_digit());
+    let is_id = !number.is_empty() && number.chars().all(|digit| digit.is_ascii_digit());
     is_id.then(|| format!("{}{}", letter.to_uppercase(), &first[1..]))
 }
 
@@ -110,6 +110,7 @@ fn ids(rows: &[Row]) -> Vec<String> {
 fn each_id_has_one_row() {
     let rows = rows();
     let mut expect = Vec::new();
+    // Each category's letter and its highest pitfall number.
     for (letter, last) in [
         ("E", 20),
         ("R", 23),
