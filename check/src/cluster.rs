@@ -28,6 +28,7 @@ pub struct Setup {
 pub struct Run {
     pub trace: Trace,
     pub result: Result<(), Failure>,
+    /// Warnings, and safe deviations from Figure 2.
     pub remarks: Remarks,
     /// For a scenario, the reason why it did not reach its situation.
     pub unreached: Option<String>,
@@ -164,7 +165,7 @@ pub struct Trace {
     pub all: Vec<Step>,
     /// The latest state of each node.
     pub states: [Rc<State>; MAX_NODES],
-    /// For each node that was stopped for good, the number of steps until then.
+    /// For each node that was stopped permanently, the number of steps until then.
     pub stopped: [Option<usize>; MAX_NODES],
 }
 
@@ -317,6 +318,7 @@ impl<'a> Cluster<'a> {
             Trigger::Request(_) => self.requests += 1,
             _ => {}
         }
+        // Attach the sender's state to each message, so that the rules can check its fields.
         let leader_state = step.state_before_stepping_down();
         for (position, message) in step.output.messages.iter().enumerate() {
             self.bytes += message.line.len() + MESSAGE_OVERHEAD;
@@ -331,6 +333,7 @@ impl<'a> Cluster<'a> {
                 first_delivery: OnceCell::new(),
             }));
         }
+        // Count the step's memory toward the flood limit. An unchanged state is shared.
         if !Rc::ptr_eq(&step.before, &step.after) {
             self.bytes += size_of_val(&step.after.log[..]);
         }
@@ -340,6 +343,7 @@ impl<'a> Cluster<'a> {
                 self.bytes += size_of_val(&values[..]);
             }
         }
+        // Only the most recent steps keep their raw output.
         if let Some(expired) = self.trace.all.len().checked_sub(DETAILED_STEPS) {
             let output = &mut self.trace.all[expired].output;
             output.lines = Vec::new();

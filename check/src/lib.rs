@@ -226,7 +226,7 @@ fn run_case(
 ) -> Status {
     let runs = options.runs_of(case);
     let mut reached = 0;
-    let mut first_obstacle = None;
+    let mut first_unreached_reason = None;
     for number in 0..runs {
         notify(case, Event::Running(number + 1, runs));
         let seed = options.seed.unwrap_or(0).wrapping_add(number);
@@ -237,6 +237,7 @@ fn run_case(
             Case::Scenario(_) => false,
         });
         let run = run_seed(program, options, case, seed);
+        // Keep the first example of each warning or safe deviation.
         for (remark, example) in run.remarks {
             remarks.entry(remark).or_insert(example);
         }
@@ -251,9 +252,9 @@ fn run_case(
             }));
         }
         reached += u64::from(run.unreached.is_none());
-        first_obstacle = first_obstacle.or(run.unreached);
+        first_unreached_reason = first_unreached_reason.or(run.unreached);
     }
-    match first_obstacle {
+    match first_unreached_reason {
         Some(reason) if reached == 0 => Status::NotReached(reason),
         _ => Status::Passed { runs, reached },
     }
@@ -297,6 +298,7 @@ fn shrink_and_confirm(program: &mut dyn Program, options: &Options, failed: &mut
         }
     }
     program.respawn_on_init(true);
+    // The failure was not shrunk, so rerun its seed to see whether it is deterministic.
     let rerun = run_seed(program, options, failed.case, failed.seed);
     failed.flaky = !rerun.result.is_err_and(|new| new.is_like(&failed.failure));
 }

@@ -43,6 +43,7 @@ pub fn describe(step: &Step) -> String {
             None => format!("receives request {id} (read key {key})"),
         },
     }];
+    // Mention a new role, or a new term unless accepting the request already implies it.
     if before.role != after.role || before.term != after.term && step.accepted() != Some(true) {
         let article = if after.is_leader() { "the" } else { "a" };
         parts.push(format!("is {article} {}", standing(after)));
@@ -51,13 +52,13 @@ pub fn describe(step: &Step) -> String {
     if after.log.len() > before.log.len() && step.accepted().is_none() && !received_snapshot {
         parts.push(format!(
             "appends {}",
-            span(after, before.log.len(), after.log.len())
+            entry_range(after, before.log.len(), after.log.len())
         ));
     }
     if after.commit > before.commit {
         parts.push(format!(
             "commits {}",
-            span(after, before.commit, after.commit)
+            entry_range(after, before.commit, after.commit)
         ));
     }
     parts.extend(
@@ -95,7 +96,7 @@ fn origin(step: &Step, sent: &Sent) -> String {
 fn delivery(step: &Step, sent: &Sent) -> String {
     let src = sent.message.src;
     let body = &sent.message.body;
-    let verb = match step.accepted() {
+    let reaction = match step.accepted() {
         Some(true) => "accepts",
         Some(false) => "rejects",
         None => "receives",
@@ -112,7 +113,7 @@ fn delivery(step: &Step, sent: &Sent) -> String {
         Body::AppendEntries(request) if request.entries == 0 => "heartbeat".into(),
         Body::AppendEntries(request) => {
             let prev = sent.state.position(request.prev_log_index);
-            span(&sent.state, prev, prev + request.entries)
+            entry_range(&sent.state, prev, prev + request.entries)
         }
         Body::AppendEntriesRes { success: true, .. } => "acknowledgment".into(),
         Body::AppendEntriesRes { .. } => "rejection".into(),
@@ -124,13 +125,13 @@ fn delivery(step: &Step, sent: &Sent) -> String {
         Body::Custom(name) => format!("`{name}`"),
     };
     match body.term().filter(|term| *term != step.after.term) {
-        Some(term) => format!("{verb} {src}'s {subject} from term {term}"),
-        None => format!("{verb} {src}'s {subject}"),
+        Some(term) => format!("{reaction} {src}'s {subject} from term {term}"),
+        None => format!("{reaction} {src}'s {subject}"),
     }
 }
 
 /// The entries after position `prev`, up to position `last`.
-fn span(state: &State, prev: usize, last: usize) -> String {
+fn entry_range(state: &State, prev: usize, last: usize) -> String {
     match (state.index(prev + 1), state.index(last)) {
         (first, last) if first == last => format!("entry {first}"),
         (first, last) => format!("entries {first}-{last}"),

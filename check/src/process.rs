@@ -95,6 +95,7 @@ impl Program for Processes<'_> {
         if let Some(line) = process.stray_line.take() {
             keep_example(&mut self.stray_line, line);
         }
+        // A process that failed is dropped, which kills it.
         self.nodes[node.0] = result.is_ok().then_some(process);
         result
     }
@@ -103,6 +104,7 @@ impl Program for Processes<'_> {
         self.respawn = enabled;
     }
 
+    /// Fails if any process has printed a protocol line after the `state` that ended its step.
     fn expect_silence(&mut self) -> Result<(), ProgramError> {
         std::thread::sleep(LATE_OUTPUT);
         self.nodes
@@ -134,7 +136,7 @@ struct Process<'a> {
 }
 
 /// Why reading stopped.
-enum End {
+enum ReadOutcome {
     State(Rc<State>),
     Timeout,
     Closed,
@@ -162,11 +164,11 @@ impl Process<'_> {
         self.child.send(&codec::encode(self.node, input));
         self.child.wait();
         let mut error = match self.read_step(output, timeout)? {
-            End::State(state) => return Ok(state),
-            End::Timeout if self.child.exit_status().is_none() => {
+            ReadOutcome::State(state) => return Ok(state),
+            ReadOutcome::Timeout if self.child.exit_status().is_none() => {
                 self.diagnose_timeout(output, timeout.unwrap_or_default())?
             }
-            End::Timeout | End::Closed => self.diagnose_exit(),
+            ReadOutcome::Timeout | ReadOutcome::Closed => self.diagnose_exit(),
         };
         if self.sent_init_ok && self.last_state.is_none() {
             error.detail = format!("{}\n{MAELSTROM}", error.detail);
@@ -191,7 +193,7 @@ impl Process<'_> {
         &mut self,
         output: &mut Output,
         timeout: Option<Duration>,
-    ) -> Result<End, ProgramError> {
+    ) -> Result<ReadOutcome, ProgramError> {
         let started = Instant::now();
         loop {
             if self.interrupted.load(Ordering::Relaxed) {
@@ -207,13 +209,13 @@ impl Process<'_> {
             match read {
                 Read::Line(line) => {
                     if let Some(state) = self.accept(&line, output)? {
-                        return Ok(End::State(state));
+                        return Ok(ReadOutcome::State(state));
                     }
                 }
                 Read::Partial => {}
-                Read::Closed => return Ok(End::Closed),
+                Read::Closed => return Ok(ReadOutcome::Closed),
                 Read::Empty if timeout.is_some_and(|limit| started.elapsed() >= limit) => {
-                    return Ok(End::Timeout);
+                    return Ok(ReadOutcome::Timeout);
                 }
                 Read::Empty => self.child.wait(),
             }
@@ -227,6 +229,7 @@ impl Process<'_> {
         output: &mut Output,
     ) -> Result<Option<Rc<State>>, ProgramError> {
         let text = raw.trim_start_matches('\u{feff}').trim();
+        // Fast path: the same `state` line as in the previous step.
         if let Some((line, state)) = &self.last_state
             && **line == *text
         {
@@ -272,7 +275,7 @@ impl Process<'_> {
         let unterminated = self.child.take_partial_line();
         self.child.add_debug_output(unterminated.as_bytes());
         let (kind, advice) = match end {
-            End::State(_) => (
+            ReadOutcome::State(_) => (
                 ErrorKind::Unflushed,
                 "It arrived once the input was closed: flush your output after every step, and read \
                  the input line by line. If the program is only slow, raise --step-timeout.",
@@ -280,12 +283,12 @@ impl Process<'_> {
             _ if unterminated.contains("\"state\"") => {
                 (ErrorKind::Protocol, "End every message with a newline.")
             }
-            End::Closed => (
+            ReadOutcome::Closed => (
                 ErrorKind::Hang,
                 "The step hangs because the program is waiting for more input. End every step with \
                  `state`, as one line of JSON, even if nothing changed.",
             ),
-            End::Timeout => (
+            ReadOutcome::Timeout => (
                 ErrorKind::Hang,
                 "The program hangs. Look for an endless loop or a blocking call. If it is only slow, \
                  raise --step-timeout.",

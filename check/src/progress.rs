@@ -57,6 +57,7 @@ impl Progress {
         appends: &[Request],
     ) -> Result<Next, Failure> {
         let leader = sole_leader(&cluster.trace);
+        // Discard the probe if its leader is no longer the stable leader.
         self.probe
             .take_if(|probe| leader.is_none_or(|(_, term)| term != probe.term));
         if let Some(probe) = &mut self.probe {
@@ -98,7 +99,7 @@ impl Probe {
         unused_write: Request,
     ) -> Result<Next, Failure> {
         let leader = self.leader;
-        let Some((rule, problem)) = unfinished(cluster, leader, self.current) else {
+        let Some((rule, problem)) = pending_write_requirement(cluster, leader, self.current) else {
             // Read a key that exists, because Maelstrom programs report a missing key as an error.
             let key = if self.remaining.is_empty() {
                 self.current.key
@@ -203,8 +204,13 @@ fn sole_leader(trace: &Trace) -> Option<(Node, i64)> {
     agreed.then_some((leader, term))
 }
 
-/// The first thing that has yet to happen to a write, and the rule that demands it.
-fn unfinished(cluster: &Cluster, leader: Node, write: Request) -> Option<(Rule, String)> {
+/// The first requirement that a write has not met yet: appended, replicated, committed,
+/// acknowledged, announced. Returns its rule and a description.
+fn pending_write_requirement(
+    cluster: &Cluster,
+    leader: Node,
+    write: Request,
+) -> Option<(Rule, String)> {
     let state = cluster.state(leader);
     let Some(position) = write.position_in(&state.log) else {
         return Some((

@@ -17,7 +17,7 @@ use std::time::UNIX_EPOCH;
 /// The time between steps. All times are in microseconds.
 const INTERVAL: u64 = 3_000_000;
 /// How long the player shows a message. It delays responses by the same time.
-const FLIGHT: u64 = 360_000;
+const FLIGHT_TIME: u64 = 360_000;
 /// The player spreads out simultaneous items, so states precede their caption by this margin.
 const MARGIN: u64 = 1_000;
 /// The nodes' clock at the end of the recording.
@@ -45,7 +45,7 @@ pub fn record(run: &FailedRun) -> ClusterRecording {
         age -= INTERVAL;
         states[step.action.node.0] = step.after.clone();
         if let Some(sent) = step.received() {
-            items.extend(flight(step, &sent.message, age));
+            items.extend(message_events(step, &sent.message, age));
         }
         items.extend(cluster_views(trace, &states, step.number, age));
         let caption = narrate::caption(step);
@@ -106,7 +106,7 @@ fn cluster_views(
 }
 
 /// The send and receive events that make the player draw a message arriving at `age`.
-fn flight(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2] {
+fn message_events(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2] {
     let (kind, entries) = match message.body {
         Body::RequestVote { .. } => ("Vote", 0),
         Body::RequestVoteRes { .. } => ("VoteReply", 0),
@@ -125,8 +125,9 @@ fn flight(step: &Step, message: &Message, age: u64) -> [RecordingItem; 2] {
         entries,
         ..MessageView::default()
     };
+    // A larger age is earlier. A response departs earlier, to offset the player's delay.
     let arrival = age + 2 * MARGIN;
-    let departure = arrival + FLIGHT * (1 + u64::from(content.reply));
+    let departure = arrival + FLIGHT_TIME * (1 + u64::from(content.reply));
     let serial = step.number as u64;
     let from = id(message.src);
     let to = id(message.dest);

@@ -148,6 +148,7 @@ impl Report {
                 .filter(|(case, _)| case.kind() == kind);
             Value::from_iter(results.map(|(case, status)| self.case_json(*case, status)))
         };
+        // Remarks are split into warnings and safe deviations from Figure 2.
         let remarks = |warnings: bool| {
             let selected = self
                 .outcome
@@ -207,7 +208,7 @@ impl Report {
 
     fn failure_json(&self, run: &FailedRun) -> Value {
         let rule = run.failure.rule();
-        let last_step = culprit(run).map(|step| {
+        let last_step = blamed_step(run).map(|step| {
             let caption = caption(step);
             json!({
                 "node": step.action.node.to_string(),
@@ -240,7 +241,7 @@ impl Report {
     /// The command that replays the input of the node that is most likely at fault.
     fn debug_command(&self, run: &FailedRun) -> Option<String> {
         let leader = run.trace.running().find(|(_, state)| state.is_leader());
-        let suspect = culprit(run).map(|step| step.action.node);
+        let suspect = blamed_step(run).map(|step| step.action.node);
         let node = suspect.or(leader.map(|(node, _)| node)).unwrap_or_default();
         let file = input_file(self.directory.as_ref()?, node);
         Some(format!(
@@ -344,7 +345,7 @@ impl Report {
         if let Some(url) = lesson_url(run) {
             writeln!(f, "Lesson: {url} (start `raftwerk play` first)")?;
         }
-        let Some(last) = culprit(run).map(caption) else {
+        let Some(last) = blamed_step(run).map(caption) else {
             return section(f, "Final states", &final_states(run).join("\n"));
         };
         section(f, "Last input", &last.input)?;
@@ -390,7 +391,7 @@ fn has_started(run: &FailedRun) -> bool {
 }
 
 /// The step that caused the failure, if a single step did.
-fn culprit(run: &FailedRun) -> Option<&Step> {
+fn blamed_step(run: &FailedRun) -> Option<&Step> {
     match &run.failure {
         Failure::Rule(Violation { liveness: true, .. }) => None,
         Failure::Rule(Violation {

@@ -47,6 +47,7 @@ pub struct Checker {
     committed: Vec<Entry>,
     /// The term in which each of those entries was first reported.
     commit_terms: Vec<i64>,
+    /// The highest `leader_commit` that has been sent, as a position.
     announced_commit: usize,
     /// Whether the program's `match_index` points one past the last matching entry. `None` until a
     /// response has shown its convention.

@@ -1,7 +1,7 @@
 //! Directed runs that steer a cluster into orderings that random schedules rarely produce.
 //!
 //! A script only chooses which timer fires and which of the program's own messages arrives next. It
-//! asserts nothing: the same rules judge each step as in a random run, so a script cannot reject a
+//! asserts nothing: the same rules check each step as in a random run, so a script cannot reject a
 //! legal design. If a design never gets into the intended situation, the run counts as not reached.
 //! Either way, the network then heals and the cluster must make progress.
 

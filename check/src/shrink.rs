@@ -43,6 +43,8 @@ pub fn shrink(
     shrinker.try_without(|index, _| {
         index + 1 < steps.len() && steps[index].before == steps[index].after
     });
+    // Delta debugging: drop whole nodes, then all requests, then ever smaller chunks, until a full
+    // pass removes nothing.
     loop {
         let length = shrinker.best.len();
         for node in trace.nodes() {

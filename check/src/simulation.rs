@@ -44,7 +44,9 @@ struct Rates {
     loss: u64,
     duplicate: u64,
     long_delay: u64,
+    /// Partitioning a leader soon after its election.
     isolate_leader: u64,
+    /// Redelivering responses from an earlier term.
     repeat_responses: u64,
     restart: u64,
     compact: u64,
@@ -61,7 +63,7 @@ struct Simulation<'a> {
     queue: BTreeMap<Slot, Event>,
     timers: [Slot; MAX_NODES],
     /// Blocked links, by sender and recipient.
-    cut: [[bool; MAX_NODES]; MAX_NODES],
+    blocked_links: [[bool; MAX_NODES]; MAX_NODES],
     /// The positive responses sent to each node.
     positive_responses: [Vec<Rc<Sent>>; MAX_NODES],
     sessions: Sessions,
@@ -75,6 +77,7 @@ pub fn run(program: &mut dyn Program, options: &Options, stage: Stage, seed: u64
         // Three nodes come first and most often, because their failures are the easiest to read.
         _ => [3, 3, 4, 5][(seed % 4) as usize],
     };
+    // Each run picks a low, medium or high rate for each fault.
     let mut rate = |choices: [u64; 3]| choices[rng.below(3) as usize];
     let rates = match stage {
         Stage::Replication => Rates::default(),
@@ -134,7 +137,7 @@ impl<'a> Simulation<'a> {
             scheduled: 0,
             queue: BTreeMap::new(),
             timers: Default::default(),
-            cut: Default::default(),
+            blocked_links: Default::default(),
             positive_responses: Default::default(),
             sessions: Sessions::default(),
         }
@@ -166,7 +169,7 @@ impl<'a> Simulation<'a> {
                 Event::Timer(node) => self.step(node, Trigger::ElectionTimeout)?,
                 Event::Deliver(sent) => {
                     let dest = sent.message.dest;
-                    if !self.cut[sent.message.src.0][dest.0] {
+                    if !self.blocked_links[sent.message.src.0][dest.0] {
                         self.step(dest, Trigger::Deliver(sent))?;
                     }
                 }
@@ -279,6 +282,7 @@ impl<'a> Simulation<'a> {
         let duplicate = !message.body.is_custom()
             && self.queue.len() < BUSY_QUEUE
             && self.chance(self.rates.duplicate);
+        // Each copy is lost or delayed independently.
         for _ in 0..=u8::from(duplicate) {
             if !self.chance(self.rates.loss) {
                 let delay = if self.chance(self.rates.long_delay) {
@@ -346,12 +350,12 @@ impl<'a> Simulation<'a> {
         let node = self.random_node();
         let other = self.random_node();
         match self.rng.below(8) {
-            0 | 1 => self.cut = Default::default(),
+            0 | 1 => self.blocked_links = Default::default(),
             2 | 3 => {
                 let side = self.rng.bits();
                 self.partition(side);
             }
-            4 => self.cut[node.0][other.0] = true,
+            4 => self.blocked_links[node.0][other.0] = true,
             // Two timeouts at once make candidates compete in one term.
             _ => {
                 self.schedule(0..=0, Event::EarlyTimeout(node));
@@ -369,14 +373,14 @@ impl<'a> Simulation<'a> {
     /// Separates the nodes whose bit is set in `side` from the others.
     fn partition(&mut self, side: u64) {
         let is_inside = |node: usize| side & (1 << node) != 0;
-        self.cut = std::array::from_fn(|src| {
+        self.blocked_links = std::array::from_fn(|src| {
             std::array::from_fn(|dest| is_inside(src) != is_inside(dest))
         });
     }
 
     /// Ends all faults. Half of the runs with faults continue with only a bare majority.
     fn heal(&mut self) {
-        self.cut = Default::default();
+        self.blocked_links = Default::default();
         self.rates = Rates::default();
         if self.stage.has_faults() && self.chance(50) {
             while self.cluster.trace.running().count() > self.size / 2 + 1 {

@@ -138,16 +138,17 @@ impl Checker {
 
     /// Accepts a read if `matches` holds for a committed prefix of at least `oldest` entries. Later
     /// reads must then be at least as fresh as the shortest such prefix.
-    fn observe(&mut self, oldest: usize, matches: impl Fn(&[Entry]) -> bool) -> bool {
+    fn accept_read(&mut self, oldest: usize, matches: impl Fn(&[Entry]) -> bool) -> bool {
         let found =
             (oldest..=self.committed.len()).find(|&length| matches(&self.committed[..length]));
         self.clients.observed = self.clients.observed.max(found.unwrap_or(0));
         found.is_some()
     }
 
+    /// Fresh reads: the value comes from a committed prefix of at least `oldest` entries.
     fn check_read(&mut self, step: &Step, key: i64, oldest: usize, value: Option<i64>) -> Verdict {
         let value_after = |log: &[Entry]| values_written(log, key).next_back();
-        if self.observe(oldest, |log| value_after(log) == value) {
+        if self.accept_read(oldest, |log| value_after(log) == value) {
             return Ok(());
         }
         let is_stale = (0..oldest).any(|length| value_after(&self.committed[..length]) == value);
@@ -165,8 +166,10 @@ impl Checker {
         self.violated(Rule::FreshReads, detail)
     }
 
+    /// Like `check_read`, for the list key. A list that is not a committed prefix breaks Exactly
+    /// once.
     fn check_list_read(&mut self, step: &Step, oldest: usize, values: &[i64]) -> Verdict {
-        if self.observe(oldest, |log| list_after(log) == values) {
+        if self.accept_read(oldest, |log| list_after(log) == values) {
             return Ok(());
         }
         let expected = list_after(&self.committed);

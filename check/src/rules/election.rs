@@ -52,6 +52,8 @@ impl Checker {
             None => "is empty".into(),
         };
         let expected = |grant| response(step, "request_vote_res", "vote_granted", grant);
+        // The vote must be refused for an old term, an earlier vote or a log that is behind.
+        // Otherwise it must be granted, unless the node knows a leader (section 6).
         if term < before.term {
             require!(
                 self,
@@ -224,18 +226,18 @@ impl Checker {
         history.knows_leader |= after.is_leader();
         history.term.votes.insert(node);
         // In a one-node cluster, the candidate's own vote decides the election.
-        let mut counted = self.size == 1 && after.role == Role::Candidate;
+        let mut just_counted_vote = self.size == 1 && after.role == Role::Candidate;
         if let Some(sent) = step.received()
             && let Body::RequestVoteRes { term, vote_granted } = sent.message.body
             && vote_granted
             && term == after.term
         {
             history.term.votes.insert(sent.message.src);
-            counted = (before.role, before.term) == (Role::Candidate, term);
+            just_counted_vote = (before.role, before.term) == (Role::Candidate, term);
         }
         let votes = &self.nodes[node.0].term.votes;
         let won = votes.len() >= self.majority();
-        let tally = || {
+        let describe_votes = || {
             format!(
                 "In term {}, {node} has {} of {} votes ({}); a majority is {}.",
                 after.term,
@@ -250,15 +252,15 @@ impl Checker {
             Rule::Candidates2,
             won || !step.became_leader(),
             "{node} became leader too early. {}\nCount each voter once, and only votes granted in this term.",
-            tally()
+            describe_votes()
         );
         require!(
             self,
             Rule::Candidates2,
-            !(won && counted) || after.is_leader(),
+            !(won && just_counted_vote) || after.is_leader(),
             "{node}'s state: expected leader, yours {}.\n{}",
             standing(after),
-            tally()
+            describe_votes()
         );
         Ok(())
     }

@@ -25,6 +25,7 @@ impl Checker {
         if request.term < before.term {
             return self.check_stale_append(step, request.term);
         }
+        // Count repeated rejections, to diagnose a leader that never lowers nextIndex.
         let rejections = &mut self.nodes[node.0].term.rejections;
         match step.accepted() {
             Some(true) => rejections.clear(),
@@ -113,6 +114,7 @@ impl Checker {
             terms(&before.log)
         );
         if !matches {
+            // Deleting the conflicting previous entry and all after it is a legal variant.
             let dropped_conflict = before.log.get(..prev - 1) == Some(&after.log[..]);
             require!(
                 self,
@@ -240,12 +242,12 @@ impl Checker {
     /// AppendEntries 5. Any value from the figure's up to the truly committed prefix is accepted.
     fn check_follower_commit(&self, step: &Step, request: AppendEntries, matches: bool) -> Verdict {
         let (_, before, after) = step.parts();
-        let safe = common_prefix(&after.log, &self.committed).max(before.commit);
+        let max_safe_commit = common_prefix(&after.log, &self.committed).max(before.commit);
         if !matches {
             require!(
                 self,
                 Rule::AppendEntries5,
-                after.commit <= safe || step.accepted() == Some(true),
+                after.commit <= max_safe_commit || step.accepted() == Some(true),
                 "{}\nA rejected request does not show which entries match the leader's.",
                 commit_change(step, before.commit)
             );
@@ -257,7 +259,7 @@ impl Checker {
         require!(
             self,
             Rule::AppendEntries5,
-            (minimum..=safe.max(minimum)).contains(&after.commit),
+            (minimum..=max_safe_commit.max(minimum)).contains(&after.commit),
             "{}\nThe request has leader_commit {}, and shows that the logs match up to index {}.",
             commit_change(step, minimum.max(before.commit)),
             request.leader_commit,

@@ -67,8 +67,8 @@ impl Checker {
         // The sender's true log is an upper bound on whatever its message claims.
         let replicated = &mut self.nodes[node.0].term.replicated;
         if let Some(sent) = step.received().filter(|sent| sent.state.term == term) {
-            let held = &mut replicated[sent.message.src.0];
-            *held = common_prefix(&sent.state.log, &after.log).max(*held);
+            let peer_length = &mut replicated[sent.message.src.0];
+            *peer_length = common_prefix(&sent.state.log, &after.log).max(*peer_length);
         }
         replicated[node.0] = after.log.len();
         if after.commit > before.commit {
@@ -83,9 +83,10 @@ impl Checker {
         let term = after.term;
         let index = after.index(after.commit);
         let replicated = self.nodes[node.0].term.replicated;
-        let holders =
+        let nodes_with_entry =
             |position| Node::all(self.size).filter(move |node| replicated[node.0] >= position);
-        let has_majority = |position| holders(position).count() >= self.majority();
+        let has_majority = |position| nodes_with_entry(position).count() >= self.majority();
+        // For the error message: the commit index that Figure 2 would have chosen.
         let change = || {
             let mut uncommitted = before.commit + 1..=after.log.len();
             let highest = uncommitted
@@ -100,7 +101,7 @@ impl Checker {
              matchIndex is prev_log_index plus the number of entries in the acknowledged request.\n\
              Reset it after each election, and ignore responses from earlier terms.",
             change(),
-            join(holders(after.commit), " "),
+            join(nodes_with_entry(after.commit), " "),
             self.size,
             self.majority()
         );
@@ -110,7 +111,7 @@ impl Checker {
         require!(
             self,
             Rule::Leaders4,
-            holders(after.commit).count() == self.size,
+            nodes_with_entry(after.commit).count() == self.size,
             "{}\n{node} is the leader in term {term}, but entry {index} is older. Terms in its log: {}.\n\
              Even if this run is harmless, Figure 8 shows how such an entry can be lost.",
             change(),

@@ -15,6 +15,7 @@ impl Checker {
             return Ok(());
         }
         let term = after.term;
+        // The length of the prefix that this node shares with the committed log.
         let shared = common_prefix(&after.log, &self.committed);
         let index = after.index(shared + 1);
         if after.is_leader() {

@@ -147,6 +147,7 @@ impl Checker {
             "{}\nA committed entry stays committed.",
             commit_change(step, before.commit)
         );
+        // Unless the node leads or has heard from the leader, its log must not change.
         let was_leader = after.is_leader() || before.is_leader() && before.term == after.term;
         let from_leader = step.received_body().filter(|body| body.is_leader_request());
         let from_current_leader = from_leader.is_some_and(|body| body.term() >= Some(before.term));

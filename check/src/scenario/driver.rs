@@ -48,7 +48,7 @@ pub struct Driver<'a> {
     rng: Rng,
     seed: u64,
     in_flight: Messages,
-    /// Messages that the script has set aside. Some arrive after the network has healed.
+    /// Messages that the script has delayed. Some arrive after the network has healed.
     delayed: Messages,
 }
 
@@ -165,7 +165,7 @@ impl Driver<'_> {
             .collect()
     }
 
-    /// Sets aside everything that is in flight, as a partition would.
+    /// Delays everything that is in flight, as a partition would.
     pub fn delay_all(&mut self) {
         self.delayed.append(&mut self.in_flight);
     }
@@ -236,6 +236,7 @@ impl Driver<'_> {
             state.role == Role::Candidate && state.term > old_term
         };
         for attempt in 0..ELECTION_ATTEMPTS {
+            // The voters may have ignored the first attempt because they still know a leader.
             if attempt == 1 {
                 self.forget_leader(voters)?;
             }
@@ -253,7 +254,7 @@ impl Driver<'_> {
     }
 
     /// Runs elections in which `node` reaches only `voters`, and returns whether it wins one. Earlier
-    /// messages are set aside, and the winner's first requests stay in flight.
+    /// messages are delayed, and the winner's first requests stay in flight.
     pub fn try_elect(&mut self, node: Node, voters: &[Node]) -> Scripted<bool> {
         self.depose(node)?;
         ensure(
@@ -295,6 +296,7 @@ impl Driver<'_> {
     /// Tries to make a leader step down without changing its log.
     fn depose(&mut self, node: Node) -> Scripted {
         let term = self.state(node).term;
+        // First try a vote request from a later term that has already been sent to the node.
         let is_newer_request = |sent: &&Rc<Sent>| {
             sent.message.dest == node
                 && matches!(sent.message.body, Body::RequestVote { term: newer, .. } if newer > term)
@@ -320,6 +322,7 @@ impl Driver<'_> {
             responses.retain(|sent| !sent.message.body.is_leader_request());
             self.deliver(&responses)?;
         }
+        // As a last resort, a restart makes it a follower.
         if self.state(node).is_leader() && self.cluster.has_saved(node) {
             self.restart(node)?;
         }

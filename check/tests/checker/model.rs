@@ -131,6 +131,7 @@ struct Handler<'a> {
 }
 
 impl Handler<'_> {
+    /// Whether this bug or legal variant is enabled.
     fn has(&self, quirk: Quirk) -> bool {
         self.shared.quirks & (1 << quirk as u32) != 0
     }
@@ -233,6 +234,8 @@ impl Handler<'_> {
             snapshot,
             ..
         } = saved.map(|line| self.deserialize(line)).unwrap_or_default();
+        // Restore the saved state. Each `has` selects a bug or variant that restores it
+        // differently.
         let state = Rc::new(State {
             role: Role::Follower,
             voted_for: saved.voted_for.filter(|_| !self.has(VoteNotSaved)),
@@ -279,6 +282,8 @@ impl Handler<'_> {
         if term > self.state().term && !ignores_term {
             self.adopt_term(term);
         }
+        // A correct leader ignores acknowledgments from earlier terms. Three bugs count some of
+        // them.
         let is_current = term == self.state().term;
         let is_within_log = payload.position <= self.state().log.len();
         let is_in_sequence = is_within_log && payload.prev + 1 == self.node.next_index[src.0];

@@ -51,22 +51,22 @@ fn run_python(source: &str, options: &Options) -> Report {
 }
 
 #[track_caller]
-fn assert_violation(report: &Report, rule: &str, words: &str) {
+fn assert_violation(report: &Report, rule: &str, expected_text: &str) {
     let failure = &report.json()["failure"];
     assert_eq!(failure["rule"], rule, "{report}");
     assert!(
-        failure["detail"].as_str().unwrap().contains(words),
+        failure["detail"].as_str().unwrap().contains(expected_text),
         "{report}"
     );
 }
 
 #[track_caller]
-fn assert_error(report: &Report, kind: &str, words: &str) {
+fn assert_error(report: &Report, kind: &str, expected_text: &str) {
     let failure = &report.json()["failure"];
     assert_eq!(report.exit_code(), 2, "{report}");
     assert_eq!(failure["error"], kind, "{report}");
     assert!(
-        failure["detail"].as_str().unwrap().contains(words),
+        failure["detail"].as_str().unwrap().contains(expected_text),
         "{report}"
     );
 }
@@ -346,7 +346,7 @@ fn a_crash_shows_status_input_and_the_end_of_stderr() {
 #[test]
 fn a_missing_state_is_diagnosed() {
     let init_ok = STATE.replace("state", "init_ok");
-    for (script, kind, words) in [
+    for (script, kind, expected_text) in [
         ("sleep 600".to_string(), "hang", "endless loop"),
         ("yes >&2".to_string(), "hang", "endless loop"),
         ("cat >&2".to_string(), "hang", "End every step with `state`"),
@@ -359,7 +359,11 @@ fn a_missing_state_is_diagnosed() {
         (format!("echo '{init_ok}'; cat >&2"), "hang", "Maelstrom"),
     ] {
         // The trailing command keeps the shell, and so its standard output, alive.
-        assert_error(&shell(&format!("{script}; true"), SHORT), kind, words);
+        assert_error(
+            &shell(&format!("{script}; true"), SHORT),
+            kind,
+            expected_text,
+        );
     }
 }
 
@@ -373,7 +377,7 @@ fn floods_are_cut_off() {
 
 #[test]
 fn invalid_lines_say_what_was_expected() {
-    for (old, new, words) in [
+    for (old, new, expected_text) in [
         ("\"term\":0", "\"term\":\"0\"", "`term` to be an integer"),
         ("\"term\":0", "\"term\":1e300", "`term` to be an integer"),
         ("voted_for", "votedFor", "`voted_for` is missing"),
@@ -388,7 +392,7 @@ fn invalid_lines_say_what_was_expected() {
         ("[]", "[{\"term\":0}]", "placeholder"),
     ] {
         let script = format!("echo '{}'; sleep 600", STATE.replace(old, new));
-        assert_error(&shell(&script, LONG), "protocol", words);
+        assert_error(&shell(&script, LONG), "protocol", expected_text);
     }
     let late = (
         "sys.stdout.flush()",

@@ -192,11 +192,11 @@ fn remarks_fail_only_with_strict() {
 #[test]
 fn each_bug_breaks_its_rule_and_shrinks() {
     let mut lengths = Vec::new();
-    let mut misjudged = Vec::new();
+    let mut wrong_verdicts = Vec::new();
     for &(bug, expected) in BUGS {
         let outcome = run(&[bug], &Options::default());
         if broken_rule(&outcome) != Some(expected) {
-            misjudged.push((bug, broken_rule(&outcome)));
+            wrong_verdicts.push((bug, broken_rule(&outcome)));
         }
         if let Some(run) = outcome.failed() {
             assert!(!run.flaky, "{bug:?}");
@@ -206,7 +206,7 @@ fn each_bug_breaks_its_rule_and_shrinks() {
         }
         println!("{bug:?}: {}", report(outcome, &Options::default()));
     }
-    assert_eq!(misjudged, []);
+    assert_eq!(wrong_verdicts, []);
     lengths.sort_unstable();
     assert!(lengths[lengths.len() / 2] <= 10, "{lengths:?}");
     assert!(lengths.iter().all(|steps| *steps <= 40), "{lengths:?}");
@@ -214,15 +214,15 @@ fn each_bug_breaks_its_rule_and_shrinks() {
 
 #[test]
 fn optional_stages_find_their_bugs() {
-    let mut misjudged = Vec::new();
+    let mut wrong_verdicts = Vec::new();
     for &(bug, stage, expected) in OPTIONAL_BUGS {
         let outcome = run(&[bug], &only([Case::Stage(stage)]));
         if broken_rule(&outcome) != Some(expected) {
-            misjudged.push((bug, broken_rule(&outcome)));
+            wrong_verdicts.push((bug, broken_rule(&outcome)));
         }
         println!("{bug:?}: {}", report(outcome, &Options::default()));
     }
-    assert_eq!(misjudged, []);
+    assert_eq!(wrong_verdicts, []);
 }
 
 #[test]
@@ -393,7 +393,8 @@ fn a_seed_reproduces_the_report() {
 }
 
 #[test]
-fn allowing_a_rule_shows_the_harm() {
+fn allowing_a_rule_exposes_the_safety_violation() {
+    // Each case is a bug, the rules to skip, and the safety property that then fails.
     let cases: [(Quirk, &[&str], Rule); 4] = [
         (
             VotesTwice,
@@ -416,7 +417,7 @@ fn allowing_a_rule_shows_the_harm() {
             Rule::StateMachineSafety,
         ),
     ];
-    for (bug, names, harm) in cases {
+    for (bug, names, safety_rule) in cases {
         let allowed = names
             .iter()
             .flat_map(|name| Rule::matching(name).unwrap())
@@ -428,7 +429,7 @@ fn allowing_a_rule_shows_the_harm() {
         let outcome = run(&[bug], &options);
         assert_eq!(
             broken_rule(&outcome),
-            Some(harm.name()),
+            Some(safety_rule.name()),
             "{bug:?}\n{}",
             report(outcome, &options)
         );

@@ -59,6 +59,7 @@ impl Handler<'_> {
         }
         let is_read = request.value.is_none();
         let committed_in_term = state.term_at(state.commit) == Some(state.term);
+        // Each `has` selects a bug or a legal variant. Without any, reads go through the log.
         let is_ignored = self.has(RejectsUntilNoOpCommits) && !committed_in_term
             || self.has(IgnoresReads) && is_read
             || self.has(IgnoresRetries) && request.session.is_some() && self.is_applied(request);

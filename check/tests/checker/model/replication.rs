@@ -132,6 +132,7 @@ impl Handler<'_> {
         let mut matched = self.node.match_index;
         matched[self.id.0] = state.log.len();
         matched.sort_unstable();
+        // Unused slots are 0 and sort first, so count from the end of the array.
         let on_all = matched[MAX_NODES - self.shared.size];
         let on_quorum = if self.has(WaitsForAllNodes) {
             on_all
@@ -222,6 +223,7 @@ impl Handler<'_> {
             if self.has(DeleteConflictingPrev) {
                 self.state_mut().log.truncate(prev - 1);
             }
+            // With fast backtracking, the leader retries from the start of the conflicting term.
             let conflict_term = state.term_at(prev);
             let term_start = state
                 .log
