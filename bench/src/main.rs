@@ -120,7 +120,10 @@ fn options(args: impl Iterator<Item = String>) -> Result<Options, String> {
     while let Some(arg) = args.next() {
         let mut value = || args.next().ok_or(format!("{arg} requires a value"));
         match arg.as_str() {
-            "--quick" => (options.quick, options.rounds) = (true, 1),
+            "--quick" => {
+                options.quick = true;
+                options.rounds = 1;
+            }
             "--rounds" => {
                 let count = value()?.parse().ok().filter(|count| *count > 0);
                 options.rounds = count.ok_or("--rounds requires a positive number")?;
@@ -143,6 +146,7 @@ fn cell(options: &Options, candidates: &[&Candidate], case: Case) -> Value {
             rounds.push((candidate.round)(case, entries));
         }
     }
+    // The first library is the baseline for the digest and the speed ratio.
     let first = best(&rounds[0]);
     let mut results = Vec::new();
     for (candidate, rounds) in candidates.iter().zip(&rounds) {

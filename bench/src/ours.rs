@@ -39,6 +39,7 @@ pub struct Ours {
     replicas: Vec<Replica>,
     network: VecDeque<Message>,
     messages: u64,
+    /// The number of proposals made, and the number that have completed.
     tickets: u64,
     settled: u64,
 }
@@ -155,7 +156,7 @@ impl Ours {
             if let Some(to) = applied {
                 raft.applied(NOW, to);
             }
-            if let Some(meta) = snapshot.and_then(|position| raft.snapshot_meta(position)) {
+            if let Some(meta) = snapshot.and_then(|index| raft.snapshot_meta(index)) {
                 raft.snapshotted(NOW, meta);
             }
         }

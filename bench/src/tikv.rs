@@ -79,6 +79,7 @@ impl RaftCluster for Tikv {
 }
 
 impl Tikv {
+    /// Delivers messages until there are none.
     fn run(&mut self) {
         while let Some(message) = self.network.front() {
             let to = message.to as usize - 1;

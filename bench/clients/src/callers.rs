@@ -48,6 +48,7 @@ where
     report(latencies.concat(), started_at.elapsed())
 }
 
+/// Each client puts values of `bytes` bytes in a loop.
 pub async fn write(clients: Vec<Client>, bytes: usize, time: Duration) -> Result<Value> {
     let callers = with_keys(clients).map(|(mut client, mut keys)| {
         async move || {

@@ -43,15 +43,16 @@ pub async fn store(client: Client) -> Result<Value> {
 /// which the watchers compute the event latency.
 pub async fn update(mut clients: Vec<Client>, time: Duration) -> Result<Value> {
     let started_at = Instant::now();
-    let delays = RefCell::new(Vec::new());
+    let event_latencies = RefCell::new(Vec::new());
     let all = GetOptions::new().with_range(END).with_keys_only();
     let objects = clients[0].get(FIRST, Some(all)).await?.take_kvs();
     ensure!(objects.len() == OBJECTS, "store the objects first");
+    // Open the watches first, spread over the clients, so that they see every update.
     let watches = (0..KINDS * WATCHERS_PER_KIND)
         .zip(clients.iter().cycle())
         .map(|(index, client)| open_watch(client, index / WATCHERS_PER_KIND));
     let watches = try_join_all(watches).await?.into_iter();
-    let watchers = watches.map(|watch| receive(watch, started_at, &delays));
+    let watchers = watches.map(|watch| receive(watch, started_at, &event_latencies));
 
     let count = clients.len();
     let callers = clients.into_iter().zip(0..).map(|(mut client, first)| {
@@ -69,17 +70,18 @@ pub async fn update(mut clients: Vec<Client>, time: Duration) -> Result<Value> {
             Ok(())
         }
     });
+    // Run the updates, and then wait until every watcher has received every event.
     let updates = async {
         let mut result = repeat(callers, time).await?;
         let updates = result["answered"].as_u64().context("a count")? as usize;
         let delivered = async {
-            while delays.borrow().len() != updates * WATCHERS_PER_KIND {
+            while event_latencies.borrow().len() != updates * WATCHERS_PER_KIND {
                 sleep(Duration::from_millis(10)).await;
             }
         };
         let delivered = timeout(EVENT_TIMEOUT, delivered).await;
         delivered.context("the watchers did not receive each event exactly once")?;
-        result["event_p99_ms"] = report(delays.take(), time)?["p99_ms"].take();
+        result["event_p99_ms"] = report(event_latencies.take(), time)?["p99_ms"].take();
         Ok(result)
     };
     tokio::select! {
@@ -102,7 +104,7 @@ async fn open_watch(client: &Client, kind: usize) -> Result<WatchStream> {
 async fn receive(
     mut watch: WatchStream,
     started_at: Instant,
-    delays: &RefCell<Vec<Duration>>,
+    event_latencies: &RefCell<Vec<Duration>>,
 ) -> Result<()> {
     loop {
         let response = watch.message().await?.context("a watch has ended")?;
@@ -111,8 +113,8 @@ async fn receive(
             ensure!(event.prev_kv().is_some(), "an event lacks the old object");
             let sent = event.kv().and_then(|object| object.value().first_chunk());
             let sent = u64::from_le_bytes(*sent.context("an event lacks its object")?);
-            let delay = started_at.elapsed() - Duration::from_micros(sent);
-            delays.borrow_mut().push(delay);
+            let latency = started_at.elapsed() - Duration::from_micros(sent);
+            event_latencies.borrow_mut().push(latency);
         }
     }
 }
@@ -140,6 +142,7 @@ pub async fn list(clients: Vec<Client>, time: Duration) -> Result<Value> {
     .await
 }
 
+/// Lists all objects page by page, at the revision of the first page.
 async fn list_once(client: &mut Client) -> Result<()> {
     let mut from = FIRST.as_bytes().to_vec();
     let mut revision = 0;
@@ -149,6 +152,7 @@ async fn list_once(client: &mut Client) -> Result<()> {
         let options = options.with_revision(revision);
         let page = client.get(from, Some(options)).await?;
         let last = page.kvs().last().context("objects are missing")?;
+        // The next page starts at the smallest key after the last one.
         from = [last.key(), &[0]].concat();
         count += page.kvs().len();
         ensure!(page.more() == (count < OBJECTS), "a list has a wrong end");

@@ -56,6 +56,7 @@ pub async fn run(nodes: &[SocketAddr], habits: &str, apis: &str, time: Duration)
         token: secure::enable_authentication(secure::connect(nodes[0]).await?, "root").await?,
     };
     habits::store_list(&cluster.client(0).await?).await?;
+    // One well-behaved (polite) client per combination of node and API.
     let pairs = 0..nodes.len() * cluster.apis.len();
     let polite = try_join_all(pairs.map(|number| cluster.client(number))).await?;
     // Warm up while the nodes finish storing the list.
@@ -69,6 +70,7 @@ pub async fn run(nodes: &[SocketAddr], habits: &str, apis: &str, time: Duration)
     let shared = counts.clone();
     let rude = std::thread::spawn(|| crate::on_this_thread(habits::run(habits, cluster, shared)));
     let under_load = run_polite(&polite, time).await?;
+    // The abusive clients run forever, so a finished thread means an error.
     if rude.is_finished() {
         rude.join().ok().context("a rude client has panicked")??;
     }

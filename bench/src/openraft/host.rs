@@ -55,7 +55,7 @@ struct Stored {
 }
 
 impl Log {
-    fn open(&self) -> MutexGuard<'_, Stored> {
+    fn lock(&self) -> MutexGuard<'_, Stored> {
         self.0.lock().expect("the lock should not be poisoned")
     }
 }
@@ -65,7 +65,7 @@ impl RaftLogReader<Types> for Log {
     where
         R: RangeBounds<u64> + Clone + fmt::Debug + OptionalSend,
     {
-        let stored = self.open();
+        let stored = self.lock();
         let offset = |log_index: u64| log_index.saturating_sub(stored.purged) as usize;
         let start = match range.start_bound() {
             Bound::Included(log_index) => offset(*log_index),
@@ -82,7 +82,7 @@ impl RaftLogReader<Types> for Log {
     }
 
     async fn read_vote(&mut self) -> Result<Option<VoteOf<Types>>, io::Error> {
-        Ok(self.open().vote)
+        Ok(self.lock().vote)
     }
 }
 
@@ -90,7 +90,7 @@ impl RaftLogStorage<Types> for Log {
     type LogReader = Log;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
-        let stored = self.open();
+        let stored = self.lock();
         let last = stored.entries.last().map(|entry| entry.log_id);
         Ok(LogState {
             last_purged_log_id: stored.last_purged,
@@ -103,7 +103,7 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> Result<(), io::Error> {
-        self.open().vote = Some(*vote);
+        self.lock().vote = Some(*vote);
         Ok(())
     }
 
@@ -112,20 +112,20 @@ impl RaftLogStorage<Types> for Log {
         I: IntoIterator<Item = EntryOf<Types>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        self.open().entries.extend(entries);
+        self.lock().entries.extend(entries);
         done.io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> Result<(), io::Error> {
-        let mut stored = self.open();
+        let mut stored = self.lock();
         let keep = last.map_or(0, |last| last.index + 1) - stored.purged;
         stored.entries.truncate(keep as usize);
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogIdOf<Types>) -> Result<(), io::Error> {
-        let mut stored = self.open();
+        let mut stored = self.lock();
         let purge_count = upto.index + 1 - stored.purged;
         stored.entries.drain(..purge_count as usize);
         stored.purged = upto.index + 1;
@@ -148,10 +148,10 @@ struct Applied {
 impl StateMachine {
     /// The current digest.
     pub fn digest(&self) -> Digest {
-        self.open().digest
+        self.lock().digest
     }
 
-    fn open(&self) -> MutexGuard<'_, Applied> {
+    fn lock(&self) -> MutexGuard<'_, Applied> {
         self.0.lock().expect("the lock should not be poisoned")
     }
 }
@@ -163,7 +163,7 @@ impl RaftStateMachine<Types> for StateMachine {
     async fn applied_state(
         &mut self,
     ) -> Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>), io::Error> {
-        let applied = self.open();
+        let applied = self.lock();
         Ok((applied.last, applied.membership.clone()))
     }
 
@@ -172,7 +172,7 @@ impl RaftStateMachine<Types> for StateMachine {
         S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
         while let Some((entry, client)) = entries.try_next().await? {
-            let mut applied = self.open();
+            let mut applied = self.lock();
             applied.last = Some(entry.log_id);
             match &entry.payload {
                 EntryPayload::Blank => {}
@@ -211,7 +211,7 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
 
     /// The snapshot is empty. It exists only to allow log compaction.
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, ()>, io::Error> {
-        let applied = self.open();
+        let applied = self.lock();
         Ok(SnapshotOf::<Types, ()> {
             meta: SnapshotMetaOf::<Types> {
                 last_log_id: applied.last,

@@ -74,9 +74,10 @@ impl Client {
         self.grpc.kv_client().max_decoding_message_size(usize::MAX)
     }
 
+    /// Sends a request over this client's API, and reads the whole response.
     pub async fn ask(&self, work: Work<'_>) -> Result<()> {
         let ((method, path, body), token) = match self.api {
-            Api::Grpc => return self.call(work).await,
+            Api::Grpc => return self.send_grpc(work).await,
             Api::Gateway => (gateway_request(work), self.token.clone()),
             Api::Http => (http_request(work), format!("Bearer {}", self.token)),
         };
@@ -99,7 +100,8 @@ impl Client {
         Ok(())
     }
 
-    async fn call(&self, work: Work<'_>) -> Result<()> {
+    /// Sends a request over gRPC.
+    async fn send_grpc(&self, work: Work<'_>) -> Result<()> {
         match work {
             Work::Put(key, bytes) => {
                 self.kv().put(key, vec![b'x'; bytes], None).await?;
@@ -134,18 +136,19 @@ impl Client {
 }
 
 /// Method, path and body.
-type Parts = (&'static str, String, String);
+type RequestParts = (&'static str, String, String);
 
-fn gateway_request(work: Work) -> Parts {
+fn gateway_request(work: Work) -> RequestParts {
     let base64 = |text: &str| BASE64_STANDARD.encode(text);
-    let span = |first| json!({"key": base64(first), "range_end": base64(&format!("{first}\x7f"))});
+    let prefix_range =
+        |first| json!({"key": base64(first), "range_end": base64(&format!("{first}\x7f"))});
     let (path, body) = match work {
         Work::Put(key, bytes) => {
             let value = base64("xxx").repeat(bytes / 3);
             ("kv/put", json!({"key": base64(key), "value": value}))
         }
-        Work::List(prefix) => ("kv/range", span(prefix)),
-        Work::Delete(prefix) => ("kv/deleterange", span(prefix)),
+        Work::List(prefix) => ("kv/range", prefix_range(prefix)),
+        Work::Delete(prefix) => ("kv/deleterange", prefix_range(prefix)),
         Work::Watch(key, _) => ("watch", json!({"create_request": {"key": base64(key)}})),
         Work::LogIn(password) => (
             "auth/authenticate",
@@ -155,7 +158,7 @@ fn gateway_request(work: Work) -> Parts {
     ("POST", format!("/v3/{path}"), body.to_string())
 }
 
-fn http_request(work: Work) -> Parts {
+fn http_request(work: Work) -> RequestParts {
     let get = |path| ("GET", path, String::new());
     match work {
         Work::Put(key, bytes) => ("PUT", format!("/v1/kv/{key}"), "x".repeat(bytes)),

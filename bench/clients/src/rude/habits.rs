@@ -24,16 +24,20 @@ const BURST_PAUSE: Duration = Duration::from_secs(2);
 /// Pause between the writes of the watched key.
 const WATCHED_PAUSE: Duration = Duration::from_millis(100);
 
+/// One kind of abusive workload.
 #[derive(Clone, Copy, Debug)]
 pub enum Habit {
     Lists,
     SlowReaders,
+    /// Requests the large list and never reads the response.
     VanishedReaders,
+    /// Writes 1 MB values, with a pause after each.
     Bursts,
     Deletions,
     Watchers,
     /// Many watchers of a small value.
     Crowd,
+    /// Logs in with wrong passwords.
     Passwords,
     /// Keeps every core busy without sending requests, as a baseline for CPU contention alone.
     BusyCores,
@@ -55,6 +59,7 @@ impl Habit {
         })
     }
 
+    /// How many concurrent clients run this workload.
     fn clients(self) -> usize {
         match self {
             Habit::Lists | Habit::Deletions => 9,
@@ -78,7 +83,7 @@ impl Habit {
         let client = Client::new(address, api, &cluster.token).await?;
         let count = counts.of(format!("{self:?} {api:?}"));
         loop {
-            match self.once(number, &client, &count).await {
+            match self.run_once(number, &client, &count).await {
                 Ok(()) => {
                     count.served.fetch_add(1, Relaxed);
                 }
@@ -93,7 +98,8 @@ impl Habit {
         }
     }
 
-    async fn once(self, number: usize, client: &Client, count: &Count) -> Result<()> {
+    /// Sends one request of this workload. `number` identifies the client.
+    async fn run_once(self, number: usize, client: &Client, count: &Count) -> Result<()> {
         let prefix = format!("{self:?}/{number}/");
         match self {
             Habit::Lists | Habit::SlowReaders | Habit::VanishedReaders => {
@@ -153,7 +159,7 @@ pub async fn store_list(client: &Client) -> Result<()> {
     put_all(client.kv(), (1_000..KEYS).map(key), 500).await
 }
 
-/// Runs all clients of these habits.
+/// Runs all clients of these workloads.
 pub async fn run(habits: Vec<Habit>, cluster: Cluster, counts: Counts) -> Result<()> {
     let mut clients = Vec::new();
     for habit in habits {
