@@ -178,7 +178,7 @@ impl Raft {
             }
             return Ok(());
         }
-        // A promise not to vote (`quiet`, for leases) can postpone the timer.
+        // With lease reads, a promise not to vote can postpone the timer.
         let latest = (set + self.config.timing.election_max).max(self.quiet.until);
         if set > self.now || due <= set || due > latest {
             return self.broken("a node that does not lead has an election timer", detail());
