@@ -23,7 +23,6 @@ impl Raft {
             .log
             .term_at(to)
             .expect("what a majority matches is in the log");
-        // Counting replicas never commits an entry from an earlier term (paper 5.4.2).
         if term < self.hard_state.term {
             return self.trace_commit_withheld(LogId { term, index: to });
         }

@@ -224,9 +224,9 @@ impl Raft {
         let Some(membership) = self.log.membership() else {
             return;
         };
+        // The leader is not among its peers, and has seen every round.
         let echoed = |node: NodeId| match leading.peers.get(&node) {
             Some(peer) => peer.echoed.0,
-            // The leader itself, which has seen every round.
             None => u64::MAX,
         };
         let round = Round(quorum::agreed(&membership.members, echoed));

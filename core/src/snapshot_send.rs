@@ -172,7 +172,7 @@ impl Raft {
         let State::Leader(leading) = &mut self.state else {
             return (to, None);
         };
-        // The lowest index that a peer has reserved (`keep`), and that peer.
+        // The lowest index that a peer has reserved, and that peer.
         let mut kept = (to, None);
         for (id, peer) in leading.peers.iter_mut() {
             let Some(keep) = peer.keep.map(|keep| keep.max(peer.match_index)) else {
