@@ -99,7 +99,7 @@ pub(crate) struct Checks {
     /// The highest index that a completed linearizable operation reflects. An operation that starts
     /// later must reflect at least this index.
     floor: u64,
-    /// The history of `floor`.
+    /// When each index completed, for checking the age that stale reads report.
     finished: FinishTimes,
     violation: Option<Violation>,
     /// Whether only external checkers report violations, to measure what they catch alone.
@@ -137,6 +137,7 @@ impl Checks {
         if self.muted && check.is_built_in() {
             return;
         }
+        // The rows of `ALL` are (check, name, catalog key).
         let position = ALL.iter().position(|(listed, ..)| *listed == check);
         let position = position.expect("every check is listed");
         if self.only_safety && !SAFETY_CHECKS.contains(&ALL[position].1) {
@@ -164,11 +165,11 @@ impl Checks {
 
     /// The built-in checks, for display.
     pub fn view(&self) -> Vec<CheckView> {
-        let broken = self.violation.as_ref().map(|violation| violation.check);
+        let failed_name = self.violation.as_ref().map(|violation| violation.check);
         let view = |(_, name, statement): &(Check, &str, &'static str)| CheckView {
             name: (*name).to_string(),
             statement: crate::text::get(statement).to_string(),
-            holds: broken != Some(*name),
+            holds: failed_name != Some(*name),
         };
         let is_reported = |name: &str| !self.only_safety || SAFETY_CHECKS.contains(&name);
         let built_in = ALL

@@ -101,6 +101,7 @@ impl Checks {
         let committed = self.ledger.committed_term(durable.0);
         let log_term = raft.view().term_at(durable).map(|term| term.0);
         let log_term = log_term.or(committed);
+        // Only the failure message uses this.
         let on_disk = disk.id_at(durable.0).map(|id| id.term);
         if durable.0 > 0 && !disk.device().holds(durable.0, log_term) {
             let from = message.from;

@@ -52,6 +52,7 @@ impl Checks {
                 return;
             }
         }
+        // While the membership is uncommitted, even a node that it removes may campaign.
         let may_campaign = membership.is_some_and(|membership| {
             membership.index() > view.commit() || membership.members.is_voter(view.id())
         });

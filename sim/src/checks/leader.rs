@@ -95,6 +95,8 @@ impl Checks {
         let Some(membership) = view.membership().filter(|_| view.role() == Role::Leader) else {
             return;
         };
+        // A new term or membership restarts the timeout, and a new term also ends all catch-up
+        // rounds.
         let epoch = (view.term().0, membership.index());
         let quorum = Quorum::of(&membership.members);
         let leader_state = self.leader_state(leader);
@@ -124,9 +126,9 @@ impl Checks {
         }
     }
 
-    /// A leader whose log ended before `end` has appended a membership with a new voter. The new
-    /// voter must have caught up in a round shorter than an election timeout, or have the whole log
-    /// (M8). A round that was never observed began and ended within one drain.
+    /// Whether a leader whose log ended at `last_index` promoted `node` too early. A new voter must
+    /// have caught up in a round shorter than an election timeout, or have the whole log (pitfall
+    /// M8). A round that was never observed began and ended within one drain.
     pub(super) fn is_too_slow_to_promote(
         &self,
         view: View,

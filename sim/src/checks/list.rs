@@ -3,42 +3,77 @@
 /// Every invariant that the simulator checks. `sim/text/checks.txt` states what each requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Check {
+    /// The core's own consistency check, `Raft::check`, passes.
     Node,
+    /// A log has no gaps.
     NoHoles,
+    /// The core emits a batch of outputs in the documented order, disk writes first.
     DrainOrder,
+    /// A vote or acknowledgement is on disk before it is sent.
     DurableFirst,
+    /// currentTerm, commitIndex and lastApplied never decrease.
     Monotonic,
+    /// A node votes at most once per term, even across crashes.
     OneVote,
+    /// Only nodes that the membership allows campaign or vote.
     Campaign,
+    /// A node votes only for a candidate whose log is at least as up to date as its own.
     CompleteLog,
+    /// A new leader has the votes of a quorum.
     Elected,
+    /// Only a message from the leader or a granted vote resets the election timer.
     ElectionTimer,
+    /// With leader leases, a node neither votes nor campaigns for an election timeout after it last
+    /// heard from its leader.
     QuietPeriod,
+    /// A leader steps down if it loses contact with a quorum or its disk stalls.
     FitToLead,
+    /// TimeoutNow goes to an up-to-date voter, and no proposal is accepted during the transfer.
     LeadershipTransfer,
+    /// After an AppendEntries rejection, nextIndex skips back as far as the follower's hint allows.
     Backtracking,
+    /// A leader's uncommitted entries stay within the size limit.
     BoundedLog,
+    /// At most one leader per term (paper Figure 3, like the next three).
     ElectionSafety,
     AppendOnly,
     LogMatching,
     LeaderCompleteness,
+    /// A leader commits only entries of its own term directly (paper 5.4.2).
     CommitRule,
+    /// A committed entry is never replaced.
     CommittedStays,
+    /// A committed entry is on a quorum of disks.
     MajorityOnDisk,
+    /// The membership follows the log and changes one safe step at a time.
     Members,
+    /// All state machines are equal at the same index (State Machine Safety).
     SameState,
+    /// A snapshot holds exactly the state at its last index.
     Snapshots,
+    /// An acknowledged write is committed and stays committed.
     Acknowledged,
+    /// A retried request gets the same response as the first attempt.
     SessionResponses,
+    /// A read reflects every operation that completed before it began.
     FreshReads,
+    /// At most one node holds a leader lease at a time.
     OneLease,
+    /// Every response matches the reference store.
     Linearizable,
+    /// External check: the clients' history is linearizable.
     History,
+    /// External check: the trace follows the rules of the paper's Figure 2.
     Refinement,
+    /// External check: the real WAL recovers all synced data.
     Files,
+    /// External check: one loop iteration applies a bounded amount of work.
     ApplyLimit,
+    /// Every request that the core accepts is resolved exactly once.
     Tickets,
+    /// The cluster makes progress once all faults have ended.
     Progress,
+    /// The cluster keeps serving during faults that it should tolerate.
     Availability,
 }
 
@@ -58,8 +93,9 @@ impl Check {
     }
 }
 
-/// Every check, as (check, name, catalog key of its statement). Saved runs, lessons and reports
-/// identify a check by its name, so names never change. The UI shows a title from the catalog.
+/// Every check, as (check, name, catalog key of its statement). The names are opaque IDs that saved
+/// runs, lessons and reports store, so they never change. The variants of [`Check`] describe the
+/// rules, and the UI shows a title from the catalog.
 pub(super) const ALL: [(Check, &str, &str); 37] = [
     (Check::Node, "Node invariants", "check.node"),
     (Check::NoHoles, "No holes", "check.no_holes"),

@@ -69,6 +69,7 @@ impl Checks {
         if after.role != Role::Leader || !is_appended {
             return None;
         }
+        // Find the first precondition of a membership change that does not hold.
         let added_voters = || new.voters.iter().filter(|node| !old.is_voter(**node));
         let problem = if leaves_too_few(raft, old, new) {
             "which leaves fewer voters than the autopilot is to have".to_string()
@@ -107,12 +108,14 @@ fn leaves_too_few(raft: &Raft, old: &Members, new: &Members) -> bool {
 
 /// Whether every majority of `old` overlaps every majority of `new`.
 fn is_safe_step(old: &Members, new: &Members) -> bool {
+    // Joint consensus may only end in its new voters, and only begin from the current voters.
     if old.is_joint() {
         return new.voters == old.voters && !new.is_joint();
     }
     if new.is_joint() {
         return new.outgoing == old.voters;
     }
+    // Without joint consensus, at most one voter may be added or removed.
     let exclusive_voters = |members: &Members, other: &Members| {
         members
             .voters
@@ -142,6 +145,7 @@ mod tests {
 
     #[test]
     fn consecutive_memberships_have_overlapping_majorities() {
+        // `outgoing` is the old voter set of a joint membership.
         let members = |voters: &[u64], outgoing: &[u64]| Members {
             outgoing: outgoing.iter().copied().map(NodeId).collect(),
             ..Members::of_voters(voters.iter().copied().map(NodeId))

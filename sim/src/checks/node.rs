@@ -67,13 +67,13 @@ impl Checks {
         summary
     }
 
-    /// A starting node has restored its commit index from the applied-index file.
+    /// Checks the commit index that a starting node has restored from the applied-index file.
     pub fn on_recall(&mut self, node: &mut Node) {
         let summary = node.summary;
         // A recovered range may restore the bootstrap entry as committed: the entry has the same ID
         // in the range's lost group.
-        let covered = summary.snapshot.index.0;
-        if summary.commit > self.ledger.committed().max(covered).max(1) {
+        let snapshot_index = summary.snapshot.index.0;
+        if summary.commit > self.ledger.committed().max(snapshot_index).max(1) {
             let detail = format!(
                 "S{} recalls the uncommitted index {}",
                 node.id, summary.commit
@@ -81,7 +81,7 @@ impl Checks {
             self.fail(Check::CommitRule, detail);
         }
         // The first drain then checks the restored commit index like any other commit.
-        node.summary.commit = summary.commit.min(covered);
+        node.summary.commit = summary.commit.min(snapshot_index);
     }
 
     /// Checks the invariants that must hold after a drain.
@@ -170,6 +170,7 @@ impl Checks {
 
     /// Checks Election Safety and Leader Completeness (paper Figure 3) for a new leader.
     fn on_elected(&mut self, node: u64, raft: &Raft, term: u64) {
+        // `leaders` holds (term, node), sorted by term.
         match self.leaders.binary_search_by_key(&term, |leader| leader.0) {
             Err(position) => self.leaders.insert(position, (term, node)),
             Ok(position) if self.leaders[position].1 == node => {}
@@ -194,6 +195,7 @@ impl Checks {
             self.first_index(node, raft);
             return;
         }
+        // Compare the leader's entry with the committed entry, as (term, hash).
         let found = (first..=last).contains(&index).then(|| {
             let entry = raft.entries(Index(index), Index(index)).next();
             let entry = entry.expect("the index is within the log");
@@ -321,6 +323,8 @@ impl Checks {
         let Some(first) = self.first_index(node, raft) else {
             return;
         };
+        // Compare each newly committed entry with the ledger, or record it if this node is the
+        // first to commit it.
         let from = first.max(before.commit + 1);
         for entry in raft.entries(Index(from), Index(after.commit.min(last))) {
             let id = entry.id;
@@ -391,6 +395,8 @@ impl Checks {
             if let Some((raft, store)) = node.raft().zip(node.store()) {
                 self.record_entries(node.id, raft, 1, raft.view().last().index.0);
                 let commit = raft.view().commit().0;
+                // Treat the whole committed prefix as newly committed, so that every entry is
+                // rechecked.
                 let before = NodeSummary {
                     commit: 0,
                     ..NodeSummary::default()

@@ -4,7 +4,7 @@
 //! The log is the witness of linearizability. Each write takes effect at the first entry that
 //! carries it, and each read right after the last entry applied to the state that served it. It is
 //! then enough to check that every response is correct at its position, and that positions respect
-//! real time: none may lie below its *floor*, the highest index completed when the operation began.
+//! real time: none may lie below the highest index that had completed when the operation began.
 //! That costs one lookup per operation, so the check is always on. Operations that ended without a
 //! response have an unknown outcome (pitfall X2): they may or may not appear in the log, now or
 //! later.
@@ -53,9 +53,9 @@ pub(super) struct ExecutedRequest {
 #[derive(Clone, Debug)]
 struct Session {
     /// Index of the entry that opened it.
-    opened: u64,
+    opened_index: u64,
     /// Index of its latest request.
-    used: u64,
+    last_used_index: u64,
     newest: Option<ExecutedRequest>,
 }
 
@@ -116,6 +116,8 @@ impl Oracle {
         actual: &CommandResult,
     ) -> ExpectedResponse {
         self.start_versions_if_needed(&request.command);
+        // A migration may have sealed the keys against writes. The reference store cannot predict
+        // that, so it accepts the real store's rejection.
         let is_sealed = self.last_step > 0 && is_rejected_as_sealed(&request.command, actual);
         let Some(tag) = request.session else {
             return ExpectedResponse::First(match is_sealed {
@@ -127,7 +129,7 @@ impl Oracle {
         let Some(session) = self.sessions.get_mut(&tag.session) else {
             return ExpectedResponse::Again(CommandResult::UnknownSession);
         };
-        session.used = index;
+        session.last_used_index = index;
         let last = session.newest.as_ref().map_or(0, |newest| newest.sequence);
         match &session.newest {
             Some(newest) if last == tag.sequence => {
@@ -156,12 +158,14 @@ impl Oracle {
     fn perform(&mut self, index: u64, command: &Command, actual: &CommandResult) -> CommandResult {
         let next_revision = self.revision + 1;
         match command {
+            // The key has migrated to another group.
             _ if self.last_step > 0
                 && matches!(actual, CommandResult::Rejected(StoreError::Moved)) =>
             {
                 actual.clone()
             }
             Command::Put { key, value } => {
+                // The last argument is the lease ID; 0 means no lease.
                 let previous = self.change(index, next_revision, key, Some(value), 0);
                 let revision = self.revision;
                 CommandResult::Put { revision, previous }
@@ -249,8 +253,9 @@ impl Oracle {
         let answers = operations.iter().map(|operation| match operation {
             Operation::Put(put) => {
                 let lease = put.lease.unwrap_or(0);
-                let kept = || self.item(&put.key).map(|item| item.value.clone());
-                let value = put.value.clone().or_else(kept);
+                // A put without a value keeps the key's current value.
+                let current_value = || self.item(&put.key).map(|item| item.value.clone());
+                let value = put.value.clone().or_else(current_value);
                 let previous = self.change(index, next_revision, &put.key, value.as_ref(), lease);
                 OperationResult::Put {
                     revision: self.revision,
@@ -312,7 +317,7 @@ impl Oracle {
     /// Opens a session. At the session limit, it evicts the least recently used one.
     fn open(&mut self, index: u64, actual: &CommandResult) -> CommandResult {
         if self.sessions.len() >= MAX_SESSIONS {
-            let age = |(id, session): (&u64, &Session)| (session.used, *id);
+            let age = |(id, session): (&u64, &Session)| (session.last_used_index, *id);
             if let Some((_, oldest)) = self.sessions.iter().map(age).min() {
                 self.sessions.remove(&oldest);
             }
@@ -326,14 +331,14 @@ impl Oracle {
             }
             _ => index,
         };
-        let opened = index;
-        let used = index;
+        let opened_index = index;
+        let last_used_index = index;
         let newest = None;
         self.sessions.insert(
             session,
             Session {
-                opened,
-                used,
+                opened_index,
+                last_used_index,
                 newest,
             },
         );
@@ -387,18 +392,20 @@ impl Oracle {
 
     /// A key's record right after an index was applied.
     pub fn item_at(&self, key: &[u8], index: u64) -> Option<&KeyValue> {
-        let mut number = self.newest.get(key).copied();
-        while let Some(change) = number.and_then(|number| self.changes.get(number)) {
+        // Follow the key's changes from newest to oldest.
+        let mut position = self.newest.get(key).copied();
+        while let Some(change) = position.and_then(|position| self.changes.get(position)) {
             if change.index <= index {
                 return change.item.as_ref();
             }
-            number = change.previous_change;
+            position = change.previous_change;
         }
         None
     }
 
     /// Describes how `store` differs from the reference store right after an index, if it does.
     pub fn differs_from(&self, store: &Store, index: u64) -> Option<String> {
+        // Compare the keys first, then the sessions.
         let mut keys = 0;
         for key in self.newest.keys() {
             let expected = self.item_at(key, index);
@@ -411,6 +418,8 @@ impl Oracle {
         if keys != store.keys() {
             return Some(format!("{} keys, there were {keys}", store.keys()));
         }
+        // The last sequence number of each session in the store. No session may be newer than
+        // `index`.
         let mut open = BTreeMap::new();
         open.extend(
             store
@@ -428,7 +437,7 @@ impl Oracle {
         let open_at_index = self
             .sessions
             .iter()
-            .filter(|(_, session)| session.opened <= index);
+            .filter(|(_, session)| session.opened_index <= index);
         let mut mismatched = open_at_index.filter(|(id, session)| {
             let found = open.get(id).copied();
             match &session.newest {
@@ -448,7 +457,7 @@ impl Oracle {
 
     /// The index at which a session was opened, if it still is open.
     pub fn opened_at(&self, session: u64) -> Option<u64> {
-        Some(self.sessions.get(&session)?.opened)
+        Some(self.sessions.get(&session)?.opened_index)
     }
 
     /// Whether a session is open.
@@ -483,6 +492,7 @@ mod tests {
             value().prop_map(Expect::Value),
             (0..12u64).prop_map(Expect::Revision),
         ];
+        // (key, expected value, new value)
         let compared = (0..3u8, prop::option::of(0..4u8), 0..4u8);
         let transaction = compared.prop_map(|(key, expect, value)| {
             let key = key.to_string();
@@ -513,6 +523,7 @@ mod tests {
             ) {
                 let (mut oracle, mut store) = (Oracle::default(), Store::new());
                 let mut history = Vec::new();
+                // Open three sessions first, so that some of the random tags are valid.
                 let opening = (1..4).map(|_| Request::from(Command::OpenSession));
                 let others = entries.into_iter().map(|(command, tag)| Request {
                     session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
@@ -527,6 +538,7 @@ mod tests {
                     prop_assert_eq!(answer, expected);
                     history.push((index, store.clone()));
                 }
+                // Every past state must still be readable, also at the unused index after it.
                 for (index, store) in history {
                     for key in [b"0", b"1", b"2"] {
     let found = store.get(key);

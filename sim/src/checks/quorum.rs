@@ -13,6 +13,7 @@ pub(crate) struct Quorum {
 impl Quorum {
     /// The voters of these members. Node ids in the simulator are small.
     pub fn of(members: &Members) -> Quorum {
+        // Bit n stands for node n.
         let bits = |nodes: &[NodeId]| nodes.iter().fold(0, |bits, node| bits | 1 << node.0);
         Quorum {
             voters: bits(&members.voters),
@@ -30,6 +31,7 @@ impl Quorum {
     }
 }
 
+/// The node IDs in a bit set.
 fn ids(set: u32) -> impl Iterator<Item = u64> {
     (1..u64::from(u32::BITS - set.leading_zeros())).filter(move |node| set & (1 << node) != 0)
 }

@@ -46,6 +46,7 @@ impl Checks {
         entry: &[u8],
         answer: &CommandResult,
     ) {
+        // The first node to apply an index sets the expected digest.
         match self.ledger.digest(index) {
             None => {
                 self.ledger.set_digest(index, digest);
@@ -233,16 +234,16 @@ impl Checks {
             );
             self.fail(Check::Linearizable, detail);
         }
-        let Some(floor) = read.floor else {
+        let Some(completed_at_start) = read.floor else {
             return;
         };
-        if read_index < floor {
+        if read_index < completed_at_start {
             let detail = t!(
                 "violation.stale_read",
                 node,
                 point = read_index,
                 applied,
-                floor
+                floor = completed_at_start
             );
             self.fail(Check::FreshReads, detail);
         }
@@ -262,12 +263,12 @@ impl Checks {
 }
 
 /// Formats a write response for a violation message.
-fn describe_response(answer: &CommandResult) -> String {
+fn describe_response(result: &CommandResult) -> String {
     let before = |previous: &Option<KeyValue>| match previous {
         Some(item) => format!("\"{}\" before", show_bytes(&item.value)),
         None => "nothing before".to_string(),
     };
-    match answer {
+    match result {
         CommandResult::Put { revision, previous } => {
             format!("revision {revision}, {}", before(previous))
         }

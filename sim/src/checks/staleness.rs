@@ -49,12 +49,12 @@ impl Checks {
         let real_age = (age + 4)
             .saturating_mul(u64::from(MILLION))
             .div_ceil(slowest_rate);
-        let before = self.now.saturating_sub(real_age);
-        let finished = self.finished.before(before);
+        let cutoff = self.now.saturating_sub(real_age);
+        let finished = self.finished.before(cutoff);
         if applied < finished {
             let detail = format!(
                 "S{node} says that its state is {age} microseconds old; it covers {applied}, and \
-                 {finished} was finished before {before}"
+                 {finished} was finished before {cutoff}"
             );
             self.fail(Check::FreshReads, detail);
         }

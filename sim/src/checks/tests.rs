@@ -91,15 +91,15 @@ fn followers(leader: u64) -> impl Iterator<Item = u64> {
 }
 
 /// Isolates the leader, then erases the other nodes' logs and votes and lowers their terms by
-/// `terms`.
-fn erase_followers(world: &mut World, leader: u64, terms: u64) {
+/// `term_decrease`.
+fn erase_followers(world: &mut World, leader: u64, term_decrease: u64) {
     world.act(&Action::Isolate(leader)).unwrap();
     for node in followers(leader) {
         world.act(&Action::Crash(node)).unwrap();
         world.nodes[node as usize - 1]
             .disk
             .forge(|hard_state, entries| {
-                hard_state.term = Term(hard_state.term.0 - terms);
+                hard_state.term = Term(hard_state.term.0 - term_decrease);
                 hard_state.vote = None;
                 entries.truncate(1);
             });
@@ -136,6 +136,7 @@ fn detects_leader_missing_committed_entries() {
 #[test]
 fn detects_entry_changed_on_disk() {
     let (mut world, leader) = stable_cluster();
+    // Any follower.
     let node = leader % 3 + 1;
     world.act(&Action::Crash(node)).unwrap();
     world.nodes[node as usize - 1].disk.forge(|_, entries| {
@@ -152,6 +153,7 @@ fn detects_entry_changed_on_disk() {
 
 #[test]
 fn detects_inconsistent_disk() {
+    // A follower restarts with log entries whose term is above its currentTerm.
     let (mut world, leader) = stable_cluster();
     let node = leader % 3 + 1;
     world.act(&Action::Crash(node)).unwrap();
@@ -186,6 +188,7 @@ fn detects_diverged_state_machine() {
     let node = leader % 3 + 1;
     world.act(&Action::Crash(node)).unwrap();
     world.act(&Action::Restart(node)).unwrap();
+    // Restart the follower's replica with a store that has applied an entry that is not in the log.
     let replica = world.node(node as usize - 1).replica().unwrap();
     let mut store = replica.store().clone();
     store.apply(1, 0, b"junk");
@@ -301,6 +304,7 @@ fn detects_second_vote_in_term() {
     let raft = node.raft().cloned().unwrap();
     let mut disk = node.disk.clone();
     let mut checks = Checks::default();
+    // Persists and sends a vote for node `to` in `term`. Returns the check that fails, if any.
     let mut vote = |to: u64, term: u64| {
         let cluster = ClusterId(1);
         let from = NodeId(leader);
@@ -330,6 +334,7 @@ fn detects_second_vote_in_term() {
 #[test]
 fn detects_truncation_of_committed_entry() {
     let (mut world, leader) = stable_cluster();
+    // Both followers drop the committed entries from index 3 on.
     for node in followers(leader) {
         let truncation = raftwerk_core::Write {
             cut_from: Some(Index(3)),

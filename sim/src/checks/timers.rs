@@ -138,6 +138,7 @@ impl Checks {
             self.fail(Check::CompleteLog, detail);
         }
         let voted = voted_for_log.is_some();
+        // A new vote must reset the timer. A repeated vote may.
         if voted && arrival.ballot != (view.term().0, view.vote()) && new_timer.set != now {
             let id = view.id();
             let to = arrival.from;
@@ -148,6 +149,7 @@ impl Checks {
         if voted && new_timer.set == now {
             self.start_quiet_period(raft, now);
         }
+        // Any other timer change is allowed only if the node has just become a candidate.
         let campaigns = view.role() == Role::Candidate && arrival.role != Role::Candidate;
         if old_timer != new_timer && !is_from_leader && !voted && !campaigns {
             let detail = format!(

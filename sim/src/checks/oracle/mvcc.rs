@@ -54,6 +54,7 @@ impl Oracle {
 
     /// Starts the version history, unless it has started.
     pub fn keep_versions(&mut self) {
+        // Revision 1 is the empty store, so no earlier version is missing.
         let oldest = if self.revision == 1 { 0 } else { self.revision };
         self.compacted.get_or_insert(oldest);
     }

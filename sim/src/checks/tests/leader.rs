@@ -35,6 +35,8 @@ fn detects_isolated_leader_staying_on() {
     let leader = raft.view().id();
     let now = Time(world.now());
     let limit = raft.view().config().timing.election_max;
+    // Returns the check that fails if the leader heard only from these nodes for a whole election
+    // timeout.
     let failure = |contacted: &[u64]| {
         let mut checks = Checks::default();
         checks.check_quorum_contact(&raft, now - limit);
@@ -81,6 +83,7 @@ fn detects_incorrect_backtracking() {
     let view = raft.view();
     let last = raft.view().last();
     let entry_id = |index: u64| LogId::new(last.term.0, index);
+    // Identifies the leader's replication session with the peer; replies must echo it.
     let lane = raftwerk_core::Lane {
         term: view.term(),
         membership: Index(1),
@@ -147,11 +150,13 @@ fn detects_promotion_of_slow_learner() {
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     let node = world.newest_leader().unwrap();
+    // Node 4 is the learner. With a stalled disk it cannot acknowledge the next write.
     world.act(&Action::StallDisk(4)).unwrap();
     let op = Op::parse("put x=1").unwrap();
     let client = 1;
     world.act(&Action::Request { client, node, op }).unwrap();
     run(&mut world, 200_000);
+    // Request its promotion, which starts a catch-up round.
     let voters = vec![1, 2, 3, 4];
     let learners = Vec::new();
     let change = Action::Reconfigure {
@@ -166,8 +171,9 @@ fn detects_promotion_of_slow_learner() {
     let peers = view.peers();
     let learner = peers.iter().find(|peer| peer.id == NodeId(4)).unwrap();
     let mut checks = Checks::default();
-    let is_too_slow =
-        |checks: &Checks, end| checks.is_too_slow_to_promote(view, learner.id, end, now);
+    let is_too_slow = |checks: &Checks, last_index| {
+        checks.is_too_slow_to_promote(view, learner.id, last_index, now)
+    };
     assert!(
         !is_too_slow(&checks, view.last().index),
         "no round has been observed"

@@ -47,13 +47,15 @@ fn blocking_learner_may_campaign_once() {
     disk.hard_state.term = Term(2);
     let config = Setup::playground(3, 1).config(1, 1);
     let mut raft = Raft::boot(config, disk, Time(0)).unwrap();
+    // Mark the whole log as committed, so that the learner role is certain.
     assert!(raft.recall(id));
-    // The candidates' logs: before the membership, between it and the learner's log, and after
-    // that.
+    // The candidate's last (term, index) is before the membership entry, between that entry and the
+    // learner's last entry, or equal to the latter. Only the second case blocks the candidate.
     for (candidate_last, allowed_campaigns) in [((0, 1), 0), ((1, 2), 1), ((2, 2), 0)] {
         let mut checks = Checks::default();
         checks.on_vote_request(&raft, LogId::new(candidate_last.0, candidate_last.1));
         for _ in 0..allowed_campaigns {
+            // A pre-vote and the election that follows it count as one campaign.
             checks.on_campaign(&raft, false);
             checks.on_campaign(&raft, true);
         }
@@ -72,6 +74,7 @@ fn blocking_learner_may_campaign_once() {
 fn detects_membership_differing_from_log() {
     let (mut world, leader) = stable_cluster();
     let raft = world.node(leader as usize - 1).raft().unwrap();
+    // Make the ledger believe that index 2 holds a membership that no node uses.
     let entry = raft.entries(Index(2), Index(2)).next();
     let id = entry.expect("the log has index 2").id;
     let body = EntryBody::Membership(Members::of_voters([NodeId(leader)]).into());
@@ -94,8 +97,9 @@ fn detects_premature_membership_change() {
         })
     };
     let (world, leader) = stable_cluster();
-    // Pretend that the commit index was lower, or the term different.
-    let failure = |commit: Option<u64>, term: u64| {
+    // Returns the check that fails if the leader's commit index is replaced with `commit` and its
+    // term is raised by `term_increase`.
+    let failure = |commit: Option<u64>, term_increase: u64| {
         let mut world = world.clone();
         demote_follower(&mut world, leader).unwrap();
         assert_eq!(world.violation(), None);
@@ -105,7 +109,7 @@ fn detects_premature_membership_change() {
         before.last.index = Index(after.last.index.0 - 1);
         let mut after = after;
         after.commit = commit.unwrap_or(after.commit);
-        after.term += term;
+        after.term += term_increase;
         let mut checks = world.checks.clone();
         checks.on_members(&world.nodes, &raft, &before, &after);
         checks.violation().map(|violation| violation.check)

@@ -68,12 +68,12 @@ fn failed_check(checks: &Checks) -> Option<&'static str> {
 }
 
 /// Acknowledges `put x=2` as request `sequence`, committed as entry `id`, and returns the check
-/// that fails. `floor` is the highest completed index when the request began.
+/// that fails. `completed_at_start` is the highest completed index when the request began.
 fn acknowledge(
     id: LogId,
     answer: &CommandResult,
     sequence: u64,
-    floor: u64,
+    completed_at_start: u64,
 ) -> Option<&'static str> {
     let mut checks = checks_after_two_writes();
     checks.on_acknowledged(WriteResponse {
@@ -81,7 +81,7 @@ fn acknowledge(
         answer,
         tag: Some(tag(sequence)),
         command: &Command::put("x", "2"),
-        floor,
+        floor: completed_at_start,
     });
     failed_check(&checks)
 }
@@ -90,6 +90,7 @@ fn acknowledge(
 fn detects_false_write_acknowledgement() {
     let id = LogId::new(1, 3);
     let answer = put(3, Some(item(1)));
+    // The numbers are the request's sequence number and the index completed when it began.
     assert_eq!(acknowledge(id, &answer, 2, 2), None);
     let violation_name = Some(check_name(Check::Acknowledged));
     assert_eq!(acknowledge(LogId::new(2, 3), &answer, 2, 2), violation_name);
@@ -138,7 +139,8 @@ fn detects_substituted_command() {
 
 #[test]
 fn detects_wrong_session_id() {
-    let acknowledge = |answer: &CommandResult, floor| {
+    // Session 1 was opened at index 1.
+    let acknowledge = |answer: &CommandResult, completed_at_start| {
         let mut checks = checks_after_two_writes();
         let id = LogId::new(1, 1);
         let tag = None;
@@ -148,7 +150,7 @@ fn detects_wrong_session_id() {
             answer,
             tag,
             command,
-            floor,
+            floor: completed_at_start,
         });
         failed_check(&checks)
     };
@@ -168,6 +170,7 @@ fn detects_wrong_session_id() {
 
 #[test]
 fn detects_wrong_state_machine_response() {
+    // Applies a request as index 4 with this result, and returns the check that fails.
     let apply = |request: Request, answer: &CommandResult| {
         let mut checks = checks_after_two_writes();
         checks.on_apply(1, 4, 4, &request.encode(), answer);
@@ -217,7 +220,7 @@ fn detects_execution_of_failed_request() {
 fn detects_non_linearizable_reads() {
     // Arguments: the value read, the applied index that served it, and the highest index that had
     // completed when the read began (`None` for a stale read).
-    let check_read = |item: Option<&KeyValue>, applied, floor| {
+    let check_read = |item: Option<&KeyValue>, applied, completed_at_start| {
         let mut checks = checks_after_two_writes();
         checks.on_read(ReadResponse {
             node: 1,
@@ -225,7 +228,7 @@ fn detects_non_linearizable_reads() {
             item,
             read_index: applied,
             applied,
-            floor,
+            floor: completed_at_start,
         });
         failed_check(&checks)
     };
@@ -284,14 +287,15 @@ fn detects_non_monotonic_reads() {
     let mut checks = checks_after_two_writes();
     let first = item(1);
     let second = item(2);
-    let mut read = |item, applied, floor| {
+    // Returns the highest completed index after the read, and the check that fails.
+    let mut read = |item, applied, completed_at_start| {
         checks.on_read(ReadResponse {
             node: 1,
             key: "x",
             item: Some(item),
             read_index: applied,
             applied,
-            floor: Some(floor),
+            floor: Some(completed_at_start),
         });
         (checks.floor(), failed_check(&checks))
     };
@@ -304,7 +308,7 @@ fn detects_non_monotonic_reads() {
 #[test]
 fn detects_stale_read_index() {
     let second = item(2);
-    let read = |read_index, floor| {
+    let read = |read_index, completed_at_start| {
         let mut checks = checks_after_two_writes();
         checks.on_read(ReadResponse {
             node: 1,
@@ -312,7 +316,7 @@ fn detects_stale_read_index() {
             item: Some(&second),
             read_index,
             applied: 3,
-            floor,
+            floor: completed_at_start,
         });
         failed_check(&checks)
     };
@@ -369,6 +373,7 @@ fn detects_read_from_deposed_leader() {
         let partition = Action::Partition(vec![vec![leader], followers.clone()]);
         world.act(&partition).unwrap();
         run(&mut world, 2_000_000);
+        // The majority elects a new leader and overwrites x, while the old leader still has x=2.
         let key = "x".into();
         let value = "3".into();
         send_request(&mut world, followers[0], Op::Put { key, value });
@@ -379,6 +384,8 @@ fn detects_read_from_deposed_leader() {
         let item = old_leader.store().unwrap().get(b"x");
         let applied = old_leader.applied();
         assert!(item.as_ref().is_some_and(|item| *item.value == *b"2"));
+        // Start a read, and respond to it from the old leader's store before the real response
+        // arrives.
         get(&mut world, followers[1], mode);
         let reply = Reply {
             client: 1,
@@ -445,11 +452,11 @@ fn detects_understated_staleness() {
         checks.now += 1_000;
         checks.finish(index);
     }
-    for back in 1..1_900 {
-        let applied = 4_999 - back;
+    for age_ms in 1..1_900 {
+        let applied = 4_999 - age_ms;
         let mut checks = checks.clone();
-        checks.on_stale_read(1, applied, Some(back * 1_000), 0);
-        assert_eq!(checks.violation(), None, "{back}");
+        checks.on_stale_read(1, applied, Some(age_ms * 1_000), 0);
+        assert_eq!(checks.violation(), None, "{age_ms}");
     }
     checks.on_stale_read(1, 4_000, Some(900_000), 0);
     assert_eq!(failed_check(&checks), violation_name);

@@ -19,7 +19,8 @@ fn settled_output(ticket: u64, outcome: Outcome) -> Output {
     Output::Settled { ticket, outcome }
 }
 
-/// The check that fails when node 1 emits `outputs` after it accepted `kind` as ticket 7.
+/// The check that fails when node 1 emits `outputs` after it accepted a request of this `kind` as
+/// ticket 7. A ticket is the ID under which the core reports a request's outcome.
 fn failure(kind: TicketKind, outputs: &[Output]) -> Option<&'static str> {
     let mut checks = Checks::default();
     // Indexes 1 to 3 are committed, and entries up to index 2 have been emitted for applying.
@@ -131,6 +132,7 @@ fn detects_leaked_ticket() {
     let raft = world.node(leader as usize - 1).raft().unwrap();
     let last = raft.view().last();
     let next = |term| TicketKind::Entry(LogId::new(term, last.index.0 + 1));
+    // Each case opens a ticket that the node's core is not working on.
     let cases = [
         (leader, TicketKind::Read),
         (leader, TicketKind::Entry(last)),
