@@ -128,6 +128,8 @@ impl Disk {
         self.cache.before_sync(&self.device);
         for _ in 0..std::mem::take(&mut self.syncing) {
             let (write, cause) = self.pending.pop_front()?;
+            // Track the lowest truncated index across the batch. Once one write fails, all later
+            // writes fail too.
             let mut cut = synced.and_then(|synced| synced.cut);
             let failed = synced.is_some_and(|synced| synced.failed) || !self.fits(&write);
             let seq = write.seq;
@@ -161,6 +163,7 @@ impl Disk {
             *free_bytes =
                 (*free_bytes + self.device.freed_by(&write)).saturating_sub(bytes_appended(&write));
         }
+        // Rewriting the hard state repairs it.
         self.corruption.hard_state &= write.hard_state.is_none();
         let cut = write.cut_from;
         let trimmed = write.trim_to;
@@ -177,7 +180,7 @@ impl Disk {
         }
     }
 
-    /// Clears the suspicion once the core trusts the log again. Returns the first index that was
+    /// Ends the suspect state once a leader has repaired the log. Returns the first index that was
     /// lost.
     pub fn on_trusted(&mut self) -> Option<Index> {
         self.corruption.lost_copies.clear();
@@ -255,6 +258,7 @@ impl Disk {
         self.injected
             .count_if(Class::CorruptSnapshotDetected, !are_snapshots_intact);
         self.device.recover(&mut self.corruption);
+        // Detected corruption takes precedence over a torn tail.
         let condition = match (self.corruption.suspicion, self.torn.take()) {
             (Some(suspicion), _) => {
                 self.injected.count(Class::Suspect);

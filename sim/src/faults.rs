@@ -134,7 +134,7 @@ pub(crate) struct Faults {
     corruption: CorruptionInjector,
     /// The scheduled permanent failure as (time, node), and the node that has already failed.
     scheduled_failure: Option<(u64, u64)>,
-    gone: Option<u64>,
+    failed_node: Option<u64>,
 }
 
 impl Faults {
@@ -168,7 +168,7 @@ impl Faults {
             corruption: CorruptionInjector::new(setup),
             scheduled_failure: (plan.permanent_failure > 0)
                 .then_some((plan.permanent_failure_at, plan.permanent_failure)),
-            gone: None,
+            failed_node: None,
         }
     }
 
@@ -204,17 +204,18 @@ impl Faults {
 
     /// The node that has failed permanently.
     pub fn gone(&self) -> Option<u64> {
-        self.gone
+        self.failed_node
     }
 
     /// The node that has failed permanently, or is scheduled to.
     pub fn permanent_failure(&self) -> Option<u64> {
-        self.gone.or(self.scheduled_failure.map(|(_, node)| node))
+        self.failed_node
+            .or(self.scheduled_failure.map(|(_, node)| node))
     }
 
     /// Allows the permanently failed node to restart.
     pub fn allow_restart(&mut self) {
-        self.gone = None;
+        self.failed_node = None;
     }
 
     /// The fault that ends now, if any.
@@ -260,7 +261,7 @@ impl Faults {
             return self.wipe.draw(now, state);
         }
         if let Some((_, node)) = self.scheduled_failure.take_if(|(time, _)| *time <= now) {
-            self.gone = Some(node);
+            self.failed_node = Some(node);
             return Some(Fault::FailPermanently(node));
         }
         self.draw_common(now, plan, state)
@@ -284,7 +285,9 @@ impl Faults {
         let class = self.selection_rng.weighted(&plan.weights())?;
         let targets_leader = self.selection_rng.chance(plan.target_leader_per_million);
         let random_node = self.selection_rng.within(1, nodes);
+        // Any node except `random_node`.
         let other = (random_node + self.selection_rng.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
+        // A random subset of the nodes. It is shifted below, because bit n stands for node n.
         let set = self.selection_rng.below(1 << nodes);
         let node = leader.filter(|_| targets_leader).unwrap_or(random_node);
         // The classes are in the order of `FaultPlan::weights`.

@@ -107,6 +107,7 @@ fn readmit(world: &mut World) -> bool {
     let nodes: Vec<u64> = world.present().collect();
     let mut retry_at = world.now();
     let done = run_until(world, |world| {
+        // Request the change at most once per heartbeat interval.
         let leader = world.leaders().next().filter(|_| world.now() >= retry_at);
         // Rejected during another change, or before the leader's first commit.
         if let Some(NodeId(node)) = leader.filter(|_| !all_are_voters(world)) {
@@ -131,6 +132,7 @@ fn readmit(world: &mut World) -> bool {
 /// Retries a new write until it is acknowledged. Each retry starts at the next of `nodes`.
 fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
     let mut nodes = nodes.iter().copied().cycle();
+    // The number of responses when the write was sent. A higher count means that it succeeded.
     let mut responses_at_request: Option<u64> = None;
     let is_acknowledged = run_until(world, |world| {
         if !world.is_idle(1) {

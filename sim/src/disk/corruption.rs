@@ -39,7 +39,8 @@ pub(crate) struct Corruption {
     pub corrupt_indexes: BTreeSet<u64>,
     /// The fault to inject into the next append.
     pub next: Option<NextWrite>,
-    /// The suspect log range. It survives crashes until the core trusts the log again.
+    /// The log range that the node may have acknowledged and then lost. It survives crashes until a
+    /// leader has repaired the log.
     pub suspicion: Option<Suspicion>,
     /// The device's contents before each loss. The checks count these copies, because the node's
     /// earlier acknowledgements still bind the cluster.

@@ -104,6 +104,7 @@ pub(super) fn record_count(write: &Write) -> u64 {
 
 /// Truncates a write to its first `kept` records.
 pub(super) fn write_prefix(write: Write, mut kept: u64) -> Write {
+    // Returns true for the first `kept` calls. The fields below are in record order.
     let mut keep = || {
         let is_kept = kept > 0;
         kept -= u64::from(is_kept);

@@ -30,6 +30,8 @@ fn rng(seed: u64) -> Stream {
     Stream::new(seed, Purpose::Tear, 1)
 }
 
+/// A write that sets currentTerm to `seq`, truncates the log from index `cut`, and appends no-ops
+/// with these (term, index) IDs.
 fn write(seq: u64, cut: Option<u64>, ids: &[(u64, u64)]) -> Write {
     let noop = |(term, index): &(u64, u64)| Entry {
         id: LogId::new(*term, *index),
@@ -174,6 +176,7 @@ fn d3_entries_after_a_hole_are_discarded() {
         disk.pending.clear();
         let mut expected = disk.clone();
         disk.recover_reordered(all.clone(), &persisted);
+        // The expected state has exactly the records before the first gap.
         let mut remaining = first_gap;
         for write in all.clone() {
             let kept = remaining.min(record_count(&write));
@@ -185,6 +188,8 @@ fn d3_entries_after_a_hole_are_discarded() {
         subsets_with_gap += u64::from(has_records_after_gap);
         let is_torn = matches!(disk.open().condition, Condition::TornTail { .. });
         assert_eq!(is_torn, has_records_after_gap, "{subset:b}");
+        // Write over the recovered log: nothing from behind the gap may show up after the new
+        // entry.
         disk.submit(write(9, Some(4), &[(9, 4)]), 0);
         disk.start_sync();
         disk.finish_sync();
@@ -209,6 +214,7 @@ proptest! {
     fn crash_leaves_valid_log(seed: u64, writes in 1..8u64, reorders: bool) {
         let mut disk = Disk::default();
         let mut draw = rng(seed.wrapping_add(1));
+        // Submit random truncations and appends, and stop at the first write that stays unsynced.
         for seq in 1..=writes {
             let last = disk.device.entries.len() as u64;
             let cut = (last > 0 && draw.chance(MILLION / 3)).then(|| draw.within(1, last));

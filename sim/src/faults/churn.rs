@@ -70,6 +70,7 @@ impl ChurnInjector {
         let role_choice = rng.below(4);
         let voters = rng.below(1 << nodes);
         let learner_bits = rng.bits();
+        // Three of four transfers name their target, and half of the role changes make a voter.
         let action = match class {
             0 => AdminAction::Transfer((role_choice > 0).then_some(node)),
             1 => AdminAction::One {
@@ -141,6 +142,7 @@ fn next_replacement_step(
     let new = NodeId(new);
     let mut members = Members::of_voters(current.voters.iter().copied());
     members.learners.clone_from(&current.learners);
+    // First add the new node as a learner. Then promote it, unless the autopilot does that.
     if !current.contains(new) {
         members.learners.push(new);
     } else if !has_autopilot {
@@ -150,6 +152,7 @@ fn next_replacement_step(
             members.voters.push(new);
         }
     }
+    // Without an autopilot, the operator also removes the old node.
     if !has_autopilot {
         members.learners = without(&members.learners, old);
         members.voters = without(&members.voters, old);
@@ -201,7 +204,7 @@ mod tests {
             change_one: 1,
             change_many: 1,
         };
-        let mut plan = ChurnInjector::new(&setup);
+        let mut injector = ChurnInjector::new(&setup);
         let mut state = ClusterState {
             nodes: 5,
             leader: None,
@@ -210,12 +213,13 @@ mod tests {
             leader_set: 0,
         };
         let mut draw = |state| {
-            let now = plan.next;
-            let request = plan.draw(now, &setup.faults.churn, state);
-            assert!((now + 10..=now + 20).contains(&plan.next));
+            let now = injector.next;
+            let request = injector.draw(now, &setup.faults.churn, state);
+            assert!((now + 10..=now + 20).contains(&injector.next));
             request
         };
         assert_eq!(draw(state), None);
+        // Nodes 2 and 4 both consider themselves leader.
         state.leader_set = 0b1_0100;
         let drawn: Vec<AdminRequest> = (0..200).filter_map(|_| draw(state)).collect();
         assert_eq!(drawn.len(), 200);

@@ -16,21 +16,32 @@ pub(crate) enum Class {
     Partition,
     EarlyTimeout,
     DiskStall,
+    /// A write or fsync failed.
     DiskFails,
+    /// A disk's free space was limited.
     DiskFull,
+    /// A write failed because the disk was full.
     NoSpace,
+    /// A crash and restart within a rapid series.
     RestartBurst,
+    /// A leadership transfer request within a rapid series.
     TransferBurst,
+    /// A single leadership transfer request.
     Transfer,
+    /// A membership change request.
     Members,
     ClockRate,
     ClockJump,
     PermanentFailure,
+    /// A node lost its whole disk.
     Wiped,
+    /// A membership change that replaces a wiped node.
     Replace,
+    /// Bit rot in a log record.
     Rot,
     Misdirected,
     LostWrite,
+    /// Bit rot in currentTerm and votedFor.
     CorruptVote,
     /// A node did not start because its hard state is corrupt.
     StartRefused,
@@ -38,21 +49,26 @@ pub(crate) enum Class {
     CorruptSnapshotDetected,
     /// A node started with a corrupt log.
     Suspect,
-    /// Such a node has recovered all that it may have acknowledged.
+    /// A node with a corrupt log has recovered every entry that it may have acknowledged.
     Trusted,
     Lost,
     Duplicated,
     Delayed,
+    /// A message was queued on a clogged link.
     HeldBack,
+    /// A node received a message with another cluster's ID.
     ForeignMessage,
     /// A crash kept an unsynced write.
     UnsyncedWriteKept,
+    /// A crash kept only part of a write.
     Torn,
+    /// A crash kept a later write but lost an earlier one.
     Reordered,
     Busy,
 }
 
-/// Every class with its name. Reports print these names and tests look them up, so they stay fixed.
+/// Every class with its report label. The labels are fixed IDs that reports print and tests look
+/// up; the variants of [`Class`] describe the faults.
 const ALL: [(Class, &str); 38] = [
     (Class::Crash, "crash"),
     (Class::Freeze, "freeze"),

@@ -73,7 +73,7 @@ mod tests {
             drift_ppm: 100,
             jump_max: 50,
         };
-        let mut drifts = DriftInjector::new(&setup);
+        let mut injector = DriftInjector::new(&setup);
         let state = ClusterState {
             nodes: 3,
             leader: None,
@@ -83,8 +83,8 @@ mod tests {
         };
         let mut drawn = Vec::new();
         for _ in 0..300 {
-            let now = drifts.next;
-            drawn.push((now, drifts.draw(now, &setup.faults.clocks, state)));
+            let now = injector.next;
+            drawn.push((now, injector.draw(now, &setup.faults.clocks, state)));
         }
         for node in 1..=3 {
             let (now, fault) = drawn[node as usize - 1];

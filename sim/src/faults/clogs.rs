@@ -36,6 +36,7 @@ impl ClogInjector {
             .leader
             .filter(|_| targets_leader)
             .unwrap_or(random_node);
+        // Any other node.
         let peer = (node + rng.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
         let fault = match rng.below(2) {
             0 => Fault::Clog(node, peer),
@@ -60,7 +61,7 @@ mod tests {
             duration_min: 5,
             duration_max: 7,
         };
-        let mut plan = ClogInjector::new(&setup);
+        let mut injector = ClogInjector::new(&setup);
         let state = ClusterState {
             nodes: 3,
             leader: Some(2),
@@ -70,13 +71,13 @@ mod tests {
         };
         let mut drawn = std::collections::BTreeMap::new();
         for _ in 0..300 {
-            let now = plan.next;
-            let (fault, duration) = plan.draw(now, &setup.faults.clogs, state);
+            let now = injector.next;
+            let (fault, duration) = injector.draw(now, &setup.faults.clogs, state);
             let Fault::Clog(from, to) = fault else {
                 panic!("{fault:?}");
             };
             assert!((5..=7).contains(&duration) && from != to);
-            assert!((now + 10..=now + 20).contains(&plan.next));
+            assert!((now + 10..=now + 20).contains(&injector.next));
             *drawn.entry((from, to)).or_insert(0) += 1;
         }
         assert_eq!(drawn.len(), 6, "three nodes have six directed links");

@@ -29,14 +29,14 @@ impl CorruptionInjector {
         let rng = &mut self.stream;
         self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
         let CorruptionPlan {
-            bit_rot: rot,
+            bit_rot,
             misdirected,
             lost,
             vote,
             snapshot,
             ..
         } = *plan;
-        let class = rng.weighted(&[rot, misdirected, lost, vote, snapshot])?;
+        let class = rng.weighted(&[bit_rot, misdirected, lost, vote, snapshot])?;
         let node = rng.within(1, state.nodes);
         let offset = rng.bits();
         // Favor the newest records, where corruption is most dangerous.

@@ -84,6 +84,7 @@ mod tests {
         let survives = |members: &[Members], lost: &[u64]| {
             survives_without(members, |node| lost.contains(&node.0), 0)
         };
+        // The arguments of `membership` are the voters and, during joint consensus, the old voters.
         assert!(survives(&[membership(&[1, 2, 3], &[])], &[3]));
         assert!(!survives(&[membership(&[1, 2, 3], &[])], &[2, 3]));
         assert!(!survives(&[membership(&[1, 2], &[])], &[2]));

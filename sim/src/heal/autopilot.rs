@@ -46,6 +46,7 @@ pub(super) fn reaches_target(world: &mut World) -> bool {
     let mut retry_at = world.now();
     let done = run_until(world, |world| {
         let non_members = non_members(world);
+        // Add the non-members as learners, at most once per heartbeat interval.
         let leader = world.leaders().next().filter(|_| world.now() >= retry_at);
         if let Some(NodeId(node)) = leader.filter(|_| !non_members.is_empty()) {
             retry_at = world.now() + world.setup().timing.heartbeat.0;

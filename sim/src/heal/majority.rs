@@ -18,6 +18,7 @@ pub(super) fn failure(mut world: World) -> Option<String> {
         (is_up, world.newest_leader() != Some(*id))
     });
     let _ = world.act(&Action::StopFaults);
+    // Crash each node in turn, unless that would leave no quorum.
     let mut down = Vec::new();
     for node in nodes {
         down.push(node);
