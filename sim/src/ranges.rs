@@ -66,7 +66,7 @@ pub struct Totals {
 /// A sharded cluster under test: a world plus the operator and the writers that act on it.
 #[derive(Clone)]
 pub struct Cluster {
-    group: World,
+    world: World,
     /// Indexed by machine ID minus one.
     machines: Vec<MachineState>,
     /// The machines that [`Event::CutOff`] has partitioned from the rest.
@@ -109,7 +109,7 @@ impl Cluster {
     pub fn of(world: World) -> Cluster {
         let setup = world.initial_setup.clone();
         Cluster {
-            group: world,
+            world,
             machines: (1..=setup.nodes).map(MachineState::new).collect(),
             cut_off: Vec::new(),
             members: setup.initial_members(),
@@ -146,7 +146,7 @@ impl Cluster {
     /// Stops all machines of a new cluster and puts a platform beneath them. Start them with
     /// [`Event::Start`].
     pub fn install(&mut self, platform: Box<dyn Platform>) {
-        self.group.install(platform);
+        self.world.install(platform);
         self.process_notices();
     }
 
@@ -158,7 +158,7 @@ impl Cluster {
         &mut self,
         work: impl FnOnce(&mut P, &mut World) -> T,
     ) -> T {
-        self.group.with_platform(work)
+        self.world.with_platform(work)
     }
 
     /// Advances by one [`TICK`], unless a check has failed.
@@ -166,14 +166,14 @@ impl Cluster {
         if self.violation.is_some() {
             return;
         }
-        self.group.run_to(self.now() + TICK);
+        self.world.run_to(self.now() + TICK);
         self.process_notices();
         self.write_to_lost_groups();
         self.switch_off_removed_machines();
         self.send_admin_requests();
         self.step_writers();
         self.violation = self
-            .group
+            .world
             .sharding
             .violation
             .take()
@@ -182,6 +182,7 @@ impl Cluster {
 
     /// Runs until a condition holds. Returns false after a simulated minute.
     pub fn run_until(&mut self, condition: &dyn Fn(&Cluster) -> bool) -> bool {
+        // 60 seconds, in microseconds.
         (0..60_000_000 / TICK).any(|_| {
             self.tick();
             condition(self)
@@ -191,19 +192,19 @@ impl Cluster {
     /// Microseconds since the start.
     #[must_use]
     pub fn now(&self) -> u64 {
-        self.group.now
+        self.world.now
     }
 
     /// The newest committed map.
     #[must_use]
     pub fn map(&self) -> &RangeMap {
-        self.group.sharding.maps.at(u64::MAX)
+        self.world.sharding.maps.at(u64::MAX)
     }
 
     /// The map of a node that has applied the log of `main` up to an index.
     #[must_use]
     pub fn map_at(&self, index: u64) -> &RangeMap {
-        self.group.sharding.maps.at(index)
+        self.world.sharding.maps.at(index)
     }
 
     /// The cluster as one node sees it.
@@ -212,7 +213,7 @@ impl Cluster {
     /// If there is no such node.
     #[must_use]
     pub fn view_of(&self, node: u64) -> &RangesView {
-        self.group.machines[node as usize - 1].view()
+        self.world.machines[node as usize - 1].view()
     }
 
     /// Sends a client's operation to a replica. Returns false if the client is busy. The first
@@ -246,7 +247,7 @@ impl Cluster {
     #[must_use]
     pub fn groups(&self) -> std::ops::Range<u32> {
         0..self
-            .group
+            .world
             .group
             .all
             .iter()
@@ -256,14 +257,15 @@ impl Cluster {
 
     /// All groups, including those that a recovery has replaced.
     pub fn incarnations(&self) -> impl Iterator<Item = GroupView<'_>> {
-        (0..self.group.group.all.len()).map(|index| self.group.group_at(index))
+        (0..self.world.group.all.len()).map(|index| self.world.group_at(index))
     }
 
     /// The cluster as the last leader of `main` sees it or, while it is down, the running node with
     /// the newest map.
     #[must_use]
     pub fn view(&self) -> &RangesView {
-        let leader = self.group.newest_leader();
+        let leader = self.world.newest_leader();
+        // Prefer a running node, then the leader, then the newest map.
         let rank = |machine: &&MachineState| {
             let generation = self.view_of(machine.id).map.generation;
             (
@@ -283,7 +285,7 @@ impl Cluster {
     /// The nodes that have not left, and whether they run.
     pub fn nodes(&self) -> impl Iterator<Item = (u64, NodeCondition)> {
         let remaining = self.machines.iter().filter(|machine| !machine.is_gone);
-        remaining.map(|machine| (machine.id, self.group.main_host(machine.id).condition))
+        remaining.map(|machine| (machine.id, self.world.main_host(machine.id).condition))
     }
 
     /// The current group with this number. Its nodes are the replicas.
@@ -292,8 +294,8 @@ impl Cluster {
     /// If there is no such group.
     #[must_use]
     pub fn group(&self, group: u32) -> GroupView<'_> {
-        self.group
-            .group_at(self.group.group.current(group).expect("the group exists"))
+        self.world
+            .group_at(self.world.group.current(group).expect("the group exists"))
     }
 
     /// Gives a workload the world, with a group selected.
@@ -302,7 +304,7 @@ impl Cluster {
     /// If there is no such group.
     pub fn in_world<T>(&mut self, group: u32, change: impl FnOnce(&mut World) -> T) -> T {
         let index = self.group(group).index;
-        self.group.in_group(index, change)
+        self.world.in_group(index, change)
     }
 
     /// A group's journal as a single-group run.
@@ -318,9 +320,9 @@ impl Cluster {
     #[must_use]
     pub fn totals(&self) -> Totals {
         Totals {
-            moves: self.group.sharding.maps.moves,
-            switches: self.group.sharding.maps.switches,
-            aborts: self.group.sharding.maps.aborts,
+            moves: self.world.sharding.maps.moves,
+            switches: self.world.sharding.maps.switches,
+            aborts: self.world.sharding.maps.aborts,
             ..self.totals
         }
     }
@@ -337,7 +339,7 @@ impl Cluster {
     }
 
     fn is_up(&self, node: u64) -> bool {
-        self.group.main_host(node).condition == NodeCondition::Up
+        self.world.main_host(node).condition == NodeCondition::Up
     }
 
     fn machine(&self, node: u64) -> &MachineState {

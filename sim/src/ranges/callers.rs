@@ -37,7 +37,7 @@ impl MachineState {
 impl Cluster {
     /// Updates the operator and the writers with what the world has reported since the last call.
     pub(super) fn process_notices(&mut self) {
-        for notice in std::mem::take(&mut self.group.sharding.notices) {
+        for notice in std::mem::take(&mut self.world.sharding.notices) {
             match notice {
                 Notice::Crashed(node) => {
                     let machine = &mut self.machines[node as usize - 1];
@@ -68,7 +68,7 @@ impl Cluster {
                 } => self.writers.on_migration_switched(
                     source,
                     target,
-                    self.group.sharding.maps.at(index),
+                    self.world.sharding.maps.at(index),
                 ),
                 Notice::Recovered(group) => self.writers.on_range_recovered(group),
             }
@@ -90,6 +90,7 @@ impl Cluster {
         }
         for id in 1..=self.machines.len() as u64 {
             let is_gone = !in_use.contains(&id);
+            // Crash the machine only when it changes from in use to gone.
             if !std::mem::replace(&mut self.machines[id as usize - 1].is_gone, is_gone) && is_gone {
                 self.apply_action(Action::Crash(id));
             }
@@ -99,7 +100,7 @@ impl Cluster {
 
     /// Switches a machine off when its removal is committed.
     pub(super) fn switch_off_removed_machines(&mut self) {
-        let members = self.group.members();
+        let members = self.world.members();
         for id in 1..=self.machines.len() as u64 {
             let machine = &mut self.machines[id as usize - 1];
             if self.is_membership_delegated || members.contains(NodeId(id)) {
@@ -127,9 +128,10 @@ impl Cluster {
         let Some(leader) = newest.filter(|node| self.is_idle_leader(*node)) else {
             return;
         };
+        // Add one new machine at a time, as a learner.
         let mut others = self.machines.iter();
         let joining = others.find(|machine| {
-            !machine.has_joined && self.is_up(machine.id) && self.group.reaches(machine.id, leader)
+            !machine.has_joined && self.is_up(machine.id) && self.world.reaches(machine.id, leader)
         });
         let joining = joining.map(|machine| machine.id);
         let machine = &mut self.machines[leader as usize - 1];
@@ -137,15 +139,16 @@ impl Cluster {
             let url = String::new();
             let force = false;
             let change = MemberChange::Add { id, url };
-            self.group.send_input(
+            self.world.send_input(
                 leader,
                 Input::ChangeMembers(ChangeRequest { change, force }.into(), Caller::Discard),
             );
             machine.is_adding = true;
         }
+        // The operator has at most one range change in flight.
         if let Some(change) = self.requests.first().filter(|_| !is_waiting) {
             self.request_count += 1;
-            self.group.send_input(
+            self.world.send_input(
                 leader,
                 Input::ChangeRanges(change.clone().into(), Caller::Operator(self.request_count)),
             );
@@ -181,7 +184,7 @@ impl Cluster {
         self.view().place().is_some_and(|decision| {
             let mut map = self.view().map.clone();
             map.apply(&decision);
-            let limit = self.group.setup.max_id();
+            let limit = self.world.setup.max_id();
             map.ranges.iter().any(|range| range.last_replica > limit)
         })
     }

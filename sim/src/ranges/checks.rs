@@ -17,7 +17,7 @@ impl Cluster {
     /// Checks the invariants that must hold after every tick.
     pub(super) fn check(&self) -> Result<(), ClusterError> {
         self.check_lost_groups()?;
-        for group in &self.group.group.all {
+        for group in &self.world.group.all {
             let number = group.number;
             if let Some(violation) = group.violation() {
                 return Err(ClusterError::Violation(format!(
@@ -55,20 +55,22 @@ impl Cluster {
         self.busy_reason().is_none()
     }
 
-    /// The first unmet condition of [`is_at_rest`](Self::is_idle).
+    /// The first unmet condition of [`is_idle`](Self::is_idle).
     fn busy_reason(&self) -> Option<&'static str> {
         let view = self.view();
+        // The machine has no work left, and the view reports its health correctly.
         let is_idle_and_known = |machine: &MachineState| {
             let health = if self.is_up(machine.id) {
                 Health::Steady
             } else {
                 Health::Dead
             };
-            let process = &self.group.machines[machine.id as usize - 1].process;
+            let process = &self.world.machines[machine.id as usize - 1].process;
             let is_idle = process.as_ref().is_none_or(|process| process.is_idle());
             let is_busy = machine.is_stopping || (self.is_up(machine.id) && !is_idle);
             view.health(machine.id) == health && !is_busy
         };
+        // No replica of the range is moving, and its leader has no membership step left.
         let is_converged = |range: &KeyRange| {
             let report = view.report(range.group).filter(|report| report.settled);
             range.moving == 0 && report.is_some_and(|report| view.next_step(report).is_none())
@@ -79,7 +81,7 @@ impl Cluster {
             "a range change stays queued"
         } else if view.map.migration.is_some() {
             "a key migration does not end"
-        } else if self.group.is_forwarding() {
+        } else if self.world.is_forwarding() {
             "a forwarded call does not end"
         } else if view.map.generation != self.map().generation {
             "the leader of `main` has a stale range map"
@@ -140,6 +142,7 @@ impl Cluster {
             self.heal();
         }
         self.wait_until_settled()?;
+        // Every range must still accept a write.
         for range in self.map().ranges.clone() {
             let before = self.totals.written;
             let node = range.replicas[0].node;
@@ -199,7 +202,7 @@ impl Cluster {
     /// Whether a node still has a replica of a range that no longer exists.
     #[must_use]
     pub fn has_retired_replica(&self, node: u64) -> bool {
-        let groups = self.group.group.all.iter();
+        let groups = self.world.group.all.iter();
         let retired =
             groups.filter(|group| group.lost_at.is_none() && self.map().is_retired(group.number));
         let mut replicas = retired.flat_map(|group| &group.nodes);
@@ -211,18 +214,19 @@ impl Cluster {
     /// Whether every replica has every acknowledged write to its group.
     fn has_all_writes(&self) -> bool {
         self.writers.receipts.iter().all(|receipt| {
-            let world = self.group(receipt.group);
+            let group = self.group(receipt.group);
             let has_write = |store: &Store| {
                 let item = store.get(receipt.key.as_bytes());
                 item.is_some_and(|item| item.mod_revision >= receipt.revision)
             };
+            // A group that is not a range is `main`, which has a replica on every node.
             let Some(range) = self.map().group(receipt.group) else {
                 return self
                     .nodes()
-                    .all(|(id, _)| world.store(id).is_some_and(has_write));
+                    .all(|(id, _)| group.store(id).is_some_and(has_write));
             };
             let mut holders = range.target_voters().into_iter();
-            holders.all(|id| world.store(id).is_some_and(has_write))
+            holders.all(|id| group.store(id).is_some_and(has_write))
         })
     }
 
@@ -247,10 +251,12 @@ impl Cluster {
                 && range.replicas.len() == holders.max(1)
                 && voters.iter().map(|id| id.0).eq(range.target_voters())
         };
+        // The number of replicas per node. Without zones or pinned ranges, they differ by at most
+        // one.
         let loads = || serving.iter().map(|node| map.groups_on(*node).count());
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
         let is_unconstrained =
-            self.group.initial_setup.zones == Some(0) && map.ranges.iter().all(may_move);
+            self.world.initial_setup.zones == Some(0) && map.ranges.iter().all(may_move);
         let voters = self.group(0).members().voters.len();
         let problem = if !map.ranges.iter().all(is_placed) {
             "a range has the wrong replicas"
@@ -258,7 +264,7 @@ impl Cluster {
             "the replicas are not spread evenly"
         } else if nodes >= MIN_NODES && (voters.is_multiple_of(2) || voters + 1 < nodes.min(7)) {
             "the voters do not follow the nodes"
-        } else if nodes < MIN_NODES.min(self.group.initial_setup.nodes as usize) {
+        } else if nodes < MIN_NODES.min(self.world.initial_setup.nodes as usize) {
             "too few nodes are left"
         } else {
             return Ok(());
@@ -292,7 +298,7 @@ mod tests {
             failure_after(|cluster| cluster.writers.receipts[0].revision += 1).contains("is lost")
         );
         assert!(
-            failure_after(|cluster| cluster.group.group.all[1].nodes[0].stage = Stage::Destroyed)
+            failure_after(|cluster| cluster.world.group.all[1].nodes[0].stage = Stage::Destroyed)
                 .contains("was destroyed")
         );
     }

@@ -74,7 +74,7 @@ impl Cluster {
         match event {
             Event::Change(change) => self.requests.push(change),
             Event::Join => {
-                if self.machines.len() as u64 == self.group.setup.max_id() {
+                if self.machines.len() as u64 == self.world.setup.max_id() {
                     return Err(ActionError::TooManyMachines);
                 }
                 let id = self.machines.len() as u64 + 1;
@@ -87,7 +87,7 @@ impl Cluster {
             Event::Stop(node) => {
                 let machine = self.require_running(node)?;
                 if !std::mem::replace(&mut machine.is_stopping, true) {
-                    self.group
+                    self.world
                         .send_input(node, Input::Leave(Caller::Decommission));
                 }
             }
@@ -134,7 +134,7 @@ impl Cluster {
             }
             Event::Host(node, action) => {
                 self.require_machine(node)?;
-                if !self.group.act_on_host(node, action) {
+                if !self.world.act_on_host(node, action) {
                     return Err(ActionError::NoEffect);
                 }
                 self.process_notices();
@@ -151,13 +151,13 @@ impl Cluster {
 
     /// Returns false if the action is not possible now.
     pub(super) fn apply_action(&mut self, action: Action) -> bool {
-        let has_acted = self.group.act(&action).is_ok();
+        let has_acted = self.world.act(&action).is_ok();
         self.process_notices();
         has_acted
     }
 
     fn start(&mut self, node: u64) {
-        self.apply_action(match self.group.main_host(node).condition {
+        self.apply_action(match self.world.main_host(node).condition {
             Crashed => Action::Restart(node),
             Frozen => Action::Thaw(node),
             _ => return,
@@ -176,16 +176,16 @@ impl Cluster {
     pub fn heal(&mut self) {
         self.writers.rate = 0;
         // `Action::StopFaults` would also start the machines that were removed.
-        let model = &mut self.group.network.model;
+        let model = &mut self.world.network.model;
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
         self.cut_off.clear();
-        if !self.group.cuts().is_empty() || !self.group.network.clogged().is_empty() {
+        if !self.world.cuts().is_empty() || !self.world.network.clogged().is_empty() {
             self.partition();
         }
         for (node, _) in Vec::from_iter(self.nodes()) {
             self.apply_action(Action::ResumeDisk(node));
-            if self.group.main_host(node).clock.drifts() {
+            if self.world.main_host(node).clock.drifts() {
                 self.apply_action(Action::SetClockRate {
                     node,
                     rate: MILLION,

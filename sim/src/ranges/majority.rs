@@ -27,8 +27,8 @@ impl Cluster {
         let is_down = |node| {
             down.contains(&node)
                 || self.machine(node).is_gone
-                || self.group.is_excluded(node)
-                || self.group.main_host(node).has_lost_disk
+                || self.world.is_excluded(node)
+                || self.world.main_host(node).has_lost_disk
         };
         let mut groups = self
             .groups()

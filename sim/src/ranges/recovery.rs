@@ -1,7 +1,8 @@
 //! Checks the groups that recoveries have replaced.
 //!
-//! A lost group lives on for as long as some node keeps a replica of it. Those replicas must pause
-//! when their last map confirmation expires.
+//! A *lost* group lost its quorum and was replaced by a forced recovery of its range. It lives on
+//! for as long as some node keeps a replica of it. Those replicas must pause when their last range
+//! map confirmation expires.
 
 use super::{Cluster, ClusterError};
 use crate::machine::MAP_CONFIRMATION_TTL;
@@ -18,7 +19,7 @@ const STALE_CLIENT: u64 = 1;
 impl Cluster {
     /// Makes a running node propose a map, as it does for an operator's recovery.
     pub fn propose(&mut self, node: u64, map: RangeMap) {
-        self.group
+        self.world
             .send_input(node, Input::ProposeMap(map.into(), Caller::Discard));
     }
 
@@ -26,25 +27,25 @@ impl Cluster {
     pub fn lost_groups(&self, group: u32) -> impl Iterator<Item = GroupView<'_>> {
         self.lost()
             .filter(move |lost| lost.number == group)
-            .map(|lost| self.group.group_at(lost.index))
+            .map(|lost| self.world.group_at(lost.index))
     }
 
     fn lost(&self) -> impl Iterator<Item = &Group> {
-        self.group
+        self.world
             .group
             .all
             .iter()
             .filter(|group| group.lost_at.is_some())
     }
 
-    /// Writes to each lost group, as a client with a stale map would.
+    /// Writes to each group that a recovery has replaced, as a client with a stale map would.
     pub(super) fn write_to_lost_groups(&mut self) {
         for index in Vec::from_iter(
             self.lost()
                 .filter(|group| group.is_idle(STALE_CLIENT))
                 .map(|group| group.index),
         ) {
-            self.group.in_group(index, |world| {
+            self.world.in_group(index, |world| {
                 let leader = world.leaders().next().map(|leader| leader.0);
                 let node = leader
                     .or_else(|| (1..=world.setup.nodes).find(|id| world.raft(*id).is_some()))?;

@@ -16,9 +16,11 @@ impl Cluster {
     #[must_use]
     pub fn playground(nodes: u64, ranges: usize) -> Cluster {
         let mut cluster = Cluster::new(Setup::playground(nodes, 1), 0);
+        // A write starts in a quarter of all ticks.
         cluster.writers.rate = 250_000;
         let add = |[name, from, to]: &[&str; 3]| Event::add(name, from, to);
         cluster.act_when_idle(RANGES.iter().take(ranges).map(add).collect());
+        // Wait until the new ranges are placed.
         cluster.act_when_idle(Vec::new());
         cluster
     }

@@ -145,8 +145,8 @@ impl Cluster {
         let writer = self.writers.waiting.iter().position(Option::is_none)?;
         // The lab's ledger identifies a write by its value. The playground keeps its released
         // values.
-        let is_unique = self.group.setup.clients > super::WRITER_CLIENTS;
-        let number = self.group.now / 1_000 + u64::from(is_unique) * writer as u64;
+        let is_unique = self.world.setup.clients > super::WRITER_CLIENTS;
+        let number = self.world.now / 1_000 + u64::from(is_unique) * writer as u64;
         let value = value.unwrap_or_else(|| number.to_string());
         let route = self.route(node, &key);
         let group = route.group;
@@ -162,8 +162,8 @@ impl Cluster {
         };
         let client = writer as u64 + 1;
         let node = route.leader;
-        let request_count = self.send_request(group, client, node, op);
-        request_count.then(|| {
+        let is_sent = self.send_request(group, client, node, op);
+        is_sent.then(|| {
             self.writers.waiting[writer] = Some(Write {
                 group,
                 value,
@@ -177,19 +177,19 @@ impl Cluster {
     fn end_write(&mut self, writer: usize) -> Option<()> {
         let client = writer as u64 + 1;
         let group = self.writers.waiting[writer].as_ref()?.group;
-        let world = self.group.group_at(self.group(group).index);
+        let group_view = self.world.group_at(self.group(group).index);
         // A range that has given all its keys away stays sealed until it is retired.
         let has_keys = || group == 0 || self.map().ranges.iter().any(|range| range.group == group);
-        let is_sealed_forever = world.is_rejected_as_sealed(client) && !has_keys();
-        let has_ended = world.is_idle(client) || is_sealed_forever;
+        let is_sealed_forever = group_view.is_rejected_as_sealed(client) && !has_keys();
+        let has_ended = group_view.is_idle(client) || is_sealed_forever;
         let Write {
             value, mut receipt, ..
         } = self.writers.waiting[writer].take_if(|_| has_ended)?;
-        let answer = || match &world.last_operation(client)?.outcome {
-            OperationOutcome::Written(answer) => Some(answer),
+        let result = || match &group_view.last_operation(client)?.outcome {
+            OperationOutcome::Written(result) => Some(result),
             _ => None,
         };
-        if !is_sealed_forever && let CommandResult::Put { revision, .. } = *answer()? {
+        if !is_sealed_forever && let CommandResult::Put { revision, .. } = *result()? {
             self.totals.written += 1;
             receipt.revision = revision;
             let mut receipts = self.writers.receipts.iter_mut();
@@ -199,11 +199,12 @@ impl Cluster {
             }
             return Some(());
         }
+        // The group rejected the write because it no longer owns the key, so route it again.
         self.totals.misrouted += 1;
         if group == 0 {
             // The rejecting node has a map with the key's range. `main` rejects before it checks
             // sessions, so an earlier attempt may have been executed, and this is a new write.
-            return self.begin_write(world.last_operation(client)?.node, receipt.key);
+            return self.begin_write(group_view.last_operation(client)?.node, receipt.key);
         }
         self.send_write(self.group(0).newest_leader()?, receipt.key, Some(value))
     }
