@@ -17,6 +17,7 @@ pub struct MutantScenario {
     /// The ID of the last step that is the same without the mutant.
     pub same_until: String,
     /// The remaining steps of the variant without the mutant.
+    #[serde(rename = "kept")]
     pub kept: Vec<Step>,
 }
 
@@ -36,8 +37,8 @@ impl ScenarioFile {
     #[must_use]
     pub fn without_mutant(&self) -> Option<ScenarioFile> {
         let mut file = self.clone();
-        let broken = file.broken.take()?;
-        let is_last = |step: &Step| step.id.as_ref() == Some(&broken.same_until);
+        let mutant = file.broken.take()?;
+        let is_last = |step: &Step| step.id.as_ref() == Some(&mutant.same_until);
         file.steps
             .truncate(self.steps.iter().position(is_last)? + 1);
         for step in &mut file.steps {
@@ -45,7 +46,7 @@ impl ScenarioFile {
             step.task = None;
             step.expect.clear();
         }
-        file.steps.extend(broken.kept);
+        file.steps.extend(mutant.kept);
         file.id += WITHOUT_MUTANT_SUFFIX;
         Some(file)
     }

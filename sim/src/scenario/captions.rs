@@ -29,29 +29,29 @@ impl ScenarioFile {
 
     /// Renders a text with its values, falling back to English.
     #[must_use]
-    pub fn render(&self, language: &str, quote: &CapturedText) -> String {
-        let text = self.text(language, &quote.key).unwrap_or(&quote.key);
-        let mut quoted = String::new();
+    pub fn render(&self, language: &str, captured: &CapturedText) -> String {
+        let text = self.text(language, &captured.key).unwrap_or(&captured.key);
+        let mut rendered = String::new();
         for (literal, placeholder) in split_placeholders(text).unwrap_or_default() {
-            quoted.push_str(literal);
-            let value = quote
+            rendered.push_str(literal);
+            let value = captured
                 .values
                 .iter()
                 .find(|(name, _)| Some(&**name) == placeholder);
-            quoted.push_str(value.map_or("", |(_, value)| value));
+            rendered.push_str(value.map_or("", |(_, value)| value));
         }
-        quoted
+        rendered
     }
 
     /// Captures the values of a text's placeholders.
     ///
     /// # Errors
     /// A placeholder cannot be evaluated in this run.
-    pub fn capture(&self, key: &str, facts: EvalContext) -> Result<CapturedText, ScenarioError> {
+    pub fn capture(&self, key: &str, context: EvalContext) -> Result<CapturedText, ScenarioError> {
         let text = self.text("en", key).unwrap_or(key);
         let mut values = Vec::new();
         for placeholder in placeholders(text)? {
-            let value = Expression::parse(placeholder)?.value(facts)?;
+            let value = Expression::parse(placeholder)?.value(context)?;
             values.push((placeholder.to_string(), value.to_string()));
         }
         Ok(CapturedText {

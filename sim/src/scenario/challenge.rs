@@ -165,7 +165,8 @@ impl Attempt {
             .as_ref()
             .is_none_or(|(_, action)| challenge.allows(action));
         replay_event(&mut self.world, action);
-        let (position, (start, hash)) = (self.world.events(), self.start);
+        let position = self.world.events();
+        let (start, hash) = self.start;
         // The reader must start from the state that the challenge sets up.
         if position <= start {
             return (position == start && self.world.hash() != hash).then_some(Verdict::Invalid);
@@ -177,12 +178,12 @@ impl Attempt {
             self.trace.record(event);
         }
         let view = in_english(|| self.world.view(self.world.now()));
-        let facts = EvalContext {
+        let context = EvalContext {
             view: &view,
             trace: &self.trace,
         };
         let holds = |condition: &Condition| {
-            Expression::parse(&condition.when).and_then(|when| when.holds(facts)) == Ok(true)
+            Expression::parse(&condition.when).and_then(|when| when.holds(context)) == Ok(true)
         };
         if challenge.fail.as_ref().is_some_and(holds) {
             return Some(Verdict::Failed);

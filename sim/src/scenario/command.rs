@@ -158,13 +158,15 @@ impl MessageAction {
     /// The command keyword.
     #[must_use]
     pub fn name(self) -> &'static str {
-        let found = MessageAction::ALL.iter().find(|(verb, _)| *verb == self);
+        let found = MessageAction::ALL
+            .iter()
+            .find(|(action, _)| *action == self);
         found.map_or("", |(_, name)| name)
     }
 
     fn parse(word: &str) -> Option<MessageAction> {
         let found = MessageAction::ALL.iter().find(|(_, name)| *name == word);
-        found.map(|(verb, _)| *verb)
+        found.map(|(action, _)| *action)
     }
 
     /// The action for the message with this ID.
@@ -253,25 +255,31 @@ impl Command {
                 let (_, rest) = line.trim().split_at("refused".len());
                 Action::parse(rest).map(Command::Rejected)
             }
-            ["always", verb, kind, link] => pattern(verb, kind, link)
-                .map(|(verb, pattern)| Command::Always(verb, pattern))
+            ["always", action, kind, link] => pattern(action, kind, link)
+                .map(|(action, pattern)| Command::Always(action, pattern))
                 .map_err(fail),
-            ["next", verb, kind, link] => pattern(verb, kind, link)
-                .map(|(verb, pattern)| Command::Next(verb, pattern))
+            ["next", action, kind, link] => pattern(action, kind, link)
+                .map(|(action, pattern)| Command::Next(action, pattern))
                 .map_err(fail),
-            [verb, kind, link] if MessageAction::parse(verb).is_some() => pattern(verb, kind, link)
-                .map(|(verb, pattern)| Command::Each(verb, pattern))
-                .map_err(fail),
+            [action, kind, link] if MessageAction::parse(action).is_some() => {
+                pattern(action, kind, link)
+                    .map(|(action, pattern)| Command::Each(action, pattern))
+                    .map_err(fail)
+            }
             _ => Action::parse(line).map(Command::Act),
         }
     }
 }
 
-fn pattern(verb: &str, kind: &str, link: &str) -> Result<(MessageAction, Pattern), ScenarioError> {
+fn pattern(
+    action: &str,
+    kind: &str,
+    link: &str,
+) -> Result<(MessageAction, Pattern), ScenarioError> {
     let hint = "write drop, deliver, double, hold or release";
-    let verb = MessageAction::parse(verb)
-        .ok_or_else(|| syntax_error(format!("{verb:?} is not an action on messages; {hint}")))?;
-    Ok((verb, Pattern::parse(kind, link)?))
+    let action = MessageAction::parse(action)
+        .ok_or_else(|| syntax_error(format!("{action:?} is not an action on messages; {hint}")))?;
+    Ok((action, Pattern::parse(kind, link)?))
 }
 
 impl Action {
@@ -280,9 +288,9 @@ impl Action {
     /// # Errors
     /// Describes the problem and the expected syntax.
     pub fn parse(line: &str) -> Result<Action, ScenarioError> {
-        let (verb, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
+        let (keyword, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
         let rest = rest.trim();
-        let parsed = match verb {
+        let parsed = match keyword {
             "cut" => parse_link(rest).map(|(from, to)| Action::Cut { from, to }),
             "restore" => parse_link(rest).map(|(from, to)| Action::Restore { from, to }),
             "clog" => parse_link(rest).map(|(from, to)| Action::Clog { from, to }),
@@ -322,19 +330,21 @@ impl Action {
             "clock-ahead" => {
                 parse_node_and_amount(rest).map(|(node, by)| Action::JumpClock { node, by })
             }
-            verb if MessageAction::parse(verb).is_some() => parse_message_id(rest).map(|id| {
-                let verb = MessageAction::parse(verb).unwrap_or(MessageAction::Deliver);
-                verb.on(id)
-            }),
-            verb => parse_node_action(verb, rest),
+            keyword if MessageAction::parse(keyword).is_some() => {
+                parse_message_id(rest).map(|id| {
+                    let action = MessageAction::parse(keyword).unwrap_or(MessageAction::Deliver);
+                    action.on(id)
+                })
+            }
+            keyword => parse_node_action(keyword, rest),
         };
         parsed.map_err(|err| err.while_parsing(line))
     }
 }
 
 /// Parses the commands whose only argument is a node ID.
-fn parse_node_action(verb: &str, rest: &str) -> Result<Action, ScenarioError> {
-    let constructor = match verb {
+fn parse_node_action(keyword: &str, rest: &str) -> Result<Action, ScenarioError> {
+    let constructor = match keyword {
         "crash" => Action::Crash,
         "restart" => Action::Restart,
         "freeze" => Action::Freeze,

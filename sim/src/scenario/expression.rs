@@ -116,8 +116,8 @@ impl Expression {
     ///
     /// # Errors
     /// The result is not a boolean, or a comparison has mismatched types.
-    pub fn holds(&self, facts: EvalContext) -> Result<bool, ScenarioError> {
-        match self.value(facts)? {
+    pub fn holds(&self, context: EvalContext) -> Result<bool, ScenarioError> {
+        match self.value(context)? {
             Value::Bool(truth) => Ok(truth),
             other => Err(evaluation_error(format!(
                 "the result is {other}, which is neither true nor false"
@@ -129,22 +129,26 @@ impl Expression {
     ///
     /// # Errors
     /// A comparison has mismatched types, or a path does not exist in this world.
-    pub fn value(&self, facts: EvalContext) -> Result<Value, ScenarioError> {
+    pub fn value(&self, context: EvalContext) -> Result<Value, ScenarioError> {
         Ok(match self {
-            Expression::Or(left, right) => Value::Bool(left.holds(facts)? || right.holds(facts)?),
-            Expression::And(left, right) => Value::Bool(left.holds(facts)? && right.holds(facts)?),
-            Expression::Not(operand) => Value::Bool(!operand.holds(facts)?),
+            Expression::Or(left, right) => {
+                Value::Bool(left.holds(context)? || right.holds(context)?)
+            }
+            Expression::And(left, right) => {
+                Value::Bool(left.holds(context)? && right.holds(context)?)
+            }
+            Expression::Not(operand) => Value::Bool(!operand.holds(context)?),
             Expression::Compare(left, operator, right) => Value::Bool(compare(
-                &left.value(facts)?,
+                &left.value(context)?,
                 *operator,
-                &right.value(facts)?,
+                &right.value(context)?,
             )?),
             Expression::Value(value) => value.clone(),
-            Expression::Path(segments) => resolve(segments, facts)?,
+            Expression::Path(segments) => resolve(segments, context)?,
             Expression::Nodes(_, condition) => {
                 let mut found = 0;
-                for card in &facts.view.nodes {
-                    found += u64::from(condition.with_node(card.id).holds(facts)?);
+                for node in &context.view.nodes {
+                    found += u64::from(condition.with_node(node.id).holds(context)?);
                 }
                 Value::Number(found)
             }
@@ -176,29 +180,29 @@ impl Expression {
 impl Expression {
     /// The current value of each path in the expression, to explain a failed expectation.
     #[must_use]
-    pub fn describe_operands(&self, facts: EvalContext) -> Vec<String> {
+    pub fn describe_operands(&self, context: EvalContext) -> Vec<String> {
         match self {
             Expression::Or(left, right) | Expression::And(left, right) => [
-                left.describe_operands(facts),
-                right.describe_operands(facts),
+                left.describe_operands(context),
+                right.describe_operands(context),
             ]
             .concat(),
-            Expression::Not(operand) => operand.describe_operands(facts),
+            Expression::Not(operand) => operand.describe_operands(context),
             Expression::Compare(left, _, right) => [
-                left.describe_operands(facts),
-                right.describe_operands(facts),
+                left.describe_operands(context),
+                right.describe_operands(context),
             ]
             .concat(),
             Expression::Value(_) => Vec::new(),
             Expression::Nodes(text, _) => {
-                let found = self.value(facts);
+                let found = self.value(context);
                 let found = found.map_or_else(String::from, |found| found.to_string());
                 vec![format!("nodes({text}) is {found}")]
             }
             Expression::Path(segments) => {
                 let names: Vec<String> = segments.iter().map(Segment::to_string).collect();
                 let actual = self
-                    .value(facts)
+                    .value(context)
                     .map_or_else(String::from, |actual| actual.to_string());
                 vec![format!("{} is {actual}", names.join("."))]
             }
@@ -265,15 +269,15 @@ fn parse_numbered(name: &str, letter: char) -> Option<u64> {
 }
 
 /// Evaluates a path. Its first segment selects a node, a client or a value of the whole cluster.
-fn resolve(segments: &[Segment], facts: EvalContext) -> Result<Value, ScenarioError> {
+fn resolve(segments: &[Segment], context: EvalContext) -> Result<Value, ScenarioError> {
     let [first, rest @ ..] = segments else {
         return Ok(Value::None);
     };
-    let view = facts.view;
+    let view = context.view;
     if let Some(id) = parse_numbered(&first.name, 'S') {
-        let card = view.nodes.iter().find(|card| card.id == id);
-        let card = card.ok_or_else(|| evaluation_error(format!("there is no S{id}")))?;
-        return node_field(view, card, rest);
+        let node = view.nodes.iter().find(|node| node.id == id);
+        let node = node.ok_or_else(|| evaluation_error(format!("there is no S{id}")))?;
+        return node_field(view, node, rest);
     }
     if let Some(id) = parse_numbered(&first.name, 'C') {
         return client_field(view, id, rest);
@@ -291,17 +295,17 @@ fn resolve(segments: &[Segment], facts: EvalContext) -> Result<Value, ScenarioEr
             let kind = arguments.next().unwrap_or("*");
             let node = arguments.next().and_then(|node| node.parse().ok());
             Value::Number(
-                facts
+                context
                     .trace
                     .count(kind, node, arguments.next().unwrap_or("")),
             )
         }
         "flying" => {
             let pattern = Pattern::read(first.arguments.first().map_or("any *->*", |text| text))?;
-            let fits = |flight: &&raftwerk_wire::view::InFlightMessage| {
-                pattern.matches(&flight.content.kind, flight.from, flight.to)
+            let is_match = |message: &&raftwerk_wire::view::InFlightMessage| {
+                pattern.matches(&message.content.kind, message.from, message.to)
             };
-            count(view.flights.iter().filter(fits).count())
+            count(view.flights.iter().filter(is_match).count())
         }
         other => {
             return Err(evaluation_error(format!(
@@ -316,15 +320,15 @@ fn min_or_max(view: &ClusterView, is_min: bool, rest: &[Segment]) -> Result<Valu
     let running = view
         .nodes
         .iter()
-        .filter(|card| card.condition == NodeCondition::Up);
+        .filter(|node| node.condition == NodeCondition::Up);
     let mut numbers = Vec::new();
-    for card in running {
-        match node_field(view, card, rest)? {
+    for node in running {
+        match node_field(view, node, rest)? {
             Value::Number(number) => numbers.push(number),
             other => {
                 return Err(evaluation_error(format!(
                     "{other} of S{} is not a number",
-                    card.id
+                    node.id
                 )));
             }
         }
@@ -338,10 +342,10 @@ fn min_or_max(view: &ClusterView, is_min: bool, rest: &[Segment]) -> Result<Valu
 
 /// The running leader with the highest term.
 fn leader(view: &ClusterView) -> Option<u64> {
-    let running = |card: &&NodeCard| card.condition == NodeCondition::Up;
+    let running = |node: &&NodeCard| node.condition == NodeCondition::Up;
     let views = view.nodes.iter().filter(running);
     let leaders = views
-        .filter_map(|card| card.view.as_ref())
+        .filter_map(|node| node.view.as_ref())
         .filter(|view| view.role == Role::Leader);
     leaders.max_by_key(|view| view.term).map(|view| view.id)
 }
@@ -349,10 +353,10 @@ fn leader(view: &ClusterView) -> Option<u64> {
 /// Evaluates the rest of a path that starts at a node, such as `role` in `S1.role`.
 fn node_field(
     cluster: &ClusterView,
-    card: &NodeCard,
+    node: &NodeCard,
     rest: &[Segment],
 ) -> Result<Value, ScenarioError> {
-    let view = card
+    let view = node
         .view
         .as_ref()
         .ok_or_else(|| evaluation_error("its state is not known"))?;
@@ -363,8 +367,8 @@ fn node_field(
     };
     let argument = || field.arguments.first().map_or("", String::as_str);
     Ok(match field.name.as_str() {
-        "up" => Value::Bool(card.condition == NodeCondition::Up),
-        "condition" => text(match card.condition {
+        "up" => Value::Bool(node.condition == NodeCondition::Up),
+        "condition" => text(match node.condition {
             NodeCondition::Up => "up",
             NodeCondition::Crashed => "crashed",
             NodeCondition::Frozen => "frozen",
@@ -393,14 +397,16 @@ fn node_field(
             item.map_or(Value::None, |item| text(&item.value))
         }
         "peer" => return peer_field(view, argument(), rest),
+        // The votes that a candidate has been granted.
         "yes" => count(
             view.votes
                 .iter()
                 .filter(|vote| vote.granted == Some(true))
                 .count(),
         ),
-        "hears" => open_links(cluster, |other| (other, card.id)),
-        "heard" => open_links(cluster, |other| (card.id, other)),
+        // The number of nodes that this node can receive from, and that it can send to.
+        "hears" => open_links(cluster, |other| (other, node.id)),
+        "heard" => open_links(cluster, |other| (node.id, other)),
         "voters" => list(&view.voters),
         "learners" => list(&view.learners),
         "fenced" => view.fenced.as_deref().map_or(Value::None, text),
@@ -414,7 +420,7 @@ fn node_field(
 
 /// Counts the directed links that are not cut.
 fn open_links(view: &ClusterView, link: impl Fn(u64) -> (u64, u64)) -> Value {
-    let links = view.nodes.iter().map(|card| link(card.id));
+    let links = view.nodes.iter().map(|node| link(node.id));
     let open = links.filter(|link| link.0 != link.1 && !view.cuts.contains(link));
     count(open.count())
 }

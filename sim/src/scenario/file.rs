@@ -110,6 +110,7 @@ pub struct ScenarioFile {
     /// Set if every node runs the mutant that the ID names. The `harm` text describes the
     /// consequence.
     #[serde(default)]
+    #[serde(rename = "broken")]
     pub broken: Option<MutantScenario>,
     /// Goals for the reader to reach after the steps.
     pub challenge: Option<Challenge>,
@@ -251,8 +252,8 @@ impl When {
                 .parse()
                 .map_err(|_| syntax_error(format!("{text:?} is not a number of milliseconds")))
         };
-        let (verb, rest) = text.split_once(' ').unwrap_or((text, ""));
-        match verb {
+        let (keyword, rest) = text.split_once(' ').unwrap_or((text, ""));
+        match keyword {
             "at" => number(rest).map(When::At),
             "after" => number(rest).map(When::After),
             "event" => {
@@ -300,7 +301,7 @@ impl ScenarioFile {
         }
         let mut validator = Validator {
             name,
-            words: english,
+            texts: english,
             // `question` is optional, and appears on the card that links to the scenario.
             used_keys: vec!["title", "question"],
             errors: &mut errors,
@@ -326,8 +327,8 @@ impl ScenarioFile {
                 "{name}: the text {key:?} is not used; use or remove it"
             ));
         }
-        for (language, words) in &file.texts {
-            errors.extend(translation_errors(name, language, english, words));
+        for (language, texts) in &file.texts {
+            errors.extend(translation_errors(name, language, english, texts));
         }
         if errors.is_empty() {
             Ok(file)
@@ -423,7 +424,7 @@ fn translation_errors(
     name: &str,
     language: &str,
     english: &Captions,
-    words: &Captions,
+    texts: &Captions,
 ) -> Vec<String> {
     let sorted = |text: &str| {
         let mut names: Vec<String> = placeholders(text)
@@ -434,9 +435,9 @@ fn translation_errors(
         names.sort();
         names
     };
-    let missing = english.keys().filter(|key| !words.contains_key(*key));
+    let missing = english.keys().filter(|key| !texts.contains_key(*key));
     let missing = missing.map(|key| format!("{name}: the text {key:?} is missing in {language:?}"));
-    let mismatched = words.iter().filter_map(|(key, text)| match english.get(key) {
+    let mismatched = texts.iter().filter_map(|(key, text)| match english.get(key) {
         None => Some(format!("{name}: the text {key:?} of {language:?} is not in \"en\"")),
         Some(english) if sorted(english) != sorted(text) => Some(format!(
             "{name}: the text {key:?} of {language:?} must show the same values in braces as in \"en\""
@@ -449,17 +450,19 @@ fn translation_errors(
 /// Collects the problems in a scenario's steps, and the text keys that they use.
 struct Validator<'a, 'w> {
     name: &'a str,
-    words: &'a Captions,
+    texts: &'a Captions,
     used_keys: Vec<&'a str>,
     errors: &'w mut Vec<String>,
 }
 
 impl<'a> Validator<'a, '_> {
-    fn challenge(&mut self, challenge: &'a Challenge, setup: &[Step]) {
+    fn challenge(&mut self, challenge: &'a Challenge, setup_steps: &[Step]) {
         let location = "challenge";
+        // The steps that set up a challenge must run without pausing until the last one.
         let pauses =
             |step: &Step| step.caption.is_some() || step.task.is_some() || step.question.is_some();
-        if challenge.goals.is_empty() || setup.iter().position(pauses) != setup.len().checked_sub(1)
+        if challenge.goals.is_empty()
+            || setup_steps.iter().position(pauses) != setup_steps.len().checked_sub(1)
         {
             self.report(
                 location,
@@ -536,9 +539,9 @@ impl<'a> Validator<'a, '_> {
                 self.report(location, message);
             }
         }
-        let Some(ask) = &step.question else { return };
-        self.require_text(location, &ask.question);
-        for choice in &ask.choices {
+        let Some(spec) = &step.question else { return };
+        self.require_text(location, &spec.question);
+        for choice in &spec.choices {
             self.require_text(location, &choice.text);
             choice
                 .explanation
@@ -546,7 +549,7 @@ impl<'a> Validator<'a, '_> {
                 .for_each(|key| self.require_text(location, key));
             self.report_error(location, Expression::parse(&choice.correct_if).map(drop));
         }
-        let id = &ask.answer_at;
+        let id = &spec.answer_at;
         let message = match siblings.iter().find(|step| step.id.as_ref() == Some(id)) {
             None => format!("no step here has the id {id:?}"),
             Some(answer) if answer.question.is_some() => {
@@ -560,7 +563,7 @@ impl<'a> Validator<'a, '_> {
     /// Checks that an English text exists and that its placeholders parse.
     fn require_text(&mut self, location: &str, key: &'a str) {
         self.used_keys.push(key);
-        match self.words.get(key) {
+        match self.texts.get(key) {
             Some(text) => {
                 let parsed = placeholders(text).and_then(|expressions| {
                     expressions

@@ -111,6 +111,7 @@ impl Lesson {
             status: LessonStatus::Running,
             attempt: None,
         };
+        // Play up to the first caption.
         while lesson.advance(&mut history, u64::MAX) == Advance::Played {}
         if lesson
             .file
@@ -158,6 +159,7 @@ impl Lesson {
         if history.branch() != self.branch {
             return Advance::Uncontrolled;
         }
+        // Inside the recorded part, replay one event and stop if it has a caption.
         if history.position() < history.end() {
             if history.next_time().is_none_or(|next| next > until) || !history.forward() {
                 return Advance::NotDue;
@@ -182,8 +184,8 @@ impl Lesson {
             return Advance::Stop;
         }
         loop {
-            if let Some(pace) = self.prepare(history) {
-                return pace;
+            if let Some(advance) = self.prepare(history) {
+                return advance;
             }
             let Some(directive) = self.directive.take() else {
                 return Advance::Uncontrolled;
@@ -191,6 +193,7 @@ impl Lesson {
             if !self.is_tempo_planned {
                 self.plan_tempo(history.world(), &directive);
             }
+            // A directive that is not due yet is put back for the next call.
             match directive {
                 Directive::Act(at, _) if at > until => {
                     self.directive = Some(directive);

@@ -167,8 +167,8 @@ impl Player {
             return Ok(Directive::Act(world.now(), action));
         }
         loop {
-            if let Some((verb, id)) = self.targets.pop_front() {
-                return Ok(Directive::Act(world.now(), verb.on(id)));
+            if let Some((action, id)) = self.targets.pop_front() {
+                return Ok(Directive::Act(world.now(), action.on(id)));
             }
             if let Some(command) = self.commands.pop_front() {
                 if let Some(action) = self.execute(command, world)? {
@@ -198,16 +198,16 @@ impl Player {
         if self.rules.is_empty() {
             return None;
         }
-        for flight in world.peer_messages() {
-            if flight.id <= self.last_checked_message {
+        for message in world.peer_messages() {
+            if message.id <= self.last_checked_message {
                 continue;
             }
-            self.last_checked_message = flight.id;
-            let fits = |(_, pattern): &&(MessageAction, Pattern)| {
-                pattern.matches(flight.kind, flight.from, flight.to)
+            self.last_checked_message = message.id;
+            let is_match = |(_, pattern): &&(MessageAction, Pattern)| {
+                pattern.matches(message.kind, message.from, message.to)
             };
-            if let Some((verb, _)) = self.rules.iter().find(fits) {
-                return Some(verb.on(flight.id));
+            if let Some((action, _)) = self.rules.iter().find(is_match) {
+                return Some(action.on(message.id));
             }
         }
         None
@@ -264,7 +264,7 @@ impl Player {
         // The next step may wait for an immediate effect of this step's commands.
         self.trace_start = self.trace.len();
         if let Some(key) = &step.task {
-            let task = self.quote(key, world)?;
+            let task = self.capture_text(key, world)?;
             self.notes.push(Note::Task(task));
         }
         for command in &step.commands {
@@ -280,54 +280,60 @@ impl Player {
         command: Command,
         world: &World,
     ) -> Result<Option<Action>, ScenarioError> {
-        let matching_ids = |verb: MessageAction, pattern: &Pattern| -> Vec<u64> {
+        let matching_ids = |message_action: MessageAction, pattern: &Pattern| -> Vec<u64> {
             // A held message is not held again; only a held one can be released.
-            let is_eligible = |held: bool| match verb {
+            let is_eligible = |held: bool| match message_action {
                 MessageAction::Hold => !held,
                 MessageAction::Release => held,
                 _ => true,
             };
-            let flights = world
+            let messages = world
                 .peer_messages()
                 .into_iter()
-                .filter(|flight| is_eligible(flight.held));
+                .filter(|message| is_eligible(message.held));
             let matching =
-                flights.filter(|flight| pattern.matches(flight.kind, flight.from, flight.to));
-            matching.map(|flight| flight.id).collect()
+                messages.filter(|message| pattern.matches(message.kind, message.from, message.to));
+            matching.map(|message| message.id).collect()
         };
         match command {
             Command::Act(action) => {
                 self.lines.push(format!("> {action}"));
                 return Ok(Some(action));
             }
-            Command::Each(verb, pattern) | Command::Next(verb, pattern)
-                if matching_ids(verb, &pattern).is_empty() =>
+            Command::Each(message_action, pattern) | Command::Next(message_action, pattern)
+                if matching_ids(message_action, &pattern).is_empty() =>
             {
                 return Err(ScenarioError::Diverged(format!(
                     "there is no {pattern} on the way to {}",
-                    verb.name()
+                    message_action.name()
                 )));
             }
-            Command::Each(verb, pattern) => {
-                let ids = matching_ids(verb, &pattern);
-                self.lines
-                    .push(format!("> {} {pattern}: {}", verb.name(), ids.len()));
-                self.targets.extend(ids.into_iter().map(|id| (verb, id)));
+            Command::Each(message_action, pattern) => {
+                let ids = matching_ids(message_action, &pattern);
+                self.lines.push(format!(
+                    "> {} {pattern}: {}",
+                    message_action.name(),
+                    ids.len()
+                ));
+                self.targets
+                    .extend(ids.into_iter().map(|id| (message_action, id)));
             }
-            Command::Next(verb, pattern) => {
-                let first = matching_ids(verb, &pattern).into_iter().next();
+            Command::Next(message_action, pattern) => {
+                let first = matching_ids(message_action, &pattern).into_iter().next();
                 self.lines
-                    .push(format!("> {} the next {pattern}", verb.name()));
-                self.targets.extend(first.map(|id| (verb, id)));
+                    .push(format!("> {} the next {pattern}", message_action.name()));
+                self.targets.extend(first.map(|id| (message_action, id)));
             }
-            Command::Always(verb, pattern) => {
+            Command::Always(message_action, pattern) => {
                 if self.rules.is_empty() {
                     self.last_checked_message =
-                        world.peer_messages().last().map_or(0, |flight| flight.id);
+                        world.peer_messages().last().map_or(0, |message| message.id);
                 }
-                self.lines
-                    .push(format!("> from now on, {} {pattern}", verb.name()));
-                self.rules.push((verb, pattern));
+                self.lines.push(format!(
+                    "> from now on, {} {pattern}",
+                    message_action.name()
+                ));
+                self.rules.push((message_action, pattern));
             }
             Command::Rejected(action) => match world.clone().act(&action) {
                 Err(err) => self.lines.push(format!("> {action}; refused: {err}")),
@@ -351,24 +357,24 @@ impl Player {
         for expect in &step.expect {
             let expression = Expression::parse(expect)?;
             if !self.holds(&expression, world)? {
-                let actual = self.sides(&expression, world);
+                let actual = self.describe_operands(&expression, world);
                 return Err(ScenarioError::Diverged(format!(
                     "expected {expect}, but {actual}"
                 )));
             }
         }
         if let Some(key) = &step.caption {
-            let caption = self.quote(key, world)?;
+            let caption = self.capture_text(key, world)?;
             self.notes.push(Note::Caption(caption));
         }
-        for ask in self.open_questions.clone() {
-            if step.id.as_deref() == Some(&ask.answer_at) {
-                let right = self.correct_choice(&ask, world)?;
-                self.notes.push(Note::CorrectChoice(right));
+        for spec in self.open_questions.clone() {
+            if step.id.as_deref() == Some(&spec.answer_at) {
+                let correct = self.correct_choice(&spec, world)?;
+                self.notes.push(Note::CorrectChoice(correct));
             }
         }
-        if let Some(ask) = &step.question {
-            self.ask(ask, world)?;
+        if let Some(spec) = &step.question {
+            self.ask_question(spec, world)?;
         }
         self.step_ended_at = self.command_time(world);
         self.step_index += 1;
@@ -376,28 +382,31 @@ impl Player {
         Ok(())
     }
 
-    fn ask(&mut self, ask: &QuestionSpec, world: &World) -> Result<(), ScenarioError> {
+    fn ask_question(&mut self, spec: &QuestionSpec, world: &World) -> Result<(), ScenarioError> {
         let mut choices = Vec::new();
-        for choice in &ask.choices {
+        for choice in &spec.choices {
             let explanation = choice
                 .explanation
                 .as_ref()
-                .map(|key| self.quote(key, world));
-            choices.push((self.quote(&choice.text, world)?, explanation.transpose()?));
+                .map(|key| self.capture_text(key, world));
+            choices.push((
+                self.capture_text(&choice.text, world)?,
+                explanation.transpose()?,
+            ));
         }
-        let question = self.quote(&ask.question, world)?;
+        let question = self.capture_text(&spec.question, world)?;
         self.notes.push(Note::Question(question, choices));
-        self.open_questions.push(ask.clone());
+        self.open_questions.push(spec.clone());
         Ok(())
     }
 
     /// Determines the correct answer from the run. Every wrong answer must have an explanation.
-    fn correct_choice(&self, ask: &QuestionSpec, world: &World) -> Result<usize, ScenarioError> {
-        let mut right = Vec::new();
-        let question = &ask.question;
-        for (index, choice) in ask.choices.iter().enumerate() {
+    fn correct_choice(&self, spec: &QuestionSpec, world: &World) -> Result<usize, ScenarioError> {
+        let mut correct = Vec::new();
+        let question = &spec.question;
+        for (index, choice) in spec.choices.iter().enumerate() {
             if self.holds(&Expression::parse(&choice.correct_if)?, world)? {
-                right.push(index);
+                correct.push(index);
             } else if choice.explanation.is_none() {
                 let text = &choice.text;
                 return Err(ScenarioError::Diverged(format!(
@@ -405,37 +414,37 @@ impl Player {
                 )));
             }
         }
-        match right.as_slice() {
-            [right] => Ok(*right),
+        match correct.as_slice() {
+            [correct] => Ok(*correct),
             _ => Err(ScenarioError::Diverged(format!(
                 "the question {question:?} has {} right answers in this run; it must have one",
-                right.len()
+                correct.len()
             ))),
         }
     }
 
     /// The values on both sides of a comparison, to explain a failed expectation.
-    fn sides(&self, expression: &Expression, world: &World) -> String {
+    fn describe_operands(&self, expression: &Expression, world: &World) -> String {
         let view = world.view(world.now());
-        let actual = expression.describe_operands(self.facts(&view));
+        let actual = expression.describe_operands(self.eval_context(&view));
         let ms = world.now() / 1_000;
         format!("{} at {ms} ms", actual.join(", "))
     }
 
     fn holds(&self, expression: &Expression, world: &World) -> Result<bool, ScenarioError> {
         let view = world.view(world.now());
-        expression.holds(self.facts(&view))
+        expression.holds(self.eval_context(&view))
     }
 
-    fn facts<'a>(&'a self, view: &'a ClusterView) -> EvalContext<'a> {
+    fn eval_context<'a>(&'a self, view: &'a ClusterView) -> EvalContext<'a> {
         EvalContext {
             view,
             trace: &self.trace,
         }
     }
 
-    fn quote(&self, key: &str, world: &World) -> Result<CapturedText, ScenarioError> {
+    fn capture_text(&self, key: &str, world: &World) -> Result<CapturedText, ScenarioError> {
         let view = world.view(world.now());
-        self.file.capture(key, self.facts(&view))
+        self.file.capture(key, self.eval_context(&view))
     }
 }

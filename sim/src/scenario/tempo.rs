@@ -51,8 +51,8 @@ impl Tempo {
             .iter()
             .map(Segment::playback_time)
             .sum();
-        for push_segment in &mut self.segments[first..] {
-            push_segment.rate = push_segment.rate * playback_time.max(MAX_INTERVAL) / MAX_INTERVAL;
+        for segment in &mut self.segments[first..] {
+            segment.rate = segment.rate * playback_time.max(MAX_INTERVAL) / MAX_INTERVAL;
         }
     }
 
@@ -70,6 +70,7 @@ impl Tempo {
         let mut remaining = elapsed;
         let is_ahead = |segment: &&Segment| segment.until > from;
         let mut ahead = self.segments.iter().filter(is_ahead).peekable();
+        // No speed is set unless a segment contains `from`.
         ahead.peek().filter(|segment| segment.from <= from)?;
         for segment in ahead {
             let rest = Segment {
@@ -111,7 +112,7 @@ mod tests {
         tempo.add(1_000, &[201_000]);
         assert_eq!(tempo.reach(1_000, 1_000), Some(21_000));
         assert_eq!(tempo.reach(180_000, 1_000), Some(181_000));
-        // 175 ms are quiet and take 8.75 ms.
+        // The first 175 ms have no notable event and take 8.75 ms to play.
         assert_eq!(tempo.reach(1_000, 8_750 + 25_000), Some(201_000));
         assert_eq!(tempo.reach(0, 1_000), None);
         assert_eq!(tempo.reach(300_000, 1_000), None);

@@ -55,6 +55,7 @@ fn strip_wrappers(text: &str) -> String {
     let mut rest = text;
     'outer: while let Some(first) = rest.chars().next() {
         let is_word_start = !out.ends_with(char::is_alphanumeric);
+        // Replace a wrapper that starts here with its content, or else copy one character.
         for (wrapper, prefix) in wrappers {
             if !is_word_start || !rest.starts_with(wrapper) {
                 continue;

@@ -12,20 +12,20 @@ impl Op {
     /// Describes the problem and the expected syntax.
     pub fn parse(text: &str) -> Result<Op, ScenarioError> {
         let text = text.trim();
-        let (verb, rest) = text.split_once(' ').unwrap_or((text, ""));
-        let (key, rest) = match verb {
+        let (keyword, rest) = text.split_once(' ').unwrap_or((text, ""));
+        let (key, rest) = match keyword {
             "put" => rest
                 .split_once('=')
                 .ok_or_else(|| syntax_error("write put x=1"))?,
             "get" | "delete" => rest.split_once(' ').unwrap_or((rest, "")),
             _ => {
                 return Err(syntax_error(format!(
-                    "{verb:?} is not an operation; write put, get or delete"
+                    "{keyword:?} is not an operation; write put, get or delete"
                 )));
             }
         };
         let key = key.to_string();
-        match verb {
+        match keyword {
             "delete" if rest.is_empty() => Ok(Op::Delete { key }),
             "get" if rest.is_empty() => Ok(Op::Get {
                 key,

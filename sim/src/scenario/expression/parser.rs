@@ -45,8 +45,8 @@ impl<'a> Parser<'a> {
         let Some(rest) = self.rest.strip_prefix(token) else {
             return false;
         };
-        let word = token.ends_with(char::is_alphanumeric);
-        if word && rest.starts_with(|next: char| next.is_alphanumeric() || next == '_') {
+        let is_keyword = token.ends_with(char::is_alphanumeric);
+        if is_keyword && rest.starts_with(|next: char| next.is_alphanumeric() || next == '_') {
             return false;
         }
         self.rest = rest.trim_start();
@@ -149,6 +149,7 @@ impl<'a> Parser<'a> {
         if std::mem::replace(&mut self.is_inside_nodes, true) {
             return Err(syntax_error("nodes(...) cannot stand inside another"));
         }
+        // Keep the source text between the parentheses for error messages.
         let from = self.rest;
         let condition = self.parse_value()?;
         self.is_inside_nodes = false;
@@ -161,10 +162,10 @@ impl<'a> Parser<'a> {
     }
 
     fn word(&mut self) -> &'a str {
-        let inside = |next: char| next.is_alphanumeric() || next == '_';
+        let is_word_char = |next: char| next.is_alphanumeric() || next == '_';
         let end = self
             .rest
-            .find(|next| !inside(next))
+            .find(|next| !is_word_char(next))
             .unwrap_or(self.rest.len());
         let (word, rest) = self.rest.split_at(end);
         self.rest = rest;
@@ -203,6 +204,7 @@ impl<'a> Parser<'a> {
 
 /// Checks that every name in a path exists, so that a typo is reported before the run.
 fn check_names(segments: &[Segment]) -> Result<(), ScenarioError> {
+    // The lists are comma-separated, and some names carry example arguments such as `peer(2)`.
     let is_listed = |list: &str, name: &str| {
         let names = list
             .split(", ")

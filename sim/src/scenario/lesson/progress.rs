@@ -45,6 +45,7 @@ impl Lesson {
             lesson.check_goals(history);
             return Some(lesson);
         }
+        // Take the same forks as the reader did.
         for (_, name) in &saved.forks {
             let fork_position = |lesson: &Lesson| {
                 let fork = lesson.forks.iter().find(|fork| fork.name == *name);
@@ -65,6 +66,7 @@ impl Lesson {
         let branch = branch_of(saved.forks.len())?;
         let branches = history.branches();
         let end = branches.iter().find(|info| info.id == branch)?.end;
+        // Play to the end of the saved branch, and compare the state hashes there.
         while replay.position() < end && lesson.advance_unattended(&mut replay) {}
         // The run may have continued after the lesson ended.
         if replay.position() > end || history.hash_at(branch, replay.position()) != replay.hash() {

@@ -145,12 +145,12 @@ impl Lesson {
     fn task(&self, history: &History, language: &str) -> Option<Task> {
         let last = self.notes_shown.last().map(|shown| &shown.note);
         match (last, &self.directive) {
-            (Some(Note::Task(text)), Some(Directive::Act(_, what)))
+            (Some(Note::Task(text)), Some(Directive::Act(_, action)))
                 if self.awaits_reader && self.is_at_its_end(history) =>
             {
                 Some(Task {
                     text: self.file.render(language, text),
-                    action: what.clone(),
+                    action: action.clone(),
                 })
             }
             _ => None,
@@ -159,7 +159,7 @@ impl Lesson {
 
     /// The last question up to a position, with its answer if the run has shown it.
     fn question(&self, position: u64, language: &str) -> Option<Question> {
-        let render = |quote| self.file.render(language, quote);
+        let render = |text| self.file.render(language, text);
         let mut latest: Option<Question> = None;
         for shown in self.notes_until(position) {
             match &shown.note {
@@ -175,9 +175,9 @@ impl Lesson {
                             .map(render),
                     });
                 }
-                Note::CorrectChoice(right) => {
+                Note::CorrectChoice(choice) => {
                     if let Some(question) = &mut latest {
-                        question.correct = Some(*right);
+                        question.correct = Some(*choice);
                     }
                 }
                 // The first caption after the answer dismisses the question.
