@@ -88,8 +88,9 @@ pub(crate) struct Operation {
     deadline: u64,
     /// An attempt may have been executed.
     may_have_executed: bool,
-    /// The index that a linearizable read must reflect.
-    floor: u64,
+    /// The highest completed index when the operation began. A linearizable operation must reflect
+    /// it.
+    completed_at_start: u64,
     /// The number of leader hints followed since the last backoff.
     hops: u32,
 }
@@ -108,7 +109,8 @@ pub(crate) struct Client {
     pub unknown: u64,
     /// The node's applied index when it served the last read. Not hashed.
     pub read_at: u64,
-    /// The index at which the store rejected the last finished attempt, or 0. Not hashed.
+    /// The log index at which the last attempt was rejected because a key migration had sealed its
+    /// key against writes; 0 if it was not. Not hashed.
     pub sealed_at: u64,
     session: Option<u64>,
     sequence: u64,
@@ -177,6 +179,7 @@ impl Client {
         command: Option<Command>,
     ) -> NextRequest {
         assert!(self.current.is_none(), "the client must be idle");
+        // A write needs a session, except with the paper's plain log (`paper_log`), which has none.
         let is_opening_session =
             command.is_some() && self.session.is_none() && !env.setup.paper_log;
         self.sealed_at = 0;
@@ -192,7 +195,8 @@ impl Client {
             retry_at: env.now,
             deadline: env.now + env.setup.client_timeouts.operation,
             may_have_executed: false,
-            floor: env.checks.floor(),
+            // Recorded now for the linearizability check of the response.
+            completed_at_start: env.checks.floor(),
             hops: 0,
         });
         self.send_attempt(env)
@@ -210,6 +214,7 @@ impl Client {
             current.is_awaiting_response = false;
             self.sealed_at = 0;
             current.may_have_executed |= !current.is_opening_session && current.payload.is_some();
+            // Without a session, a retry could execute the write twice.
             if current.may_have_executed && env.setup.paper_log {
                 self.finish(env, OperationOutcome::Unknown("op.no_response"));
                 return None;
@@ -217,8 +222,8 @@ impl Client {
             current.node = env.setup.node_after(current.node);
         }
         if env.now >= current.deadline {
-            let ending = failed_or_unknown(current.may_have_executed, "op.timed_out");
-            self.finish(env, ending);
+            let outcome = failed_or_unknown(current.may_have_executed, "op.timed_out");
+            self.finish(env, outcome);
             return None;
         }
         self.send_attempt(env)
@@ -271,6 +276,7 @@ impl Client {
         self.update_leader_hint(&reply);
         let tag = self.tag();
         let current = self.current.as_mut()?;
+        // Ignore responses to an earlier operation, or to the request that opened the session.
         if reply.attempt < current.first_attempt {
             return None;
         }
@@ -289,7 +295,7 @@ impl Client {
                     answer: &answer,
                     tag: tag.filter(|_| !current.is_opening_session),
                     command,
-                    floor: current.floor,
+                    floor: current.completed_at_start,
                 });
                 if is_rejected_as_sealed(command, &answer) {
                     // The key migration may be aborted, so retry in the same session.
@@ -313,7 +319,7 @@ impl Client {
                     item: item.as_ref(),
                     read_index,
                     applied,
-                    floor: (!is_stale(&current.op)).then_some(current.floor),
+                    floor: (!is_stale(&current.op)).then_some(current.completed_at_start),
                 });
                 current.node = reply.node;
                 self.read_at = applied;
@@ -328,6 +334,7 @@ impl Client {
                 self.finish(env, OperationOutcome::Unknown("op.leader_lost"));
                 None
             }
+            // Another leader overwrote the entry, so this attempt certainly had no effect.
             ReplyBody::Lost if is_latest_attempt => {
                 self.back_off(env, env.setup.node_after(reply.node))
             }
@@ -341,6 +348,7 @@ impl Client {
                 self.on_write_response(env, CommandResult::Rejected(StoreError::Moved))
             }
             ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::OldMap => None,
+            // An earlier attempt may have been executed, but the latest attempt is still pending.
             ReplyBody::Unknown => {
                 current.may_have_executed |= !current.is_opening_session;
                 None
@@ -394,8 +402,8 @@ impl Client {
                 return self.send_attempt(env);
             }
             CommandResult::UnknownSession | CommandResult::StaleSequence { .. } => {
-                let ending = failed_or_unknown(current.may_have_executed, "op.session_expired");
-                self.finish(env, ending);
+                let outcome = failed_or_unknown(current.may_have_executed, "op.session_expired");
+                self.finish(env, outcome);
                 self.session = None;
             }
             answer => {
@@ -444,14 +452,14 @@ impl Client {
     }
 
     /// Ends the current operation, and schedules the next one.
-    fn finish(&mut self, env: &mut Env, ending: OperationOutcome) {
+    fn finish(&mut self, env: &mut Env, outcome: OperationOutcome) {
         let tag = self.tag();
         let Some(current) = self.current.take() else {
             return;
         };
         // If messages can arrive twice, a rejection says nothing about the second copy.
         let is_failure_certain = env.setup.network.duplicate_per_million == 0;
-        match ending {
+        match outcome {
             OperationOutcome::Unknown(_) => self.unknown += 1,
             OperationOutcome::Written(_) | OperationOutcome::Read { .. } => self.answered += 1,
             OperationOutcome::Failed(_) if is_failure_certain && current.payload.is_some() => {
@@ -471,7 +479,7 @@ impl Client {
             node,
             started,
             ended: env.now,
-            outcome: ending,
+            outcome,
         });
     }
 

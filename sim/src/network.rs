@@ -204,6 +204,7 @@ impl Network {
     ) {
         let route = (0, Endpoint::Node(from), Endpoint::Node(to));
         self.enqueue(queue, sent, due, route, false, Content::Packet(packet));
+        // Packets have no trace event, so they are not attributed to this step's cause.
         self.sent_this_step.pop();
     }
 
@@ -259,6 +260,7 @@ impl Network {
         let route = (envelope.group, envelope.from, envelope.to);
         let cause = envelope.cause;
         self.enqueue(queue, envelope.sent, now, route, false, envelope.content);
+        // Keep the original cause instead of attributing the message to this step.
         let slot = self.sent_this_step.pop();
         if let Some(envelope) = slot.and_then(|slot| self.in_flight[slot as usize].as_mut()) {
             envelope.cause = cause;
@@ -278,8 +280,8 @@ impl Network {
     pub fn arrive(&mut self, slot: u32, seq: u64) -> Option<Envelope> {
         let envelope = self.in_flight[slot as usize].as_mut();
         let envelope = envelope.filter(|envelope| envelope.seq == seq)?;
-        let ends = self.groups[envelope.group].link(envelope.from, envelope.to);
-        if self.clogs.holds_back(envelope, ends) {
+        let link = self.groups[envelope.group].link(envelope.from, envelope.to);
+        if self.clogs.holds_back(envelope, link) {
             self.injected.count(Class::HeldBack);
             envelope.due = NEVER;
             envelope.seq = HELD;

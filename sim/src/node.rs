@@ -342,6 +342,7 @@ impl NodeMut<'_> {
             raft.set_uncapped_leader_commit(true);
         }
         let mut options = self.options(setup, now);
+        // With a real WAL, the node knows its last applied entry and can restore its commit index.
         if let Some(applied) = self.disk.applied.take() {
             options.starting &= !raft.recall(applied);
         }
@@ -412,6 +413,7 @@ impl NodeRef<'_> {
     pub fn memory(&self) -> u64 {
         // Stores share their rows; between two copies only a few chunks differ.
         const STORE_BYTES: u64 = 8 << 10;
+        // A rough estimate. The log on disk is mostly shared with other copies.
         let log = self.raft().map_or(0, |raft| {
             raft.view().last().index.0 - raft.view().base().index.0
         });

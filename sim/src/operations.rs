@@ -53,7 +53,7 @@ fn pending(operation: &Operation) -> OperationView {
 }
 
 fn finished(operation: &FinishedOperation) -> OperationView {
-    let (outcome, answer) = describe_outcome(&operation.op, &operation.outcome);
+    let (outcome, description) = describe_outcome(&operation.op, &operation.outcome);
     OperationView {
         text: operation.op.to_string(),
         label: operation.op.label(),
@@ -61,7 +61,7 @@ fn finished(operation: &FinishedOperation) -> OperationView {
         mode: mode(&operation.op),
         started: operation.started,
         ended: Some(operation.ended),
-        answer: Some(answer),
+        answer: Some(description),
         read: match &operation.outcome {
             OperationOutcome::Read { item, .. } => item.as_ref().map(key_value),
             _ => None,
@@ -71,8 +71,8 @@ fn finished(operation: &FinishedOperation) -> OperationView {
 }
 
 /// An operation's outcome (`ok`, `failed` or `unknown`) and its localized description.
-fn describe_outcome(op: &Op, ending: &OperationOutcome) -> (&'static str, String) {
-    match ending {
+fn describe_outcome(op: &Op, outcome: &OperationOutcome) -> (&'static str, String) {
+    match outcome {
         OperationOutcome::Read { item: None, age } => (
             "ok",
             t!("op.missing", key = op.key(), age = age_suffix(op, *age)),

@@ -110,6 +110,7 @@ impl Queue {
             earliest = (time, seq);
             next = Some(Next::Arrival { message_slot, seq });
         }
+        // Processes have no sequence number, so they run last among events with the same time.
         for (machine, time) in (1..).zip(&self.processes) {
             if *time < earliest.0 {
                 earliest.0 = *time;
@@ -148,6 +149,7 @@ mod tests {
     fn events_are_ordered_by_time_then_sequence() {
         let mut queue = Queue::default();
         queue.add_group(2);
+        // The arguments of `set` are the group, the slot and the time.
         queue.set(0, 1, 5);
         let seq = queue.arrive(5, 9);
         queue.set(0, 0, 5);

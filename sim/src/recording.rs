@@ -202,6 +202,7 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
         });
         require(events <= max_events, "it has too many events")?;
 
+        // A fork must lie within its parent, and each action within its branch.
         let is_in_bounds = |branch: &RecordedBranch<A>| {
             let (parent, fork) = branch.from.unwrap_or_default();
             branches.get(parent).is_none_or(|parent| fork <= parent.end)
@@ -343,6 +344,7 @@ impl Recording {
     /// Flattens the branches that lead to the current position into a linear run.
     #[must_use]
     pub fn run(&self) -> Run {
+        // Walk from the current branch up to the root, collecting the actions in reverse.
         let mut branch = self.position.branch;
         let mut last = self.position.event.unwrap_or(u64::MAX);
         let mut actions = Vec::new();
@@ -386,13 +388,13 @@ impl From<Run> for Recording {
             actions: run.actions.into_iter().map(action).collect(),
             ..RecordedBranch::default()
         };
-        let here = SavedPosition {
+        let position = SavedPosition {
             at: run.until,
             ..SavedPosition::default()
         };
         Recording {
             branches: vec![root],
-            position: here,
+            position,
             claim: run.claim,
             ..Recording::new(run.setup)
         }

@@ -21,6 +21,7 @@ impl Run {
         let (faults, healing) = self.actions.split_at(self.fault_phase_len());
         let mut previous_time = None;
         for action in faults {
+            // Actions with the same time follow each other with no event in between.
             if previous_time.replace(action.at) != Some(action.at) {
                 run_to(world, action.at);
             }

@@ -58,8 +58,8 @@ impl Run {
         Run::of_group(world.selected())
     }
 
-    pub(crate) fn of_group(world: GroupView) -> Run {
-        let plan = &world.initial_setup.faults;
+    pub(crate) fn of_group(group: GroupView) -> Run {
+        let plan = &group.initial_setup.faults;
         // Healing must know which node fails permanently, and when.
         let is_failure_permanent = !plan.churn.changes_membership();
         let faults = FaultPlan {
@@ -78,18 +78,18 @@ impl Run {
         let setup = Setup {
             faults,
             workload: Workload::default(),
-            ..(*world.initial_setup).clone()
+            ..(*group.initial_setup).clone()
         };
-        let claim = world.violation().map(|violation| Claim {
+        let claim = group.violation().map(|violation| Claim {
             check: violation.check.to_string(),
             detail: violation.detail.clone(),
-            event: world.events(),
-            hash: world.hash(),
+            event: group.events(),
+            hash: group.hash(),
         });
         Run {
             setup,
-            actions: world.journal().to_vec(),
-            until: world.world.now() - world.created_at,
+            actions: group.journal().to_vec(),
+            until: group.world.now() - group.created_at,
             claim,
         }
     }
@@ -130,7 +130,7 @@ mod tests {
         ];
         let actions = actions
             .into_iter()
-            .map(|(at, what)| TimedAction { at, action: what });
+            .map(|(at, action)| TimedAction { at, action });
         Run {
             setup: Setup::random(seed),
             actions: actions.collect(),

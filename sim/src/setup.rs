@@ -358,6 +358,7 @@ impl Setup {
     /// so many that trying them all would exceed the client's timeout.
     pub(crate) fn node_after(&self, node: u64) -> u64 {
         let next = node % self.nodes + 1;
+        // Search from the next ID, wrapping around. `dead_replicas` is a bit set.
         let mut all = (next..=self.nodes).chain(1..next);
         all.find(|id| self.dead_replicas >> id & 1 == 0)
             .unwrap_or(next)
@@ -408,9 +409,9 @@ impl Setup {
 
     #[cfg(feature = "mutants")]
     fn broken_by(&self, node: u64) -> raftwerk_core::Broken {
-        let breaks = self
+        let active = self
             .core_mutant
             .filter(|mutant| mutant.nodes & (1 << node) != 0);
-        raftwerk_core::Broken(breaks.map(|mutant| mutant.rule))
+        raftwerk_core::Broken(active.map(|mutant| mutant.rule))
     }
 }

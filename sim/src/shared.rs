@@ -91,6 +91,8 @@ mod tests {
             let mut shared = SharedList::default();
             let mut expected = Vec::new();
             let mut kept: Option<(SharedList<u16>, Vec<u16>)> = None;
+            // Apply the same random operations to both lists. Operation 1 keeps a clone, which
+            // later operations must not affect.
             for (operation, value) in steps {
                 match operation % 16 {
                     0 => {

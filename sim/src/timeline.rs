@@ -330,12 +330,16 @@ impl fmt::Debug for Note {
 
 impl Mark {
     fn landmark(&self) -> Landmark {
-        let (kind, text, what) = match &self.subject {
+        let (kind, text, action) = match &self.subject {
             MarkSubject::Commit(index) => {
                 (LandmarkKind::Commit, t!("landmark.commit", index), None)
             }
             MarkSubject::Leader(node) => (LandmarkKind::Leader, t!("landmark.leader", node), None),
-            MarkSubject::Fault(what) => (LandmarkKind::Fault, what.to_string(), Some(what.clone())),
+            MarkSubject::Fault(action) => (
+                LandmarkKind::Fault,
+                action.to_string(),
+                Some(action.clone()),
+            ),
             MarkSubject::Note(Note(kind, text)) => (*kind, text(), None),
             MarkSubject::Violation(check) => {
                 let title = crate::describe_check(check).map_or(*check, |(title, _)| title);
@@ -347,7 +351,7 @@ impl Mark {
             position: self.position,
             kind,
             text,
-            action: what,
+            action,
         }
     }
 }

@@ -8,9 +8,9 @@ use std::hash::Hasher;
 /// The state hash after each event of a random run.
 #[must_use]
 pub fn state_hashes(seed: u64, events: u64) -> Vec<u64> {
-    let mut trail = Vec::with_capacity(usize::try_from(events).unwrap_or_default());
-    for_each_hash(seed, events, |hash| trail.push(hash));
-    trail
+    let mut hashes = Vec::with_capacity(usize::try_from(events).unwrap_or_default());
+    for_each_hash(seed, events, |hash| hashes.push(hash));
+    hashes
 }
 
 /// A single digest of [`state_hashes`].

@@ -65,14 +65,14 @@ impl World {
     /// In-flight messages between nodes, oldest first.
     #[must_use]
     pub fn peer_messages(&self) -> Vec<PeerMessage> {
-        let flights = self.network.in_flight(self.index).into_iter();
-        let peers = flights.filter_map(|flight| match (&flight.content, flight.from) {
+        let envelopes = self.network.in_flight(self.index).into_iter();
+        let peers = envelopes.filter_map(|envelope| match (&envelope.content, envelope.from) {
             (Content::Peer(message), Endpoint::Node(from)) => Some(PeerMessage {
-                id: flight.id,
+                id: envelope.id,
                 kind: message.body.name(),
                 from,
                 to: message.to.0,
-                held: flight.is_held(),
+                held: envelope.is_held(),
             }),
             _ => None,
         });
@@ -84,7 +84,7 @@ impl World {
             now,
             cuts: self.cuts(),
             clogs: self.network.clogged(),
-            groups: self.groups(),
+            groups: self.partitions(),
             violation: self
                 .violation()
                 .map(|violation: &Violation| ViolationView::from(violation)),
@@ -102,18 +102,18 @@ impl World {
     ) -> (Vec<InFlightMessage>, Vec<InFlightClientMessage>) {
         let mut peers = Vec::new();
         let mut clients = Vec::new();
-        let flights = self.network.in_flight(self.index).into_iter();
-        for flight in flights.filter(|flight| flight.id > after) {
-            let with_fields = with_fields(flight.id);
-            match (&flight.content, flight.from, flight.to) {
+        let envelopes = self.network.in_flight(self.index).into_iter();
+        for envelope in envelopes.filter(|envelope| envelope.id > after) {
+            let with_fields = with_fields(envelope.id);
+            match (&envelope.content, envelope.from, envelope.to) {
                 (Content::Peer(message), Endpoint::Node(from), _) => peers.push(InFlightMessage {
-                    id: flight.id,
+                    id: envelope.id,
                     from,
                     to: message.to.0,
-                    sent: flight.sent,
-                    due: flight.arrival_time(),
-                    held: flight.is_held(),
-                    lost: flight.lost || self.network.blocks(flight),
+                    sent: envelope.sent,
+                    due: envelope.arrival_time(),
+                    held: envelope.is_held(),
+                    lost: envelope.lost || self.network.blocks(envelope),
                     content: if with_fields {
                         MessageView::from(message)
                     } else {
@@ -126,27 +126,27 @@ impl World {
                     Endpoint::Node(from),
                     Endpoint::Node(to),
                 ) => {
-                    let content = operations::snapshot_transfer(&flight.content, with_fields);
+                    let content = operations::snapshot_transfer(&envelope.content, with_fields);
                     peers.extend(content.map(|content| InFlightMessage {
-                        id: flight.id,
+                        id: envelope.id,
                         from,
                         to,
-                        sent: flight.sent,
-                        due: flight.arrival_time(),
-                        held: flight.is_held(),
-                        lost: flight.lost || self.network.blocks(flight),
+                        sent: envelope.sent,
+                        due: envelope.arrival_time(),
+                        held: envelope.is_held(),
+                        lost: envelope.lost || self.network.blocks(envelope),
                         content,
                     }));
                 }
                 (Content::Request(request), _, Endpoint::Node(node)) => {
                     let content = operations::request(request, with_fields);
-                    clients.push(client_flight(flight, request.client, node, content));
+                    clients.push(client_message(envelope, request.client, node, content));
                 }
                 (Content::Reply(reply), Endpoint::Node(node), _) => {
                     let waiting = &self.clients[reply.client as usize - 1].current;
                     let op = waiting.as_ref().map(|waiting| &waiting.op);
                     let content = operations::response(reply, op, with_fields);
-                    clients.push(client_flight(flight, reply.client, node, content));
+                    clients.push(client_message(envelope, reply.client, node, content));
                 }
                 _ => {}
             }
@@ -155,7 +155,7 @@ impl World {
     }
 
     /// The sets of nodes that can reach each other, and whether each has a quorum.
-    fn groups(&self) -> Vec<PartitionView> {
+    fn partitions(&self) -> Vec<PartitionView> {
         let nodes: Vec<u64> = (1..=self.setup.nodes).collect();
         let is_running = |id: &u64| self.nodes[*id as usize - 1].condition == NodeCondition::Up;
         let running: Vec<u64> = nodes.iter().copied().filter(is_running).collect();
@@ -185,24 +185,25 @@ impl World {
     }
 }
 
-fn client_flight(
-    flight: &network::Envelope,
+fn client_message(
+    envelope: &network::Envelope,
     client: u64,
     node: u64,
     content: MessageView,
 ) -> InFlightClientMessage {
     InFlightClientMessage {
-        id: flight.id,
+        id: envelope.id,
         client,
         node,
-        sent: flight.sent,
-        due: flight.arrival_time(),
-        held: flight.is_held(),
-        lost: flight.lost,
+        sent: envelope.sent,
+        due: envelope.arrival_time(),
+        held: envelope.is_held(),
+        lost: envelope.lost,
         content,
     }
 }
 
+/// A node's full view. A crashed node is shown from its disk.
 fn card(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft().zip(node.store()) {
         Some((raft, store)) => {
@@ -220,6 +221,7 @@ fn card(node: NodeRef, now: u64) -> NodeCard {
     card_with(node, view)
 }
 
+/// A node's reduced view, without log entries or keys.
 fn outline(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft() {
         Some(raft) => to_simulation_time(node, NodeView::outline(raft, now)),
@@ -252,6 +254,7 @@ fn to_simulation_time(node: NodeRef, mut view: NodeView) -> NodeView {
         timer.set = when(timer.set);
         timer.due = when(timer.due);
     }
+    // The ends of the leader lease and of the period in which the node grants no votes.
     for end in [&mut view.lease, &mut view.quiet].into_iter().flatten() {
         *end = when(*end);
     }

@@ -22,6 +22,7 @@ pub fn token(entry: &[u8], store: &Store) -> String {
     let settings = settings_in(store);
     // Settings are JSON, so match comma-separated fields: extend the current copy, start a new copy
     // at a field with the same text, or else store the field literally.
+    // The offsets at which the fields of the settings begin.
     let starts = Vec::from_iter((1..=settings.len()).filter(|at| settings[at - 1] == b','));
     let mut segments = vec![Segment::default()];
     for field in entry.split_inclusive(|byte| *byte == b',') {

@@ -41,6 +41,7 @@ impl<'a> GroupView<'a> {
         let rejects = |store: &Store| {
             store.is_importing() || store.check_keys(&Keys::One(key.into())).is_err()
         };
+        // Group 0 (`main`) serves only the keys that no range has taken over.
         !(self.number == 0 && is_in_range()
             || self.checks.store_after_step(index).is_some_and(rejects))
     }

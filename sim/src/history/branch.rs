@@ -25,7 +25,7 @@ pub(super) struct Branch<S: Simulation = World> {
     pub end: u64,
     /// Actions and their times, by position.
     pub actions: BTreeMap<u64, (u64, S::Action)>,
-    /// Remarks by position.
+    /// The user's notes, by position.
     pub remarks: BTreeMap<u64, String>,
     pub snapshots: BTreeMap<u64, S>,
     pub snapshot_bytes: u64,

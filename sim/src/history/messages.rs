@@ -64,24 +64,24 @@ pub struct MessageCache {
 impl MessageInFlight {
     fn id(&self) -> u64 {
         match self {
-            MessageInFlight::Peer(flight) => flight.id,
-            MessageInFlight::Client(flight) => flight.id,
+            MessageInFlight::Peer(packet) => packet.id,
+            MessageInFlight::Client(packet) => packet.id,
         }
     }
 
     fn due(&self) -> Option<u64> {
         match self {
-            MessageInFlight::Peer(flight) => flight.due,
-            MessageInFlight::Client(flight) => flight.due,
+            MessageInFlight::Peer(packet) => packet.due,
+            MessageInFlight::Client(packet) => packet.due,
         }
     }
 
     /// Updates the fields that can change in flight.
     fn update(&mut self, new_due: Option<u64>, is_lost: bool) {
         let (due, held, lost) = match self {
-            MessageInFlight::Peer(flight) => (&mut flight.due, &mut flight.held, &mut flight.lost),
-            MessageInFlight::Client(flight) => {
-                (&mut flight.due, &mut flight.held, &mut flight.lost)
+            MessageInFlight::Peer(packet) => (&mut packet.due, &mut packet.held, &mut packet.lost),
+            MessageInFlight::Client(packet) => {
+                (&mut packet.due, &mut packet.held, &mut packet.lost)
             }
         };
         *due = new_due;
@@ -90,12 +90,12 @@ impl MessageInFlight {
     }
 
     fn is_heartbeat(&self) -> bool {
-        matches!(self, MessageInFlight::Peer(flight) if flight.content.kind == "Append" && flight.content.entries == 0)
+        matches!(self, MessageInFlight::Peer(packet) if packet.content.kind == "Append" && packet.content.entries == 0)
     }
 
     fn is_accepted(&self) -> bool {
-        matches!(self, MessageInFlight::Peer(flight)
-            if flight.content.kind == "AppendReply" && flight.content.accepted == Some(true))
+        matches!(self, MessageInFlight::Peer(packet)
+            if packet.content.kind == "AppendReply" && packet.content.accepted == Some(true))
     }
 }
 
@@ -169,14 +169,14 @@ impl MessageCache {
                     .message
                     .update(flight.arrival_time(), flight.lost || cut);
             } else {
-                let heard = message.message.due() == Some(time)
+                let is_delivered = message.message.due() == Some(time)
                     && reaches_receiver(replay_world, &message.message);
                 message.outcome = Some(MessageOutcome {
                     event,
                     time,
-                    delivered: heard,
+                    delivered: is_delivered,
                 });
-                delivered_heartbeat |= heard && message.message.is_heartbeat();
+                delivered_heartbeat |= is_delivered && message.message.is_heartbeat();
             }
             found.is_ok()
         });
@@ -185,19 +185,20 @@ impl MessageCache {
         let clients = clients.into_iter().map(MessageInFlight::Client);
         for sent in peers.into_iter().map(MessageInFlight::Peer).chain(clients) {
             let id = sent.id();
-            let routine = sent.is_heartbeat() || delivered_heartbeat && sent.is_accepted();
-            let left = (!is_start).then_some(event);
+            let is_heartbeat = sent.is_heartbeat() || delivered_heartbeat && sent.is_accepted();
+            let sent_in_event = (!is_start).then_some(event);
             self.in_flight.push(id);
             let message = TracedMessage {
                 message: sent,
-                sent_in_event: left,
+                sent_in_event,
                 outcome: None,
-                is_heartbeat: routine,
+                is_heartbeat,
             };
             let message_entry = messages.entry(id).or_insert(message);
+            // The message may be cached from a replay that started while it was already in flight.
             if !is_start {
-                message_entry.sent_in_event = left;
-                message_entry.is_heartbeat = routine;
+                message_entry.sent_in_event = sent_in_event;
+                message_entry.is_heartbeat = is_heartbeat;
             }
         }
         let newest = flights.last().map_or(0, |flight| flight.id);
@@ -236,16 +237,16 @@ impl MessageCache {
 /// Whether an arriving message reaches a running receiver.
 fn reaches_receiver(world: &World, sent: &MessageInFlight) -> bool {
     let (lost, node) = match sent {
-        MessageInFlight::Peer(flight) => (flight.lost, Some(flight.to)),
-        MessageInFlight::Client(flight) => {
-            (flight.lost, (!flight.content.reply).then_some(flight.node))
+        MessageInFlight::Peer(packet) => (packet.lost, Some(packet.to)),
+        MessageInFlight::Client(packet) => {
+            (packet.lost, (!packet.content.reply).then_some(packet.node))
         }
     };
-    let runs = |node| {
+    let is_running = |node| {
         let condition = world.node_status(node).map(|(_, _, condition)| condition);
         matches!(condition, Some(NodeCondition::Up | NodeCondition::Frozen))
     };
-    !lost && node.is_none_or(runs)
+    !lost && node.is_none_or(is_running)
 }
 
 impl History {
@@ -268,6 +269,8 @@ impl History {
             };
             let position = cache.replay_world.events();
             let snapshot = self.nearest_snapshot(next);
+            // Restart from a snapshot if the replay is past the gap, or if the snapshot is closer
+            // to it.
             if let Some(snapshot) =
                 snapshot.filter(|snapshot| position > next || snapshot.events() > position)
             {

@@ -13,14 +13,15 @@ const LOOKAHEAD_EVENTS: u64 = 20_000;
 const LOOKAHEAD_TIME: u64 = 10_000_000;
 
 impl History {
-    /// Seeks to the next landmark, extending the run by up to 10 simulated seconds. Returns false
-    /// if there is none.
+    /// Seeks to the next landmark (a notable event, such as an election or a commit), extending the
+    /// run by up to 10 simulated seconds. Returns false if there is none.
     pub fn next_landmark(&mut self) -> bool {
         let position = self.position();
         if let Some(found) = self.landmark_after(position) {
             self.seek(found);
             return true;
         }
+        // None is recorded yet, so play on. Return to the starting position if none occurs.
         self.seek(self.end());
         let until = self.now().saturating_add(LOOKAHEAD_TIME);
         for _ in 0..LOOKAHEAD_EVENTS {
@@ -124,8 +125,8 @@ impl History {
         let mut view = self.world.view(playhead);
         let writes = &self.branches[self.current].timeline.writes;
         view.lost = writes.lost(&view, self.position());
-        for (card, node) in view.nodes.iter_mut().zip(&self.world.nodes) {
-            card.last_event = self.event(node.last_event);
+        for (node_view, node) in view.nodes.iter_mut().zip(&self.world.nodes) {
+            node_view.last_event = self.event(node.last_event);
         }
         view
     }
@@ -146,6 +147,7 @@ impl<S: Simulation> History<S> {
                 .events
                 .landmark_before(position.min(last.saturating_add(1)))
         });
+        // A simulation without trace events has timeline notes instead.
         let note = || self.note_until(position.checked_sub(1)?);
         let found = found.or_else(|| Some(note()?.position));
         if let Some(found) = found {

@@ -36,10 +36,10 @@ impl<S: Simulation> History<S> {
         let to_recorded = |branch: &super::Branch<S>| RecordedBranch {
             from: branch.parent.and_then(index_of).map(|at| (at, branch.fork)),
             actions: (branch.actions.iter())
-                .map(|(position, (at, what))| RecordedAction {
+                .map(|(position, (at, action))| RecordedAction {
                     event: position + 1,
                     at: *at,
-                    action: what.clone(),
+                    action: action.clone(),
                 })
                 .collect(),
             remarks: (branch.remarks.iter())
@@ -88,13 +88,14 @@ impl<S: Simulation> History<S> {
             let remarks = remarks.map(|remark| (remark.event, remark.text.clone()));
             history.branches[history.current].remarks.extend(remarks);
         }
-        let here = &recording.position;
-        history.switch(here.branch);
-        if let Some(event) = here.event {
+        // Seek to the saved position: by event number if there is one, otherwise by time.
+        let saved = &recording.position;
+        history.switch(saved.branch);
+        if let Some(event) = saved.event {
             history.play_to(event.min(last));
             history.seek(event);
         } else {
-            history.seek(history.position_of_time(here.at));
+            history.seek(history.position_of_time(saved.at));
             history.play_until(here.at, last);
             if let Some(claim) = claim {
                 history.seek(claim.event);

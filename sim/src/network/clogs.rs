@@ -50,8 +50,8 @@ impl Clogs {
 
     /// Queues an arriving message and returns true if its link is clogged. If the buffer is full,
     /// marks the message as lost instead.
-    pub fn holds_back(&mut self, envelope: &mut Envelope, ends: (Endpoint, Endpoint)) -> bool {
-        let (Endpoint::Node(from), Endpoint::Node(to)) = ends else {
+    pub fn holds_back(&mut self, envelope: &mut Envelope, link: (Endpoint, Endpoint)) -> bool {
+        let (Endpoint::Node(from), Endpoint::Node(to)) = link else {
             return false;
         };
         let Some(held) = self.0.get_mut(&(from, to)).filter(|_| !envelope.lost) else {

@@ -32,6 +32,7 @@ pub(crate) enum Content {
 /// A chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Chunk {
+    /// The leader's replication session with the receiver. It orders streams from different terms.
     pub lane: Lane,
     pub meta: SnapshotMeta,
     pub offset: u64,

@@ -92,6 +92,7 @@ impl Host for CheckedHost<'_> {
             .is_some_and(|roster| roster.used_ids.contains(id))
     }
 
+    /// Whether a node's version is too old for the features that the cluster uses.
     fn is_too_old(&self, node: raftwerk_core::NodeId) -> bool {
         let levels = self
             .roster
@@ -237,7 +238,7 @@ impl NodeMut<'_> {
         let is_driven = self.machine.is_driven;
         let (process, mut host) = self.hosted()?;
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));
-        // A classic run has no process loop to consume the resulting output.
+        // A single-group run has no process loop to consume the resulting output.
         while !is_driven && process.poll().is_some() {}
         process.step(now, host.group, ReplicaWork::Queued, &mut host);
         Some(())
@@ -341,14 +342,14 @@ impl NodeRef<'_> {
         };
         hasher.write_usize(clients().count());
         for (ticket, caller, state) in clients() {
-            let (until, lease) = match state {
+            let (awaited_entry, lease) = match state {
                 RequestState::Committed(id) => (Some(AwaitedEntry::Written(*id)), None),
                 RequestState::Confirmed { index, lease, .. } => {
                     (Some(AwaitedEntry::Read(index.0)), *lease)
                 }
                 _ => (None, None),
             };
-            (ticket, caller, until, lease).hash(hasher);
+            (ticket, caller, awaited_entry, lease).hash(hasher);
         }
     }
 }

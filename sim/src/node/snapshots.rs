@@ -119,24 +119,32 @@ impl Snapshots {
     fn receive(&mut self, from: u64, chunk: &Chunk, now: u64, setup: &Setup) -> Option<u64> {
         let lane = chunk.lane;
         let meta = &chunk.meta;
+        // The snapshot is already complete and being synced, so only the sender to notify changes.
         let syncing = self.syncing.as_mut();
         if let Some(syncing) = syncing.filter(|syncing| syncing.snapshot.meta == *meta) {
             syncing.from = from;
             syncing.lane = syncing.lane.max(lane);
             return Some(meta.bytes);
         }
-        let newer = |incoming: &Incoming| incoming.lane > lane;
-        if self.incoming.as_ref().is_some_and(newer) {
+        let is_from_newer_leader = |incoming: &Incoming| incoming.lane > lane;
+        if self.incoming.as_ref().is_some_and(is_from_newer_leader) {
             // From a leader of an older term.
             return None;
         }
-        let same = |incoming: &Incoming| incoming.meta == *meta;
-        let mut incoming = self.incoming.take().filter(same).unwrap_or(Incoming {
-            lane,
-            meta: meta.clone(),
-            bytes: Vec::new(),
-        });
+        // Resume a partial copy of the same snapshot, or start over.
+        let is_same_snapshot = |incoming: &Incoming| incoming.meta == *meta;
+        let mut incoming = self
+            .incoming
+            .take()
+            .filter(is_same_snapshot)
+            .unwrap_or(Incoming {
+                lane,
+                meta: meta.clone(),
+                bytes: Vec::new(),
+            });
         incoming.lane = lane;
+        // Ignore a duplicate or out-of-order chunk. The acknowledgement tells the sender where to
+        // resume.
         if chunk.offset == incoming.bytes.len() as u64 {
             incoming.bytes.extend_from_slice(&chunk.bytes);
         }
@@ -231,7 +239,8 @@ impl NodeMut<'_> {
         ChunkOutcome { ack, staged: None }
     }
 
-    /// A received snapshot is staged on disk: returns the reports for its sender and for the core.
+    /// A received snapshot is staged on disk. Returns the sender's ID and its acknowledgement, then
+    /// the replication session and the metadata for the core.
     pub fn snapshot_synced(&mut self) -> Option<(u64, ChunkAck, Lane, SnapshotMeta)> {
         let Syncing {
             from,

@@ -9,6 +9,7 @@ fn sample_recording() -> Recording {
     history.run_until(400_000, 1_000);
     history
         .act(Action::Partition(vec![vec![1, 2]]), 400_000)
+        // Record the root branch, then fork at event 30 by acting in the past.
         .unwrap();
     history.run_until(900_000, 1_000);
     history.seek(30);
@@ -42,6 +43,7 @@ fn remark_is_shown_at_its_event() {
     assert_eq!(history.remark_after(0), Some(31));
     history.seek(31);
     assert_eq!(history.remark_here(), Some("Grüezi, S3"));
+    // Event 30 is the fork. A remark there belongs to the child, so the root does not see it.
     history.back();
     history.remark("Here S3 crashes").unwrap();
     history.switch(0);
@@ -50,6 +52,7 @@ fn remark_is_shown_at_its_event() {
         (None, None)
     );
     history.remark("Here are two ways").unwrap();
+    // Removing the child's remark reveals the root's.
     history.switch(1);
     history.remark(" ").unwrap();
     assert_eq!(history.remark_here(), Some("Here are two ways"));

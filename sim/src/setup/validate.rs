@@ -160,7 +160,8 @@ impl Setup {
     }
 
     fn check_rates(&self, errors: &mut Errors) {
-        let (network, disk) = (&self.network, &self.disk);
+        let network = &self.network;
+        let disk = &self.disk;
         for (name, rate) in [
             ("loss", network.loss_per_million),
             ("duplication", network.duplicate_per_million),

@@ -44,6 +44,8 @@ impl Writes {
                         committed: None,
                     }))
                 }
+                // The node's commit index has advanced. It commits a write only if its log has that
+                // entry.
                 Kind::Committed { to, .. } => {
                     for write in self.0.iter_mut().filter(|write| write.committed.is_none()) {
                         let id = write.entry.id;
@@ -110,9 +112,9 @@ fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
     let term = entry.id.term.0;
     let mut on_crashed_node = false;
     let mut replaced = false;
-    for card in &view.nodes {
+    for node_card in &view.nodes {
         // A snapshot may contain the entry.
-        let Some(node) = card
+        let Some(node) = node_card
             .view
             .as_ref()
             .filter(|node| node.log.first_shown <= index)
@@ -125,7 +127,7 @@ fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
             .get((index - node.log.first_shown) as usize)
         {
             Some(other) if other.term != term => replaced |= node.commit >= index,
-            Some(_) if card.condition == NodeCondition::Crashed => on_crashed_node = true,
+            Some(_) if node_card.condition == NodeCondition::Crashed => on_crashed_node = true,
             Some(_) => return false,
             None => {}
         }

@@ -120,6 +120,7 @@ impl World {
             Action::CompleteWrite(node) => self.complete_write(*node as usize - 1),
             Action::StallDisk(node) => self.stall(*node, true),
             Action::ResumeDisk(node) => self.stall(*node, false),
+            // The second argument of `cut` is true to cut the links and false to restore them.
             Action::Isolate(node) => self.cut(&Fault::Isolate(*node).cut_links(nodes), true),
             Action::Reconnect(node) => self.cut(&Fault::Isolate(*node).cut_links(nodes), false),
             Action::Cut { from, to } => self.cut(&[(*from, *to)], true),

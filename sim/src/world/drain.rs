@@ -63,6 +63,8 @@ impl World {
         }
         let id = self.nodes[node_index].id;
         let mut last_rank = 0;
+        // Poll until the replica has no more outputs. `last_rank` lets the checks verify their
+        // order.
         loop {
             let applicable = self.node(node_index).applicable();
             match self.node_mut(node_index).poll(now) {
@@ -163,6 +165,7 @@ impl World {
                     group.check_disks_from(from.0);
                 }
             }
+            // Fencing is expected after an injected write error or a lost disk.
             Output::Fenced(Fence::Storage) if node.failed => {}
             Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
             Output::Fenced(reason) => {

@@ -63,6 +63,7 @@ impl World {
     /// Handles a node's next internal event.
     pub(super) fn on_node_due(&mut self, node_index: usize) {
         let machine = self.nodes[node_index].machine;
+        // A platform with real files must write them before the fsync is reported.
         if self.nodes[node_index].sync_due() <= self.now
             && !self.survives_hook(machine, |platform, world| {
                 platform.before_sync(world, machine)

@@ -30,16 +30,16 @@ impl World {
     /// # Panics
     /// If the client does not exist or is not idle.
     pub fn submit(&mut self, client: u64, node: u64, label: &str, command: Command) {
-        let node_index = client as usize - 1;
+        let client_index = client as usize - 1;
         let op = Op::Put {
             key: label.to_string(),
             value: String::new(),
         };
-        let (client, mut env) = self.group.client_at(node_index, self.now);
+        let (client, mut env) = self.group.client_at(client_index, self.now);
         if let Some((node, request)) = client.start_with(&mut env, node, op, Some(command)) {
-            self.send_request(node_index, node, request);
+            self.send_request(client_index, node, request);
         }
-        self.schedule_client(node_index);
+        self.schedule_client(client_index);
     }
 
     /// Whether a message from one node would get through to another now.

@@ -57,6 +57,7 @@ impl Maps {
         }
         let moving = |map: &RangeMap| map.ranges.iter().filter(|range| range.moving > 0).count();
         let begins_move = moving(&next) > moving(map);
+        // If a key migration changed its phase, it has either switched the map or been aborted.
         if let (Some(before), Some(state)) = (&map.migration, &next.migration) {
             match state.phase {
                 phase if phase == before.phase => {}

@@ -72,6 +72,7 @@ impl World {
         // The connection breaks. Three times in four, the request still arrives, possibly much
         // later.
         if machine.rng.below(4) > 0 {
+            // The shift makes short delays much more common than long ones.
             let delay = machine.rng.below(MAX_LATE_DELAY) >> machine.rng.below(8);
             self.send_packet(from, to, self.now + delay, packet);
         }
@@ -105,9 +106,9 @@ impl World {
         &mut self,
         machine: u64,
         id: RequestId,
-        end: RequestError<Box<AttemptError>>,
+        error: RequestError<Box<AttemptError>>,
     ) {
-        let result = match end {
+        let result = match error {
             RequestError::Failed(failure) => match *failure {
                 AttemptError::Replied(reply) => Ok(Box::new(Served {
                     replica: 0,
@@ -195,6 +196,7 @@ impl World {
                     .handle(now, Input::Call(call, Caller::Forwarded(id)));
             }
             Packet::Response(id, result) => {
+                // Ignore a response from an earlier connection, whose attempts have already failed.
                 let connection = machine.peers.get_mut(&from)?.connection.as_mut();
                 let attempt = connection
                     .filter(|(number, _)| *number == id.connection)?

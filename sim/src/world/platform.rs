@@ -201,6 +201,7 @@ impl World {
 
     /// Returns false if no platform performs the action.
     pub(crate) fn act_on_host(&mut self, machine: u64, action: HostAction) -> bool {
+        // `hook` stops at the first platform that returns false, so both results are negated.
         let has_acted = !self.hook(|platform, world| !platform.act(world, machine, action));
         if has_acted {
             self.after_event(machine);
@@ -241,6 +242,7 @@ impl World {
         let model = self.network.model;
         let machine_index = from as usize - 1;
         let rng = &mut self.machines[machine_index].rng;
+        // No copy if the message is lost, and one more if it is duplicated.
         let copies = u8::from(!rng.chance(model.loss_per_million))
             + u8::from(rng.chance(model.duplicate_per_million));
         for _ in 0..copies {

@@ -115,6 +115,7 @@ impl World {
         }
         self.before_crash(id);
         self.mirror_to_ranges(id, Action::Crash);
+        // The machine's range replicas keep their logs, but must be started again.
         for host in self.group.all[1..]
             .iter_mut()
             .flat_map(|group| &mut group.nodes)
@@ -171,10 +172,12 @@ impl World {
             Output::Replica(range, step) => self.step_replica(machine, &range, step),
             Output::Forward(attempt) => self.forward(machine, attempt),
             Output::Reports(reports) => self.send_reports(machine, &reports),
-            Output::Failed(Caller::Forwarded(request), end) => self.reject(machine, request, end),
-            Output::Failed(Caller::Workload { group, number, .. }, end) => self.group.all[group]
+            Output::Failed(Caller::Forwarded(request), error) => {
+                self.reject(machine, request, error)
+            }
+            Output::Failed(Caller::Workload { group, number, .. }, error) => self.group.all[group]
                 .call_events
-                .push(CallEvent::Ended(number, end)),
+                .push(CallEvent::Ended(number, error)),
             Output::Lock(number, step) => {
                 let (group, event) = lock_event(number, *step);
                 self.group.all[group].call_events.push(event);

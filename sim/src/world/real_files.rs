@@ -43,11 +43,11 @@ impl World {
             (&snapshot.meta, &snapshot.bytes)
         }
         let node = &self.nodes[node as usize - 1];
-        let (own, received) = node.snapshots.unsynced();
+        let (local, received) = node.snapshots.unsynced();
         let staged = node.disk.device().staged.iter();
         SnapshotFiles {
             active: node.disk.snapshot().map(file),
-            local: own.map(file),
+            local: local.map(file),
             received: staged.chain(received).map(file).collect(),
         }
     }

@@ -139,9 +139,10 @@ impl World {
         setup.seed ^= u64::from(range.group) << 32 ^ range.recoveries << 48;
         setup.nodes = range.founders;
         if range.recoveries > 0 {
-            // A recovered range starts from one replica. IDs up to `range.lost` belong to the lost
+            // A recovered range starts from one replica. All earlier IDs belong to the lost
             // group.
             setup.nodes = 1;
+            // Bits 0 to the last lost replica ID.
             setup.dead_replicas = (2 << range.lost) - 1;
         }
         if setup.as_server || setup.has_migrations {
@@ -263,6 +264,7 @@ impl World {
 
 /// The actions that reproduce these cuts: one partition if they form one, or else single cuts.
 fn cuts_as_actions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Action> {
+    // The cuts form a partition if they are exactly the links between node 1's side and the rest.
     let (unreachable, reachable): (Vec<u64>, Vec<u64>) =
         (1..=nodes).partition(|id| cuts.contains(&(1, *id)));
     let crosses = |(from, to): &(u64, u64)| unreachable.contains(from) != unreachable.contains(to);

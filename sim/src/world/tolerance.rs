@@ -75,7 +75,7 @@ impl World {
     }
 
     /// Whether every possible membership would keep a quorum after this change. Wiped nodes are
-    /// lost for good, and nodes with corrupt disks abstain until they are repaired.
+    /// lost permanently, and nodes with corrupt disks do not vote until they are repaired.
     fn survives(&self, change: PlannedChange) -> bool {
         let mut wiped = None;
         let mut corrupted = None;

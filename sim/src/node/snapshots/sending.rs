@@ -132,6 +132,7 @@ impl NodeMut<'_> {
             return Some(Sending::End(lane, Streamed::Delivered));
         }
         let stream = &mut outgoing[index];
+        // A duplicate acknowledgement.
         if ack.received_bytes == stream.received_bytes {
             return None;
         }

@@ -32,6 +32,7 @@ pub(super) fn reads(rng: &mut Stream, setup: &mut Setup) {
 
 fn network(rng: &mut Stream) -> NetworkModel {
     let delay_min = rng.between(200, 4_000);
+    // `rate(rng, 2, max)` is a rate per million up to `max` in half of all runs, and otherwise 0.
     NetworkModel {
         delay_min,
         delay_max: delay_min + rng.between(500, 12_000),
@@ -69,12 +70,12 @@ fn faults(rng: &mut Stream, nodes: u64) -> FaultPlan {
     let partition = weight(2);
     let time_out = weight(3);
     let pause_min = rng.between(20_000, 400_000);
-    let lasts_min = rng.between(20_000, 300_000);
+    let duration_min = rng.between(20_000, 300_000);
     FaultPlan {
         pause_min,
         pause_max: pause_min + rng.between(50_000, 1_500_000),
-        duration_min: lasts_min,
-        duration_max: lasts_min + rng.between(100_000, 1_500_000),
+        duration_min,
+        duration_max: duration_min + rng.between(100_000, 1_500_000),
         max_down: rng.between(1, nodes + 1),
         target_leader_per_million: rng.between(0, 800_001) as u32,
         crash,

@@ -36,12 +36,12 @@ pub(super) fn clocks(rng: &mut Stream, setup: &mut Setup) {
 pub(super) fn clogs(rng: &mut Stream) -> Clogs {
     let is_enabled = rng.below(3) == 0;
     let pause_min = rng.between(20_000, 1_000_000);
-    let lasts_min = rng.between(10_000, 200_000);
+    let duration_min = rng.between(10_000, 200_000);
     let clogs = Clogs {
         pause_min,
         pause_max: 3 * pause_min,
-        duration_min: lasts_min,
-        duration_max: lasts_min + [50_000, 600_000, 4_000_000][rng.below(3) as usize],
+        duration_min,
+        duration_max: duration_min + [50_000, 600_000, 4_000_000][rng.below(3) as usize],
     };
     if is_enabled { clogs } else { Clogs::default() }
 }
@@ -50,8 +50,9 @@ pub(super) fn clogs(rng: &mut Stream) -> Clogs {
 pub(super) fn corruption(rng: &mut Stream, other_rng: &mut Stream, faults: &mut FaultPlan) {
     let is_enabled = rng.below(4) == 0;
     let pause_min = rng.between(20_000, 1_000_000);
+    // Each weight is 0, which disables the fault, in half of the runs.
     let mut weight = || rng.between(1, 10) as u32 * rng.below(2) as u32;
-    let rot = 1 + weight();
+    let bit_rot = 1 + weight();
     let misdirected = weight();
     let lost = weight();
     let mut weight = || other_rng.between(1, 10) as u32 * other_rng.below(2) as u32;
@@ -61,7 +62,7 @@ pub(super) fn corruption(rng: &mut Stream, other_rng: &mut Stream, faults: &mut 
         faults.corruption = CorruptionPlan {
             pause_min,
             pause_max: 3 * pause_min,
-            bit_rot: rot,
+            bit_rot,
             misdirected,
             lost,
             vote,
@@ -82,14 +83,15 @@ pub(super) fn wipe(rng: &mut Stream, setup: &mut Setup) {
 pub(super) fn bursts(rng: &mut Stream, faults: &mut FaultPlan) {
     let is_enabled = rng.below(4) == 0;
     let pause_min = rng.between(300_000, 3_000_000);
-    let weights = [(1, 0), (0, 1), (1, 1)][rng.below(3) as usize];
+    // Restarts only, transfers only, or both.
+    let (restart, transfer) = [(1, 0), (0, 1), (1, 1)][rng.below(3) as usize];
     let bursts = Bursts {
         pause_min,
         pause_max: pause_min + rng.between(100_000, 3_000_000),
         gap_max: [5_000, 30_000, 150_000][rng.below(3) as usize],
         max_faults: rng.between(5, 60),
-        restart: weights.0,
-        transfer: weights.1,
+        restart,
+        transfer,
     };
     if is_enabled {
         faults.bursts = bursts;

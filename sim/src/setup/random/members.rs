@@ -26,14 +26,15 @@ pub(super) fn requests(rng: &mut Stream, setup: &mut Setup) {
 /// The intervals cover both overlapping and isolated requests.
 fn churn(rng: &mut Stream) -> Churn {
     let pause_min = rng.between(10_000, 400_000);
+    // Each weight is 0, which disables the request, in half of the runs.
     let mut weight = || rng.between(1, 10) as u32 * rng.below(2) as u32;
     let transfer = weight();
-    let one = weight();
+    let change_one = weight();
     Churn {
         pause_min,
         pause_max: pause_min + rng.between(20_000, 2_000_000),
         transfer,
-        change_one: one,
+        change_one,
         change_many: rng.between(1, 10) as u32,
     }
 }
@@ -48,14 +49,15 @@ pub(super) fn autopilot(rng: &mut Stream, setup: &mut Setup) {
         setup.autopilot = Some(policy);
         setup.learners = nodes - policy.target;
     }
-    let gone = rng.between(1, nodes);
-    let gone_at = rng.between(100_000, 4_000_000);
+    let failed_node = rng.between(1, nodes);
+    let failed_at = rng.between(100_000, 4_000_000);
     if is_enabled && rng.below(2) == 0 {
-        setup.faults.permanent_failure = gone;
-        setup.faults.permanent_failure_at = gone_at;
+        setup.faults.permanent_failure = failed_node;
+        setup.faults.permanent_failure_at = failed_at;
     }
 }
 
+/// Draws an autopilot policy. All times are in microseconds.
 fn policy(rng: &mut Stream, nodes: u64) -> Policy {
     let target = [3, nodes - 2][rng.below(2) as usize].max(3);
     let contact = rng.between(300_000, 600_000);
