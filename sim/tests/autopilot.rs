@@ -31,6 +31,7 @@ fn failed_voters_are_replaced_while_there_are_spares() {
         let mut world = World::new(&setup_with_spares());
         run(&mut world, 4_000_000);
         assert_eq!(voters(&world), [1, 2, 3]);
+        // Times are in microseconds. The autopilot demotes the dead voter and promotes a spare.
         world.act(&Action::Crash(victim)).unwrap();
         run(&mut world, 12_000_000);
         let current = voters(&world);

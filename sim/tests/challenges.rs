@@ -56,6 +56,8 @@ fn every_solution_is_accepted_from_a_recording() {
             "{id}"
         );
 
+        // Open the solved run as a shared link would: it is solved at its end, but not at its
+        // start.
         let (fresh, start) = begin(id);
         let mut shared = History::of(&history.recording());
         let mut lesson =
@@ -106,11 +108,13 @@ fn shortcuts_do_not_count() {
 fn verdict_is_per_branch_and_setup_is_fixed() {
     let (mut lesson, mut history) = begin("two-crowns");
     let start = history.position();
+    // Acting before the reader's starting point changes the challenge's setup.
     history.seek(start - 3);
     assert_eq!(
         attempt(&mut lesson, &mut history, &["isolate 1"]),
         Some(Verdict::Invalid)
     );
+    // The same action at the starting point, on the original branch, solves it.
     history.switch(0);
     history.seek(start);
     assert_eq!(
@@ -153,12 +157,12 @@ fn every_near_miss_is_reported() {
         for (id, script) in attempts.iter().filter(|(id, _)| *id == file.id) {
             let (mut lesson, mut history) = begin(id);
             let start = history.position();
-            for step in script.split("; ") {
-                if let Ok(millis) = step.parse::<u64>() {
+            for command in script.split("; ") {
+                if let Ok(millis) = command.parse::<u64>() {
                     let until = history.now() + millis * 1_000;
                     while lesson.advance(&mut history, until) == Advance::Played {}
                 } else {
-                    let action = Action::parse(step).unwrap();
+                    let action = Action::parse(command).unwrap();
                     history.act(action, history.now()).unwrap();
                 }
             }

@@ -11,6 +11,7 @@ fn run(world: &mut World, millis: u64) {
 
 /// A cluster with the server's timeouts in one data center, and its leader.
 fn cluster(seed: u64, lease_reads: bool) -> (World, u64) {
+    // Three or five nodes.
     let mut setup = Setup::playground(3 + seed % 2 * 2, seed);
     setup.timing.election_min = Span::millis(500);
     setup.timing.election_max = Span::millis(1_000);
@@ -38,6 +39,7 @@ fn failover_takes_under_100_ms_without_leases() {
         world.act(&Action::Crash(leader)).unwrap();
         run(&mut world, 10);
         (1..=world.setup().nodes).for_each(|node| world.hint_stopped(node, leader));
+        // Run until the new leader commits its first entry.
         while world.committed() == committed && world.now() < crashed + 5_000_000 && world.step() {}
         let millis = (world.now() - crashed) / 1_000;
         let expected = if lease_reads { 450..5_000 } else { 0..100 };
@@ -52,6 +54,7 @@ fn one_broken_link_does_not_depose_the_leader() {
         let (mut world, leader) = cluster(seed, false);
         let follower = leader % 3 + 1;
         let before = term(&world, leader);
+        // Cut one direction, then both, while the follower keeps suspecting its leader.
         for (from, to) in [(follower, leader), (leader, follower)] {
             world.act(&Action::Cut { from, to }).unwrap();
             for _ in 0..30 {

@@ -143,16 +143,16 @@ fn play(history: &mut History, count: u64) {
 }
 
 /// For each position: the state hash, the time and the ID of the last trace event.
-type Trail = Vec<(u64, u64, Option<u64>)>;
+type States = Vec<(u64, u64, Option<u64>)>;
 
-fn trail(history: &mut History) -> Trail {
+fn play_branch(history: &mut History) -> States {
     history.seek(0);
-    let mut trail = Vec::new();
+    let mut states = Vec::new();
     loop {
         let last = history.recent_events(1).last().map(|event| event.id);
-        trail.push((history.hash(), history.now(), last));
+        states.push((history.hash(), history.now(), last));
         if history.position() == history.end() {
-            return trail;
+            return states;
         }
         assert!(history.forward());
     }
@@ -175,20 +175,21 @@ proptest! {
         for step in steps {
             perform(&mut history, step);
         }
-        let mut trails = Vec::new();
+        // Play each branch from its start, then compare with seeking to random positions.
+        let mut branch_states = Vec::new();
         for branch in history.branches() {
             history.switch(branch.id);
             prop_assert_eq!(history.branch(), branch.id);
-            trails.push((branch.id, trail(&mut history)));
+            branch_states.push((branch.id, play_branch(&mut history)));
         }
         for (pick, position) in targets {
-            let (id, trail) = &trails[pick % trails.len()];
+            let (id, states) = &branch_states[pick % branch_states.len()];
             history.switch(*id);
-            let position = position % trail.len() as u64;
+            let position = position % states.len() as u64;
             history.seek(position);
             prop_assert_eq!(history.position(), position);
             let last = history.recent_events(1).last().map(|event| event.id);
-            prop_assert_eq!((history.hash(), history.now(), last), trail[position as usize]);
+            prop_assert_eq!((history.hash(), history.now(), last), states[position as usize]);
         }
         prop_assert_eq!(history.world().violation(), None);
     }
@@ -242,6 +243,7 @@ proptest! {
 #[test]
 fn branch_keeps_spans_that_parent_merged_later() {
     let mut history = History::new(Setup::playground(3, 0));
+    // The parent plays long enough to merge timeline spans, and the last action forks before that.
     for step in [
         UserStep::Act(Action::StallDisk(1)),
         UserStep::Act(Action::Clog { from: 3, to: 2 }),
@@ -273,27 +275,27 @@ fn linear_history(recording: &Recording, mut branch: usize) -> History {
     let mut last = u64::MAX;
     let mut actions = Vec::new();
     loop {
-        let line = &recording.branches[branch];
-        let shared = line
+        let recorded = &recording.branches[branch];
+        let shared = recorded
             .actions
             .iter()
             .rev()
             .filter(|action| action.event <= last);
         actions.extend(shared.cloned());
-        let Some((parent, event)) = line.from else {
+        let Some((parent, event)) = recorded.from else {
             break;
         };
         branch = parent;
         last = event;
     }
     actions.reverse();
-    let line = RecordedBranch {
+    let recorded = RecordedBranch {
         actions,
         end,
         ..RecordedBranch::default()
     };
     History::of(&Recording {
-        branches: vec![line],
+        branches: vec![recorded],
         ..Recording::new(recording.setup.clone())
     })
 }
@@ -347,6 +349,7 @@ fn follower_commit_is_caused_by_leader() {
         );
         commits && event.event.node.0 != leader
     });
+    // Follow the causes back from the follower's commit.
     let mut chain = vec![follower.expect("a follower commits")];
     while let Some(cause) = chain.last().and_then(|event| event.cause) {
         chain.push(history.event(cause).expect("causes are kept"));
@@ -502,6 +505,7 @@ fn branch_with_messages() -> (History, MessageCache) {
     assert!(done && history.branch() == 1);
     play(&mut history, 700);
     let mut messages = MessageCache::new(&history);
+    // Read overlapping intervals out of order, ten events at a time.
     for (from, to) in [(900, 1_000), (300, 700), (0, u64::MAX)] {
         while history.read_messages(&mut messages, from, to, 10) > 0 {}
     }
@@ -515,21 +519,26 @@ fn cached_messages_match_the_stage_view() {
     let mut seen = 0;
     for position in (1..=end).step_by(13) {
         history.seek(position);
-        for flight in history.stage(history.now(), None).flights {
-            let known = messages.get(flight.id).expect("the message is cached");
+        for message in history.stage(history.now(), None).flights {
+            let known = messages.get(message.id).expect("the message is cached");
             let MessageInFlight::Peer(cached) = &known.message else {
                 panic!("{known:?} should be a peer message");
             };
-            let identity = |flight: &raftwerk_wire::view::InFlightMessage| {
-                (flight.from, flight.to, flight.sent, flight.content.clone())
+            let identity = |message: &raftwerk_wire::view::InFlightMessage| {
+                (
+                    message.from,
+                    message.to,
+                    message.sent,
+                    message.content.clone(),
+                )
             };
-            assert_eq!(identity(cached), identity(&flight));
+            assert_eq!(identity(cached), identity(&message));
             assert!(
-                known.sent_in_event.is_some_and(|left| left <= position),
+                known.sent_in_event.is_some_and(|sent| sent <= position),
                 "{known:?}"
             );
             assert!(
-                known.outcome.is_none_or(|end| end.event > position),
+                known.outcome.is_none_or(|outcome| outcome.event > position),
                 "{known:?}"
             );
             seen += 1;
@@ -548,11 +557,10 @@ fn branch_has_only_its_own_messages_and_landmarks() {
         history.seek(message.sent_in_event.expect("the whole branch is cached"));
         let view = history.stage(history.now(), None);
         let is_in_flight = match &message.message {
-            MessageInFlight::Peer(flight) => view.flights.iter().any(|other| other.id == flight.id),
-            MessageInFlight::Client(flight) => view
-                .client_flights
-                .iter()
-                .any(|other| other.id == flight.id),
+            MessageInFlight::Peer(sent) => view.flights.iter().any(|other| other.id == sent.id),
+            MessageInFlight::Client(sent) => {
+                view.client_flights.iter().any(|other| other.id == sent.id)
+            }
         };
         assert!(is_in_flight, "{message:?}");
     }
@@ -582,6 +590,7 @@ fn idle_history_stays_within_memory_budget() {
     for _ in 0..25 {
         assert_eq!(history.run_until(u64::MAX, 10_000), 10_000);
         assert!(history.world().memory_estimate() < 2 * world);
+        // 32 MiB of snapshots, 1 MiB of slack, and four bytes per event.
         let allowed = (33 << 20) + 4 * history.position();
         assert!(history.memory_estimate() < allowed, "{allowed}");
     }

@@ -65,8 +65,8 @@ fn play_extreme_variants(setup: &Setup) -> u64 {
 #[test]
 fn extreme_setup_values_do_not_panic() {
     let setups = [3, 12, 40].map(Setup::random);
-    let quiet = Setup::playground(5, 1).with_autopilot(Some(3));
-    for setup in setups.iter().chain([&quiet]) {
+    let fault_free = Setup::playground(5, 1).with_autopilot(Some(3));
+    for setup in setups.iter().chain([&fault_free]) {
         let played = play_extreme_variants(setup);
         assert!(played > 100, "{played} were played");
     }
@@ -84,6 +84,7 @@ fn combined_extreme_values_do_not_panic() {
         paths.clear();
         collect_number_paths(&changed, "", &mut paths);
         let mut label = format!("seed {}", seed % 50);
+        // Set two to five random numbers to extreme values.
         for _ in 0..2 + draw(4) {
             let path = &paths[draw(paths.len())];
             let extreme = EXTREME_VALUES[draw(EXTREME_VALUES.len())];

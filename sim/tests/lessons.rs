@@ -124,23 +124,24 @@ fn false_claims(
 ) -> Vec<String> {
     seen.read(history);
     let view = history.view(history.now());
-    let facts = EvalContext {
+    let context = EvalContext {
         view: &view,
         trace: &seen.trace,
     };
-    let said = lesson
+    let caption = lesson
         .caption(history)
         .expect("a lesson begins with a text");
     let steps = all_steps(&file.steps);
-    let has_caption = |step: &&&Step| step.caption.as_ref() == Some(&said.key);
+    let has_caption = |step: &&&Step| step.caption.as_ref() == Some(&caption.key);
     let step = steps
         .iter()
         .find(has_caption)
         .expect("a step has this caption");
-    let holds =
-        |claim: &&String| Expression::parse(claim).and_then(|claim| claim.holds(facts)) == Ok(true);
+    let holds = |claim: &&String| {
+        Expression::parse(claim).and_then(|claim| claim.holds(context)) == Ok(true)
+    };
     let failures = step.expect.iter().filter(|claim| !holds(claim));
-    let describe = |claim| format!("{}, {:?}: {claim}", file.id, said.key);
+    let describe = |claim| format!("{}, {:?}: {claim}", file.id, caption.key);
     failures.map(describe).collect()
 }
 
@@ -156,8 +157,10 @@ fn every_caption_matches_the_view() {
             while play_to_next_stop(&mut lesson, &mut history) {
                 failures.extend(false_claims(&file, &lesson, &history, &mut seen));
             }
-            let ways = lesson.view(&history, "en").forks;
-            let Some((name, _)) = ways.first() else { break };
+            let forks = lesson.view(&history, "en").forks;
+            let Some((name, _)) = forks.first() else {
+                break;
+            };
             lesson.take_fork(&mut history, name).unwrap();
             seen = Observations::default();
         }
@@ -175,19 +178,20 @@ fn next_caption_comes_within_ten_seconds() {
         let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
         let mut playhead = history.now();
         let mut frames = 0;
-        let mut pace = Advance::Played;
-        while pace != Advance::Uncontrolled {
+        // Play frame by frame, and count the frames between two captions.
+        let mut advance = Advance::Played;
+        while advance != Advance::Uncontrolled {
             let paced = lesson.time_after(&history, playhead, FRAME);
             playhead = paced.unwrap_or(playhead + FRAME);
             frames += 1;
-            pace = Advance::Played;
-            while pace == Advance::Played {
-                pace = lesson.advance(&mut history, playhead);
+            advance = Advance::Played;
+            while advance == Advance::Played {
+                advance = lesson.advance(&mut history, playhead);
             }
-            if pace == Advance::Stop {
+            if advance == Advance::Stop {
                 if frames > 10 * 60 {
-                    let said = lesson.caption(&history).map(|said| &said.key);
-                    failures.push(format!("{id}: {} s to {said:?}", frames / 60));
+                    let caption = lesson.caption(&history).map(|caption| &caption.key);
+                    failures.push(format!("{id}: {} s to {caption:?}", frames / 60));
                 }
                 lesson.perform_task();
                 playhead = history.now();
@@ -233,8 +237,11 @@ fn captions_are_tied_to_their_positions() {
     let won = lesson.view(&history, "en");
     let question = won.question.expect("the question is shown with its answer");
     assert_eq!((question.chosen, question.correct), (Some(0), Some(1)));
-    let why = question.explanation.expect("a wrong answer has a reason");
-    assert!(why.starts_with("With two votes each"), "{why}");
+    let explanation = question.explanation.expect("a wrong answer has a reason");
+    assert!(
+        explanation.starts_with("With two votes each"),
+        "{explanation}"
+    );
     play_to_end(&mut lesson, &mut history);
     assert_eq!(lesson.view(&history, "en").question, None);
     // After rewinding, the solution is hidden again and the lesson stops at the same texts.
@@ -277,8 +284,8 @@ fn alternative_branch_starts_at_its_fork() {
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
     play_to_end(&mut lesson, &mut history);
     let main_branch = history.branch();
-    let ways = lesson.view(&history, "en").forks;
-    assert_eq!(ways[0].1, "What if S1 first commits an entry of term 4?");
+    let forks = lesson.view(&history, "en").forks;
+    assert_eq!(forks[0].1, "What if S1 first commits an entry of term 4?");
     lesson.take_fork(&mut history, "way").unwrap();
     assert_ne!(history.branch(), main_branch);
     // The question stays, and has another answer here.
@@ -351,13 +358,14 @@ fn lesson_resumes_at_saved_position() {
     };
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
     let mut pauses = 0;
+    // Save and resume at every stop, first on the main path and then on the fork named "way".
     for fork in [None, Some("way")] {
         if let Some(fork) = fork {
             lesson.take_fork(&mut history, fork).unwrap();
         }
         loop {
-            let pace = lesson.advance(&mut history, ANY_TIME);
-            if pace == Advance::Played {
+            let advance = lesson.advance(&mut history, ANY_TIME);
+            if advance == Advance::Played {
                 continue;
             }
             lesson.choose(&history, 1);
@@ -366,7 +374,7 @@ fn lesson_resumes_at_saved_position() {
                 resumed.view(&resumed_history, "en"),
                 lesson.view(&history, "en")
             );
-            if pace == Advance::Uncontrolled {
+            if advance == Advance::Uncontrolled {
                 break;
             }
             pauses += 1;

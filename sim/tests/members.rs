@@ -146,6 +146,7 @@ fn majority_makes_progress_after_lost_promotion() {
             break leader;
         }
     };
+    // The remaining voter. Isolating it lets the second leader replicate only to the learner, S4.
     let third = 1 + 2 + 3 - first - second;
     world.act(&Action::Isolate(third)).unwrap();
     run(&mut world, 1_000_000);

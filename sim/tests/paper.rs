@@ -115,7 +115,7 @@ fn a_released_link_with_the_paper_rules_keeps_its_hash() {
 fn terms_at(lesson: &mut Lesson, history: &mut History, caption: &str) -> Vec<String> {
     while lesson
         .caption(history)
-        .is_none_or(|said| said.key != caption)
+        .is_none_or(|shown| shown.key != caption)
     {
         assert!(play_to_next_stop(lesson, history), "no caption {caption}");
     }

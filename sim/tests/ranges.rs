@@ -78,7 +78,7 @@ fn messages_to_uncreated_replica_are_harmless() {
             .to_world()
             .peer_messages()
             .iter()
-            .any(|flight| flight.to == 4)
+            .any(|message| message.to == 4)
     });
     assert!(cluster.group(1).raft(4).is_none());
     cluster.finish().unwrap();
@@ -89,6 +89,8 @@ fn messages_to_uncreated_replica_are_harmless() {
 /// destroyed and recreated them, they could vote twice in one term.
 #[test]
 fn hard_state_survives_power_cut_during_range_change() {
+    // Cut the power at varying times after the new range appears. `votes` counts the runs that
+    // reach the dangerous case.
     let mut votes = 0;
     for delay_ticks in 0..30 {
         let mut cluster = loaded_cluster();
@@ -162,6 +164,7 @@ fn replica_is_destroyed_during_snapshot_transfer() {
 #[test]
 fn write_routed_by_stale_map_reaches_its_range() {
     let mut cluster = loaded_cluster();
+    // Node 4 is cut off, so its map does not get the new range.
     cluster.act_when_idle(vec![Event::CutOff(vec![4]), Event::add("s", "g", "m")]);
     run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
     let before = cluster.totals().misrouted;
@@ -184,6 +187,7 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
     let old = cluster.view().report(1).unwrap().replica;
     let name = range.name.clone();
     let from = range.node_of(old).unwrap();
+    // Move the leader's replica off its node while that node is cut off, so it keeps its old map.
     cluster.act_when_idle(vec![
         Event::CutOff(vec![from]),
         Event::Change(RangeChange::Move { name, from, to: 4 }),
@@ -206,6 +210,7 @@ fn range_uses_up_to_31_replica_ids() {
     setup.has_more_ids = true;
     let mut cluster = Cluster::new(setup, 0);
     cluster.act_when_idle(vec![Event::add("r", "a", "g"), Event::Load(200_000)]);
+    // Rotate the replicas through four nodes. Each move uses a new ID, from 4 to 31.
     for to in (0..28).map(|round| (round + 3) % 4 + 1) {
         let name = "r".into();
         let from = to % 4 + 1;
@@ -298,6 +303,7 @@ fn majority_healing_keeps_quorum_of_unstarted_range() {
 #[test]
 fn failed_transfer_is_retried_after_target_responds() {
     let cluster = loaded_cluster();
+    // Replay range 1 on its own, and lose the TimeoutNow of a transfer to the preferred replica.
     let mut world = History::of_run(&cluster.run_of(1)).world().clone();
     let mut view = cluster.view().clone();
     view.map.ranges[0].preferred = 2;
@@ -310,15 +316,18 @@ fn failed_transfer_is_retried_after_target_responds() {
     let request = world
         .peer_messages()
         .into_iter()
-        .find(|flight| flight.kind == "TimeoutNow");
+        .find(|message| message.kind == "TimeoutNow");
     world.act(&Action::Drop(request.unwrap().id)).unwrap();
-    let step = |world: &raftwerk_sim::World| {
+    // The step that placement would take next, once the failed transfer has ended.
+    let next_step = |world: &raftwerk_sim::World| {
         let raft = world
             .raft(1)
             .filter(|raft| raft.view().transfer().is_none())?;
         view.next_step(&LeaderReport::of(1, 1, raft, world.store(1)?)?)
     };
-    assert!((0..1_000).any(|_| world.step() && step(&world) == Some(ReconfigureStep::Transfer(2))));
+    assert!(
+        (0..1_000).any(|_| world.step() && next_step(&world) == Some(ReconfigureStep::Transfer(2)))
+    );
     world
         .act(&Action::Transfer {
             node: 1,
@@ -333,6 +342,7 @@ fn split_survives_power_cut_at_any_time() {
     let mut start = loaded_cluster();
     start.act_when_idle(vec![split(), Event::Load(500_000)]);
     run_until(&mut start, |cluster| cluster.map().migration.is_some());
+    // Every three ticks of the migration, cut the power in a copy of the cluster.
     while start.map().migration.is_some() {
         let mut cluster = start.clone();
         (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
@@ -380,6 +390,7 @@ fn main_run_fits_in_link_after_many_map_changes() {
 fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
     let history = History::of_run(run);
     let original = cluster.group(group).to_world();
+    // Each world with the time at which its group started.
     let worlds = [(history.world(), 0), (&original, cluster.now() - run.until)];
     for id in 1..=original.setup().nodes {
         let [replayed, expected] = worlds.map(|(world, start)| {

@@ -33,7 +33,7 @@ fn play(file: Arc<ScenarioFile>) -> (History, usize) {
 fn each_mutant_violates_safety_in_a_short_run() {
     for file in rules() {
         let id = &file.id;
-        let (mut history, texts) = play(file.clone());
+        let (mut history, captions) = play(file.clone());
         let violation = history.world().violation().expect(id);
         assert!(SAFETY_CHECKS.contains(&violation.check), "{id}");
         let events = history.recent_events(usize::MAX);
@@ -41,8 +41,8 @@ fn each_mutant_violates_safety_in_a_short_run() {
         let terms = terms.unwrap_or(0);
         let events = history.position();
         assert!(
-            texts <= 5 && terms <= 4 && events <= 150,
-            "{id}: {texts} texts, {terms} terms, {events} events"
+            captions <= 5 && terms <= 4 && events <= 150,
+            "{id}: {captions} texts, {terms} terms, {events} events"
         );
         // Continuing the run must not panic, which would crash the web UI.
         history.run_until(history.now() + 200_000_000, 2_000);
@@ -76,6 +76,7 @@ fn the_displayed_diff_matches_the_source_and_the_mutant() {
         let id = &file.id;
         let sources = &file.broken.as_ref().unwrap().source;
         let rule = Rule::named(id);
+        // The context and removed lines must appear in the source file.
         for source in sources {
             let text = std::fs::read_to_string(root.join(&source.file)).unwrap();
             let real: Vec<&str> = text.lines().map(str::trim).collect();
@@ -87,6 +88,8 @@ fn the_displayed_diff_matches_the_source_and_the_mutant() {
                 source.file
             );
         }
+        // The added and removed lines must equal those of the real mutant, in the core or another
+        // crate.
         let core = rule
             .iter()
             .flat_map(|rule| rule.edits())

@@ -88,12 +88,15 @@ fn lagging_follower_catches_up_from_snapshot() {
         .expect("the action is valid");
     run(&mut world, 3_000_000);
     let view = world.view(world.now());
-    let from = node(&view, leader);
-    let to = node(&view, follower);
+    let leader_view = node(&view, leader);
+    let follower_view = node(&view, follower);
     assert_eq!(world.counts().installs, 1);
-    assert_eq!(to.store.digest, from.store.digest);
-    assert_eq!((to.commit, to.applied), (from.commit, from.commit));
-    assert!(to.first > 1);
+    assert_eq!(follower_view.store.digest, leader_view.store.digest);
+    assert_eq!(
+        (follower_view.commit, follower_view.applied),
+        (leader_view.commit, leader_view.commit)
+    );
+    assert!(follower_view.first > 1);
     // It restarts from the received snapshot, and can lead.
     world
         .act(&Action::Crash(follower))

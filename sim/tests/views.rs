@@ -31,8 +31,8 @@ fn view(world: &World) -> ClusterView {
     world.view(world.now())
 }
 
-fn field<'a>(flight: &'a InFlightClientMessage, name: &str) -> Option<&'a str> {
-    let fields = &flight.content.fields;
+fn field<'a>(message: &'a InFlightClientMessage, name: &str) -> Option<&'a str> {
+    let fields = &message.content.fields;
     let found = fields.iter().find(|(field, _)| field == name);
     found.map(|(_, value)| value.as_str())
 }
@@ -41,9 +41,9 @@ fn field<'a>(flight: &'a InFlightClientMessage, name: &str) -> Option<&'a str> {
 fn until_idle(world: &mut World) -> Vec<InFlightClientMessage> {
     let mut seen: Vec<InFlightClientMessage> = Vec::new();
     loop {
-        for flight in view(world).client_flights {
-            if seen.iter().all(|known| known.id != flight.id) {
-                seen.push(flight);
+        for message in view(world).client_flights {
+            if seen.iter().all(|known| known.id != message.id) {
+                seen.push(message);
             }
         }
         if world.is_idle(1) || !world.step() {
@@ -58,14 +58,14 @@ fn requests_and_responses_are_visible_in_flight() {
     let follower = leader % 5 + 1;
     send_request(&mut world, follower, put());
     let sent_at = world.now();
-    let flights = until_idle(&mut world);
-    let exchange: Vec<(&str, u64, Option<bool>)> = flights
+    let messages = until_idle(&mut world);
+    let exchange: Vec<(&str, u64, Option<bool>)> = messages
         .iter()
-        .map(|flight| {
+        .map(|message| {
             (
-                flight.content.kind.as_str(),
-                flight.node,
-                flight.content.accepted,
+                message.content.kind.as_str(),
+                message.node,
+                message.content.accepted,
             )
         })
         .collect();
@@ -78,26 +78,26 @@ fn requests_and_responses_are_visible_in_flight() {
         ("Answer", leader, Some(true)),
     ];
     assert_eq!(exchange, expected);
-    assert_eq!(flights[0].sent, sent_at);
-    for (at, flight) in flights.iter().enumerate() {
-        assert_eq!(flight.content.reply, at % 2 == 1);
-        let due = flight.due.expect("the simulator knows when it arrives");
-        assert!((10_000..=20_000).contains(&(due - flight.sent)), "{due}");
+    assert_eq!(messages[0].sent, sent_at);
+    for (at, message) in messages.iter().enumerate() {
+        assert_eq!(message.content.reply, at % 2 == 1);
+        let due = message.due.expect("the simulator knows when it arrives");
+        assert!((10_000..=20_000).contains(&(due - message.sent)), "{due}");
     }
     // Each message is sent when the previous one arrives.
     for pair in [[0, 1], [1, 2], [3, 4]] {
-        assert_eq!(flights[pair[0]].due, Some(flights[pair[1]].sent));
+        assert_eq!(messages[pair[0]].due, Some(messages[pair[1]].sent));
     }
-    assert_eq!(field(&flights[4], "request"), Some("put x=1"));
+    assert_eq!(field(&messages[4], "request"), Some("put x=1"));
     let hint = format!("S{leader}");
     assert_eq!(
-        field(&flights[1], "leader hint"),
+        field(&messages[1], "leader hint"),
         Some(hint.as_str()),
         "{:?}",
-        flights[1]
+        messages[1]
     );
     assert_eq!(
-        field(&flights[5], "response"),
+        field(&messages[5], "response"),
         Some("written as revision 2")
     );
 }
@@ -148,7 +148,7 @@ fn client_messages_can_be_dropped_delivered_and_duplicated() {
     assert!(view(&world).client_flights.is_empty());
     assert!(world.act(&Action::Drop(first)).is_err());
     let flights = until_idle(&mut world);
-    assert!(flights.iter().any(|flight| flight.content.kind == "Put"));
+    assert!(flights.iter().any(|message| message.content.kind == "Put"));
 
     send_request(&mut world, leader, put());
     let id = view(&world).client_flights[0].id;
@@ -203,19 +203,23 @@ fn stage_view_is_subset_of_full_view() {
 /// Removes the fields that the stage view omits.
 fn reduce_to_stage(mut view: ClusterView) -> ClusterView {
     view.checks.clear();
-    for flight in &mut view.flights {
-        flight.content.fields.clear();
-        flight.content.node_fields.clear();
+    for message in &mut view.flights {
+        message.content.fields.clear();
+        message.content.node_fields.clear();
     }
-    for flight in &mut view.client_flights {
-        flight.content.fields.clear();
-        flight.content.node_fields.clear();
+    for message in &mut view.client_flights {
+        message.content.fields.clear();
+        message.content.node_fields.clear();
     }
     for client in &mut view.clients {
         let earlier = client.done.len().saturating_sub(1);
         client.done.drain(..earlier);
     }
-    for node in view.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
+    for node in view
+        .nodes
+        .iter_mut()
+        .filter_map(|node_card| node_card.view.as_mut())
+    {
         node.log.entries.clear();
         node.log.first_shown = node.log.last + 1;
         node.peers.clear();

@@ -61,10 +61,10 @@ fn send_request(world: &mut World, node: u64, op: Op) -> OperationView {
 #[test]
 fn same_seed_gives_same_run() {
     for seed in 0..10 {
-        let trail = state_hashes(seed, 2_000);
-        assert_eq!(trail, state_hashes(seed, 2_000));
-        assert_ne!(trail, state_hashes(seed + 1, 2_000));
-        assert!(trail.windows(2).all(|pair| pair[0] != pair[1]));
+        let hashes = state_hashes(seed, 2_000);
+        assert_eq!(hashes, state_hashes(seed, 2_000));
+        assert_ne!(hashes, state_hashes(seed + 1, 2_000));
+        assert!(hashes.windows(2).all(|pair| pair[0] != pair[1]));
     }
     assert_eq!(state_hashes_digest(1, 500), state_hashes_digest(1, 500));
 }
@@ -205,6 +205,7 @@ fn crash_loses_only_unsynced_writes() {
         op: put("x", "1"),
     };
     world.act(&action).unwrap();
+    // Entry 4 is the write, after the membership, the no-op and the session.
     while view(&world).nodes[0].view.as_ref().unwrap().log.last < 4 {
         assert!(world.step());
     }

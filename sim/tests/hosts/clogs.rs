@@ -30,6 +30,7 @@ fn clog_holds_messages_and_releases_them_together() {
     let from = leader;
     let to = follower;
     act(&mut world, Action::Clog { from, to });
+    // Write three times while the leader cannot reach this follower.
     let before = node(&world, follower).log.last;
     for value in ["1", "2", "3"] {
         let key = "x".to_string();
@@ -50,6 +51,7 @@ fn clog_holds_messages_and_releases_them_together() {
         before,
         "no entry passes the clog"
     );
+    // The IDs of the messages that the clog holds back.
     let held = |world: &World| -> Vec<u64> {
         let flights = world.view(0).flights;
         let held_flights = flights.iter().filter(|flight| flight.held);
@@ -64,6 +66,7 @@ fn clog_holds_messages_and_releases_them_together() {
     assert!(waiting.len() >= 3, "{waiting:?}");
     assert_eq!(waiting.len() as u64, injected(&world, HELD), "none is lost");
     assert_eq!(clogs_in_view(&world), [(from, to, waiting.len())]);
+    // A held message can be dropped, but not released while the link is clogged.
     act(&mut world, Action::Drop(waiting[1]));
     assert_eq!(clogs_in_view(&world), [(from, to, waiting.len() - 1)]);
     let waiting = held(&world);
@@ -72,6 +75,7 @@ fn clog_holds_messages_and_releases_them_together() {
         .unwrap_err()
         .to_string();
     assert!(message.contains("is clogged"), "{message}");
+    // Unclogging delivers all of them at the same instant.
     act(&mut world, Action::Unclog { from, to });
     assert_eq!(held(&world), Vec::<u64>::new());
     assert_eq!(clogs_in_view(&world), []);

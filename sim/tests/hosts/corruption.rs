@@ -31,9 +31,9 @@ fn put(world: &mut World, leader: u64, value: u64) {
 }
 
 /// Nodes that take snapshots often and keep none of the entries that a snapshot covers.
-fn setup(nodes: u64, newcomers: u64) -> Setup {
+fn setup(nodes: u64, spares: u64) -> Setup {
     let mut setup = Setup::playground(nodes, 1);
-    setup.spares = newcomers;
+    setup.spares = spares;
     setup.limits.snapshot_entries = 4;
     setup.limits.retained_entries = 0;
     setup
@@ -61,12 +61,14 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
         NodeCondition::Up,
         "a running node does not read its hard state"
     );
+    // The only spare is reserved for `follower`, so the remaining voter cannot be corrupted too.
     let third = 1 + 2 + 3 - leader - follower;
     let message = world
         .act(&Action::CorruptVote(third))
         .unwrap_err()
         .to_string();
     assert!(message.contains("no new node left"), "{message}");
+    // The restart detects the corruption, and the machine returns as S4.
     act(&mut world, Action::Crash(follower));
     act(&mut world, Action::Restart(follower));
     assert_eq!(injected(&world, "no start without term and vote"), 1);
@@ -88,6 +90,7 @@ fn d9_node_with_corrupt_vote_returns_under_new_id() {
 fn new_term_repairs_corrupt_hard_state() {
     let (mut world, leader, follower) = stable_cluster(&setup(4, 1), 1);
     act(&mut world, Action::CorruptVote(follower));
+    // An election makes the follower rewrite its term and vote.
     act(&mut world, Action::Isolate(leader));
     run(&mut world, 5_000_000);
     act(&mut world, Action::Heal);
@@ -136,8 +139,10 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     let (mut world, leader, follower) = stable_cluster(&setup(3, 0), 12);
     act(&mut world, Action::CorruptSnapshot(follower));
     act(&mut world, Action::Crash(follower));
+    // With the leader isolated, the third node needs the follower's vote to be elected.
     act(&mut world, Action::Isolate(leader));
     act(&mut world, Action::Restart(follower));
+    // The fault counters show that the node detected the corruption and started as suspect.
     assert_eq!(injected(&world, "rotten snapshot found"), 1);
     assert_eq!(injected(&world, "start with damaged log"), 1);
     let view = node(&world, follower);
@@ -153,6 +158,7 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
         Some(leader),
         "a suspect node does not vote"
     );
+    // The leader repairs the follower's log.
     act(&mut world, Action::Reconnect(leader));
     run(&mut world, 3_000_000);
     assert_eq!(injected(&world, "damaged log trusted again"), 1);
@@ -165,6 +171,7 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
 fn d3_leader_replaces_corrupt_snapshot_before_sending() {
     let (mut world, leader, follower) = stable_cluster(&setup(3, 0), 2);
     act(&mut world, Action::Crash(follower));
+    // These writes compact the leader's log, so the follower will need a snapshot.
     (0..12).for_each(|value| put(&mut world, leader, value));
     act(&mut world, Action::CorruptSnapshot(leader));
     act(&mut world, Action::Restart(follower));

@@ -41,6 +41,7 @@ fn busy_host_batches_inputs_into_one_write() {
     for client in 1..=16 {
         send_request(&mut world, client, leader, put("x", "1"));
     }
+    // Find the event that appends the most commands to an idle disk, and count its disk writes.
     let mut largest_batch = 0;
     let mut writing = 0;
     while !(1..=16).all(|client| world.is_idle(client)) {
@@ -85,6 +86,7 @@ fn slow_state_machine_delays_responses_and_reads() {
         assert_eq!(last_operation(&world, 0), None);
     }
     assert!(max_lag > 0, "committed and not yet applied");
+    // Read through a node that has not applied the write yet. The read must wait for it.
     if node(&world, follower).applied == world.committed() {
         follower = follower % 3 + 1;
     }
@@ -123,6 +125,7 @@ fn d8_leader_with_stalled_disk_transfers_leadership() {
         Role::Leader,
         "an idle leader does not notice the stall"
     );
+    // A write makes the leader wait for its disk.
     send_request(&mut world, 1, leader, put("x", "1"));
     let mut transferred = false;
     let until = world.now() + 3_000_000;
@@ -198,26 +201,26 @@ fn entries_lost_in_a_follower_crash_are_resent() {
 /// Up to the first stall, a world with stalls is identical to the world without them.
 #[test]
 fn fault_class_does_not_shift_other_streams() {
-    let mut with = Setup::random(3);
-    with.faults.stall_pause_min = 5_000_000;
-    with.faults.stall_pause_max = 6_000_000;
-    with.faults.stall_min = 1_000_000;
-    with.faults.stall_max = 1_000_000;
-    let mut without = with.clone();
-    without.faults.stall_pause_min = 0;
-    without.faults.stall_pause_max = 0;
-    let mut with = World::new(&with);
-    let mut without = World::new(&without);
-    while with.next_time().is_some_and(|next| next < 5_000_000) {
-        assert!(with.step() && without.step());
-        let now = with.now();
-        assert_eq!(with.view(now), without.view(now));
+    let mut with_stalls = Setup::random(3);
+    with_stalls.faults.stall_pause_min = 5_000_000;
+    with_stalls.faults.stall_pause_max = 6_000_000;
+    with_stalls.faults.stall_min = 1_000_000;
+    with_stalls.faults.stall_max = 1_000_000;
+    let mut without_stalls = with_stalls.clone();
+    without_stalls.faults.stall_pause_min = 0;
+    without_stalls.faults.stall_pause_max = 0;
+    let mut with_stalls = World::new(&with_stalls);
+    let mut without_stalls = World::new(&without_stalls);
+    while with_stalls.next_time().is_some_and(|next| next < 5_000_000) {
+        assert!(with_stalls.step() && without_stalls.step());
+        let now = with_stalls.now();
+        assert_eq!(with_stalls.view(now), without_stalls.view(now));
     }
-    assert!(with.events() > 1_000);
+    assert!(with_stalls.events() > 1_000);
     let differs = (0..20_000).any(|_| {
-        with.step();
-        without.step();
-        with.view(0) != without.view(0)
+        with_stalls.step();
+        without_stalls.step();
+        with_stalls.view(0) != without_stalls.view(0)
     });
     assert!(differs, "a stall changes something");
 }

@@ -157,6 +157,7 @@ fn new_node_joins_as_learner_and_replaces_voter() {
     // Replacing a voter requires joint consensus.
     let voters: Vec<u64> = (1..=4).filter(|id| *id != follower).collect();
     act(&mut world, change(voters.clone(), vec![]));
+    // Until the change commits, collect (is joint, nodes that have persisted the membership).
     let mut seen = Vec::new();
     while node(&world, leader).voters != voters || node(&world, leader).confirmed.is_some() {
         assert!(world.step());
@@ -164,12 +165,14 @@ fn new_node_joins_as_learner_and_replaces_voter() {
         let joint = !view.outgoing.is_empty();
         seen.extend(view.confirmed.map(|confirmed| (joint, confirmed)));
     }
+    // Both the joint and the final membership are first persisted by the leader alone.
     for joint in [true, false] {
         assert!(seen.contains(&(joint, vec![leader])), "{joint}: {seen:?}");
     }
     run(&mut world, 500_000);
     assert_eq!(node(&world, 4).voters, voters);
     assert_eq!(node(&world, leader).confirmed, None);
+    // A world has at most nine nodes.
     for next in 5..=9 {
         act(&mut world, Action::Join(next));
     }

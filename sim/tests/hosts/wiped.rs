@@ -60,6 +60,7 @@ fn x5_unsurvivable_faults_are_not_injected() {
         .newest_leader()
         .expect("a leader is elected within 3 s");
     let follower = leader % 3 + 1;
+    // With two voters, neither may be wiped.
     let change = Action::Reconfigure {
         node: leader,
         voters: vec![leader, follower],
