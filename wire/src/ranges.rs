@@ -105,9 +105,11 @@ pub struct KeyRange {
     /// Replicas, sorted by ID.
     pub replicas: Vec<Replica>,
     /// The initial voters have replica IDs from `lost` + 1 to this value.
+    #[serde(rename = "founders")]
     pub founders: u64,
     /// Highest replica ID used before the last recovery.
     #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(rename = "lost")]
     pub lost: u64,
     /// Number of recoveries.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -253,13 +255,14 @@ impl RangeMap {
         self.ranges.iter().find(|range| range.name == name)
     }
 
-    /// All groups except `main`: the ranges, and a migration's spare range.
+    /// All groups except `main`: the ranges, and the range without an interval that a migration may
+    /// have.
     pub fn groups(&self) -> impl Iterator<Item = &KeyRange> {
-        let spare = self
+        let unrouted = self
             .migration
             .as_ref()
             .and_then(|migration| migration.spare.as_ref());
-        self.ranges.iter().chain(spare)
+        self.ranges.iter().chain(unrouted)
     }
 
     /// The range with this group.
@@ -344,7 +347,7 @@ impl RangesView {
         at.ok().map(|at| &self.reports[at])
     }
 
-    /// The health of a node. One that is not a member is dead.
+    /// The health of a node. A node that is not a member counts as dead.
     #[must_use]
     pub fn health(&self, node: u64) -> Health {
         self.position(node)

@@ -12,15 +12,21 @@ impl RangeMap {
     }
 
     /// The bounds within which a store of this range has every migrated key, given that it has
-    /// finished the migrations up to `ended`.
+    /// finished the migrations up to ID `last_finished`.
     #[must_use]
-    pub fn complete_bounds(&self, range: &KeyRange, ended: u64) -> Option<(String, String)> {
+    pub fn complete_bounds(
+        &self,
+        range: &KeyRange,
+        last_finished: u64,
+    ) -> Option<(String, String)> {
         let (from, to) = match self
             .incoming_migration(range.group)
-            .filter(|migration| migration.id > ended)
+            .filter(|migration| migration.id > last_finished)
         {
-            _ if ended < range.received => return None,
+            // The store has missed a completed migration.
+            _ if last_finished < range.received => return None,
             None => (&range.from, &range.to),
+            // Exclude the incoming interval, which is at the range's upper or lower end.
             Some(state) if state.from != range.from => (&range.from, &state.from),
             Some(state) if state.to != range.to => (&state.to, &range.to),
             Some(_) => return None,

@@ -144,6 +144,8 @@ mod tests {
         }
     }
 
+    /// A copy of lease 7. `mark` identifies the shared lease, and the anchors are keys of the
+    /// groups that have other copies.
     fn copy(mark: u64, anchors: &[&str]) -> Option<Lease> {
         let anchors = anchors.iter().map(|key| key.as_bytes().into()).collect();
         Some(Lease {
@@ -152,7 +154,8 @@ mod tests {
         })
     }
 
-    /// Searches from `main`, which knows only of group 1.
+    /// Searches from `main`, which knows only of group 1. `last` is group 2's lease with the same
+    /// ID.
     fn search(last: Option<Lease>) -> CopySearch {
         let leases = [copy(5, &["a", "b"]), copy(5, &["a", "b", "c"]), last];
         let mut search = CopySearch::new(0);
@@ -208,6 +211,8 @@ mod tests {
 
     #[test]
     fn a_renewal_waits_only_for_a_target_that_has_the_interval() {
+        // Returns (awaits activation, overlaps the migration) for a search that visited groups 0 to
+        // 2.
         let waits = |source, target, phase| {
             let state = KeyMigration {
                 source,

@@ -102,6 +102,7 @@ impl RangeMap {
             Action::CancelMove(group) => {
                 let range = self.range_mut(group);
                 range.moving = generation;
+                // The arriving replica now leaves, and the leaving replica stays.
                 for replica in &mut range.replicas {
                     replica.leaving = std::mem::take(&mut replica.arriving);
                 }
@@ -124,6 +125,7 @@ impl RangeMap {
                 range.leader_pinned = pinned;
             }
             Action::Label(ref label) => {
+                // The map stores only labels that differ from the default.
                 self.labels.retain(|old| old.node != label.node);
                 if !label.accepts_replicas() || label.full || !label.zone.is_empty() {
                     self.labels.push(label.clone());

@@ -76,6 +76,8 @@ impl RangeMap {
             Keys::Between(first, end) => (first, Some(&end[..])),
             Keys::From(first) => (first, None),
         };
+        // Walk the ranges in key order. `covered` is where the ranges so far end, or `None` if they
+        // are unbounded. Any gap, including the DNS keys, belongs to `main`.
         let mut owners = Vec::new();
         let mut has_gap = keys.overlap(&dns()).is_some();
         let mut covered = Some(&first[..]);

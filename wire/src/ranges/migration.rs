@@ -34,6 +34,7 @@ pub struct KeyMigration {
     pub phase: MigrationPhase,
     /// A range that owns no interval: a new target before the switch, or an emptied source after
     /// it. Retired when the migration ends.
+    #[serde(rename = "spare")]
     pub spare: Option<KeyRange>,
     /// Number of keys to migrate, or 0 if not yet known.
     pub keys: u64,
@@ -74,10 +75,10 @@ pub enum MigrationEvent {
     Switch {
         /// The total number of keys.
         keys: u64,
-        /// See [`HandOver::revision`].
+        /// See [`KeyMigration::revision`].
         revision: u64,
     },
-    /// It is aborted, for this reason.
+    /// The migration is aborted, for this reason.
     Abort(Reason),
     /// Both stores have finished.
     End,
@@ -99,7 +100,7 @@ impl KeyMigration {
         }
     }
 
-    /// Whether this group owns no interval.
+    /// Whether this group owns no interval, so that no request is routed to it.
     #[must_use]
     pub fn is_spare(&self, group: u32) -> bool {
         self.spare
@@ -181,63 +182,70 @@ impl RangeMap {
         self.last_group.max(self.ranges.len() as u32) + 1
     }
 
+    /// Records a migration's progress in the map.
     pub(super) fn advance(&mut self, progress: &MigrationEvent) {
-        let mut state = self.migration.take().unwrap_or_default();
+        let mut migration = self.migration.take().unwrap_or_default();
         match *progress {
             MigrationEvent::Begin(ref new) => {
-                state = new.clone();
-                self.migration_count = state.id;
-                self.last_group = state.target.max(self.next_group() - 1);
+                migration = new.clone();
+                self.migration_count = migration.id;
+                self.last_group = migration.target.max(self.next_group() - 1);
             }
-            MigrationEvent::Copied { copied, keys } => (state.copied, state.keys) = (copied, keys),
+            MigrationEvent::Copied { copied, keys } => {
+                migration.copied = copied;
+                migration.keys = keys;
+            }
             MigrationEvent::Switch { keys, revision } => {
-                state.phase = MigrationPhase::Switched;
-                state.revision = revision;
-                state.copied = keys;
-                state.keys = keys;
-                self.switch(&mut state);
+                migration.phase = MigrationPhase::Switched;
+                migration.revision = revision;
+                migration.copied = keys;
+                migration.keys = keys;
+                self.switch(&mut migration);
             }
-            MigrationEvent::Abort(_) => state.phase = MigrationPhase::Aborting,
+            MigrationEvent::Abort(_) => migration.phase = MigrationPhase::Aborting,
             MigrationEvent::End => {
                 let target = self
                     .ranges
                     .iter_mut()
-                    .find(|range| range.group == state.target);
-                if let Some(target) = target.filter(|_| state.phase == MigrationPhase::Switched) {
-                    target.received = state.id;
+                    .find(|range| range.group == migration.target);
+                if let Some(target) = target.filter(|_| migration.phase == MigrationPhase::Switched)
+                {
+                    target.received = migration.id;
                 }
                 return;
             }
         }
-        self.migration = Some(state);
+        self.migration = Some(migration);
     }
 
-    /// Moves the interval to the target. A split inserts the spare range, and a merge makes the
-    /// source the spare.
-    fn switch(&mut self, state: &mut KeyMigration) {
+    /// Moves the interval to the target. A split gives it to the new range, and a merge leaves the
+    /// source without an interval.
+    fn switch(&mut self, migration: &mut KeyMigration) {
         let source = self
             .ranges
             .iter()
-            .position(|range| range.group == state.source);
-        if let Some(new) = state.spare.take() {
+            .position(|range| range.group == migration.source);
+        // A split: the source shrinks, and the new range enters the map.
+        if let Some(new) = migration.spare.take() {
             if let Some(at) = source {
                 let source = &mut self.ranges[at];
                 if source.fenced_keys().is_empty() {
-                    source.former_to = Some(state.to.clone());
+                    source.former_to = Some(migration.to.clone());
                 }
-                source.to = state.from.clone();
+                source.to = migration.from.clone();
             }
             return self.insert(new);
         }
-        self.merge_spans(state.source, state.target);
-        state.spare = source.map(|at| self.ranges.remove(at));
+        // A merge: the source leaves the map, and the adjacent target grows. `main` has no entry.
+        self.merge_spans(migration.source, migration.target);
+        migration.spare = source.map(|at| self.ranges.remove(at));
         match self
             .ranges
             .iter_mut()
-            .find(|range| range.group == state.target)
+            .find(|range| range.group == migration.target)
         {
-            Some(below) if below.from < state.from => below.to = state.to.clone(),
-            Some(above) => above.from = state.from.clone(),
+            Some(below) if below.from < migration.from => below.to = migration.to.clone(),
+            Some(above) => above.from = migration.from.clone(),
             None => {}
         }
     }
@@ -259,6 +267,8 @@ impl RangesView {
         {
             return Ok(None);
         }
+        // Shrink the source in a copy of the view, so that `add` can validate and place the new
+        // range.
         let mut after = self.clone();
         let (source, end) = match after.map.ranges.iter_mut().find(|range| range.name == name) {
             Some(_) if to.is_some() => {
@@ -282,16 +292,17 @@ impl RangesView {
             }
             None => return Err(RangeChangeError::NoSuchRange(name.into())),
         };
-        let Some(Action::Add(spare)) = after.add(new, at, &end)?.map(|decision| decision.action)
+        let Some(Action::Add(new_range)) =
+            after.add(new, at, &end)?.map(|decision| decision.action)
         else {
             return Ok(None);
         };
         Ok(self.begin(KeyMigration {
             source,
-            target: spare.group,
+            target: new_range.group,
             from: at.into(),
             to: end,
-            spare: Some(spare),
+            spare: Some(new_range),
             ..KeyMigration::default()
         }))
     }
@@ -303,6 +314,7 @@ impl RangesView {
         into: &str,
     ) -> Result<Option<Decision>, RangeChangeError> {
         let Some(range) = self.map.named(name) else {
+            // The range has already left the map if this request repeats a merge that has switched.
             return match self.map.migration.as_ref() {
                 Some(state) if state.source > 0 && self.map.name_of(state.source) == name => {
                     Ok(None)

@@ -22,6 +22,7 @@ pub(super) struct NodeLoad {
     health: Health,
     pub is_voter: bool,
     replicas: usize,
+    /// The number of ranges that the node leads.
     pub leads: usize,
 }
 
@@ -32,22 +33,22 @@ pub(super) struct Planner<'a> {
 }
 
 impl RangesView {
-    /// The next decision of `main`'s leader. With a `floor` (the minimum cluster size), the voter
+    /// The next decision of `main`'s leader. With `min_nodes` (the minimum cluster size), the voter
     /// count adapts to the available nodes, and dead nodes are removed down to that size.
     #[must_use]
-    pub fn decide(&self, floor: Option<usize>) -> Option<Decision> {
-        self.scale(floor).or_else(|| self.place())
+    pub fn decide(&self, min_nodes: Option<usize>) -> Option<Decision> {
+        self.scale(min_nodes).or_else(|| self.place())
     }
 
     /// The next decision about ranges, ignoring the membership of `main`.
     #[must_use]
     pub fn place(&self) -> Option<Decision> {
-        let placement = Planner::new(self);
+        let planner = Planner::new(self);
         let progress = self
             .map
             .ranges
             .iter()
-            .find_map(|range| placement.follow(range));
+            .find_map(|range| planner.follow(range));
         if progress.is_some() || self.move_in_progress().is_some() {
             return progress;
         }
@@ -65,14 +66,14 @@ impl RangesView {
         let mut ready: Vec<&KeyRange> = self.map.ranges.iter().filter(is_ready).collect();
         // Ranges with the most replicas on departing nodes come first.
         ready.sort_by_key(|range| {
-            let departing = placement
+            let departing = planner
                 .hosts_of(range)
                 .filter(|host| !host.label.accepts_replicas());
             (std::cmp::Reverse(departing.count()), range.last_replica)
         });
         rules
             .iter()
-            .find_map(|rule| ready.iter().find_map(|range| rule(&placement, range)))
+            .find_map(|rule| ready.iter().find_map(|range| rule(&planner, range)))
     }
 
     /// The range whose move blocks other moves.
@@ -118,20 +119,20 @@ impl<'a> Planner<'a> {
             replicas: 0,
             leads: 0,
         });
-        let mut placement = Planner {
+        let mut planner = Planner {
             view,
             hosts: hosts.collect(),
         };
         for range in &view.map.ranges {
-            let leader = placement.leader(range);
+            let leader = planner.leader(range);
             for replica in &range.replicas {
                 if let Some(at) = view.position(replica.node) {
-                    placement.hosts[at].replicas += 1;
-                    placement.hosts[at].leads += usize::from(leader == Some(replica.node));
+                    planner.hosts[at].replicas += 1;
+                    planner.hosts[at].leads += usize::from(leader == Some(replica.node));
                 }
             }
         }
-        placement
+        planner
     }
 
     /// Finishes a completed move, or cancels one that depends on a dead node.
@@ -144,6 +145,8 @@ impl<'a> Planner<'a> {
         }
         let staying = range.replicas.iter().filter(|replica| !replica.leaving);
         let nodes: Vec<u64> = staying.clone().map(|replica| replica.node).collect();
+        // The move needs each arriving replica and, if the remaining replicas lack a live majority,
+        // all of them.
         let mut needed = staying.filter(|replica| replica.arriving || !view.has_majority(&nodes));
         let dead = needed
             .find(|replica| view.health(replica.node) == Health::Dead)?
@@ -179,6 +182,7 @@ impl<'a> Planner<'a> {
         )
     }
 
+    /// Moves a replica off a node that is removed, leaving, being drained or dead.
     fn evacuate(&self, range: &KeyRange) -> Option<Decision> {
         range.replicas.iter().find_map(|replica| {
             let from = replica.node;
@@ -209,6 +213,7 @@ impl<'a> Planner<'a> {
         })
     }
 
+    /// Adds a replica to a range that has too few.
     fn replenish(&self, range: &KeyRange) -> Option<Decision> {
         let count = range.replicas.len();
         if count >= REPLICAS || (count == 1 && !self.has_enough_nodes(Health::Steady)) {
@@ -231,6 +236,7 @@ impl<'a> Planner<'a> {
         self.hosts.iter().filter(eligible).take(REPLICAS).count() == REPLICAS
     }
 
+    /// Moves a replica out of a zone that has another replica of the same range.
     fn separate(&self, range: &KeyRange) -> Option<Decision> {
         self.movable_hosts(range)?.into_iter().find_map(|host| {
             let from = Some(host.label.node);
@@ -244,6 +250,7 @@ impl<'a> Planner<'a> {
         })
     }
 
+    /// Moves a replica to a node that has at least two fewer, without reducing zone diversity.
     fn balance(&self, range: &KeyRange) -> Option<Decision> {
         let pairs = self.movable_hosts(range)?.into_iter().filter_map(|host| {
             let from = Some(host.label.node);
@@ -263,6 +270,7 @@ impl<'a> Planner<'a> {
         self.plan_move(range, Some(from.label.node), Some(to), cause)
     }
 
+    /// Prefers a leader on a node that leads at least two ranges fewer than the current leader's.
     fn spread_leaders(&self, range: &KeyRange) -> Option<Decision> {
         if range.leader_pinned && range.node_of(range.preferred).is_some() {
             return None;
@@ -336,6 +344,8 @@ impl<'a> Planner<'a> {
                 && host.label.accepts_replicas()
                 && range.replica_on(host.label.node).is_none()
         });
+        // In order of priority: free disk space, a different zone, a voter of `main` if nodes are
+        // scarce, and the fewest replicas.
         free.min_by_key(|host| {
             (
                 host.label.full,

@@ -55,6 +55,7 @@ impl RangesView {
     /// # Errors
     /// Why the change is not possible.
     pub fn plan(&self, change: &RangeChange) -> Result<Option<Migration>, RangeChangeError> {
+        // `new` is the range that the change creates, if any.
         let (source, target, from, to, new) = match self
             .request(change)?
             .map(|decision| decision.action)

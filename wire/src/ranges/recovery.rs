@@ -23,8 +23,8 @@ impl KeyRange {
         if replica > self.founders {
             return Vec::new();
         }
-        let founders = Members::of_voters((self.lost + 1..=self.founders).map(NodeId));
-        let mut entries = Durable::bootstrap(&founders).entries;
+        let initial_members = Members::of_voters((self.lost + 1..=self.founders).map(NodeId));
+        let mut entries = Durable::bootstrap(&initial_members).entries;
         if self.recoveries > 0 {
             let step = ImportStep::Begin;
             let begin = Request::from(Command::Import { id: u64::MAX, step });
@@ -45,13 +45,13 @@ impl KeyRange {
             arriving: false,
             leaving: false,
         });
-        let founders = self.last_replica + nodes.len() as u64;
+        let last_id = self.last_replica + nodes.len() as u64;
         KeyRange {
             replicas: replicas.collect(),
-            founders,
+            founders: last_id,
             lost: self.last_replica,
             recoveries: self.recoveries + 1,
-            last_replica: founders,
+            last_replica: last_id,
             preferred: 0,
             leader_pinned: false,
             moving: 0,
@@ -82,11 +82,11 @@ impl RangeMap {
 
     /// Gives every range a new group on the only node of a recovered cluster.
     pub fn recover_all_on(&mut self, node: u64) {
-        let spare = self
+        let unrouted = self
             .migration
             .as_mut()
             .and_then(|migration| migration.spare.as_mut());
-        for range in self.ranges.iter_mut().chain(spare) {
+        for range in self.ranges.iter_mut().chain(unrouted) {
             *range = range.with_new_group(&[node]);
         }
         self.generation += 1;
@@ -112,7 +112,7 @@ impl RangesView {
                 || lacks_majority(|replica| !replica.leaving))
     }
 
-    /// Whether a recovered range has no keys yet, so it is still at revision 1.
+    /// Whether a recovered range has no keys yet. An empty store is at revision 1.
     #[must_use]
     pub fn awaits_keys(&self, range: &KeyRange) -> bool {
         let report = self.report(range.group);
@@ -181,6 +181,7 @@ impl RangesView {
                 target: target.into(),
             });
         }
+        // Remove the range from a copy of the map and add it again, to get a fresh placement.
         let mut view = self.clone();
         view.map.ranges.retain(|other| other.group != range.group);
         let added = view.add(&range.name, &range.from, &range.to)?;

@@ -98,17 +98,18 @@ impl RangesView {
                 to: to.clone(),
             });
         }
-        let placement = Planner::new(self);
+        let planner = Planner::new(self);
         let mut fewest_leaders = usize::MAX;
         // If a third node exists but is down or drained, use two voters of `main`. With one
         // replica, the range's keys would be on fewer disks than `main`'s.
         let labels = self.nodes.iter().map(|node| self.map.label(node.id));
         let has_third = labels.filter(|label| !label.leaving).count() >= REPLICAS;
         let may_join = |host: &NodeLoad| {
-            (host.is_voter && has_third) || placement.has_enough_nodes(Health::Alive)
+            (host.is_voter && has_third) || planner.has_enough_nodes(Health::Alive)
         };
+        // Place one replica at a time, and prefer as leader the node that leads the fewest ranges.
         while range.replicas.len() < REPLICAS
-            && let Some(host) = placement.best_target(&range, None, Health::Alive)
+            && let Some(host) = planner.best_target(&range, None, Health::Alive)
             && (range.replicas.is_empty() || may_join(host))
         {
             let id = range.founders + 1;
@@ -166,11 +167,11 @@ impl RangesView {
         if !self.health(to).is_alive() || !self.map.label(to).accepts_replicas() {
             return Err(RangeChangeError::UnusableNode(to));
         }
-        let placement = Planner::new(self);
-        let decision = placement.plan_move(
+        let planner = Planner::new(self);
+        let decision = planner.plan_move(
             range,
             Some(from),
-            placement.host(to),
+            planner.host(to),
             reason!("placement.requested"),
         );
         let mut decision = decision.ok_or(RangeChangeError::TooFewReplicas)?;
@@ -192,9 +193,9 @@ impl RangesView {
             .iter()
             .filter(|other| other.id != node && self.map.label(other.id).accepts_replicas());
         // Draining must not reduce replication. A range's only replica can move to any other node.
-        let mut held = self.map.groups_on(node);
+        let mut hosted_ranges = self.map.groups_on(node);
         let has_replicated_range =
-            self.health(node).is_alive() && held.any(|range| range.replicas.len() > 1);
+            self.health(node).is_alive() && hosted_ranges.any(|range| range.replicas.len() > 1);
         if draining && others.count() < if has_replicated_range { REPLICAS } else { 1 } {
             return Err(RangeChangeError::TooFewNodes);
         }

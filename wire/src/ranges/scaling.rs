@@ -12,11 +12,12 @@ use crate::reason;
 const MAX_VOTERS: usize = 7;
 
 impl RangesView {
-    /// The next membership decision. Without a `floor`, only nodes that ask to leave are removed.
-    pub(super) fn scale(&self, floor: Option<usize>) -> Option<Decision> {
+    /// The next membership decision. Without `min_nodes`, the minimum cluster size, only nodes that
+    /// ask to leave are removed.
+    pub(super) fn scale(&self, min_nodes: Option<usize>) -> Option<Decision> {
         self.transfer_from_departing()
-            .or_else(|| self.adjust_voters(floor?))
-            .or_else(|| self.remove(floor))
+            .or_else(|| self.adjust_voters(min_nodes?))
+            .or_else(|| self.remove(min_nodes))
             .or_else(|| self.remove_stale_label())
     }
 
@@ -62,19 +63,21 @@ impl RangesView {
     }
 
     /// Promotes or demotes one node, toward the largest odd voter count that the nodes allow.
-    fn adjust_voters(&self, floor: usize) -> Option<Decision> {
+    fn adjust_voters(&self, min_nodes: usize) -> Option<Decision> {
         let stays =
             |node: &&NodeState| node.health != Health::Dead && !self.map.label(node.id).leaving;
         let staying = || self.nodes.iter().filter(stays);
         let present = staying()
             .filter(|node| node.voter || node.health == Health::Steady)
             .count();
-        let wanted = (present.max(floor).clamp(1, MAX_VOTERS) - 1) | 1;
+        // Round down to an odd number.
+        let wanted = (present.max(min_nodes).clamp(1, MAX_VOTERS) - 1) | 1;
         let cause = match wanted {
             1 => reason!("placement.one_voter"),
             _ if present < wanted => reason!("placement.keep_voters", wanted),
             _ => reason!("placement.voters", present, wanted),
         };
+        // Demote a departing or unhealthy voter first, and never the leader.
         if self.voters().len() > wanted {
             let others = self
                 .nodes
@@ -101,19 +104,20 @@ impl RangesView {
         Action::Members(change).with_reason(reason!("placement.promote", node = id).due_to(cause))
     }
 
-    fn remove(&self, floor: Option<usize>) -> Option<Decision> {
+    /// Removes a leaving or dead node from `main`, once it hosts no replica.
+    fn remove(&self, min_nodes: Option<usize>) -> Option<Decision> {
         self.nodes.iter().find_map(|node| {
             let id = node.id;
             let cause = if self.map.label(id).leaving {
                 reason!("placement.remove_leaving", node = id)
-            } else if node.health == Health::Dead && self.not_leaving().count() > floor? {
+            } else if node.health == Health::Dead && self.not_leaving().count() > min_nodes? {
                 reason!("placement.remove_dead", node = id)
             } else {
                 return None;
             };
-            // With a floor, a voter is demoted before it is removed.
+            // With a minimum cluster size, a voter is demoted before it is removed.
             let is_needed =
-                (node.voter && floor.is_some()) || self.map.groups_on(id).next().is_some();
+                (node.voter && min_nodes.is_some()) || self.map.groups_on(id).next().is_some();
             let change = (!is_needed && self.keeps_majority_without(id))
                 .then_some(MemberChange::Remove { id })?;
             Action::Members(change).with_reason(cause)
@@ -130,14 +134,14 @@ impl RangesView {
         .with_reason(reason!("placement.left", node))
     }
 
-    /// Lets a stopping node leave, unless fewer than `floor` live nodes would remain. This keeps a
-    /// cluster that is shut down entirely from dissolving.
+    /// Lets a stopping node leave, unless fewer than `min_nodes` live nodes would remain.
+    /// This keeps a cluster that is shut down entirely from dissolving.
     #[must_use]
-    pub fn leave(&self, node: u64, floor: usize) -> Option<Decision> {
+    pub fn leave(&self, node: u64, min_nodes: usize) -> Option<Decision> {
         let others = self
             .not_leaving()
             .filter(|other| other.id != node && other.health.is_alive());
-        if others.count() < floor.max(1) {
+        if others.count() < min_nodes.max(1) {
             return None;
         }
         Action::Label(NodeLabel {

@@ -86,6 +86,8 @@ mod tests {
             ranges: vec![range(1, "a", "g"), range(2, "g", "m"), range(3, "p", "")],
             ..RangeMap::default()
         };
+        // Range 1 once reached up to "t". Range 2 adjoins it and so came from a split; range 3 does
+        // not.
         map.ranges[0].former_to = Some("t".into());
         let siblings = |map: &RangeMap, at: usize| map.sibling_keys(&map.ranges[at]);
         assert_eq!(map.span_of(&map.ranges[0]), ["a", "t"]);

@@ -111,6 +111,8 @@ impl RangesView {
         let may_lead = |id: u64| {
             id != report.replica && report.voters.contains(&id) && !report.behind.contains(&id)
         };
+        // The membership is right, so at most the leader has to change: away from a full disk, or
+        // to the preferred replica.
         if range.matches(report) {
             if self.map.label(range.node_of(report.replica)?).full {
                 let mut others = target.into_iter();
@@ -122,6 +124,7 @@ impl RangesView {
             return (may_lead(to) && health(to) == Health::Steady)
                 .then_some(ReconfigureStep::Transfer(to));
         }
+        // A leader that the move removes first transfers leadership to a replica that stays.
         if !target.contains(&report.replica)
             && let Some(to) = target
                 .iter()
@@ -129,6 +132,7 @@ impl RangesView {
         {
             return Some(ReconfigureStep::Transfer(*to));
         }
+        // Change the membership only if a majority of the new voters is alive.
         let alive = target.iter().filter(|id| health(**id).is_alive()).count();
         let members = Members::of_voters(target.iter().copied().map(NodeId));
         (alive > target.len() / 2).then_some(ReconfigureStep::Reconfigure(members))

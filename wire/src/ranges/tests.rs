@@ -78,6 +78,7 @@ fn migration_changes_bounds_once_and_retires_groups() {
     };
     add(&mut view, "b", "");
     let split = change(r#"{"do":"split","name":"r0","at":"m","new":"top"}"#);
+    // Abort a split: group 2 is retired, and the bounds are unchanged.
     apply_request(&mut view, &split);
     assert!(
         view.request(&change(r#"{"do":"remove","name":"r0"}"#))
@@ -87,12 +88,14 @@ fn migration_changes_bounds_once_and_retires_groups() {
     record(&mut view, MigrationEvent::End);
     assert!(view.map.is_retired(2) && bounds(&view) == ["1 b.."]);
 
+    // Repeat it: the upper half becomes group 3, and the switch cannot be aborted.
     apply_request(&mut view, &split);
     record(&mut view, switch.clone());
     assert!(view.request(&RangeChange::Abort {}).is_err());
     record(&mut view, MigrationEvent::End);
     assert_eq!(bounds(&view), ["1 b..m", "3 m.."]);
 
+    // Merge: group 1 loses its interval at the switch, and is retired at the end.
     apply_request(
         &mut view,
         &change(r#"{"do":"merge","name":"r0","into":"top"}"#),
@@ -134,6 +137,7 @@ fn run_placement(view: &mut RangesView) {
 
 #[test]
 fn only_pinned_leaders_resist_balancing() {
+    // Put all three leaders on node 2, and count how many stay there after balancing.
     for (pinned, kept) in [(true, 3), (false, 1)] {
         let mut view = cluster(3);
         for (at, (from, to)) in [("a", "b"), ("b", "c"), ("c", "d")].into_iter().enumerate() {
@@ -235,6 +239,7 @@ fn ranges_take_turns_in_moving() {
     }
     (0..2).for_each(|_| join(&mut view));
     run_placement(&mut view);
+    // Each range has made exactly one move, which used replica ID 4.
     assert!(view.map.ranges.iter().all(|range| range.last_replica == 4));
 }
 
@@ -257,6 +262,7 @@ fn leaders_are_spread_over_the_nodes() {
     for range in &mut view.map.ranges {
         range.preferred = 0;
     }
+    // The number of ranges that each node leads.
     let mut leads = [6, 0, 0];
     for _ in 0..10 {
         let Some(decision) = view.place() else { break };

@@ -64,6 +64,7 @@ fn before_the_switch_the_keys_stay_with_the_source() {
     assert!(advice(&split, "top").unwrap().ends_with("range abort`"));
 
     let mut merge = view_after(&[SPLIT, MERGE]);
+    // The first pass runs in the `Copying` phase, and the second after the abort.
     for _ in ["copying", "aborting"] {
         for name in ["r0", "top"] {
             assert_eq!(
@@ -89,6 +90,8 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
             .ends_with("once top is available")
     );
     view.map = view.recover(&range(&view, "top")).unwrap();
+    // At revision 1 the recovered target is still empty, so the source has the only copy of its
+    // keys.
     for (revision, is_possible) in [(1, false), (99, true)] {
         view.reports = vec![LeaderReport {
             group: 2,
@@ -116,6 +119,7 @@ fn map_tracks_fenced_and_missing_keys() {
     let merge_back = r#"{"do":"merge","name":"mid","into":"r0"}"#;
     let bounds = |from: &str, to: &str| Some((from.to_string(), to.to_string()));
     let changes = [SPLIT, lower_split, merge_back, MERGE];
+    // After each change, `r0` ends at `to`, and rejects the keys from there to its original end.
     for (count, to) in (1..).zip(["m", "g", "m", "x"]) {
         let mut view = view_after(&changes[..count]);
         switch(&mut view);
@@ -128,7 +132,8 @@ fn map_tracks_fenced_and_missing_keys() {
     }
     let mut view = view_after(&changes);
     switch(&mut view);
-    let complete = |ended| view.map.complete_bounds(&range(&view, "r0"), ended);
+    // The bounds within which a store that has finished this many migrations has all keys.
+    let complete = |last_finished| view.map.complete_bounds(&range(&view, "r0"), last_finished);
     assert_eq!(
         [2, 3, 4].map(complete),
         [None, bounds("b", "m"), bounds("b", "x")]
