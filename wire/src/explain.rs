@@ -46,8 +46,8 @@ pub fn explain(event: &Event) -> Explanation {
     }
 }
 
-/// Describes what happened, in a sentence or two. Each `t!` fills a catalog message's placeholders
-/// from the variables of the same names.
+/// Describes what happened, in a sentence or two. Each `t!` looks up a message in the catalog
+/// (`wire/text`) and fills its placeholders from the variables of the same names.
 pub(crate) fn describe_event(event: &Event) -> String {
     let node = event.node;
     let term = event.term;
@@ -198,8 +198,8 @@ pub(crate) fn describe_event(event: &Event) -> String {
     }
 }
 
-fn snapshot_send_failed(node: NodeId, peer: NodeId, last: LogId, why: SendEnd) -> String {
-    let why = match why {
+fn snapshot_send_failed(node: NodeId, peer: NodeId, last: LogId, reason: SendEnd) -> String {
+    let why = match reason {
         SendEnd::Failed => t!("reason.send_failed"),
         SendEnd::Unanswered => t!("reason.unacknowledged"),
     };
@@ -265,8 +265,8 @@ fn started_election(node: NodeId, term: Term, reason: ElectionReason) -> String 
     t!("event.election", node, term, why)
 }
 
-fn transfer_started(node: NodeId, to: NodeId, why: TransferReason, matched: Index) -> String {
-    let why = match why {
+fn transfer_started(node: NodeId, to: NodeId, reason: TransferReason, matched: Index) -> String {
+    let why = match reason {
         TransferReason::Asked => t!("reason.transfer_requested"),
         TransferReason::Removed => t!("reason.transfer_removed"),
         TransferReason::DiskStalled => t!("reason.transfer_disk"),
@@ -274,6 +274,7 @@ fn transfer_started(node: NodeId, to: NodeId, why: TransferReason, matched: Inde
     t!("event.transfer", node, to, matched, why)
 }
 
+/// `pre` is whether this is a pre-vote, and `proposed` is the term that the candidate asks for.
 fn granted_vote(node: NodeId, to: NodeId, pre: bool, proposed: Term) -> String {
     if pre {
         t!("event.pre_vote_granted", node, to, proposed)
@@ -282,9 +283,15 @@ fn granted_vote(node: NodeId, to: NodeId, pre: bool, proposed: Term) -> String {
     }
 }
 
-fn refused_vote(node: NodeId, to: NodeId, pre: bool, proposed: u64, why: VoteRefusal) -> String {
-    let word = vote_kind(pre);
-    let why = match why {
+fn refused_vote(
+    node: NodeId,
+    to: NodeId,
+    pre: bool,
+    proposed: u64,
+    refusal: VoteRefusal,
+) -> String {
+    let vote_name = vote_kind(pre);
+    let why = match refusal {
         VoteRefusal::LeaderAlive { leader, heard } => {
             t!(
                 "reason.leader_alive",
@@ -300,7 +307,14 @@ fn refused_vote(node: NodeId, to: NodeId, pre: bool, proposed: u64, why: VoteRef
         VoteRefusal::Silent { why, left } => reads::vote_embargo(node, why, left),
         VoteRefusal::Suspect => t!("reason.voter_corrupt", node),
     };
-    t!("event.vote_denied", to, node, word, proposed, why)
+    t!(
+        "event.vote_denied",
+        to,
+        node,
+        word = vote_name,
+        proposed,
+        why
+    )
 }
 
 fn counted_vote(node: NodeId, from: NodeId, pre: bool, granted: bool) -> String {
@@ -314,6 +328,8 @@ fn counted_vote(node: NodeId, from: NodeId, pre: bool, granted: bool) -> String 
     }
 }
 
+/// `prev` is the request's prevLogIndex and prevLogTerm, and `mine` is the follower's term at that
+/// index, if it has an entry there.
 fn refused_append(node: NodeId, leader: NodeId, prev: LogId, mine: Option<Term>) -> String {
     let at = prev.index;
     let theirs = prev.term;
@@ -323,6 +339,7 @@ fn refused_append(node: NodeId, leader: NodeId, prev: LogId, mine: Option<Term>)
     }
 }
 
+/// Describes a change of a peer's replication mode.
 fn changed_pace(node: NodeId, peer: NodeId, pace: Pace, next: Index) -> String {
     match pace {
         Pace::Probe => t!("event.probing", node, peer),
@@ -346,8 +363,9 @@ fn committed(node: NodeId, from: Index, to: Index, reason: &CommitReason) -> Str
     }
 }
 
-fn held(node: NodeId, what: Held) -> String {
-    match what {
+/// Describes a message that waits until its state is on disk.
+fn held(node: NodeId, message: Held) -> String {
+    match message {
         Held::Vote(to) => t!("event.vote_held", node, to),
         Held::OwnVote => t!("event.own_vote_held", node),
         Held::Acknowledgement { to, received, .. } => {
@@ -356,8 +374,9 @@ fn held(node: NodeId, what: Held) -> String {
     }
 }
 
-fn released(node: NodeId, what: Held) -> String {
-    match what {
+/// Describes a held message that is sent now that its state is on disk.
+fn released(node: NodeId, message: Held) -> String {
+    match message {
         Held::Vote(to) => t!("event.vote_sent", node, to),
         Held::OwnVote => t!("event.own_vote_persisted", node),
         Held::Acknowledgement { to, durable, .. } => {

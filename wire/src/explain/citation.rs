@@ -26,7 +26,7 @@ pub(super) fn of(kind: &Kind) -> String {
     }
 }
 
-/// Whether the cited section only gives background, and does not state the rule.
+/// Whether the rule is Raftwerk's own, so that the cited section only gives background.
 fn is_raftwerk_specific(kind: &Kind) -> bool {
     match kind {
         Kind::BecameFollower { reason, .. } => matches!(

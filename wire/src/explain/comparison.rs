@@ -11,6 +11,7 @@ use raftwerk_core::{Index, LogId, NodeId, Refusal, Term};
 /// Formats the compared values, or returns `None` if the event involved no comparison.
 pub(super) fn compared(event: &Event) -> Option<String> {
     let node = event.node;
+    // In these events, `theirs` is the sender's value and `mine` is this node's.
     let text = match &event.kind {
         Kind::BecameFollower { reason, .. } => return became_follower(*reason),
         Kind::GrantedVote {
@@ -88,6 +89,7 @@ pub(super) fn compared(event: &Event) -> Option<String> {
                 mine
             ),
         },
+        // These events involve no comparison.
         Kind::Booted { .. }
         | Kind::ElectionTimedOut { .. }
         | Kind::StartedPreVote { .. }
@@ -135,8 +137,8 @@ pub(super) fn compared(event: &Event) -> Option<String> {
     Some(text)
 }
 
-fn snapshot_ignored(last: LogId, why: SnapshotUseless) -> Option<String> {
-    match why {
+fn snapshot_ignored(last: LogId, reason: SnapshotUseless) -> Option<String> {
+    match reason {
         SnapshotUseless::Older { newest } => Some(t!("compared.snapshot_older", last, newest)),
         SnapshotUseless::Committed { commit } => {
             Some(t!("compared.snapshot_committed", last = last.index, commit))

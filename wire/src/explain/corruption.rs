@@ -36,14 +36,20 @@ pub(super) fn what(node: NodeId, kind: &Kind) -> String {
     }
 }
 
+/// `alone` is whether the node is the only voter.
 fn corruption_found(node: NodeId, lost: Suspicion, alone: bool) -> String {
-    let what = suspicion(lost);
-    let then = if alone {
+    let lost_entries = suspicion(lost);
+    let consequence = if alone {
         t!("event.corrupt_alone")
     } else {
         t!("event.corrupt_waits")
     };
-    t!("event.corrupt", node, what, then)
+    t!(
+        "event.corrupt",
+        node,
+        what = lost_entries,
+        then = consequence
+    )
 }
 
 /// The values that decided a corruption event.

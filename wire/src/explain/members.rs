@@ -28,6 +28,8 @@ pub(super) fn appended(node: NodeId, id: LogId, step: Step) -> String {
 /// The autopilot's decision, as a phrase without subject or period.
 #[must_use]
 pub fn decision(decision: &Decision) -> String {
+    // `silent` is how long a node has been unreachable, and a spare is a learner that can replace a
+    // voter.
     match decision.reason {
         Reason::Shrink {
             voter,

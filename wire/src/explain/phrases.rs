@@ -76,8 +76,9 @@ pub(super) fn vote_kind(pre: bool) -> &'static str {
     }
 }
 
-pub(super) fn fence(why: Fence) -> &'static str {
-    match why {
+/// Why a node has halted permanently, as a phrase.
+pub(super) fn fence(reason: Fence) -> &'static str {
+    match reason {
         Fence::Storage => t!("reason.disk_failed"),
         Fence::TwoLeaders => t!("reason.saw_two_leaders_one"),
         Fence::Overflow => t!("reason.number_overflowed"),
@@ -88,8 +89,8 @@ pub(super) fn fence(why: Fence) -> &'static str {
 
 /// Why the core rejected a request, as a phrase.
 #[must_use]
-pub fn refusal(why: Refusal) -> String {
-    match why {
+pub fn refusal(reason: Refusal) -> String {
+    match reason {
         Refusal::NotLeader {
             hint: Some(leader), ..
         } => {
@@ -109,12 +110,12 @@ pub fn refusal(why: Refusal) -> String {
         Refusal::NoTarget => t!("reason.no_target").into(),
         Refusal::NotReady => t!("reason.not_ready").into(),
         Refusal::Suspect => t!("reason.target_corrupt").into(),
-        Refusal::BadMembers(why) => bad_members(why),
+        Refusal::BadMembers(reason) => bad_members(reason),
     }
 }
 
-fn bad_members(why: BadMembers) -> String {
-    match why {
+fn bad_members(reason: BadMembers) -> String {
+    match reason {
         BadMembers::NoVoters => t!("reason.no_voters").into(),
         BadMembers::TwoRoles(node) => t!("reason.two_roles", node),
         BadMembers::Joint => t!("reason.joint").into(),
@@ -123,8 +124,8 @@ fn bad_members(why: BadMembers) -> String {
 
 /// Why a transfer or membership change was aborted, as a phrase.
 #[must_use]
-pub fn abort(why: Abort) -> String {
-    match why {
+pub fn abort(reason: Abort) -> String {
+    match reason {
         Abort::TimeLimit => t!("reason.timed_out").into(),
         Abort::TargetSuspect => t!("reason.target_corrupt").into(),
         Abort::TargetGone => t!("reason.target_removed").into(),
@@ -155,8 +156,8 @@ pub(super) fn ignored(reason: IgnoreReason) -> String {
     }
 }
 
-pub(super) fn snapshot_ignored(why: SnapshotUseless) -> String {
-    match why {
+pub(super) fn snapshot_ignored(reason: SnapshotUseless) -> String {
+    match reason {
         SnapshotUseless::Older { newest } => t!("reason.snapshot_older", newest),
         SnapshotUseless::Committed { commit } => {
             t!("reason.snapshot_committed", commit)

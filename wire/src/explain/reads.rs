@@ -67,8 +67,9 @@ fn confirmed(node: NodeId, proof: &ReadProof, index: Index, reads: usize) -> Str
     }
 }
 
-fn fell_back(node: NodeId, reads: usize, why: FallBack) -> String {
-    match why {
+/// Describes reads that could not use a lease or a quorum, and go through the leader instead.
+fn fell_back(node: NodeId, reads: usize, reason: FallBack) -> String {
+    match reason {
         FallBack::NoLease => t!("event.no_lease", node, reads),
         FallBack::NewerMembership {
             named_by,
@@ -84,9 +85,9 @@ fn fell_back(node: NodeId, reads: usize, why: FallBack) -> String {
 }
 
 /// Why a node must not vote yet: a leader lease may still be valid.
-pub(super) fn vote_embargo(node: NodeId, why: Silence, left: Span) -> String {
+pub(super) fn vote_embargo(node: NodeId, reason: Silence, left: Span) -> String {
     let left = format_duration(left.0);
-    let why = match why {
+    let why = match reason {
         Silence::Started => t!("reason.just_started"),
         Silence::HeardLeader => t!("reason.just_heard"),
         Silence::Voted => t!("reason.just_voted"),
@@ -95,11 +96,11 @@ pub(super) fn vote_embargo(node: NodeId, why: Silence, left: Span) -> String {
 }
 
 /// Why a node does not campaign although its timer fired.
-pub(super) fn election_postponed(node: NodeId, why: Silence, left: Span) -> String {
+pub(super) fn election_postponed(node: NodeId, reason: Silence, left: Span) -> String {
     t!(
         "event.election_postponed",
         node,
-        why = vote_embargo(node, why, left)
+        why = vote_embargo(node, reason, left)
     )
 }
 
@@ -112,6 +113,7 @@ pub(super) fn compared(kind: &Kind) -> Option<String> {
     else {
         return None;
     };
+    // A mark is a voter's last log index.
     let marks = marks.iter();
     let marks: Vec<String> = marks.map(|(node, last)| format!("{node} {last}")).collect();
     Some(t!("compared.last_indexes", list = marks.join(", ")))

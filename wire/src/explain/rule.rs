@@ -207,8 +207,9 @@ fn pace_rule(pace: Pace) -> &'static str {
     }
 }
 
-fn held(what: Held) -> &'static str {
-    match what {
+/// The rule for a message that waits until its state is on disk.
+fn held(message: Held) -> &'static str {
+    match message {
         Held::Vote(_) | Held::OwnVote => {
             t!("rule.persist_vote")
         }
@@ -239,8 +240,9 @@ fn ignored(reason: IgnoreReason) -> &'static str {
     }
 }
 
-fn fenced(why: Fence) -> &'static str {
-    match why {
+/// The rule for a node that halts permanently.
+fn fenced(reason: Fence) -> &'static str {
+    match reason {
         Fence::Storage => t!("rule.disk_failed"),
         Fence::TwoLeaders => t!("rule.two_leaders"),
         Fence::Overflow => t!("rule.overflow"),

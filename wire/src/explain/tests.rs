@@ -143,7 +143,7 @@ fn our_own_rules_are_not_attributed_to_the_paper() {
 
 #[test]
 fn every_cause_has_text() {
-    for what in [
+    for sample in [
         Cause::Boot,
         Cause::Timer(Timer::Election),
         Cause::Timer(Timer::ReadRetry),
@@ -156,6 +156,6 @@ fn every_cause_has_text() {
         Cause::Link(NodeId(1)),
         Cause::Snapshot(id(3, 40)),
     ] {
-        assert!(cause(&what).len() > 5);
+        assert!(cause(&sample).len() > 5);
     }
 }
