@@ -4,7 +4,7 @@
 //! version u8 | kind u8 | crc32 u32 of all that follows | hello: postcard(PeerHello)
 //!                                                      | message: group u32, serial u64,
 //!                                                      |   boot u64, postcard(Message)
-//!                                                      | chunk, got: see `chunk`
+//!                                                      | chunk, chunk ack: see `chunk`
 //!                                                      | leaders: postcard([LeaderReport])
 //! ```
 //!
@@ -64,6 +64,7 @@ pub struct PeerHello {
     pub to: NodeId,
     /// A checksum of the initial member IDs. Nodes started with different lists must not form a
     /// cluster.
+    #[serde(rename = "founders")]
     pub founders: u32,
     /// The sender's URL, for peers that do not know it yet.
     pub url: String,
@@ -89,7 +90,7 @@ pub enum Incoming {
     Hello(PeerHello),
     /// A message.
     Message(Box<Frame>),
-    /// A piece of a snapshot.
+    /// A chunk of a snapshot.
     Chunk(Box<Chunk>),
     /// The acknowledgement of a snapshot chunk.
     ChunkAck(ChunkAck),
@@ -207,12 +208,12 @@ pub fn decode(bytes: &[u8]) -> Result<Incoming, FrameError> {
     if version != PROTOCOL {
         return Err(FrameError::Version { theirs: version });
     }
-    let (head, body) = bytes
+    let (header, body) = bytes
         .split_at_checked(HEADER_BYTES)
         .ok_or(FrameError::TooShort)?;
-    let kind = head[1];
-    let sum = u32::from_le_bytes([head[2], head[3], head[4], head[5]]);
-    if checksum(kind, body) != sum {
+    let kind = header[1];
+    let stored_checksum = u32::from_le_bytes([header[2], header[3], header[4], header[5]]);
+    if checksum(kind, body) != stored_checksum {
         return Err(FrameError::BadChecksum);
     }
     match kind {

@@ -164,7 +164,9 @@ fn fields(body: &Body) -> Vec<(String, String)> {
         Body::ReadIndex { request } => field(t!("field.request"), request.to_string()),
         Body::ReadIndexReply { request, index } => {
             field(t!("field.request"), request.to_string());
-            let index = index.map_or(t!("field.not_confirmed").to_string(), |i| i.to_string());
+            let index = index.map_or(t!("field.not_confirmed").to_string(), |index| {
+                index.to_string()
+            });
             field(t!("field.read_index"), index);
         }
         Body::SnapshotOffer {

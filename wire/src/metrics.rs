@@ -1,5 +1,6 @@
-//! `GET /v1/figures`: what a console shows of a cluster beside the state of Raft. Every list has a
-//! limit, so the answer does not grow with the rate of requests or with the data.
+//! The response of `GET /v1/figures`: the cluster statistics that the console shows alongside the
+//! Raft state. Every list has a limit, so the response does not grow with the request rate or the
+//! amount of data.
 
 mod advice;
 
@@ -7,11 +8,11 @@ pub use advice::{LARGE_MIGRATION_BYTES, format_size, pluralize};
 
 use serde::{Deserialize, Serialize};
 
-/// How many seconds the nodes keep.
+/// The number of one-second samples that each node retains.
 pub const HISTORY_SECONDS: u64 = 600;
-/// Most leases, watched keys and users in an answer.
+/// The maximum number of leases, watch targets and users in a response.
 pub const MAX_LISTED: usize = 50;
-/// Most keys of one lease in an answer.
+/// The maximum number of keys listed per lease.
 pub const LEASE_KEYS: usize = 8;
 /// Leases, and the keys of a lease, are counted up to this number.
 pub const MAX_COUNTED: usize = 10_000;
@@ -111,6 +112,7 @@ pub struct NodeMetrics {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<crate::client::health::HealthProblem>,
     /// Current problem, or empty if the node is healthy.
+    #[serde(rename = "trouble")]
     pub trouble: String,
     /// Suggested remedy.
     pub remedy: String,
@@ -137,6 +139,7 @@ pub struct RangeMetrics {
     /// Reads per second, averaged over three seconds.
     pub reads: u64,
     /// Current problem, or empty if the range is healthy.
+    #[serde(rename = "trouble")]
     pub trouble: String,
     /// Suggested remedy.
     pub remedy: String,

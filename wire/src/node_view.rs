@@ -54,6 +54,7 @@ impl NodeView {
             learners: members.map_or_else(Vec::new, |membership| ids(&membership.learners)),
             outgoing: members.map_or_else(Vec::new, |membership| ids(&membership.outgoing)),
             demote_later: members.map_or_else(Vec::new, |membership| ids(&membership.demote_later)),
+            // Who has persisted an uncommitted membership entry.
             confirmed: confirmed(view),
             log: log(view, 0),
             first: view.first().0,
@@ -119,6 +120,7 @@ fn timer(deadline: Deadline) -> TimerView {
     }
 }
 
+/// Each voter's response to a candidate. Empty for a follower.
 fn votes(view: View<'_>, voters: &[u64]) -> Vec<VoteView> {
     let received_votes = view.votes();
     if received_votes.is_empty() && view.held().is_empty() {
@@ -127,8 +129,8 @@ fn votes(view: View<'_>, voters: &[u64]) -> Vec<VoteView> {
     let granted_by = |node: u64| {
         received_votes
             .iter()
-            .find(|vote| vote.0.0 == node)
-            .map(|vote| vote.1)
+            .find(|(voter, _)| voter.0 == node)
+            .map(|(_, granted)| *granted)
     };
     let vote = |node: &u64| VoteView {
         node: *node,
@@ -212,6 +214,8 @@ fn peer(peer: raftwerk_core::Peer) -> PeerView {
 }
 
 fn read(waiting: PendingReads) -> ReadView {
+    // A read waits for a heartbeat round, for the store to apply its read index, for a quorum's
+    // last indexes (`marks`), or for the leader's read index.
     let waits_for = match (waiting.round, waiting.index) {
         (Some(_), _) => "round",
         (None, Some(_)) => "apply",

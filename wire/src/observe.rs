@@ -42,6 +42,7 @@ pub enum ReportKind {
         chaos: bool,
         /// A warning if the node is reachable over the network without TLS or authentication.
         #[serde(default, skip_serializing_if = "String::is_empty")]
+        #[serde(rename = "unguarded")]
         unguarded: String,
     },
     /// The node's full state, sent initially and after changes, at most 20 times per second.
@@ -73,6 +74,7 @@ pub enum ReportKind {
         /// Receiver.
         to: u64,
         /// A human-readable reason.
+        #[serde(rename = "why")]
         why: String,
     },
     /// The outgoing links that fault injection has cut.
@@ -103,6 +105,7 @@ pub enum SupervisorEvent {
     /// A node's report, relayed unchanged.
     Node(Box<Report>),
     /// A cached report. A new subscriber gets each node's last `Hello`, `View` and `Cuts`.
+    #[serde(rename = "kept")]
     Kept {
         /// Milliseconds since the supervisor received it.
         age_ms: u64,

@@ -19,6 +19,7 @@ pub fn find_partitions(
     let mut unvisited: Vec<u64> = nodes.to_vec();
     let mut partitions: Vec<PartitionView> = Vec::new();
     while let Some(first) = unvisited.first().copied() {
+        // Breadth-first search from `first`.
         let mut members = vec![first];
         unvisited.remove(0);
         let mut next = 0;

@@ -231,7 +231,7 @@ impl ErrorKind {
         )
     }
 
-    /// Whether the node takes no part in the cluster.
+    /// Whether the node is not participating in the cluster.
     #[must_use]
     pub fn is_not_participating(self) -> bool {
         use ErrorKind::*;

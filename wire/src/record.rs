@@ -211,7 +211,7 @@ impl Header {
 #[must_use]
 pub fn read_opening(body: &[u8]) -> Option<FileIdentity> {
     let read = postcard::take_from_bytes(body);
-    read.ok().map(|(opening, _)| opening)
+    read.ok().map(|(identity, _)| identity)
 }
 
 /// Decodes a verified body. Trailing bytes are an error.
@@ -248,13 +248,13 @@ mod tests {
     #[test]
     fn records_round_trip() {
         let mut out = Vec::new();
-        let opening = FileIdentity {
+        let identity = FileIdentity {
             format: FORMAT,
             cluster: ClusterId(5),
             node: NodeId(1),
         };
         let start = FileStart {
-            opening,
+            opening: identity,
             replaces: false,
             heads: vec![GroupState::default()],
         };
@@ -267,7 +267,7 @@ mod tests {
         );
         assert_eq!(first.body(&out).and_then(read_body), Some(start));
         let read = first.body(&out).and_then(read_opening);
-        assert_eq!((read, first.padding), (Some(opening), 64));
+        assert_eq!((read, first.padding), (Some(identity), 64));
         let at = first.record_bytes();
         assert_eq!((at, at % 8), (out.len(), 0));
         push(&mut out, RecordKind::Change, 2, 1, &change());
@@ -306,6 +306,8 @@ mod tests {
         let mut good = Vec::new();
         push(&mut good, RecordKind::Change, 2, 1, &change());
         assert!(!Header::is_newer(&good));
+        // (offset, value): an unknown kind, a reserved byte, unaligned padding, too much padding,
+        // and an oversized body.
         for (at, value) in [(4, 4), (6, 1), (8, 1), (11, 1), (14, 0xff)] {
             let mut newer = good.clone();
             newer[at] = value;

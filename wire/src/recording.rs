@@ -1,8 +1,8 @@
-//! The last minutes of a cluster, as its nodes kept them: the answer of `GET /v1/past`, and a file
-//! that the page opens.
+//! The cluster's recent history, as its nodes recorded it. It is the response of `GET /v1/past`,
+//! and a file that the web UI can open.
 //!
-//! Nodes keep events that matter, and their state from time to time. What a node did between two of
-//! its states follows from its events ([`update`]).
+//! Nodes record notable events and periodic samples of their state. A node's state between two
+//! samples is reconstructed from its events ([`update`]).
 
 mod window;
 
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 /// Version of the format.
 pub const VERSION: u32 = 1;
 
-/// Longest time between two states that a running node keeps (microseconds).
+/// The maximum interval between two state samples of a running node, in microseconds.
 pub const MAX_STATE_INTERVAL: u64 = 10_000_000;
 
 /// A recording of recent cluster events.
@@ -25,6 +25,7 @@ pub const MAX_STATE_INTERVAL: u64 = 10_000_000;
 #[cfg_attr(feature = "openapi", schema(as = ClusterPast))]
 pub struct ClusterRecording {
     /// Format version. This field also identifies the file as a recording.
+    #[serde(rename = "past")]
     pub past: u32,
     /// Cluster ID in hexadecimal.
     pub cluster: String,
@@ -105,27 +106,27 @@ pub struct Caption {
     pub stderr: String,
 }
 
-/// Something that happened, or the state of a node at a moment.
+/// An event, or a sample of a node's state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RecordingItem {
-    /// Microseconds before `taken`.
+    /// Microseconds before the recording was collected.
     pub age: u64,
-    /// What, as a page would have received it.
+    /// The item, as the web UI would have received it live.
     pub item: SupervisorEvent,
 }
 
-/// How long an event is worth keeping.
+/// An event's retention priority in the recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventPriority {
-    /// As long as anything is: elections, leaders, members, starts and ends.
+    /// Retained longest: elections, leader and membership changes, starts and halts.
     Milestone,
-    /// While there is room.
+    /// Retained while the buffer has capacity.
     Detail,
-    /// It happens all the time.
+    /// Frequent events, which have the lowest priority.
     Routine,
 }
 
-/// How long an event is worth keeping.
+/// An event's retention priority.
 #[must_use]
 pub fn priority(kind: &Kind) -> EventPriority {
     match kind {
@@ -185,8 +186,8 @@ pub fn is_heartbeat(kind: &Kind) -> bool {
     matches!(kind, Kind::AcceptedAppend { new: 0, .. })
 }
 
-/// Changes the state of a node as an event did, as far as a timeline shows it. Returns whether it
-/// did.
+/// Applies an event to a node's view, limited to what a timeline shows: role, term, leader and
+/// members. Returns false if the event changes none of these.
 pub fn update(view: &mut NodeView, event: &Event) -> bool {
     view.role = match &event.kind {
         Kind::BecameLeader { .. } => {
@@ -215,7 +216,7 @@ pub fn update(view: &mut NodeView, event: &Event) -> bool {
         }
         _ => return false,
     };
-    // A node that takes part in a new term no longer waits to be let in.
+    // A node that reaches a new term is participating, so it is no longer waiting for admission.
     if event.term.0 > view.term {
         view.outside = None;
     }

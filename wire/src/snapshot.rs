@@ -124,19 +124,19 @@ impl SnapshotHeader {
             return Err(SnapshotFileError::BadHeader);
         }
         let end = PREFIX_BYTES + length;
-        let head = bytes
+        let header = bytes
             .get(PREFIX_BYTES..end)
             .ok_or(SnapshotFileError::BadHeader)?;
-        if checksum(head) != u32_at(12) {
+        if checksum(header) != u32_at(12) {
             return Err(SnapshotFileError::BadHeader);
         }
-        match postcard::take_from_bytes::<u16>(head) {
+        match postcard::take_from_bytes::<u16>(header) {
             Ok((FORMAT, _)) => {}
             Ok((format, _)) => return Err(SnapshotFileError::Version { format }),
             Err(_) => return Err(SnapshotFileError::BadHeader),
         }
-        match postcard::take_from_bytes(head) {
-            Ok((head, [])) => Ok((head, end)),
+        match postcard::take_from_bytes(header) {
+            Ok((header, [])) => Ok((header, end)),
             _ => Err(SnapshotFileError::UnknownHeader),
         }
     }
@@ -196,12 +196,12 @@ mod tests {
     #[test]
     fn header_round_trips_and_detects_corruption() {
         let good = file(b"the state");
-        let (head, start) = SnapshotHeader::read(&good).expect("a valid header");
+        let (header, start) = SnapshotHeader::read(&good).expect("a valid header");
         assert_eq!(
-            (head.cluster, &good[start..]),
+            (header.cluster, &good[start..]),
             (ClusterId(7), &b"the state"[..])
         );
-        assert_eq!(head.meta.last, LogId::new(3, 40));
+        assert_eq!(header.meta.last, LogId::new(3, 40));
         for at in 0..start {
             let mut bad = good.clone();
             bad[at] ^= 1 << (at % 8);
@@ -212,9 +212,9 @@ mod tests {
 
     #[test]
     fn version_mismatch_is_reported() {
-        let mut head = SnapshotHeader::new(ClusterId(7), SnapshotMeta::default());
-        head.format = 9;
-        let bytes = head.encode().expect("the header is within its limit");
+        let mut header = SnapshotHeader::new(ClusterId(7), SnapshotMeta::default());
+        header.format = 9;
+        let bytes = header.encode().expect("the header is within its limit");
         assert_eq!(
             SnapshotHeader::read(&bytes),
             Err(SnapshotFileError::Version { format: 9 })

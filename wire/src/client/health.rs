@@ -163,6 +163,7 @@ impl Status {
             .into_iter()
             .map(|problem| problem.on(self.node));
         let mut problems = Vec::from_iter(local.chain(self.cluster_problems()));
+        // Where a problem is both implied and sent, keep the sent one.
         problems.retain(|implied| self.problems.iter().all(|sent| sent.kind != implied.kind));
         problems.extend_from_slice(&self.problems);
         problems.sort();
@@ -175,12 +176,12 @@ impl Status {
     pub fn peer_problem(&self, member: &MemberStatus) -> Option<HealthProblem> {
         let is_participating = self.exclusion.is_none() && !self.removed;
         let id = member.id;
-        let trouble = member.last_error.as_ref().filter(|_| is_participating)?;
+        let error = member.last_error.as_ref().filter(|_| is_participating)?;
         let problem = if member.connected {
-            let message = format!("it has a conflict with node {id}: {trouble}");
+            let message = format!("it has a conflict with node {id}: {error}");
             Severity::Degraded.problem(PEER_CONFLICT, &message, "Check the logs of both nodes.")
         } else {
-            let message = format!("it cannot reach node {id}: {trouble}");
+            let message = format!("it cannot reach node {id}: {error}");
             let remedy = "Check that node, and the network between the two.";
             Severity::Degraded.problem(PEER_UNREACHABLE, &message, remedy)
         };

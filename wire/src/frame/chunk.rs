@@ -36,6 +36,7 @@ pub struct ChunkAck {
     /// The snapshot's last entry.
     pub last: LogId,
     /// The length of the prefix received so far.
+    #[serde(rename = "upto")]
     pub upto: u64,
     /// The whole snapshot is durable and verified, or is no longer needed.
     pub staged: bool,

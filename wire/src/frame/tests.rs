@@ -28,8 +28,8 @@ fn entry() -> impl Strategy<Value = Entry> {
         Just(EntryBody::Noop),
         proptest::collection::vec(any::<u8>(), 0..200)
             .prop_map(|bytes| EntryBody::Command(bytes.into())),
-        proptest::collection::vec(any::<u64>(), 0..5).prop_map(|v| EntryBody::Membership(
-            Members::of_voters(v.into_iter().map(NodeId)).into()
+        proptest::collection::vec(any::<u64>(), 0..5).prop_map(|ids| EntryBody::Membership(
+            Members::of_voters(ids.into_iter().map(NodeId)).into()
         )),
     ];
     (any::<u64>(), any::<u64>(), body).prop_map(|(term, index, body)| Entry {
@@ -89,6 +89,7 @@ fn limits_hold() {
         decode(&vec![PROTOCOL; MAX_FRAME_BYTES + 1]),
         Err(FrameError::TooLong { .. })
     ));
+    // A 2 MiB command fits in a frame.
     let largest = Entry {
         id: LogId::new(1, 1),
         body: EntryBody::Command(vec![0; 2 << 20].into()),
@@ -137,6 +138,7 @@ fn chunks_and_acks_round_trip() {
     };
     let bytes = chunk.encode();
     assert_eq!(decode(&bytes), Ok(Incoming::Chunk(Box::new(chunk.clone()))));
+    // Offsets in the version, kind, checksum, metadata and payload.
     for at in [0, 1, 3, 6, 20, bytes.len() - 1] {
         let mut corrupt = bytes.clone();
         corrupt[at] ^= 1;

@@ -16,6 +16,7 @@ pub const LARGE_MIGRATION_BYTES: u64 = 200 << 20;
 /// Formats a size with two or three significant digits.
 #[must_use]
 pub fn format_size(bytes: u64) -> String {
+    // The unit is the largest power of 1,024 that fits. Below 10 units, show one decimal.
     let power = (bytes.max(1).ilog2() / 10).min(4);
     let unit = ["B", "KiB", "MiB", "GiB", "TiB"][power as usize];
     match bytes.saturating_mul(10) >> (10 * power) {
@@ -36,6 +37,7 @@ impl ClusterMetrics {
     /// Fills in each range's most severe problem and its remedy. `max_bytes` is the hard limit on
     /// a store.
     pub fn advise(&mut self, view: &RangesView, max_bytes: u64) {
+        // The effective limit is the smallest quota. A quota of 0 is unknown.
         let quotas = self.nodes.iter().map(|node| node.quota);
         let limit = quotas.filter(|quota| *quota > 0).fold(max_bytes, u64::min);
         let writes = self.ranges.iter().map(|range| range.writes);
@@ -46,9 +48,10 @@ impl ClusterMetrics {
         for range in &mut self.ranges {
             let name = &range.name;
             let split = format!("raftwerk range split {name}");
-            (range.trouble, range.remedy) = if let Some(stopped) = range.unavailability(view) {
+            (range.trouble, range.remedy) = if let Some(unavailability) = range.unavailability(view)
+            {
                 range.stopped = true;
-                stopped
+                unavailability
             } else if range.bytes > limit / 100 * NEAR_LIMIT_PERCENT {
                 let used = format_size(range.bytes);
                 let limit = format_size(limit);
@@ -69,6 +72,7 @@ impl ClusterMetrics {
             } else {
                 continue;
             };
+            // A split moves half of the data, and 5 seconds copy about `LARGE_MIGRATION_BYTES`.
             if !range.stopped && range.bytes / 2 > LARGE_MIGRATION_BYTES {
                 let seconds = (range.bytes / 2).div_ceil(LARGE_MIGRATION_BYTES / 5);
                 range.trouble = format!(
@@ -117,18 +121,19 @@ mod tests {
             quota,
             ..NodeMetrics::default()
         };
-        let mut figures = ClusterMetrics {
+        let mut metrics = ClusterMetrics {
             ranges: vec![main, RangeMetrics { name, ..users }],
             nodes: vec![node; nodes],
             ..ClusterMetrics::default()
         };
-        figures.advise(view, 10_000);
-        assert_eq!(figures.ranges[0].trouble, "");
-        figures.ranges.remove(1)
+        metrics.advise(view, 10_000);
+        assert_eq!(metrics.ranges[0].trouble, "");
+        metrics.ranges.remove(1)
     }
 
     #[test]
     fn split_is_advised_for_full_or_hot_range() {
+        // The hard limit is 10,000 bytes. An empty `expected` means that there is no advice.
         for (nodes, quota, bytes, writes, expected) in [
             (5, 0, 8_000, 1_999, ""),
             (5, 0, 8_001, 9_000, "of its 9.7 KiB limit"),

@@ -20,6 +20,7 @@ pub struct FileIdentity {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileStart {
     /// The file's format and owner.
+    #[serde(rename = "opening")]
     pub opening: FileIdentity,
     /// This file restarts the log after a repair or conversion, and supersedes all earlier files.
     pub replaces: bool,

@@ -19,16 +19,20 @@ impl Window {
     ///
     /// `items` must be ordered oldest first.
     pub fn apply(self, items: &mut Vec<RecordingItem>) {
-        let mut after = BTreeSet::new();
+        // Drop the items after the window, except each node's first state.
+        let mut has_later_state = BTreeSet::new();
         items.retain(|item| match &item.item {
             _ if item.age >= self.min_age => true,
             SupervisorEvent::Node(report) => {
-                matches!(report.kind, ReportKind::View(_)) && after.insert(report.node)
+                matches!(report.kind, ReportKind::View(_)) && has_later_state.insert(report.node)
             }
             _ => false,
         });
 
-        let (mut states, mut cuts, mut has_processes) = (BTreeSet::new(), BTreeSet::new(), false);
+        // Walk backward from the window's start, and keep only each node's newest state and cuts.
+        let mut states = BTreeSet::new();
+        let mut cuts = BTreeSet::new();
+        let mut has_processes = false;
         items.reverse();
         items.retain(|item| match &item.item {
             _ if item.age <= self.max_age => true,
@@ -54,6 +58,7 @@ mod tests {
 
     #[test]
     fn a_window_keeps_the_states_on_both_sides() {
+        // Every tenth item is a state sample.
         let item = |age: u64| {
             let kind = match age % 10 {
                 0 => ReportKind::View(Box::default()),

@@ -89,6 +89,7 @@ pub struct NodeView {
     pub lease: Option<u64>,
     /// With leases enabled, the time until which it must not vote, which may have passed.
     #[serde(default)]
+    #[serde(rename = "quiet")]
     pub quiet: Option<u64>,
     /// Descriptions of the actions that wait for an fsync.
     pub held: Vec<String>,
@@ -103,6 +104,7 @@ pub struct NodeView {
     pub suspect: Option<String>,
     /// Why it does not participate in the cluster.
     #[serde(default)]
+    #[serde(rename = "outside")]
     pub outside: Option<String>,
     /// Its state machine.
     pub store: StoreView,
@@ -205,6 +207,7 @@ pub struct PeerView {
     /// The highest heartbeat round that it has acknowledged.
     pub round: u64,
     /// When the peer last responded in this term, on the leader's clock.
+    #[serde(rename = "heard")]
     pub heard: Option<u64>,
     /// The last index of the snapshot being sent to the peer.
     pub snapshot: Option<u64>,

@@ -34,6 +34,7 @@ pub struct RunSettings {
     /// The default link quality.
     pub links: LinkQuality,
     /// Per-link overrides, keyed by (lower ID, higher ID).
+    #[serde(rename = "own_links")]
     pub own_links: Vec<((u64, u64), LinkQuality)>,
     /// Whether any link differs from the start of the run.
     pub links_changed: bool,
@@ -48,8 +49,10 @@ impl RunSettings {
     #[must_use]
     pub fn link_override(&self, a: u64, b: u64) -> Option<LinkQuality> {
         let ends = (a.min(b), a.max(b));
-        let mut own = self.own_links.iter();
-        own.find(|(link, _)| *link == ends).map(|(_, own)| *own)
+        let mut overrides = self.own_links.iter();
+        overrides
+            .find(|(link, _)| *link == ends)
+            .map(|(_, quality)| *quality)
     }
 
     /// The quality of a link.

@@ -131,6 +131,7 @@ impl From<&KeyValue> for ItemView {
 
 /// Whether [`show_bytes`] omits the end of these bytes.
 fn is_truncated(bytes: &[u8]) -> bool {
+    // A UTF-8 character has at most four bytes.
     bytes.len() > 4 * SHOWN_CHARS || String::from_utf8_lossy(bytes).chars().count() > SHOWN_CHARS
 }
 
