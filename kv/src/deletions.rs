@@ -78,6 +78,8 @@ impl Deletions {
             Keys::Between(_, end) => Some(end[..].into()),
             Keys::From(_) => None,
         };
+        // Keys after the new interval keep their previous deletion, so they need their own
+        // boundary.
         let rest = end.map(|end| (Arc::clone(&end), *self.at(&end).1));
         let intervals = Arc::make_mut(&mut self.intervals);
         while let Some((start, _)) = intervals
@@ -118,6 +120,8 @@ impl Deletions {
         });
         kept.extend([0, entries.len()]);
         kept.sort_unstable();
+        // Each pair of adjacent boundaries becomes one interval, with the latest revision inside
+        // it.
         let merged = kept.windows(2).map(|kept| {
             let deletion = match &entries[kept[0]..kept[1]] {
                 [(_, only)] => **only,
@@ -204,6 +208,7 @@ impl Store {
             let is_exact = true;
             summary.record(&Keys::One(key.clone()), Deletion { revision, is_exact });
         }
+        // Record any further deletions as one inexact interval from the lowest key to the highest.
         let rest = deleted.map(|(key, revision)| (key, key, revision));
         let rest = rest.reduce(|(min_key, max_key, _), (key, _, revision)| {
             (min_key.min(key), max_key.max(key), revision)

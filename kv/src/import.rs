@@ -199,7 +199,10 @@ impl Store {
         let mut replaced = false;
         match (step, &mut imports.staged) {
             (ImportStep::Abort, None) => {}
-            (ImportStep::Abort, Some(_)) => (imports.id, imports.staged) = (0, None),
+            (ImportStep::Abort, Some(_)) => {
+                imports.id = 0;
+                imports.staged = None;
+            }
             (ImportStep::Begin, _) if imports.id == id => {}
             (ImportStep::Begin, _) if has_keys => return Err(StoreError::NotEmpty),
             (ImportStep::Begin, _) => {

@@ -22,11 +22,11 @@
 //! understands it.
 //!
 //! ```
-//! use raftwerk_kv::{Answer, Command, Request, Store};
+//! use raftwerk_kv::{Command, CommandResult, Request, Store};
 //!
 //! let mut store = Store::new();
 //! let entry = Request::from(Command::put("colour", "blue")).encode();
-//! assert_eq!(store.apply(1, 0, &entry), Answer::Put { revision: 2, previous: None });
+//! assert_eq!(store.apply(1, 0, &entry), CommandResult::Put { revision: 2, previous: None });
 //! assert_eq!(&*store.get(b"colour").unwrap().value, b"blue");
 //! ```
 

@@ -2,8 +2,8 @@
 //!
 //! The stores belong to different Raft groups and never communicate. A coordinator in
 //! `raftwerk-node` proposes each [`MigrationStep`], and records its decision in the range map. Both
-//! stores hold the keys in a staging area and reject requests for them, until one keeps its copy
-//! and the other drops it.
+//! stores hold the keys in a staging area and reject requests for them, until one activates its
+//! copy and the other drops it.
 //!
 //! ```text
 //!           source                 range map            target
@@ -11,18 +11,20 @@
 //! Seal      stages its keys,
 //!           rejects them      ------- chunks -------->  Add ...   stages the copy
 //!                             switch (commit point)
-//! Drop      rejects them as moved                       Keep      serves the keys
+//!                                                       Activate  serves the keys
+//! Drop      rejects them as moved
 //!
-//! An abort before the switch reverses the last line: the source keeps and the target drops.
+//! An abort before the switch swaps the last two steps' stores: the source activates its keys, and
+//! the target drops its copy.
 //! ```
 //!
 //! # Example
 //!
 //! A source has the keys `a` and `m1`, both attached to lease 7, and `m..t` migrates. After `Seal`,
 //! a put of `m1` fails with [`StoreError::Sealed`], while `a` stays writable. One chunk carries `m1`
-//! and a copy of lease 7. After `Keep`, the target serves `m1` with its original revisions. After
-//! `Drop`, the source rejects `m1` with [`StoreError::Moved`]. Lease 7 is now shared (see
-//! [`crate::LeaseLog`]).
+//! and a copy of lease 7. After `Activate`, the target serves `m1` with its original revisions.
+//! After a `Drop` with `fence` set, the source rejects `m1` with [`StoreError::Moved`]. Lease 7 is
+//! now shared (see [`crate::LeaseLog`]).
 //!
 //! Keys leave and enter a store without events. The store therefore skips to a later revision,
 //! before which those keys count as compacted, and their watches end. Other keys keep their history
@@ -33,7 +35,7 @@
 //! 1. A store never serves keys that are staged or have moved away.
 //! 2. Keys keep their revisions, and the target continues above them.
 //! 3. Steps are idempotent. IDs increase, so a delayed step of a finished migration has no effect.
-//! 4. A write that was rejected as moved is not executed if its key migrates back.
+//! 4. A session's write that was rejected as moved is not executed if its key migrates back.
 //!
 //! # Tests
 //!
@@ -64,9 +66,11 @@ pub enum MigrationStep {
         parts: Vec<Keys>,
         /// The source is retired afterwards, as in a merge. It must have no other keys. It rejects
         /// requests for all keys, and stages all its leases.
+        #[cfg_attr(feature = "serde", serde(rename = "whole"))]
         whole: bool,
         /// A key that the source keeps serving. Copies of its leases use it as the anchor to find
         /// the source.
+        #[cfg_attr(feature = "serde", serde(rename = "home"))]
         home: Payload,
     },
     /// On the target: reject requests for these intervals, which must be empty.
@@ -82,6 +86,7 @@ pub enum MigrationStep {
         items: Vec<KeyValue>,
     },
     /// Move the staged keys and leases into the store.
+    #[cfg_attr(feature = "serde", serde(rename = "Keep"))]
     Keep {
         /// The store's minimum revision afterwards.
         revision: u64,
@@ -95,6 +100,7 @@ pub enum MigrationStep {
     /// ID count as finished.
     Recover {
         /// The intervals that had migrated away.
+        #[cfg_attr(feature = "serde", serde(rename = "gone"))]
         gone: Vec<Keys>,
     },
 }
@@ -205,26 +211,27 @@ impl Store {
     ) -> Option<MigrationChunk> {
         let state = self.migrations().filter(|state| state.id == id)?;
         let staged = &state.open.as_ref()?.staged;
-        let mut piece = MigrationChunk {
+        let mut chunk = MigrationChunk {
             keys: staged.keys.len() as u64,
             revision: self.revision,
             ..MigrationChunk::default()
         };
         let mut leases = Leases::new();
         let mut size = 0;
-        let rest = from.keys.min(piece.keys) as usize..staged.keys.len();
+        let rest = from.keys.min(chunk.keys) as usize..staged.keys.len();
         for item in staged.keys.rows(rest) {
             let lease = staged.leases.get(item.header().lease);
             size += item.bytes() + ITEM_BYTES + lease.as_ref().map_or(0, Lease::bytes);
-            if size > bytes && !piece.items.is_empty() {
+            if size > bytes && !chunk.items.is_empty() {
                 break;
             }
             if let Some(lease) = lease {
                 leases.insert(lease);
             }
-            piece.items.push(item.item());
+            chunk.items.push(item.item());
         }
-        if from.keys >= piece.keys {
+        // After the last key, send the leases that have no keys.
+        if from.keys >= chunk.keys {
             let has_no_keys = |lease: &Lease| staged.leases.keys(lease.id).len() == 0;
             for lease in staged.leases.after(from.lease).filter(has_no_keys) {
                 size += lease.bytes();
@@ -234,8 +241,8 @@ impl Store {
                 leases.insert(lease);
             }
         }
-        piece.leases = leases.iter().collect();
-        Some(piece)
+        chunk.leases = leases.iter().collect();
+        Some(chunk)
     }
 
     /// Clears the migration state of a copy that becomes a backup or a new cluster, bypassing the
@@ -264,10 +271,10 @@ impl Store {
     }
 
     /// Applies a missed [`MigrationStep::Seal`], bypassing the log.
-    pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, whole: bool, home: &Payload) {
+    pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, is_merge: bool, anchor: &Payload) {
         self.skip_to(0);
         let mut staged = self.stage(&parts);
-        self.stage_leases(&mut staged, &parts, whole, home);
+        self.stage_leases(&mut staged, &parts, is_merge, anchor);
         let open = ActiveMigration {
             is_target: false,
             staged,
@@ -371,9 +378,9 @@ impl Store {
         step: MigrationStep,
     ) -> Result<CommandResult, StoreError> {
         let mut state = std::mem::take(&mut self.imports.get_or_insert_default().migrations);
-        let answer = self.take_step(&mut state, id, step);
+        let outcome = self.take_step(&mut state, id, step);
         self.imports.get_or_insert_default().migrations = state;
-        answer
+        outcome
     }
 
     /// The migration state machine. Steps are idempotent, and a step of a finished migration has no
@@ -385,6 +392,7 @@ impl Store {
         step: MigrationStep,
     ) -> Result<CommandResult, StoreError> {
         let is_new = id > state.id && state.open.is_none();
+        // The second element is `Some` only if migration `id` is in progress in this store.
         match (step, state.open.as_mut().filter(|_| id == state.id)) {
             (MigrationStep::Keep { revision }, Some(open)) => {
                 let revision = revision.max(open.staged.max_revision + 1);
@@ -392,6 +400,7 @@ impl Store {
                 self.unstage(&open.staged);
                 if open.is_target {
                     state.received = id;
+                    // Keys that once migrated away have returned, so stop rejecting them.
                     for part in &open.intervals {
                         let gone = state.gone.iter().flat_map(|gone| gone.without(part));
                         state.gone = gone.collect();
@@ -411,8 +420,15 @@ impl Store {
                 state.id = id
             }
             (MigrationStep::Keep { .. } | MigrationStep::Drop { .. }, None) => {}
-            (MigrationStep::Seal { parts, whole, home }, None) if is_new => {
-                let open = self.seal(parts, whole, &home)?;
+            (
+                MigrationStep::Seal {
+                    parts,
+                    whole: is_merge,
+                    home: anchor,
+                },
+                None,
+            ) if is_new => {
+                let open = self.seal(parts, is_merge, &anchor)?;
                 self.skip_for(&mut state.skip, &open.intervals, 0);
                 state.id = id;
                 state.open = Some(open);
@@ -437,6 +453,8 @@ impl Store {
                 }
             }
             (MigrationStep::Add { leases, items }, Some(open)) if open.is_target => {
+                // A local lease with the same ID must be a copy of the same lease: it has the same
+                // mark.
                 let conflicts = |lease: &Lease| {
                     let local = self.leases.get(lease.id);
                     local
@@ -460,6 +478,7 @@ impl Store {
         })
     }
 
+    /// Checks that this store can begin its part of a migration.
     fn check_start(&self, has_no_other_keys: bool) -> Result<(), StoreError> {
         match self.revision {
             _ if self.is_importing() => Err(StoreError::Importing),
@@ -474,19 +493,20 @@ impl Store {
         parts.iter().map(|part| self.items(part).len()).sum()
     }
 
+    /// Stages the keys and leases that leave this store. A merge must leave no keys behind.
     fn seal(
         &mut self,
         parts: Vec<Keys>,
-        whole: bool,
-        home: &Payload,
+        is_merge: bool,
+        anchor: &Payload,
     ) -> Result<ActiveMigration, StoreError> {
-        self.check_start(!whole || self.count_keys(&parts) == self.keys.len())?;
+        self.check_start(!is_merge || self.count_keys(&parts) == self.keys.len())?;
         let mut staged = self.stage(&parts);
-        self.stage_leases(&mut staged, &parts, whole, home);
+        self.stage_leases(&mut staged, &parts, is_merge, anchor);
         Ok(ActiveMigration {
             is_target: false,
             staged,
-            intervals: if whole { vec![Keys::all()] } else { parts },
+            intervals: if is_merge { vec![Keys::all()] } else { parts },
         })
     }
 
@@ -506,16 +526,22 @@ impl Store {
     }
 
     /// Stages a copy of each lease that the target needs, and anchors both copies to each other.
-    fn stage_leases(&mut self, staged: &mut Staged, parts: &[Keys], whole: bool, home: &Payload) {
+    fn stage_leases(
+        &mut self,
+        staged: &mut Staged,
+        parts: &[Keys],
+        is_merge: bool,
+        anchor: &Payload,
+    ) {
         for mut lease in self.leases.clone().iter() {
             let is_anchored = lease.is_anchored_in(parts);
-            if !whole && !is_anchored && staged.leases.keys(lease.id).len() == 0 {
+            if !is_merge && !is_anchored && staged.leases.keys(lease.id).len() == 0 {
                 continue;
             }
             if let Some(part) = parts.first() {
                 // The running digest is unique to this store and entry, so it can identify the
                 // lease.
-                lease.anchor(self.digest, home);
+                lease.anchor(self.digest, anchor);
                 if !is_anchored {
                     lease.anchor(self.digest, part.first());
                 }

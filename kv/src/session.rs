@@ -125,7 +125,7 @@ impl Sessions {
 
     /// Caches the result of an executed request. If the request closed its own session, a retry
     /// gets [`CommandResult::UnknownSession`].
-    pub fn cache_result(&mut self, tag: SessionTag, answer: &CommandResult) {
+    pub fn cache_result(&mut self, tag: SessionTag, result: &CommandResult) {
         let replaced = self.table.update(&tag.session, |session| {
             assert!(
                 tag.sequence > session.info.last_sequence,
@@ -133,11 +133,11 @@ impl Sessions {
             );
             session.info.last_sequence = tag.sequence;
             let before = session.value_bytes();
-            session.result = Some(answer.retained());
+            session.result = Some(result.retained());
             before
         });
         if let Some(before) = replaced {
-            self.value_bytes = self.value_bytes - before + answer.value_bytes();
+            self.value_bytes = self.value_bytes - before + result.value_bytes();
         }
     }
 

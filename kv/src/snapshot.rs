@@ -11,7 +11,7 @@
 //! | 1       | keys, sessions, latest changes                           | `latest`   |
 //! | 2       | sessions, leases, state at the compaction, changes since | `versions` |
 //! | 3       | settings, then as 2, with positions and longer values    | `versions` |
-//! | 4       | imports and hand-overs, then as 3, with higher limits    | `versions` |
+//! | 4       | imports and migrations, then as 3, with higher limits    | `versions` |
 //! | 5       | the lease log, then as 4, with a summary of deletions    | `versions` |
 //! | 6       | migrated intervals, then as 5, with numbered revisions   | `versions` |
 //!
@@ -231,16 +231,16 @@ impl Sink for ChunkSink<'_> {
 fn write_imports(out: &mut impl Sink, imports: &Imports) {
     out.number(imports.id);
     out.number(imports.origin);
-    let has_hand_overs = imports.migrations.id > 0;
+    let has_migrations = imports.migrations.id > 0;
     out.byte(
         u8::from(imports.staged.is_some())
-            | u8::from(has_hand_overs) << 1
+            | u8::from(has_migrations) << 1
             | u8::from(imports.deletions.is_some()) << 2,
     );
     if let Some(staged) = &imports.staged {
         write_chunk(out, &mut staged.leases.iter(), &mut staged.items());
     }
-    if has_hand_overs {
+    if has_migrations {
         write_migrations(out, &imports.migrations);
     }
     if let Some(deletions) = &imports.deletions {
@@ -277,27 +277,27 @@ fn read_imports(from: &mut Reader, version: u8) -> Result<Imports, DecodeError> 
     Ok(imports)
 }
 
-fn write_sessions(out: &mut impl Sink, sessions: &Sessions, form: KeyFormat) {
+fn write_sessions(out: &mut impl Sink, sessions: &Sessions, key_format: KeyFormat) {
     out.number(sessions.len() as u64);
     for session in sessions.iter() {
-        write_session(out, session, form);
+        write_session(out, session, key_format);
     }
 }
 
-fn write_session(out: &mut impl Sink, session: &Session, form: KeyFormat) {
+fn write_session(out: &mut impl Sink, session: &Session, key_format: KeyFormat) {
     out.number(session.info.id);
     out.number(session.info.last_sequence);
     out.number(session.info.last_used);
     // A session has a cached result if and only if it has executed a request.
-    if let Some(answer) = &session.result {
-        write_result(out, answer, form);
+    if let Some(result) = &session.result {
+        write_result(out, result, key_format);
     }
 }
 
 fn read_sessions(
     from: &mut Reader,
     store: &Store,
-    form: KeyFormat,
+    key_format: KeyFormat,
 ) -> Result<Sessions, DecodeError> {
     let mut sessions = Sessions::new();
     let count = from.number()?;
@@ -314,20 +314,17 @@ fn read_sessions(
             return Err(DecodeError::Inconsistent("indexes of a session"));
         }
         previous_id = id;
-        let answer = if last_sequence == 0 {
+        let result = if last_sequence == 0 {
             None
         } else {
-            Some(read_result(from, form)?)
+            Some(read_result(from, key_format)?)
         };
         let info = SessionInfo {
             id,
             last_sequence,
             last_used,
         };
-        sessions.restore(Session {
-            info,
-            result: answer,
-        });
+        sessions.restore(Session { info, result });
     }
     Ok(sessions)
 }

@@ -137,8 +137,10 @@ impl Store {
         );
         self.applied = index;
         self.time = self.time.max(timestamp);
-        let answer = match request {
+        let outcome = match request {
             Ok((request, detail)) => {
+                // The first entry of each request format enables that format's features on every
+                // replica.
                 if Request::version_of(entry) >= TRANSACTION_VERSION {
                     self.enable_mvcc();
                 }
@@ -158,18 +160,19 @@ impl Store {
             }
             Err(_) => CommandResult::Malformed,
         };
+        // Chain the entry and its result into the running digest, which reveals divergence.
         let mut digest = Digest::new(self.digest);
         digest.number(index);
         digest.number(timestamp);
         digest.number(entry.len() as u64);
         digest.raw(entry);
-        let form = match self.history {
+        let key_format = match self.history {
             HistoryState::Recent(_) => KeyFormat::WithoutLeases,
             HistoryState::Mvcc(_) => KeyFormat::Digest,
         };
-        write_result(&mut digest, &answer, form);
+        write_result(&mut digest, &outcome, key_format);
         self.digest = digest.finish();
-        answer
+        outcome
     }
 
     /// The revision of the newest change; 1 for an empty store.
@@ -272,7 +275,7 @@ impl Store {
         }
         // Checked after the session, because an earlier attempt may have executed before the keys
         // were sealed.
-        let answer = match self.check_command(&request.command) {
+        let outcome = match self.check_command(&request.command) {
             Ok(()) => self.execute(index, request.command).with_detail(detail),
             // The session caches this rejection. The client repeats the write in another store, so
             // a delayed duplicate must not execute here if the keys migrate back.
@@ -280,19 +283,19 @@ impl Store {
             Err(err) => return CommandResult::Rejected(err),
         };
         let Some(tag) = request.session else {
-            return answer;
+            return outcome;
         };
-        self.sessions.cache_result(tag, &answer);
+        self.sessions.cache_result(tag, &outcome);
         if detail != Detail::Unbounded {
             self.sessions.evict_values(MAX_SESSION_CACHE_BYTES);
         }
-        answer
+        outcome
     }
 
     /// Executes a command. All of its changes share one new revision.
     fn execute(&mut self, index: u64, command: Command) -> CommandResult {
         let mut batch = Batch::after(self.revision);
-        let answer = match command {
+        let outcome = match command {
             Command::Put { key, value } => {
                 let previous = self.put(&mut batch, &key, &value, 0).map(Record::into_item);
                 CommandResult::Put {
@@ -326,8 +329,8 @@ impl Store {
             Command::OpenSession => self.sessions.open(index, self.next_session(index)),
             Command::CloseSession { session } => self.sessions.close(session),
             Command::Transaction(transaction) => {
-                let answer = self.transact(&mut batch, transaction);
-                answer.unwrap_or_else(CommandResult::Rejected)
+                let outcome = self.transact(&mut batch, transaction);
+                outcome.unwrap_or_else(CommandResult::Rejected)
             }
             Command::Compact { revision } => {
                 let result = self.compact(revision).map(|()| CommandResult::Compacted {
@@ -366,7 +369,7 @@ impl Store {
         if let (None, HistoryState::Mvcc(versions)) = (&self.settings, &mut self.history) {
             versions.positions_after = versions.compacted();
         }
-        answer
+        outcome
     }
 
     /// Sets a key; returns its previous state.

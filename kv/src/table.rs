@@ -174,8 +174,8 @@ impl<R: Row> Table<R> {
         loop {
             match Arc::make_mut(node) {
                 Node::Leaf(rows) => {
-                    let place = rows.search(key).ok()?;
-                    return rows.get_mut(place);
+                    let index_in_node = rows.search(key).ok()?;
+                    return rows.get_mut(index_in_node);
                 }
                 Node::Inner(children) => {
                     let at = child_of(children, key);
@@ -277,8 +277,8 @@ fn child_of<R: Row, Q: Key + ?Sized>(children: &Slots<Child<R>>, key: &Q) -> usi
 where
     R::Key: Borrow<Q>,
 {
-    let place = children.search(key);
-    place.unwrap_or_else(|next| next.saturating_sub(1))
+    let index_in_node = children.search(key);
+    index_in_node.unwrap_or_else(|next| next.saturating_sub(1))
 }
 
 /// Finds the child that holds the row at an index, and makes the index relative to that child.
@@ -301,13 +301,15 @@ fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R
     match Arc::make_mut(node) {
         Node::Leaf(rows) => match rows.search(row.key()) {
             Ok(found) => (Some(std::mem::replace(&mut rows[found], row)), None),
-            Err(place) => {
-                let upper = rows.add(place, row).map(Node::Leaf);
+            Err(index_in_node) => {
+                let upper = rows.add(index_in_node, row).map(Node::Leaf);
                 (None, upper.map(|node| Child::new(node.into())))
             }
         },
         Node::Inner(children) => {
             let at = child_of(children, row.key());
+            // A new lowest key lowers the first child's bound. Reinserting updates the node's
+            // hints.
             if at == 0 && *row.key() < children[0].from {
                 let mut first = children.remove(0);
                 first.from = row.key().separator();
@@ -346,6 +348,8 @@ fn remove<R: Row>(node: &mut Arc<Node<R>>, mut index: usize) -> R {
     }
 }
 
+/// Merges child `at` with its right sibling if together they fill at most half a node. Returns
+/// whether it did.
 fn merge_with_next<R: Row>(children: &mut Slots<Child<R>>, at: usize) -> bool {
     let Some(next) = children.get(at + 1) else {
         return false;

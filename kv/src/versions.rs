@@ -33,6 +33,7 @@
 //! # Invariants
 //!
 //! 1. The state at the compaction revision can be read, and that revision's changes can be watched.
+//!    Keys that have migrated since are the exception (see `migrated`).
 //! 2. Every delete has a bookmark, so a range read finds keys that no longer exist.
 //! 3. Every [`BOOKMARK_INTERVAL`]th version has a bookmark, which bounds the length of a walk.
 //! 4. A replica that loads a snapshot has the same history as one that replayed the log.
@@ -40,7 +41,7 @@
 //! # Tests
 //!
 //! In `tests/store`: `reads_and_changes_match_model` (1, 2),
-//! `every_revision_of_a_long_history_is_read_as_it_was` (walks across bookmarks) and
+//! `every_revision_of_a_long_history_is_read_as_it_was` (reads across the bookmarks of 3) and
 //! `a_replica_from_an_mvcc_snapshot_is_identical` (4).
 
 use std::ops::Range;
@@ -367,24 +368,24 @@ impl Versions {
         self.revisions.get(&revision)
     }
 
-    /// The version of a key at a revision. `now` is its current version.
-    pub fn get(&self, key: &[u8], now: Option<&Record>, revision: u64) -> Option<Record> {
+    /// The version of a key at a revision. `current` is its current version.
+    pub fn get(&self, key: &[u8], current: Option<&Record>, revision: u64) -> Option<Record> {
         match self.bookmark(key, revision) {
             Some((key, until)) => self.walk(key, *until, revision),
-            None => self.get_without_bookmark(now?, revision),
+            None => self.get_without_bookmark(current?, revision),
         }
     }
 
     /// The version of a live key at a revision. Returns `None` for the keys that [`Versions::at`]
     /// covers.
-    pub fn get_without_bookmark(&self, now: &Record, revision: u64) -> Option<Record> {
-        if now.mod_revision() <= revision {
-            return Some(now.clone());
+    pub fn get_without_bookmark(&self, current: &Record, revision: u64) -> Option<Record> {
+        if current.mod_revision() <= revision {
+            return Some(current.clone());
         }
-        if self.bookmark(now.key(), revision).is_some() {
+        if self.bookmark(current.key(), revision).is_some() {
             return None;
         }
-        self.walk(now.key(), now.mod_revision(), revision)
+        self.walk(current.key(), current.mod_revision(), revision)
     }
 
     /// The key's first bookmark after a revision.

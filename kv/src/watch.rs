@@ -133,12 +133,15 @@ impl Watch {
         let mut current = 0;
         let mut size = 0;
         for (revision, position, key) in store.changed_keys(self.after, self.offset(store))? {
+            // An update never spans two revisions.
             if revision > current && !events.is_empty() {
                 break;
             }
             let Some(event) = self.event(store, key, revision, position) else {
                 continue;
             };
+            // The update is full in the middle of a revision. Remember where the next fragment
+            // starts.
             if size >= bytes && !events.is_empty() {
                 self.after = revision - 1;
                 self.unread = Some((position, key.detached()));

@@ -38,6 +38,7 @@ pub(super) fn read_step(from: &mut Reader) -> Result<ImportStep, DecodeError> {
     })
 }
 
+/// Writes leases, then keys. Each element follows a true flag, and a false flag ends each list.
 pub(crate) fn write_chunk(
     out: &mut impl Sink,
     leases: &mut dyn Iterator<Item = Lease>,
@@ -64,7 +65,8 @@ pub(crate) fn read_staged(from: &mut Reader) -> Result<Staged, DecodeError> {
 }
 
 pub(super) fn read_chunk(from: &mut Reader) -> Result<(Vec<Lease>, Vec<KeyValue>), DecodeError> {
-    let (mut leases, mut items): (Vec<Lease>, Vec<KeyValue>) = Default::default();
+    let mut leases: Vec<Lease> = Vec::new();
+    let mut items: Vec<KeyValue> = Vec::new();
     while from.flag("lease flag")? {
         leases.push(read_lease(from, leases.last().map(|last| last.id))?);
     }

@@ -33,33 +33,36 @@ impl CommandResult {
     /// The bytes are not a valid result.
     pub fn decode(bytes: &[u8]) -> Result<CommandResult, DecodeError> {
         let mut from = Reader::new(bytes);
-        let answer = read_result(&mut from, KeyFormat::WithLeases)?;
-        from.end().map(|()| answer)
+        let result = read_result(&mut from, KeyFormat::WithLeases)?;
+        from.end().map(|()| result)
     }
 }
 
-pub(crate) fn write_key_value(out: &mut impl Sink, item: &KeyValue, form: KeyFormat) {
+pub(crate) fn write_key_value(out: &mut impl Sink, item: &KeyValue, key_format: KeyFormat) {
     out.string(&item.key);
-    match form {
+    match key_format {
         KeyFormat::Digest => out.number(item.value.len() as u64),
         KeyFormat::WithoutLeases | KeyFormat::WithLeases => out.string(&item.value),
     }
     out.number(item.create_revision);
     out.number(item.mod_revision);
     out.number(item.version);
-    if form != KeyFormat::WithoutLeases {
+    if key_format != KeyFormat::WithoutLeases {
         out.signed(item.lease);
     }
 }
 
-pub(crate) fn read_key_value(from: &mut Reader, form: KeyFormat) -> Result<KeyValue, DecodeError> {
+pub(crate) fn read_key_value(
+    from: &mut Reader,
+    key_format: KeyFormat,
+) -> Result<KeyValue, DecodeError> {
     let item = KeyValue {
         key: read_key(from)?,
         value: read_value(from)?,
         create_revision: from.number()?,
         mod_revision: from.number()?,
         version: from.number()?,
-        lease: if form != KeyFormat::WithoutLeases {
+        lease: if key_format != KeyFormat::WithoutLeases {
             from.signed()?
         } else {
             0
@@ -71,36 +74,36 @@ pub(crate) fn read_key_value(from: &mut Reader, form: KeyFormat) -> Result<KeyVa
     Ok(item)
 }
 
-pub(super) fn write_optional(out: &mut impl Sink, item: Option<&KeyValue>, form: KeyFormat) {
+pub(super) fn write_optional(out: &mut impl Sink, item: Option<&KeyValue>, key_format: KeyFormat) {
     out.flag(item.is_some());
     if let Some(item) = item {
-        write_key_value(out, item, form);
+        write_key_value(out, item, key_format);
     }
 }
 
 pub(super) fn read_optional(
     from: &mut Reader,
-    form: KeyFormat,
+    key_format: KeyFormat,
 ) -> Result<Option<KeyValue>, DecodeError> {
     if from.flag("key flag")? {
-        read_key_value(from, form).map(Some)
+        read_key_value(from, key_format).map(Some)
     } else {
         Ok(None)
     }
 }
 
 /// Writes a result's tag, then its fields. The tags are stored in snapshots and must not change.
-pub(crate) fn write_result(out: &mut impl Sink, answer: &CommandResult, form: KeyFormat) {
-    match answer {
+pub(crate) fn write_result(out: &mut impl Sink, result: &CommandResult, key_format: KeyFormat) {
+    match result {
         CommandResult::Put { revision, previous } => {
             out.byte(1);
             out.number(*revision);
-            write_optional(out, previous.as_ref(), form);
+            write_optional(out, previous.as_ref(), key_format);
         }
         CommandResult::Deleted { revision, previous } => {
             out.byte(2);
             out.number(*revision);
-            write_optional(out, previous.as_ref(), form);
+            write_optional(out, previous.as_ref(), key_format);
         }
         CommandResult::Compared {
             succeeded,
@@ -110,7 +113,7 @@ pub(crate) fn write_result(out: &mut impl Sink, answer: &CommandResult, form: Ke
             out.byte(3);
             out.flag(*succeeded);
             out.number(*revision);
-            write_optional(out, current.as_ref(), form);
+            write_optional(out, current.as_ref(), key_format);
         }
         CommandResult::SessionOpened { session } => {
             out.byte(4);
@@ -131,7 +134,7 @@ pub(crate) fn write_result(out: &mut impl Sink, answer: &CommandResult, form: Ke
             out.byte(9);
             out.flag(*succeeded);
             out.number(*revision);
-            write_answers(out, answers, form);
+            write_answers(out, answers, key_format);
         }
         CommandResult::Compacted { revision } => {
             out.byte(10);
@@ -211,21 +214,21 @@ fn read_error(from: &mut Reader) -> Result<StoreError, DecodeError> {
 /// Reads a result. Tags from 9 on do not exist in the original format.
 pub(crate) fn read_result(
     from: &mut Reader,
-    form: KeyFormat,
+    key_format: KeyFormat,
 ) -> Result<CommandResult, DecodeError> {
     Ok(match from.byte()? {
         1 => CommandResult::Put {
             revision: from.number()?,
-            previous: read_optional(from, form)?,
+            previous: read_optional(from, key_format)?,
         },
         2 => CommandResult::Deleted {
             revision: from.number()?,
-            previous: read_optional(from, form)?,
+            previous: read_optional(from, key_format)?,
         },
         3 => CommandResult::Compared {
             succeeded: from.flag("comparison result")?,
             revision: from.number()?,
-            current: read_optional(from, form)?,
+            current: read_optional(from, key_format)?,
         },
         4 => CommandResult::SessionOpened {
             session: from.number()?,
@@ -236,28 +239,28 @@ pub(crate) fn read_result(
             last: from.number()?,
         },
         8 => CommandResult::Malformed,
-        9 if form != KeyFormat::WithoutLeases => CommandResult::Transaction {
+        9 if key_format != KeyFormat::WithoutLeases => CommandResult::Transaction {
             succeeded: from.flag("comparison result")?,
             revision: from.number()?,
             answers: read_answers(from, Limits::MAX.operations)?,
         },
-        10 if form != KeyFormat::WithoutLeases => CommandResult::Compacted {
+        10 if key_format != KeyFormat::WithoutLeases => CommandResult::Compacted {
             revision: from.number()?,
         },
-        11 if form != KeyFormat::WithoutLeases => CommandResult::LeaseGranted {
+        11 if key_format != KeyFormat::WithoutLeases => CommandResult::LeaseGranted {
             lease: from.signed()?,
             revision: from.number()?,
         },
-        12 if form != KeyFormat::WithoutLeases => CommandResult::LeasesRevoked {
+        12 if key_format != KeyFormat::WithoutLeases => CommandResult::LeasesRevoked {
             count: from.number()?,
             revision: from.number()?,
         },
-        13 if form != KeyFormat::WithoutLeases => CommandResult::Rejected(read_error(from)?),
-        14 if form != KeyFormat::WithoutLeases => CommandResult::Imported {
+        13 if key_format != KeyFormat::WithoutLeases => CommandResult::Rejected(read_error(from)?),
+        14 if key_format != KeyFormat::WithoutLeases => CommandResult::Imported {
             revision: from.number()?,
             replaced: from.flag("import result")?,
         },
-        15 if form != KeyFormat::WithoutLeases => CommandResult::Staged {
+        15 if key_format != KeyFormat::WithoutLeases => CommandResult::Staged {
             keys: from.number()?,
         },
         found => {

@@ -41,16 +41,18 @@ pub(super) fn read_transaction(
         // A count that overflows `usize` fails the limit check below.
         Ok::<usize, DecodeError>(usize::try_from(count).unwrap_or(usize::MAX))
     };
-    let parts = [count()?, count()?, count()?];
-    let max_ops = nested_limit(max_ops, parts)?;
+    let compares = count()?;
+    let successes = count()?;
+    let failures = count()?;
+    let max_ops = nested_limit(max_ops, [compares, successes, failures])?;
     let mut transaction = Transaction::default();
-    for _ in 0..parts[0] {
+    for _ in 0..compares {
         transaction.compares.push(read_compare(from)?);
     }
-    for _ in 0..parts[1] {
+    for _ in 0..successes {
         transaction.success.push(read_operation(from, max_ops)?);
     }
-    for _ in 0..parts[2] {
+    for _ in 0..failures {
         transaction.failure.push(read_operation(from, max_ops)?);
     }
     Ok(transaction)
@@ -235,21 +237,25 @@ fn read_range(from: &mut Reader) -> Result<Range, DecodeError> {
 }
 
 /// Writes the number of operation results, then each one's tag and fields.
-pub(super) fn write_answers(out: &mut impl Sink, answers: &[OperationResult], form: KeyFormat) {
+pub(super) fn write_answers(
+    out: &mut impl Sink,
+    answers: &[OperationResult],
+    key_format: KeyFormat,
+) {
     out.number(answers.len() as u64);
-    for answer in answers {
-        match answer {
+    for result in answers {
+        match result {
             OperationResult::Range { revision, found } => {
                 out.byte(0);
                 out.number(*revision);
-                write_items(out, &found.items, form);
+                write_items(out, &found.items, key_format);
                 out.flag(found.more);
                 out.number(found.count);
             }
             OperationResult::Put { revision, previous } => {
                 out.byte(1);
                 out.number(*revision);
-                write_optional(out, previous.as_ref(), form);
+                write_optional(out, previous.as_ref(), key_format);
             }
             OperationResult::Deleted {
                 revision,
@@ -259,12 +265,12 @@ pub(super) fn write_answers(out: &mut impl Sink, answers: &[OperationResult], fo
                 out.byte(2);
                 out.number(*revision);
                 out.number(*count);
-                write_items(out, previous, form);
+                write_items(out, previous, key_format);
             }
             OperationResult::Transaction { succeeded, answers } => {
                 out.byte(3);
                 out.flag(*succeeded);
-                write_answers(out, answers, form);
+                write_answers(out, answers, key_format);
             }
         }
     }
@@ -307,10 +313,10 @@ pub(super) fn read_answers(
     Ok(answers)
 }
 
-fn write_items(out: &mut impl Sink, items: &[KeyValue], form: KeyFormat) {
+fn write_items(out: &mut impl Sink, items: &[KeyValue], key_format: KeyFormat) {
     out.number(items.len() as u64);
     for item in items {
-        write_key_value(out, item, form);
+        write_key_value(out, item, key_format);
     }
 }
 

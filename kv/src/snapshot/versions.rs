@@ -32,6 +32,8 @@ impl Store {
         let compacted = versions.compacted();
         out.number(compacted);
         if compacted > 0 || self.migrated.is_some() {
+            // The base state has the versions that were live at the compaction, and those that
+            // arrived in a later migration.
             let is_in_base_state = |record: &Record| {
                 let written = record.mod_revision();
                 written <= compacted || self.last_migration_of_key(record.key(), written) > written
@@ -43,6 +45,7 @@ impl Store {
                 }
                 write_key_value(out, &record.item(), KeyFormat::WithLeases);
             };
+            // Merge superseded and current versions in key order.
             let replaced = versions.replaced_where(is_in_base_state);
             let mut replaced = replaced.iter().peekable();
             for item in self.keys.iter().filter(|item| is_in_base_state(item)) {
@@ -53,6 +56,7 @@ impl Store {
             }
             replaced.for_each(write);
             out.flag(false);
+            // The keys that the compaction revision itself changed, which can still be watched.
             let changes = versions.changes_of(compacted);
             let changes = changes.map_or(&[][..], |newest| &newest.changes);
             out.number(changes.len() as u64);
@@ -160,6 +164,7 @@ impl Store {
             if !header.has_valid_revisions() {
                 return Err(DecodeError::Inconsistent("revisions of a key"));
             }
+            // A key's history starts at the compaction, or just before its later migration.
             let start = self.last_migration_of_key(&key, compacted);
             let has_migrated = start > compacted;
             if mod_revision > start - u64::from(has_migrated) {
@@ -174,6 +179,7 @@ impl Store {
             let record = Record::new(header, &key, value);
             self.leases.reattach(record.key(), 0, header.lease);
             self.bytes += record.bytes();
+            // Reuse the old store's allocation if it has an identical record.
             while older.next_if(|old| old.key() < record.key()).is_some() {}
             let shared = older.next_if(|old| {
                 **old == record && (!has_position || old.header().position == position)
@@ -181,6 +187,7 @@ impl Store {
             records.push(shared.cloned().unwrap_or(record));
         }
         self.keys = records.finish();
+        // Read the keys changed at the compaction revision. They must include all `changed` keys.
         let mut keys = Vec::new();
         let mut seen = BTreeSet::new();
         for _ in 0..from.number()? {

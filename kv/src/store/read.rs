@@ -165,7 +165,7 @@ impl Store {
     pub(super) fn get_at(&self, key: &[u8], revision: u64) -> Option<Record> {
         match (self.keys.get(key), &self.history) {
             (Some(item), _) if item.mod_revision() <= revision => Some(item.clone()),
-            (now, HistoryState::Mvcc(versions)) => versions.get(key, now, revision),
+            (current, HistoryState::Mvcc(versions)) => versions.get(key, current, revision),
             _ => None,
         }
     }
@@ -193,14 +193,17 @@ impl Store {
         revision: u64,
         descending: bool,
     ) -> Box<dyn Iterator<Item = Record> + 'a> {
-        let now = self.items(keys);
+        let current = self.items(keys);
         let HistoryState::Mvcc(versions) = &self.history else {
-            return in_direction(now.cloned(), descending);
+            return in_direction(current.cloned(), descending);
         };
         if revision >= self.revision {
-            return in_direction(now.cloned(), descending);
+            return in_direction(current.cloned(), descending);
         }
-        let unindexed = now.filter_map(move |item| versions.get_without_bookmark(item, revision));
+        // Keys with a later bookmark come from the history. All others are found from their current
+        // version.
+        let unindexed =
+            current.filter_map(move |item| versions.get_without_bookmark(item, revision));
         Box::new(Merged {
             left: in_direction(unindexed, descending).peekable(),
             right: in_direction(versions.at(keys, revision), descending).peekable(),
@@ -221,13 +224,14 @@ impl Store {
 
     /// How many keys the interval contained at a revision.
     fn count(&self, keys: &Keys, revision: u64) -> u64 {
-        let now = self.items(keys).len();
+        let current = self.items(keys).len();
         let (HistoryState::Mvcc(versions), true) = (&self.history, revision < self.revision) else {
-            return now as u64;
+            return current as u64;
         };
         if self.is_interval_shorter(versions, keys, revision) {
             return self.items_at(keys, revision, false).count() as u64;
         }
+        // Undo the creations and deletions since `revision`.
         let mut created = 0;
         let mut removed = 0;
         for change in versions
@@ -239,7 +243,7 @@ impl Store {
                 removed += usize::from(change.key_count_delta < 0);
             }
         }
-        (now + removed - created) as u64
+        (current + removed - created) as u64
     }
 
     /// Whether scanning the interval is cheaper than scanning all changes since the revision. Both
@@ -359,10 +363,10 @@ mod tests {
                 _ => Command::put(format!("b{}", step % 300), ""),
             };
             apply(&mut store, command);
-            let now = intervals
+            let current = intervals
                 .each_ref()
                 .map(|keys| store.items(keys).len() as u64);
-            counts.push((store.revision(), now));
+            counts.push((store.revision(), current));
         }
         for (revision, expected) in counts {
             let found = intervals.each_ref().map(|keys| store.count(keys, revision));

@@ -96,6 +96,7 @@ impl Store {
         }
     }
 
+    /// Whether a comparison is true for every key in its interval.
     fn holds(&self, compare: &Compare) -> bool {
         let mut found = self.items(&compare.keys).peekable();
         if found.peek().is_none() {

@@ -61,19 +61,19 @@ impl Key for Payload {
 /// Slots in ascending key order. Mutating a slot must not change its key.
 #[derive(Clone)]
 pub(super) struct Slots<T> {
-    parts: Vec<T>,
+    slots: Vec<T>,
     /// A lower bound on the length of the keys' shared prefix.
-    shared: usize,
+    prefix_len: usize,
     /// The start of those bytes.
     prefix: [u8; INLINE_PREFIX_BYTES],
     hints: [u32; WIDTH],
 }
 
 impl<T: Row> Slots<T> {
-    pub fn new(parts: Vec<T>) -> Self {
+    pub fn new(slots: Vec<T>) -> Self {
         let mut new = Self {
-            parts,
-            shared: 0,
+            slots,
+            prefix_len: 0,
             prefix: [0; INLINE_PREFIX_BYTES],
             hints: [0; WIDTH],
         };
@@ -93,80 +93,81 @@ impl<T: Row> Slots<T> {
         }
         let hinted = key.bytes().and_then(|key| self.candidates(key));
         let Range { start, end } = hinted.unwrap_or(0..self.len());
-        let found = self[start..end].binary_search_by(|part| part.key().borrow().cmp(key));
+        let found = self[start..end].binary_search_by(|slot| slot.key().borrow().cmp(key));
         found.map(|at| start + at).map_err(|at| start + at)
     }
 
     /// The indexes whose hint matches the key, or `None` if the key lacks the shared prefix.
     fn candidates(&self, key: &[u8]) -> Option<Range<usize>> {
         let hints = &self.hints[..self.len()];
-        let key_hint = hint(key, self.shared);
+        let key_hint = hint(key, self.prefix_len);
         let start = hints.partition_point(|other| *other < key_hint);
         let equal = hints[start..]
             .iter()
             .take_while(|other| **other == key_hint);
         let end = start + equal.count();
-        let prefix = match self.prefix.get(..self.shared) {
+        let prefix = match self.prefix.get(..self.prefix_len) {
             Some(inline) => inline,
             // Every key has the prefix. This one is the most likely to be needed next.
-            None => &self.get(end.saturating_sub(1))?.key().bytes()?[..self.shared],
+            None => &self.get(end.saturating_sub(1))?.key().bytes()?[..self.prefix_len],
         };
         (!self.is_empty() && key.starts_with(prefix)).then_some(start..end)
     }
 
     /// Inserts a slot. If the node is full, splits it and returns the upper half. Ascending inserts
     /// fill each node completely.
-    pub fn add(&mut self, place: usize, part: T) -> Option<Self> {
+    pub fn add(&mut self, index: usize, slot: T) -> Option<Self> {
         if self.len() < WIDTH {
-            self.insert(place, part);
+            self.insert(index, slot);
             return None;
         }
-        let middle = if place == WIDTH { WIDTH } else { WIDTH / 2 };
-        let parts = self.parts.split_off(middle);
-        let mut upper = Self { parts, ..*self };
+        let middle = if index == WIDTH { WIDTH } else { WIDTH / 2 };
+        let slots = self.slots.split_off(middle);
+        let mut upper = Self { slots, ..*self };
         upper.hints.copy_within(middle.., 0);
         self.extend_prefix();
         upper.extend_prefix();
-        match place.checked_sub(middle) {
-            Some(place) => upper.insert(place, part),
-            None => self.insert(place, part),
+        match index.checked_sub(middle) {
+            Some(index) => upper.insert(index, slot),
+            None => self.insert(index, slot),
         }
-        self.parts.shrink_to_fit();
+        self.slots.shrink_to_fit();
         Some(upper)
     }
 
     /// Inserts a slot into a node that is not full.
-    pub fn insert(&mut self, place: usize, part: T) {
+    pub fn insert(&mut self, index: usize, slot: T) {
         let length = self.len();
         // Doubling would leave a third of a large table empty.
-        if length == self.parts.capacity() && place < length {
-            self.parts.reserve_exact(4);
+        if length == self.slots.capacity() && index < length {
+            self.slots.reserve_exact(4);
         }
-        let key = part.key().bytes();
+        let key = slot.key().bytes();
         let prefixed_key = key.filter(|key| self.candidates(key).is_some());
-        let key_hint = prefixed_key.map(|key| hint(key, self.shared));
-        self.parts.insert(place, part);
+        let key_hint = prefixed_key.map(|key| hint(key, self.prefix_len));
+        self.slots.insert(index, slot);
         let Some(key_hint) = key_hint else {
             return self.rebuild_hints();
         };
-        self.hints.copy_within(place..length, place + 1);
-        self.hints[place] = key_hint;
+        self.hints.copy_within(index..length, index + 1);
+        self.hints[index] = key_hint;
     }
 
-    pub fn remove(&mut self, place: usize) -> T {
-        self.hints.copy_within(place + 1.., place);
-        self.parts.remove(place)
+    pub fn remove(&mut self, index: usize) -> T {
+        self.hints.copy_within(index + 1.., index);
+        self.slots.remove(index)
     }
 
     /// Appends slots with higher keys. They must fit.
     pub fn append(&mut self, more: Self) {
-        self.parts.extend(more.parts);
+        self.slots.extend(more.slots);
         self.rebuild_hints();
     }
 
     /// Rebuilding the hints reads every key, so a split does it only if the shared prefix may have
     /// grown.
     fn extend_prefix(&mut self) {
+        // The prefix grows only if all hints have the same first byte.
         if let [first, .., last] = self.hints[..self.len()]
             && first >> 24 == last >> 24
         {
@@ -175,38 +176,38 @@ impl<T: Row> Slots<T> {
     }
 
     fn rebuild_hints(&mut self) {
-        let mut keys = self.parts.iter().map(|part| part.key().bytes());
+        let mut keys = self.slots.iter().map(|slot| slot.key().bytes());
         let Some(first) = keys.clone().next().flatten() else {
             return;
         };
         let last = keys.clone().next_back().flatten().unwrap_or(first);
-        self.shared = first.iter().zip(last).take_while(|(a, b)| a == b).count();
-        let inline = self.shared.min(INLINE_PREFIX_BYTES);
+        self.prefix_len = first.iter().zip(last).take_while(|(a, b)| a == b).count();
+        let inline = self.prefix_len.min(INLINE_PREFIX_BYTES);
         self.prefix[..inline].copy_from_slice(&first[..inline]);
         for key_hint in &mut self.hints {
             *key_hint = keys
                 .next()
                 .flatten()
-                .map_or(0, |key| hint(key, self.shared));
+                .map_or(0, |key| hint(key, self.prefix_len));
         }
     }
 }
 
-/// The four bytes from `shared` on, with zeros after the end of the key.
-fn hint(key: &[u8], shared: usize) -> u32 {
-    let byte = |at| key.get(shared + at).copied().unwrap_or(0);
+/// The four bytes from `prefix_len` on, with zeros after the end of the key.
+fn hint(key: &[u8], prefix_len: usize) -> u32 {
+    let byte = |at| key.get(prefix_len + at).copied().unwrap_or(0);
     u32::from_be_bytes([byte(0), byte(1), byte(2), byte(3)])
 }
 
 impl<T> Deref for Slots<T> {
     type Target = [T];
     fn deref(&self) -> &[T] {
-        &self.parts
+        &self.slots
     }
 }
 
 impl<T> DerefMut for Slots<T> {
     fn deref_mut(&mut self) -> &mut [T] {
-        &mut self.parts
+        &mut self.slots
     }
 }

@@ -32,6 +32,8 @@ impl Watch {
                 changes.push(Change::Put(item));
             }
         }
+        // Deletions leave no trace in the keys, so consult the summary. Only an exact deletion at
+        // the first revision can be rebuilt.
         if !was_never_deleted {
             let summary = store.imports.as_ref()?.deletions.as_ref()?;
             for (key, deletion) in summary

@@ -31,8 +31,8 @@ fn check_request(bytes: &[u8]) {
     if let Ok((request, detail)) = Request::decode_with_detail(bytes) {
         assert_eq!(request.command.validate_within(Limits::MAX), Ok(()));
         let encoded = request.encode_with(detail);
-        let raised = Request::upgrade_format(&encoded, bytes[0].max(4));
-        assert!(encoded == bytes || raised.as_deref() == Some(bytes));
+        let upgraded = Request::upgrade_format(&encoded, bytes[0].max(4));
+        assert!(encoded == bytes || upgraded.as_deref() == Some(bytes));
     }
 }
 
@@ -67,13 +67,15 @@ proptest! {
             check_request(bytes);
             assert_corruption_detected(bytes);
         });
+        // Corrupt the content again, now under a valid checksum, so that the decoder itself is
+        // tested.
         let content = &bytes[..bytes.len() - 4];
         for_each_corruption(content, |content| {
-            let sealed = Request::with_checksum(content.to_vec());
-            check_request(&sealed);
+            let checksummed = Request::with_checksum(content.to_vec());
+            check_request(&checksummed);
             // Some versions are one bit apart, and a request may be raised from one to the other.
-            let is_upgraded = (5..=REQUEST_VERSION).any(|to| Request::upgrade_format(&bytes, to).as_ref() == Some(&sealed));
-            let is_same = Request::decode_with_detail(&sealed) == Ok((request.clone(), detail));
+            let is_upgraded = (5..=REQUEST_VERSION).any(|to| Request::upgrade_format(&bytes, to).as_ref() == Some(&checksummed));
+            let is_same = Request::decode_with_detail(&checksummed) == Ok((request.clone(), detail));
             assert_eq!(is_same, is_upgraded);
         });
         for end in 0..content.len() {
@@ -240,6 +242,7 @@ fn invalid_counts_are_rejected() {
 
 #[test]
 fn unknown_versions_and_tags_are_reported() {
+    // A request starts with its format version, a session flag and a command tag.
     assert_eq!(Request::decode(&[]), Err(DecodeError::Truncated));
     assert_eq!(
         Request::decode(&[9, 0, 4]),
@@ -279,9 +282,9 @@ fn unknown_versions_and_tags_are_reported() {
 
 #[test]
 fn newer_entry_is_not_mistaken_for_corruption() {
-    let sealed = |content: &[u8]| Request::with_checksum(content.to_vec());
-    let newer_version = sealed(&[REQUEST_VERSION + 1, 0, 6]);
-    let unknown_command = sealed(&[REQUEST_VERSION, 0, 99, 1]);
+    let checksummed = |content: &[u8]| Request::with_checksum(content.to_vec());
+    let newer_version = checksummed(&[REQUEST_VERSION + 1, 0, 6]);
+    let unknown_command = checksummed(&[REQUEST_VERSION, 0, 99, 1]);
     for newer in [newer_version, unknown_command] {
         assert!(Request::is_newer(&newer) && Request::is_intact(&newer));
         for_each_corruption(&newer, |bytes| assert!(!Request::is_newer(bytes)));

@@ -164,6 +164,7 @@ fn r13_r14_r15_orders() {
     log.put("b", "0");
     log.put("a", "2");
     log.put("a", "2");
+    // `found` takes the expected keys, whether more exist, and the total count.
     let sorted = |order, descending, limit| {
         let range = Range {
             order,
@@ -204,6 +205,8 @@ fn r20_to_r25_historical_reads() {
     let mut log = store_with_four_keys();
     log.put("b", "2");
     log.delete("b");
+    // `b` was created at revision 3, updated at 6 and deleted at 7. `item` takes [create revision,
+    // mod revision, version].
     let at = |log: &Log, revision| {
         let range = Range {
             revision,
@@ -438,7 +441,7 @@ fn t6_t8_double_delete_and_exclusive_puts_are_allowed() {
 fn t10_t11_t12_each_operation_sees_the_ones_before_it() {
     let mut log = store_with_four_keys();
     let revisions = |answers: &[OperationResult]| -> Vec<u64> {
-        let revision = |answer: &OperationResult| match answer {
+        let revision = |result: &OperationResult| match result {
             OperationResult::Range { revision, .. }
             | OperationResult::Put { revision, .. }
             | OperationResult::Deleted { revision, .. } => *revision,
@@ -448,7 +451,7 @@ fn t10_t11_t12_each_operation_sees_the_ones_before_it() {
     };
     let answers = log.run(vec![get("a"), put("a", "2"), get("a")]);
     assert_eq!(revisions(&answers), [5, 6, 6]);
-    let value = |answer: &OperationResult| match answer {
+    let value = |result: &OperationResult| match result {
         OperationResult::Range { found, .. } => found.items[0].value.clone(),
         other => panic!("{other:?}"),
     };
@@ -533,6 +536,7 @@ fn t23_t24_operation_limits() {
     );
     assert_eq!(check(vec![get("a"); MAX_OPERATIONS + 1], 0), too_many);
     assert_eq!(check(vec![], MAX_OPERATIONS + 1), too_many);
+    // A parent with 100 operations leaves 28 of the 128 for a nested transaction.
     let inner = |count| nested(vec![], vec![get("a"); count], vec![]);
     let with = |count| [vec![get("a"); 99], vec![inner(count)]].concat();
     assert_eq!(check(with(28), 0), Ok(()));

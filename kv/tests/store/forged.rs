@@ -139,6 +139,8 @@ fn invalid_session_indexes_are_rejected() {
     let decode_with =
         |sessions: [[u64; 3]; 2]| decode_modified(|snapshot| snapshot.sessions = sessions.to_vec());
     assert!(decode_with([[1, 0, 1], [9, 0, 9]]).is_ok());
+    // [ID, sequence, last use]: ID 0, a duplicate, unsorted, used before it was opened, and used
+    // after the applied index.
     let invalid = [
         [[0, 0, 1], [7, 0, 7]],
         [[6, 0, 8], [6, 0, 8]],

@@ -34,8 +34,8 @@ fn request_bytes_are_pinned() {
         b"\x02\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\x01\0\0\0x\x02\0\0\0hi\x0c\x92\x6c\x6f"
     );
     let delete = Request::from(Command::delete("x")).encode();
-    let sealed = |content: &[u8]| Request::with_checksum(content.to_vec());
-    assert_eq!(delete, sealed(b"\x02\0\x02\x01\0\0\0x"));
+    let checksummed = |content: &[u8]| Request::with_checksum(content.to_vec());
+    assert_eq!(delete, checksummed(b"\x02\0\x02\x01\0\0\0x"));
     let key = bytes("x");
     let expect = Expect::Revision(258);
     let cas = Command::CompareAndSet {
@@ -45,15 +45,15 @@ fn request_bytes_are_pinned() {
     };
     assert_eq!(
         Request::from(cas).encode(),
-        sealed(b"\x02\0\x03\x01\0\0\0x\x02\x02\x01\0\0\0\0\0\0\x01\0\0\0\0")
+        checksummed(b"\x02\0\x03\x01\0\0\0x\x02\x02\x01\0\0\0\0\0\0\x01\0\0\0\0")
     );
     let open = Request::from(Command::OpenSession).encode();
-    assert_eq!(open, sealed(b"\x02\0\x04"));
+    assert_eq!(open, checksummed(b"\x02\0\x04"));
     let close = Request::from(Command::CloseSession { session: 5 }).encode();
-    assert_eq!(close, sealed(b"\x02\0\x05\x05\0\0\0\0\0\0\0"));
+    assert_eq!(close, checksummed(b"\x02\0\x05\x05\0\0\0\0\0\0\0"));
     for (detail, content) in [(Detail::Value, 1), (Detail::Revisions, 2)] {
         let open = Request::from(Command::OpenSession).encode_with(detail);
-        assert_eq!(open, sealed(&[3, 0, 4, content]));
+        assert_eq!(open, checksummed(&[3, 0, 4, content]));
     }
 }
 

@@ -28,16 +28,16 @@ fn steps(revision: u64) -> [ImportStep; 4] {
 impl Log {
     /// Also checks that the store survives a snapshot afterwards.
     fn import(&mut self, id: u64, step: ImportStep) -> Result<(), StoreError> {
-        let answer = self.submit(Command::Import { id, step });
+        let result = self.submit(Command::Import { id, step });
         assert_eq!(
-            CommandResult::decode(&answer.encode()).as_ref(),
-            Ok(&answer)
+            CommandResult::decode(&result.encode()).as_ref(),
+            Ok(&result)
         );
         assert_eq!(
             Store::decode(&self.store.encode()).expect("its own snapshot"),
             self.store
         );
-        match answer {
+        match result {
             CommandResult::Imported { .. } => Ok(()),
             CommandResult::Rejected(error) => Err(error),
             other => panic!("{other:?}"),
@@ -78,6 +78,7 @@ fn import_is_isolated_and_idempotent() {
 fn an_interrupted_import_is_replaced_or_aborted() {
     let mut log = Log::default();
     let [begin, first, second, finish] = steps(0);
+    // Import 2 replaces import 1 and is then aborted. `second` needs the lease from `first`.
     for (id, step, expected) in [
         (1, &begin, Ok(())),
         (1, &first, Ok(())),
@@ -169,6 +170,7 @@ fn only_a_long_key_needs_the_new_formats() {
     let previous = false;
     let inner = within(Operation::Delete { keys, previous });
     log.submit(Command::Transaction(within(Operation::Transaction(inner))));
+    // Relabel the entries with long keys as format 5, with a new checksum. They must be rejected.
     for mut older in log.entries.split_off(2) {
         assert!(Request::decode(&older).is_ok());
         older.truncate(older.len() - 4);

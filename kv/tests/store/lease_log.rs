@@ -11,10 +11,10 @@ impl Log {
             .into_iter()
             .map(|id| SharedLease { id, mark: 5 })
             .collect();
-        let answer = self.submit(Command::SharedLeases { step, leases });
+        let result = self.submit(Command::SharedLeases { step, leases });
         assert!(Store::decode(&self.store.encode()).as_ref() == Ok(&self.store));
         matches!(
-            answer,
+            result,
             CommandResult::Compared {
                 succeeded: true,
                 ..

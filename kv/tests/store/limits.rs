@@ -30,6 +30,7 @@ fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
         log.submit(Request::tagged(session, 1, command));
         assert_eq!((log.entries[1][0], log.store.revision()), (6, 2));
         assert_eq!(Store::decode(&log.store.encode()).as_ref(), Ok(&log.store));
+        // Relabel the entry as format 5, with a new checksum.
         let mut older = log.entries[1].clone();
         older.truncate(older.len() - 4);
         older[0] = 5;

@@ -41,9 +41,9 @@ impl Log {
 
     fn append(&mut self, entry: Vec<u8>) -> CommandResult {
         let index = self.store.applied() + 1;
-        let answer = self.store.apply(index, 10 * index, &entry);
+        let result = self.store.apply(index, 10 * index, &entry);
         self.entries.push(entry);
-        answer
+        result
     }
 
     fn put(&mut self, key: &str, value: &str) -> CommandResult {

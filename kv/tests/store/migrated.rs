@@ -32,8 +32,8 @@ impl Log {
     fn migrate(&mut self, version: u8, steps: impl IntoIterator<Item = MigrationStep>) {
         let id = self.store.last_migration_id() + 1;
         for step in steps {
-            let answer = self.submit_as(version, Command::Migration { id, step });
-            assert!(!matches!(answer, CommandResult::Rejected(_)), "{answer:?}");
+            let result = self.submit_as(version, Command::Migration { id, step });
+            assert!(!matches!(result, CommandResult::Rejected(_)), "{result:?}");
         }
     }
 
@@ -68,7 +68,7 @@ fn changes(mut watch: Watch, store: &Store) -> Result<Vec<Change>, Compacted> {
 }
 
 #[derive(Clone, Debug)]
-enum Step {
+enum Action {
     /// One transaction that puts or deletes each of these keys.
     Write(BTreeMap<u8, bool>),
     /// Compact this far below the current revision.
@@ -79,14 +79,14 @@ enum Step {
     Receive(Keys, u64),
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn steps() -> impl Strategy<Value = Vec<Action>> {
     let keys = || (LETTERS, 1..3_u8).prop_map(|(first, length)| between(first, first + length));
     let step = prop_oneof![
-        6 => prop::collection::btree_map(LETTERS, prop::bool::weighted(0.7), 1..4).prop_map(Step::Write),
-        1 => (0..12_u64).prop_map(Step::Compact),
-        1 => keys().prop_map(Step::MigrateOut),
-        1 => keys().prop_map(Step::Abort),
-        1 => (keys(), 2..30_u64).prop_map(|(keys, revision)| Step::Receive(keys, revision)),
+        6 => prop::collection::btree_map(LETTERS, prop::bool::weighted(0.7), 1..4).prop_map(Action::Write),
+        1 => (0..12_u64).prop_map(Action::Compact),
+        1 => keys().prop_map(Action::MigrateOut),
+        1 => keys().prop_map(Action::Abort),
+        1 => (keys(), 2..30_u64).prop_map(|(keys, revision)| Action::Receive(keys, revision)),
     ];
     prop::collection::vec(step, 0..24)
 }
@@ -102,10 +102,10 @@ struct Model {
 
 impl Model {
     /// Applies a step to the store, and records the resulting changes, migration and state.
-    fn apply(&mut self, log: &mut Log, step: Step) {
+    fn apply(&mut self, log: &mut Log, step: Action) {
         let before = log.store.revision();
         let moved = match step {
-            Step::Write(keys) => {
+            Action::Write(keys) => {
                 let operations = keys.into_iter().map(|(key, is_put)| match is_put {
                     true => Operation::Put(Put::new([key], before.to_string())),
                     false => Operation::Delete {
@@ -121,23 +121,23 @@ impl Model {
                 self.changes.extend(new_changes.items);
                 None
             }
-            Step::Compact(distance) => {
+            Action::Compact(distance) => {
                 let revision = before.saturating_sub(distance);
                 log.submit(Command::Compact { revision });
                 self.compacted = self.compacted.max(revision);
                 None
             }
-            Step::MigrateOut(keys) => {
+            Action::MigrateOut(keys) => {
                 log.migrate_out(MIGRATED_VERSION, keys.clone());
                 Some(keys)
             }
-            Step::Abort(keys) => {
+            Action::Abort(keys) => {
                 let steps = [seal(keys.clone()), MigrationStep::Keep { revision: 0 }];
                 log.migrate(MIGRATED_VERSION, steps);
                 Some(keys)
             }
-            Step::Receive(keys, _) if log.read_at(keys.clone(), 0) != Ok(Vec::new()) => None,
-            Step::Receive(keys, revision) => {
+            Action::Receive(keys, _) if log.read_at(keys.clone(), 0) != Ok(Vec::new()) => None,
+            Action::Receive(keys, revision) => {
                 let key = str::from_utf8(keys.first()).expect("a letter");
                 let steps = [
                     MigrationStep::Receive {
@@ -203,6 +203,7 @@ proptest! {
             prop_assert_eq!(&loaded, &log.store);
             log.store = loaded;
         }
+        // A replica that replayed the log must equal the one that restarted from every snapshot.
         let mut replayed = Log::default();
         for entry in &log.entries {
             replayed.append(entry.clone());
@@ -225,6 +226,7 @@ fn older_entries_still_compact_the_whole_store() {
     let mut log = Log::default();
     log.put("a", "1");
     log.migrate_out(LEASE_LOG_VERSION, between(b'm', b't'));
+    // The first byte of a snapshot is its format version.
     assert_eq!((log.store.oldest_revision(), log.store.encode()[0]), (4, 5));
     log.put("a", "2");
     log.migrate_out(MIGRATED_VERSION, between(b'x', b'y'));

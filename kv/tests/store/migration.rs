@@ -11,18 +11,20 @@ fn parts() -> Vec<Keys> {
 }
 
 fn seal() -> MigrationStep {
-    let parts = parts();
-    let whole = false;
-    let home = bytes("a");
-    MigrationStep::Seal { parts, whole, home }
+    MigrationStep::Seal {
+        parts: parts(),
+        whole: false,
+        home: bytes("a"),
+    }
 }
 
 /// The seal step of a merge, which retires the source.
 fn seal_whole_store() -> MigrationStep {
-    let parts = parts();
-    let whole = true;
-    let home = bytes("m");
-    MigrationStep::Seal { parts, whole, home }
+    MigrationStep::Seal {
+        parts: parts(),
+        whole: true,
+        home: bytes("m"),
+    }
 }
 
 fn receive() -> MigrationStep {
@@ -64,15 +66,15 @@ impl Log {
     fn step(&mut self, id: u64, step: &MigrationStep) -> Result<u64, StoreError> {
         let [first, second] = [(); 2].map(|()| {
             let step = step.clone();
-            let answer = self.submit(Command::Migration { id, step });
+            let result = self.submit(Command::Migration { id, step });
             assert_eq!(
-                CommandResult::decode(&answer.encode()).as_ref(),
-                Ok(&answer)
+                CommandResult::decode(&result.encode()).as_ref(),
+                Ok(&result)
             );
             let loaded = Store::decode(&self.store.encode()).expect("its own snapshot");
             assert_eq!(loaded, self.store);
             self.store = loaded;
-            answer
+            result
         });
         assert_eq!(first, second);
         match first {
@@ -96,16 +98,16 @@ fn seal_and_copy(
     let mut copied = ChunkCursor { keys, lease };
     from.step(id, seal)?;
     loop {
-        let piece = from
+        let chunk = from
             .store
             .migration_chunk(id, copied, 1)
             .expect("they are sealed");
-        let leases = piece.leases;
-        let items = piece.items;
+        let leases = chunk.leases;
+        let items = chunk.items;
         assert!(leases.len() <= 1 && items.len() <= 1);
         if leases.is_empty() && items.is_empty() {
-            assert_eq!(to.step(id, &receive()), Ok(piece.keys));
-            return Ok(piece.revision);
+            assert_eq!(to.step(id, &receive()), Ok(chunk.keys));
+            return Ok(chunk.revision);
         }
         if items.is_empty() {
             copied.lease = Some(leases[0].id);
@@ -114,6 +116,7 @@ fn seal_and_copy(
     }
 }
 
+/// Runs a complete migration of `m..t` between two stores.
 fn migrate(id: u64, from: &mut Log, to: &mut Log, seal: &MigrationStep) -> Result<u64, StoreError> {
     let revision = seal_and_copy(id, from, to, seal)?;
     to.step(id, &MigrationStep::Keep { revision })?;
@@ -222,6 +225,8 @@ fn only_attached_leases_are_copied() {
     assert_eq!(first_store.store.lease(8).unwrap().copies, None);
 }
 
+/// An anchor is a key through which the copies of a lease find each other. The store that serves an
+/// anchor must have a copy, even if no key is attached there.
 #[test]
 fn a_lease_follows_its_anchor_when_its_keys_are_gone() {
     let mut first_store = source();
@@ -287,12 +292,13 @@ fn merged_copies_keep_all_anchors() {
     let mut first_store = source();
     let mut second_store = Log::default();
     migrate(1, &mut first_store, &mut second_store, &seal()).unwrap();
-    let parts = vec![Keys::prefix(b"a")];
-    let whole = false;
-    let home = bytes("z");
-    first_store
-        .step(2, &MigrationStep::Seal { parts, whole, home })
-        .unwrap();
+    // A second migration adds the anchor `z`, which only the first store's copy knows.
+    let seal_prefix = MigrationStep::Seal {
+        parts: vec![Keys::prefix(b"a")],
+        whole: false,
+        home: bytes("z"),
+    };
+    first_store.step(2, &seal_prefix).unwrap();
     first_store
         .step(2, &MigrationStep::Drop { fence: true })
         .unwrap();
@@ -308,9 +314,9 @@ fn session_caches_results_but_not_sealed_errors() {
     let mut log = source();
     let session = log.open();
     let write = |sequence| Request::tagged(session, sequence, Command::put("m2", "once"));
-    let answer = log.submit(write(1));
+    let result = log.submit(write(1));
     log.step(1, &seal()).unwrap();
-    assert_eq!(log.submit(write(1)), answer);
+    assert_eq!(log.submit(write(1)), result);
     assert_eq!(
         log.submit(write(2)),
         CommandResult::Rejected(StoreError::Sealed)
@@ -355,6 +361,7 @@ fn only_watches_of_migrated_keys_end() {
     }
 }
 
+/// A recovered range must still reject the keys that had migrated away from it (its fence).
 #[test]
 fn recovery_restores_the_fence() {
     let import = |log: &mut Log, step| log.submit(Command::Import { id: 1, step });
@@ -414,6 +421,7 @@ fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
         CommandResult::Rejected(StoreError::Sealed)
     );
     let lease = log.store.shared_lease(7).unwrap();
+    // The mark tells a copy from an unrelated lease with the same ID.
     for (mark, remains) in [(!lease.mark, true), (lease.mark, false)] {
         let step = LeaseStep::Release;
         let leases = vec![SharedLease { mark, ..lease }];
@@ -427,8 +435,8 @@ fn a_voided_sequence_is_never_executed() {
     let mut log = source();
     let session = log.open();
     for command in [Command::void(), Command::put("late", "")] {
-        let answer = log.submit(Request::tagged(session, 1, command));
-        assert_eq!(answer, CommandResult::Rejected(StoreError::NoSuchMigration));
+        let result = log.submit(Request::tagged(session, 1, command));
+        assert_eq!(result, CommandResult::Rejected(StoreError::NoSuchMigration));
     }
     assert_eq!(log.all(), source().all());
 }

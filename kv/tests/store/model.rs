@@ -223,7 +223,8 @@ impl Model {
         Ok((succeeded, answers))
     }
 
-    fn answer(&mut self, index: u64, request: &Request, detail: Detail) -> CommandResult {
+    /// Executes a request, unless its session has already used that sequence number.
+    fn execute_once(&mut self, index: u64, request: &Request, detail: Detail) -> CommandResult {
         let Some(tag) = request.session else {
             return self.execute(index, &request.command, detail);
         };
@@ -238,15 +239,15 @@ impl Model {
                 .cloned();
             return kept.unwrap_or(CommandResult::StaleSequence { last });
         }
-        let answer = self.execute(index, &request.command, detail);
+        let result = self.execute(index, &request.command, detail);
         if let Some(answers) = self.sessions.get_mut(&tag.session) {
-            answers.insert(tag.sequence, answer.clone());
+            answers.insert(tag.sequence, result.clone());
         }
-        answer
+        result
     }
 
     fn execute(&mut self, index: u64, command: &Command, detail: Detail) -> CommandResult {
-        let mut answer = self.command(index, command);
+        let mut result = self.command(index, command);
         if let (
             Detail::Revisions,
             CommandResult::Put {
@@ -258,14 +259,14 @@ impl Model {
             | CommandResult::Compared {
                 current: returned, ..
             },
-        ) = (detail, &mut answer)
+        ) = (detail, &mut result)
         {
             *returned = returned.take().map(|item| KeyValue {
                 value: [].into(),
                 ..item
             });
         }
-        answer
+        result
     }
 
     /// Executes a command, ignoring sessions and result detail.
@@ -375,9 +376,9 @@ pub fn run(program: &[Command]) -> (Log, Model) {
     log.submit(Command::Compact { revision: 0 });
     assert!(log.store.keeps_versions());
     for command in program {
-        let answer = log.submit(command.clone());
+        let result = log.submit(command.clone());
         assert_eq!(
-            answer,
+            result,
             model.command(log.store.applied(), command),
             "{command:?}"
         );
@@ -392,13 +393,13 @@ pub fn run_steps(steps: &[Step]) -> (Log, Model) {
     let mut opened = Vec::new();
     for step in steps {
         let request = step.request(&opened);
-        let answer = log.submit_with(&request, step.detail);
+        let result = log.submit_with(&request, step.detail);
         assert_eq!(
-            answer,
-            model.answer(log.store.applied(), &request, step.detail),
+            result,
+            model.execute_once(log.store.applied(), &request, step.detail),
             "{request:?}"
         );
-        if let CommandResult::SessionOpened { session } = answer {
+        if let CommandResult::SessionOpened { session } = result {
             opened.push(session);
         }
     }

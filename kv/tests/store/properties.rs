@@ -75,11 +75,11 @@ proptest! {
         let mut log = run_steps(&steps).0;
         let session = log.open();
         let request = Request::tagged(session, 1, command);
-        let answer = log.submit(request.clone());
+        let result = log.submit(request.clone());
         prop_assume!(request.command != Command::CloseSession { session });
         let before = (log.store.revision(), log.store.range(b"", None, 99));
         for _ in 0..3 {
-            prop_assert_eq!(log.submit(request.clone()), answer.clone());
+            prop_assert_eq!(log.submit(request.clone()), result.clone());
         }
         prop_assert_eq!((log.store.revision(), log.store.range(b"", None, 99)), before);
     }
@@ -116,6 +116,7 @@ proptest! {
         for range in &reads {
             prop_assert_eq!(store.read(range), model.read(range), "{:?}", range);
         }
+        // From every start revision, a page of changes must be a prefix of the model's changes.
         for after in 0..model.revision() + 2 {
             let Ok(found) = store.changes_after(after, limit) else {
                 prop_assert!(after + 1 < model.compacted);
@@ -170,10 +171,10 @@ proptest! {
             prop_assert_eq!(new.store.read(&past), Err(StoreError::Compacted { revision }));
         }
         let entry = Request::from(command).encode_with(detail);
-        let raised = Request::upgrade_format(&entry, 4).unwrap();
-        prop_assert_eq!(Request::upgrade_format(&raised, 4), None);
+        let upgraded = Request::upgrade_format(&entry, 4).unwrap();
+        prop_assert_eq!(Request::upgrade_format(&upgraded, 4), None);
         let mut old = old;
-        prop_assert_eq!(new.append(raised), old.append(entry));
+        prop_assert_eq!(new.append(upgraded), old.append(entry));
         prop_assert!(new.store.keeps_versions() && !old.store.keeps_versions());
         prop_assert_eq!(new.store.range(b"", None, 99), old.store.range(b"", None, 99));
         prop_assert!(new.store.sessions().eq(old.store.sessions()));

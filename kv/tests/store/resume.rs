@@ -127,6 +127,7 @@ fn a_full_summary_keeps_every_deletion_and_spares_other_prefixes() {
     log.compact_and_reload(log.store.revision());
     assert!(log.store.encode().len() < 100_000);
     assert!(log.resumes("config/", 1) && log.resumes("absent", 1));
+    // Key `n` was put at revision `2n + 3` and deleted at `2n + 4`.
     assert!((0..10_000).all(|n| !log.resumes(&key(n), 2 * n + 2)));
     // A merged interval cannot tell which of its keys were deleted. It must neither skip nor invent an event.
     let mut cancelled = 0;
@@ -149,10 +150,11 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
     }
     log.put("other", "v");
     log.delete("deleted");
-    let parts = vec![Keys::prefix(b"m")];
-    let whole = false;
-    let home = bytes("a");
-    let step = MigrationStep::Seal { parts, whole, home };
+    let step = MigrationStep::Seal {
+        parts: vec![Keys::prefix(b"m")],
+        whole: false,
+        home: bytes("a"),
+    };
     log.submit_and_reload(Command::Migration { id: 1, step });
     assert_eq!(
         ["deleted", "idle", "moved"].map(|key| log.resumes(key, 4)),

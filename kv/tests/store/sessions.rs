@@ -187,12 +187,12 @@ fn total_cached_values_are_bounded() {
     let sessions = replace_large_values(&mut log, fit + 2, Detail::Value);
     assert!((log.store.encode().len() as u64) < 3 * MAX_SESSION_CACHE_BYTES);
     for (at, session) in (0..).zip(&sessions) {
-        let answer = retry(&mut log, *session);
+        let result = retry(&mut log, *session);
         if at < 2 {
-            assert_eq!(answer, CommandResult::StaleSequence { last: 1 });
+            assert_eq!(result, CommandResult::StaleSequence { last: 1 });
         } else {
             assert!(matches!(
-                answer,
+                result,
                 CommandResult::Put {
                     previous: Some(_),
                     ..
@@ -205,8 +205,8 @@ fn total_cached_values_are_bounded() {
     assert_eq!(copy, log.store);
     let next = Request::tagged(sessions[0], 2, Command::delete("x")).encode_with(Detail::Value);
     let index = copy.applied() + 1;
-    let answer = copy.apply(index, 10 * index, &next);
-    assert_eq!(answer, log.append(next));
+    let result = copy.apply(index, 10 * index, &next);
+    assert_eq!(result, log.append(next));
     assert_eq!(copy.encode(), log.store.encode());
 }
 
@@ -229,9 +229,9 @@ fn result_without_value_is_never_evicted() {
 fn older_formats_evict_nothing() {
     let mut log = Log::default();
     for session in replace_large_values(&mut log, 20, Detail::Unbounded) {
-        let answer = retry(&mut log, session);
+        let result = retry(&mut log, session);
         assert!(matches!(
-            answer,
+            result,
             CommandResult::Put {
                 previous: Some(_),
                 ..

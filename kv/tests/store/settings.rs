@@ -39,6 +39,7 @@ fn only_a_long_value_needs_the_new_formats() {
         );
         assert_eq!(Store::decode(&state).unwrap(), log.store);
     }
+    // Relabel the entry as format 4, with a new checksum.
     let mut older = log.entries.pop().unwrap();
     older.truncate(older.len() - 4);
     older[0] = 4;
