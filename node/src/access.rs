@@ -122,6 +122,7 @@ impl Access {
     /// # Errors
     /// The change is invalid. Nothing was changed.
     pub fn change(&mut self, change: Change) -> Result<(), AccessError> {
+        // Every arm validates before it mutates, so an error leaves the state unchanged.
         let next_revision = self.revision + 1;
         let is_protected = |name: &str| self.enabled && name == ROOT;
         match change {

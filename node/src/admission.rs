@@ -14,8 +14,9 @@
 //! | `levels`     | what may be proposed while the members run different versions            |
 //! | `peer_set`   | which peers a node connects to, and when a removed node disconnects      |
 //!
-//! `participation` and `peer_set` are parts of the [`Node`](crate::Node). The first two run before there is one, since
-//! they find its ID. Levels and used IDs are records of the driver, which a node asks for.
+//! `participation` and `peer_set` are parts of the [`Node`](crate::Node). `joining` and
+//! `bootstrap` run before the node exists, because they find its ID. The driver stores the feature
+//! levels and used IDs, and the node queries them.
 
 mod bootstrap;
 mod exclusion;

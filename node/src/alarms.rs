@@ -136,6 +136,8 @@ mod tests {
             keys: Keys::all(),
             previous: false,
         });
+        // Returns the rejections of the put and the delete. The flags are "above quota" and "memory
+        // full".
         let check_both = |alarm: Option<Alarm>, is_above_quota, is_memory_full| {
             let mut settings = Settings::default();
             settings.alarms.extend(alarm.map(|alarm| (2, alarm)));
@@ -163,6 +165,8 @@ mod tests {
 
     #[test]
     fn node_disarms_only_its_own_memory_alarm() {
+        // The arguments are (memory is full, alarm is raised). At first the alarm has another
+        // cause.
         let mut alarm = MemoryAlarm::default();
         assert_eq!(alarm.next_action(true, true), None);
         assert_eq!(alarm.next_action(false, true), None);

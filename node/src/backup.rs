@@ -84,6 +84,8 @@ impl BackupRounds {
             return RoundStep::Confirm;
         }
         self.last = revisions;
+        // Start holding writes after the first mismatch. If a hold has expired without agreement,
+        // let writes run for twice its duration before the next one.
         let (pause, hold) = match self.hold {
             None => (Span(0), true),
             Some((since, true)) if now.since(since) > self.max_write_pause => {

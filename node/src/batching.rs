@@ -78,6 +78,7 @@ impl<W> Batcher<W> {
         }
         let target = if busy { FULL_BATCH } else { self.expected };
         if self.urgent || self.writes.len() >= target || now >= self.deadline() {
+            // The expected clients did not write again, so stop waiting for them for a few rounds.
             if self.writes.len() < self.expected {
                 self.backoff_rounds = BACKOFF_ROUNDS;
             }
@@ -144,6 +145,8 @@ mod tests {
         assert_eq!(flush(FULL_BATCH, true, 3_000), FULL_BATCH);
     }
 
+    /// Two groups of eight clients write in alternating rounds, until the batcher waits for both.
+    /// `flush` takes (new writes, round in flight, time in µs), and returns the batch size.
     #[test]
     fn alternating_client_groups_merge() {
         let mut flush = batcher();
@@ -153,6 +156,7 @@ mod tests {
         assert_eq!([flush(0, false, 1_500), flush(16, false, 1_900)], [0, 16]);
     }
 
+    /// Only four of eight clients write again, so the next three rounds do not wait.
     #[test]
     fn futile_wait_causes_backoff() {
         let mut flush = batcher();

@@ -88,6 +88,8 @@ impl Divergence {
         let total = voters().count();
         let is_majority =
             |digest: &u64| 2 * votes(&trusted, *digest) > total || votes(digests, *digest) == total;
+        // With a majority, every responding replica is classified again. Without one, differing
+        // replicas are only marked as undecided.
         if let Some(majority) = digests.values().copied().find(is_majority) {
             for ids in [&mut self.replicas, &mut self.undecided] {
                 ids.retain(|id| !digests.contains_key(id));
@@ -122,6 +124,7 @@ mod tests {
 
     #[test]
     fn only_a_majority_of_voters_decides() {
+        // Each case has the voter count, each member's digest, and the wrong and undecided members.
         for (voters, digests, replicas, undecided) in [
             (3, &[7, 7, 7][..], &[][..], &[][..]),
             (3, &[7, 0, 0], &[], &[]),
@@ -144,6 +147,7 @@ mod tests {
     #[test]
     fn a_wrong_replica_and_its_copy_do_not_outvote_the_intact_one() {
         let mut state = Divergence::default();
+        // Successive comparisons. Member 1 is wrong, and member 2 then installs its snapshot.
         for (digests, replicas, undecided) in [
             ([8, 7, 7], &[1][..], &[][..]),
             ([8, 8, 0], &[1], &[]),

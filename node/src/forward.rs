@@ -180,7 +180,7 @@ pub(crate) struct Retry<E> {
     term: u64,
     had_leader: bool,
     /// The error to report if no further attempt is made.
-    end: Option<RequestError<E>>,
+    final_error: Option<RequestError<E>>,
     may_be_executed: bool,
 }
 
@@ -196,14 +196,14 @@ impl<E> Retry<E> {
             was_forwarded: false,
             term: 0,
             had_leader: false,
-            end: None,
+            final_error: None,
             may_be_executed: false,
         }
     }
 
     /// The first step, or the step after a wait.
     pub fn next(&mut self, now: Time, known: Leadership) -> RetryStep<E> {
-        if self.end.is_some() && now >= self.last_start(known) {
+        if self.final_error.is_some() && now >= self.retry_deadline(known) {
             return self.give_up();
         }
         if self.policy.retry_window != RetryWindow::Short && !self.may_be_executed {
@@ -251,6 +251,8 @@ impl<E> Retry<E> {
             retry_window,
         } = self.policy;
         let error = RequestError::Failed(error);
+        // The first matching rule applies. Only a request that is safe to repeat is retried after
+        // an unknown outcome.
         match outcome {
             _ if executor == Executor::Direct => RetryStep::GiveUp(error),
             AttemptOutcome::Unready
@@ -268,7 +270,7 @@ impl<E> Retry<E> {
             }
             _ if executor == Executor::Local => self.retry_read(now, known, outcome, error),
             AttemptOutcome::NotLeader(hint)
-                if !self.was_forwarded && now < self.last_start(hint) =>
+                if !self.was_forwarded && now < self.retry_deadline(hint) =>
             {
                 self.forward_to_leader(now, hint)
             }
@@ -328,7 +330,7 @@ impl<E> Retry<E> {
     ) -> RetryStep<E> {
         // After a timeout, an earlier rejection is the more informative error.
         if outcome == AttemptOutcome::Unknown {
-            return RetryStep::GiveUp(self.end.take().unwrap_or(err));
+            return RetryStep::GiveUp(self.final_error.take().unwrap_or(err));
         }
         self.record_error(err);
         if outcome == AttemptOutcome::NotExecuted {
@@ -342,17 +344,19 @@ impl<E> Retry<E> {
         }
     }
 
+    /// Waits for `pause`, or until a leader after `term` is known (never, for `u64::MAX`). Gives up
+    /// if the retry window has closed.
     fn wait(&mut self, now: Time, known: Leadership, pause: Span, term: u64) -> RetryStep<E> {
-        let last_start = self.last_start(known);
-        if now >= last_start {
+        let retry_deadline = self.retry_deadline(known);
+        if now >= retry_deadline {
             return self.give_up();
         }
-        let until = last_start.min(now + pause);
+        let until = retry_deadline.min(now + pause);
         RetryStep::Wait { until, term }
     }
 
     /// The time after which no retry starts.
-    fn last_start(&self, known: Leadership) -> Time {
+    fn retry_deadline(&self, known: Leadership) -> Time {
         let has_leader = known.leader.is_some();
         match self.policy.retry_window {
             _ if self.may_be_executed => self.timeout_start + FORWARD_TIMEOUT,
@@ -374,11 +378,11 @@ impl<E> Retry<E> {
     /// that.
     fn record_error(&mut self, err: RequestError<E>) {
         if !self.may_be_executed {
-            self.end = Some(err);
+            self.final_error = Some(err);
         }
     }
 
     fn give_up(&mut self) -> RetryStep<E> {
-        RetryStep::GiveUp(self.end.take().unwrap_or(RequestError::NoLeader))
+        RetryStep::GiveUp(self.final_error.take().unwrap_or(RequestError::NoLeader))
     }
 }

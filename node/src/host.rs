@@ -140,5 +140,5 @@ pub trait Host {
     }
 
     /// Called after the store has executed a command.
-    fn applied(&mut self, _store: &Store, _command: &[u8], _answer: &CommandResult) {}
+    fn applied(&mut self, _store: &Store, _command: &[u8], _result: &CommandResult) {}
 }

@@ -87,7 +87,9 @@ impl LeaseDeadlines {
     pub fn load(&mut self, store: &Store, last: LogId) {
         self.term = last.term.0;
         self.has_checkpoint = false;
-        (self.deadlines, self.granted, self.renewed) = Default::default();
+        self.deadlines.clear();
+        self.granted.clear();
+        self.renewed.clear();
         for lease in store.leases().map(|lease| lease.id) {
             // A placeholder. This member can expire leases only in a later term, which restarts the
             // TTL.
@@ -110,6 +112,7 @@ impl LeaseDeadlines {
     ) {
         let term = leader_term.unwrap_or(0);
         let is_still_leader = term > 0 && term == self.leader.term;
+        // Clients could not renew during a gap in leader contact, so it does not count toward TTLs.
         if let Some((before, now)) = self.clock.contact.zip(contact)
             && !is_still_leader
             && now.since(before) > election_timeout
@@ -270,6 +273,7 @@ impl LeaseDeadlines {
     pub fn renew(&mut self, lease: &Lease, now: Time) -> bool {
         let id = lease.id;
         self.reschedule(id);
+        // A lease that has left the expiry queue already has its revocation in the log.
         let end = self.deadlines.get(&id);
         if !end.is_some_and(|end| self.leader.by_deadline.contains(&(*end, id))) {
             return false;
@@ -278,6 +282,7 @@ impl LeaseDeadlines {
         if self.renewed.contains(&id) {
             return self.leader.ttls_in_flight == 0;
         }
+        // The first renewal in this term must be logged before it is acknowledged.
         if self.leader.waiting.insert(id) {
             self.leader.unlogged.push(lease.id);
         }
@@ -326,16 +331,16 @@ impl LeaseDeadlines {
 
     /// Takes a batch of expired leases from the queue. They can no longer be renewed.
     pub fn pop_expired(&mut self, now: Time) -> Vec<i64> {
-        let mut over = Vec::new();
+        let mut due = Vec::new();
         while self.is_authoritative(self.term)
-            && over.len() < MAX_EXPIRIES_PER_ENTRY
+            && due.len() < MAX_EXPIRIES_PER_ENTRY
             && let Some((end, lease)) = self.leader.by_deadline.first().copied()
             && end <= self.clock.at(now)
         {
             self.leader.by_deadline.remove(&(end, lease));
-            over.push(lease);
+            due.push(lease);
         }
-        over
+        due
     }
 
     /// Records that the leader has proposed a client's revocation at `index`.
@@ -349,8 +354,8 @@ impl LeaseDeadlines {
     /// and an expiry appended after both would revoke the new lease.
     pub fn take_expired(&mut self, applied: u64, now: Time) -> Vec<i64> {
         self.leader.revoking.retain(|_, index| *index > applied);
-        let over = self.pop_expired(now).into_iter();
-        let (deferred, expired) = over.partition(|id| self.leader.revoking.contains_key(id));
+        let due = self.pop_expired(now).into_iter();
+        let (deferred, expired) = due.partition(|id| self.leader.revoking.contains_key(id));
         self.leader.deferred.clone_from(&deferred);
         self.requeue(deferred);
         expired
@@ -380,6 +385,7 @@ impl LeaseDeadlines {
     }
 
     fn set_deadline(&mut self, lease: i64, end: u64) {
+        // Only a leader has an expiry queue, and a lease whose expiry is proposed stays out of it.
         let is_queued = match self.deadlines.insert(lease, end) {
             Some(before) => self.leader.by_deadline.remove(&(before, lease)),
             None => self.leader.term > 0,

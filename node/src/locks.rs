@@ -30,8 +30,8 @@ pub fn queue_head(name: &[u8]) -> Range {
 
 /// The revision of a conditional write, if its conditions held.
 #[must_use]
-pub fn revision_of(answer: &CommandResult) -> Option<u64> {
-    match answer {
+pub fn revision_of(result: &CommandResult) -> Option<u64> {
+    match result {
         CommandResult::Transaction {
             succeeded: true,
             revision,

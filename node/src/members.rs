@@ -49,6 +49,7 @@ pub fn apply_change(
     let is_voter = |id: u64| current.voters.contains(&NodeId(id));
     let is_learner = |id: u64| current.learners.contains(&NodeId(id));
     let mut next = current.clone();
+    // The empty arms accept a change that has already taken effect.
     match change {
         MemberChange::Add { id, .. } if current.contains(NodeId(*id)) => {}
         MemberChange::Add { id, .. } if is_used(*id) => return Err(MembershipError::UsedId(*id)),

@@ -180,11 +180,11 @@ impl<C: Caller> Node<C> {
         if self.is_dirty {
             return Time(0);
         }
-        let examinations = self.member_changes.iter().map(PendingMemberChange::due);
+        let member_checks = self.member_changes.iter().map(PendingMemberChange::due);
         let due = self.calls.deadline().min(self.placement.deadline());
         let paused = self.paused.front().map_or(Time::NEVER, |(due, _)| *due);
         let due = due.min(paused).min(self.locks_deadline());
-        examinations.fold(due.min(self.confirmation.due()), Time::min)
+        member_checks.fold(due.min(self.confirmation.due()), Time::min)
     }
 
     /// This node's latest view of the cluster.

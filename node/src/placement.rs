@@ -31,14 +31,14 @@ use raftwerk_wire::record::Replica;
 use replicas::HostedReplica;
 use view::ReportState;
 
-/// See the module. Its node runs this loop:
+/// The placement state machine of one node, which runs this loop:
 ///
-/// 1. Pass on what has happened: [`set_map`](Self::set_map), [`hear`](Self::on_leader_report),
-///    [`ended`](Self::on_task_end), [`request`](Self::request), [`leave`](Self::leave).
+/// 1. Pass on what has happened: [`set_map`](Self::set_map), [`Self::on_leader_report`],
+///    [`Self::on_task_end`], [`request`](Self::request), [`leave`](Self::leave).
 /// 2. Call [`advance`](Self::advance), and carry out every output of [`poll`](Self::poll).
 /// 3. Wait for more input, or until the [`deadline`](Self::deadline).
 ///
-/// Beside that loop, it carries out each [`next_replica_step`](Self::next_replica_step) in turn.
+/// The node also performs each [`next_replica_step`](Self::next_replica_step) in turn.
 #[derive(Clone, Default)]
 pub(crate) struct Placement {
     options: PlacementConfig,
@@ -74,9 +74,9 @@ impl Placement {
 
     /// Restores a replica or its tombstone from the WAL. Call this before the first map.
     pub fn restore(&mut self, group: u32, replica: Replica) {
-        let held = group_entry(&mut self.local_replicas, group);
-        held.id = replica.id;
-        held.is_live = !replica.destroyed;
+        let hosted = group_entry(&mut self.local_replicas, group);
+        hosted.id = replica.id;
+        hosted.is_live = !replica.destroyed;
     }
 
     /// When to call [`advance`](Self::advance) next. A cluster without ranges needs no timer.

@@ -371,7 +371,7 @@ impl<C> Replica<C> {
         &self.store
     }
 
-    /// The applied settings, if this replica [tracks them](Self::keep_settings).
+    /// The applied settings, if this replica [tracks them](Self::track_settings).
     #[must_use]
     pub fn settings(&self) -> Option<&Arc<Settings>> {
         self.settings.as_ref()

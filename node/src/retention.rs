@@ -36,7 +36,7 @@ impl Retention {
     /// The history limit, given the size of the current keys. History gets only half of the free
     /// space, because writes continue until a compaction is applied, and a snapshot stores a
     /// deleted key twice.
-    fn bound(self, present_bytes: u64) -> u64 {
+    fn history_limit(self, present_bytes: u64) -> u64 {
         let free = self.ceiling.saturating_sub(present_bytes);
         let reserve = MAX_KEPT_BYTES.min(self.ceiling / RESERVE_DIVISOR);
         self.bytes.min((free / 2).max(reserve))
@@ -102,9 +102,9 @@ impl Compactor {
         }
         let oldest = store.oldest_revision();
         let bytes = store.history_bytes();
-        let bound = retention.bound(store.present_bytes());
+        let history_limit = retention.history_limit(store.present_bytes());
         // Steps grow while the history stays too large, so that writes cannot outrun compaction.
-        self.steps_behind = if bytes > bound {
+        self.steps_behind = if bytes > history_limit {
             self.steps_behind + 1
         } else {
             0
@@ -112,8 +112,8 @@ impl Compactor {
         let changes = COMPACTION_STEP.saturating_mul(self.steps_behind.max(1));
         let (until, bytes, cause) = if self.expired > oldest.max(1) {
             (self.expired, u64::MAX, CompactionCause::Time)
-        } else if bytes > bound {
-            let excess = bytes - bound + bound / HEADROOM_DIVISOR;
+        } else if bytes > history_limit {
+            let excess = bytes - history_limit + history_limit / HEADROOM_DIVISOR;
             // Clients recover from a full quota by deleting keys and compacting at that revision,
             // which fails if it is already compacted. Leave it to them while memory allows.
             let keeps_newest = bytes <= retention.bytes.min(MAX_KEPT_BYTES);

@@ -47,7 +47,7 @@ impl SnapshotSchedule {
         let covered = view.snapshot().map_or(0, |meta| meta.last.index.0);
         let limit = view.config().limits.snapshot_entries;
         let entries = (at_least.0 - covered).min(limit);
-        let members = view.membership().map(|now| now.members.all());
+        let members = view.membership().map(|membership| membership.members.all());
         let members = members.unwrap_or_default();
         let position = members.iter().position(|member| *member == view.id());
         let at = position
@@ -110,6 +110,7 @@ mod tests {
             (5, 70_001),
             (9, 999),
         ] {
+            // Collect the log indexes of 40 snapshots per member. No two may be close together.
             let mut taken = Vec::new();
             for position in 0..members {
                 let mut last = 0;

@@ -105,6 +105,8 @@ impl<R: Clone> OpenWatches<R> {
     pub fn publish(&mut self, store: &Store) -> Published<R> {
         self.waiting.observe(store);
         let all_idle = self.readers.len() == self.waiting.idle_count();
+        // If all watches are idle, release the published clone. Otherwise refresh it if it is
+        // stale.
         let copy = if all_idle {
             (self.store.applied() > 0).then(Store::new)
         } else {

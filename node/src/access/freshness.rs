@@ -108,8 +108,9 @@ pub(crate) struct PendingChanges {
 }
 
 impl PendingChanges {
-    /// Whether a guard is certain to hold after every entry in the log of a leader, whose `store` has
-    /// reached `applied`. If so, this also takes the step of its ticket.
+    /// Whether a guard is certain to be satisfied after every entry in the leader's log. `store`
+    /// has
+    /// reached `applied`. If so, this also performs the guard's [`LeaseTicket`] step.
     ///
     /// A rejection is not a denial: an entry may fail, and the leader may have been deposed.
     pub fn allow(
@@ -127,19 +128,22 @@ impl PendingChanges {
         let Ok(permissions) = settings.access.permissions(&guard.caller) else {
             return false;
         };
+        // No unapplied entry may invalidate the check, or attach a key that the caller cannot
+        // write.
         let mut attachments = self.attachments.iter();
-        let holds = self.replacement <= applied
+        let is_satisfied = self.replacement <= applied
             && attachments.all(|(_, lease, key)| {
                 !guard.leases.contains(lease) || permissions.key(PermissionType::Write, key).is_ok()
             });
         let term = raft.view().term().0;
-        holds
+        is_satisfied
             && guard.ticket.as_ref().is_none_or(|ticket| {
                 let mut leases = guard.leases.iter();
                 leases.all(|lease| self.reservations.admit(ticket, *lease, term, store))
             })
     }
 
+    /// Forgets the entries that were applied, and records those appended since the last scan.
     fn scan(&mut self, raft: &Raft, applied: Index) {
         let term = raft.view().term();
         let last = raft.view().last().index;
@@ -167,6 +171,8 @@ impl PendingChanges {
         }
     }
 
+    /// Records the keys that the entry at `index` may attach to leases, or that the entry
+    /// invalidates every guard.
     fn record(&mut self, index: Index, command: &Command) {
         let attached = match command {
             Command::Transaction(transaction) => leased_puts(transaction),

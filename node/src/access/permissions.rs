@@ -126,6 +126,7 @@ impl Permissions<'_> {
         let Some(denied) = self.first_denied(right, keys.first()) else {
             return Ok(());
         };
+        // The interval is covered if the first denied key lies beyond its end.
         let is_covered = match keys {
             Keys::One(key) => denied[..] > key[..],
             Keys::Between(first, end) => denied[..] > first[..] && denied[..] >= end[..],
@@ -154,6 +155,7 @@ impl Permissions<'_> {
                 break;
             }
             if [right, PermissionType::ReadWrite].contains(&permission.right) {
+                // As in etcd, an empty end covers one key, and a single zero byte is unbounded.
                 cursor = cursor.max(match permission.end[..] {
                     [] => [&permission.key[..], &[0]].concat(),
                     [0] => return None,
@@ -294,15 +296,13 @@ mod tests {
     fn sealed_keys_still_protect_their_lease() {
         use raftwerk_kv::{MigrationStep, Put, Request};
         let lease = 7;
-        let parts = vec![Keys::all()];
-        let whole = false;
         let put = Put {
             lease: Some(lease),
             ..Put::new("k", "v")
         };
         let step = MigrationStep::Seal {
-            parts,
-            whole,
+            parts: vec![Keys::all()],
+            whole: false,
             home: Payload::default(),
         };
         let mut store = Store::new();
@@ -332,6 +332,7 @@ mod tests {
         };
         let add = Change::AddUser("ada".into(), None);
         let rotate = Change::SetPassword("ada".into(), Password::Bcrypt(String::new()));
+        // Authenticate once after the user is added, and once after each password change.
         let mut callers = Vec::new();
         for change in [&add, &rotate, &rotate] {
             access.change(change.clone()).unwrap();
@@ -342,6 +343,7 @@ mod tests {
             assert_eq!(access.refreshed(caller), callers[2]);
             assert_eq!(access.has_current_password(caller), *caller == callers[2]);
         }
+        // A new user with the same name must not revive the old callers.
         for change in [Change::DeleteUser("ada".into()), add, rotate] {
             access.change(change).unwrap();
             for caller in &callers {
@@ -360,6 +362,7 @@ mod tests {
     }
 
     proptest! {
+        /// `granted` lists write permissions as (first key, optional end).
         #[test]
         fn key_set_needs_one_search_per_permission(
             mut granted in prop::collection::vec((1..40u8, prop::option::of(0..60u8)), 0..6),
@@ -370,14 +373,15 @@ mod tests {
             let checker = Permissions::Only("ada", permissions.iter().collect());
             let keys = Vec::from_iter(keys.into_iter().map(Payload::from));
             let searches = std::cell::Cell::new(0);
-            let all = checker.check_each_key(PermissionType::Write, |from| {
+            let result = checker.check_each_key(PermissionType::Write, |from| {
                 searches.set(searches.get() + 1);
                 keys.iter().find(|key| key[..] >= *from)
             });
-            prop_assert_eq!(all.is_ok(), keys.iter().all(|key| checker.key(PermissionType::Write, key).is_ok()));
+            prop_assert_eq!(result.is_ok(), keys.iter().all(|key| checker.key(PermissionType::Write, key).is_ok()));
             prop_assert!(searches.get() <= permissions.len() + 1);
         }
 
+        /// `granted` lists permissions as (first key, optional end, read rather than write).
         #[test]
         fn an_interval_is_allowed_if_each_of_its_keys_is(
             mut granted in prop::collection::vec((1..6u8, prop::option::of(0..7u8), any::<bool>()), 0..6),

@@ -1,10 +1,11 @@
 //! Orders the permission checks of a lease that several groups share.
 //!
 //! A [`LeaseGuard`](super::LeaseGuard) covers one log, but a shared lease has keys in several. A request
-//! that attaches a key or revokes the lease still takes effect with one entry in one *home* group: the
+//! that attaches a key or revokes the lease still takes effect with one entry in one *deciding*
+//! group: the
 //! key's group, or `main` for a revocation. It uses optimistic concurrency control for the others:
 //!
-//! 1. **Reserve** the lease at the home group's leader.
+//! 1. **Reserve** the lease at the deciding group's leader.
 //! 2. **Check** the guard at the leader of each copy, and of `main`. This cancels the reservations that
 //!    other users hold there.
 //! 3. **Write** the entry. The leader rejects it if the reservation is gone, and the request starts again.

@@ -68,21 +68,26 @@ pub enum BootstrapStep {
     Bootstrap(BootstrapPlan),
 }
 
-/// Decides what to do after a round that discovered no cluster. `silent` lists the addresses that
+/// Decides what to do after a round that discovered no cluster. `unreachable` lists the addresses that
 /// did not respond.
-pub fn step(me: &UnassignedNode, others: &[UnassignedNode], silent: &[String]) -> BootstrapStep {
+pub fn step(
+    local: &UnassignedNode,
+    others: &[UnassignedNode],
+    unreachable: &[String],
+) -> BootstrapStep {
     let wait = |reason: &str| BootstrapStep::Wait(reason.to_string());
-    let Some(expect) = me.expect.map(usize::from) else {
+    let Some(expect) = local.expect.map(usize::from) else {
         let reason = "found no cluster to join. To bootstrap a new cluster, start new nodes with \
                    --expect and without --cluster";
-        return BootstrapStep::Wait([&[reason.to_string()], silent].concat().join("; "));
+        return BootstrapStep::Wait([&[reason.to_string()], unreachable].concat().join("; "));
     };
-    if let Some(plan) = me.plan.as_ref().filter(|_| me.proposal().is_none()) {
+    // A node that has accepted another node's plan is bound until the proposer withdraws it.
+    if let Some(plan) = local.plan.as_ref().filter(|_| local.proposal().is_none()) {
         return match others
             .iter()
             .find(|other| plan.id_of(other.token) == Some(1))
         {
-            Some(proposer) if proposer.plan != me.plan => BootstrapStep::DropPlan,
+            Some(proposer) if proposer.plan != local.plan => BootstrapStep::DropPlan,
             Some(_) => wait(AGREED),
             None => wait(
                 "waiting for the node that started the bootstrap. If it is permanently lost and \
@@ -90,31 +95,38 @@ pub fn step(me: &UnassignedNode, others: &[UnassignedNode], silent: &[String]) -
             ),
         };
     }
+    // Accept the proposal with the lowest token. A proposer yields only to a lower token.
     let proposers = others.iter().filter(|other| other.proposal().is_some());
     let best_proposer = proposers.min_by_key(|other| other.token);
-    let best_proposer = best_proposer.filter(|other| me.plan.is_none() || other.token < me.token);
+    let best_proposer =
+        best_proposer.filter(|other| local.plan.is_none() || other.token < local.token);
     if let Some(plan) = best_proposer.and_then(UnassignedNode::proposal) {
         return BootstrapStep::Accept(plan.clone());
     }
-    if !silent.is_empty() {
-        let silent = silent.join("; ");
+    if !unreachable.is_empty() {
+        let unreachable = unreachable.join("; ");
         return BootstrapStep::Wait(format!(
-            "cannot bootstrap until all --join nodes respond: {silent}"
+            "cannot bootstrap until all --join nodes respond: {unreachable}"
         ));
     }
-    if let Some(other) = others.iter().find(|other| other.expect != me.expect) {
+    if let Some(other) = others.iter().find(|other| other.expect != local.expect) {
         return BootstrapStep::Wait(format!(
             "cannot bootstrap: the node at {} has a different --expect value, or is waiting to \
              join an existing cluster",
             other.url
         ));
     }
-    let tokens: BTreeSet<u64> = others.iter().chain([me]).map(|node| node.token).collect();
-    match &me.plan {
+    let tokens: BTreeSet<u64> = others
+        .iter()
+        .chain([local])
+        .map(|node| node.token)
+        .collect();
+    // Every address has responded. Any plan at this point is this node's own proposal.
+    match &local.plan {
         Some(plan) if !plan.founders.iter().all(|token| tokens.contains(token)) => {
             BootstrapStep::DropPlan
         }
-        Some(plan) if others.iter().all(|other| other.plan == me.plan) => {
+        Some(plan) if others.iter().all(|other| other.plan == local.plan) => {
             BootstrapStep::Bootstrap(plan.clone())
         }
         Some(_) => wait(PROPOSED),
@@ -123,7 +135,7 @@ pub fn step(me: &UnassignedNode, others: &[UnassignedNode], silent: &[String]) -
              through --join",
             tokens.len()
         )),
-        None if tokens.first() == Some(&me.token) => {
+        None if tokens.first() == Some(&local.token) => {
             BootstrapStep::Propose(tokens.into_iter().take(expect).collect())
         }
         None => wait("discovered enough nodes to bootstrap a cluster"),
@@ -150,28 +162,34 @@ mod tests {
                 ..UnassignedNode::default()
             };
             let mut nodes: Vec<UnassignedNode> = (0..count as u64).map(new).collect();
+            // Each node's round in progress: (nodes left to poll, responses, unreachable
+            // addresses).
             let mut rounds = vec![None; count];
-            let mut founders = BTreeSet::new();
+            let mut bootstrappers = BTreeSet::new();
             for time in 0..3_000 {
                 let node_index = random_below(count);
                 let inject_faults = time < 2_000;
-                if founders.contains(&node_index) || (inject_faults && random_below(30) == 0) {
+                if bootstrappers.contains(&node_index) || (inject_faults && random_below(30) == 0) {
                     rounds[node_index] = None;
                     continue;
                 }
-                let (to_poll, responses, silent) = rounds[node_index].get_or_insert_with(|| {
-                    let mut listed: Vec<usize> =
-                        (0..count).filter(|other| *other != node_index).collect();
-                    while inject_faults && listed.len() > count / 2 && random_below(4) > 0 {
-                        listed.swap_remove(random_below(listed.len()));
-                    }
-                    (listed, Vec::new(), Vec::new())
-                });
+                let (to_poll, responses, unreachable) =
+                    rounds[node_index].get_or_insert_with(|| {
+                        let mut listed: Vec<usize> =
+                            (0..count).filter(|other| *other != node_index).collect();
+                        while inject_faults && listed.len() > count / 2 && random_below(4) > 0 {
+                            listed.swap_remove(random_below(listed.len()));
+                        }
+                        (listed, Vec::new(), Vec::new())
+                    });
+                // Poll one more address, or decide once the round is complete.
                 match to_poll.pop() {
-                    Some(_) if inject_faults && random_below(10) == 0 => silent.push(String::new()),
+                    Some(_) if inject_faults && random_below(10) == 0 => {
+                        unreachable.push(String::new())
+                    }
                     Some(other) => responses.push(nodes[other].clone()),
                     None => {
-                        match step(&nodes[node_index], responses, silent) {
+                        match step(&nodes[node_index], responses, unreachable) {
                             BootstrapStep::Wait(_) => {}
                             BootstrapStep::Propose(founders) => {
                                 let cluster = time.to_string();
@@ -179,13 +197,13 @@ mod tests {
                             }
                             BootstrapStep::Accept(plan) => nodes[node_index].plan = Some(plan),
                             BootstrapStep::DropPlan => nodes[node_index].plan = None,
-                            BootstrapStep::Bootstrap(_) => drop(founders.insert(node_index)),
+                            BootstrapStep::Bootstrap(_) => drop(bootstrappers.insert(node_index)),
                         }
                         rounds[node_index] = None;
                     }
                 }
             }
-            assert_eq!(founders.len(), 1, "seed {seed}: {nodes:?}");
+            assert_eq!(bootstrappers.len(), 1, "seed {seed}: {nodes:?}");
         }
     }
 }

@@ -155,14 +155,15 @@ impl Discovery {
         {
             return JoinDecision::Start(Assignment::new(id, status));
         }
+        // Otherwise, the discovered members must belong to exactly one eligible cluster.
         let required = self.cluster.map(|cluster| cluster.to_string());
-        let matches_cluster = |at: &usize| {
+        let matches_cluster = |index: &usize| {
             required
                 .as_ref()
-                .is_none_or(|required| members[*at].cluster == *required)
+                .is_none_or(|required| members[*index].cluster == *required)
         };
         let mut candidates: Vec<usize> = (0..members.len()).filter(matches_cluster).collect();
-        let mut clusters = candidates.iter().map(|at| &members[*at].cluster);
+        let mut clusters = candidates.iter().map(|index| &members[*index].cluster);
         let Some(first) = clusters.next() else {
             let required = required.unwrap_or_default();
             return JoinDecision::Wait(format!(
@@ -174,7 +175,7 @@ impl Discovery {
                 "found the clusters {first} and {other}: choose one with --cluster"
             ));
         }
-        candidates.retain(|at| members[*at].leader.is_some());
+        candidates.retain(|index| members[*index].leader.is_some());
         if candidates.is_empty() {
             return JoinDecision::Wait(format!(
                 "waits for an id from cluster {first}: it has no leader"
@@ -304,6 +305,7 @@ mod tests {
             ..MemberStatus::default()
         };
         let members = [(1, "http://a:1"), (2, ""), (3, "http://a:1")].map(member);
+        // Each case has the new node's ID and URL, and the member that already has that URL.
         for (id, url, owner) in [
             (None, "http://a:1", Some(1)),
             (Some(4), "https://A:01/", Some(1)),
@@ -319,13 +321,13 @@ mod tests {
 
     #[test]
     fn a_node_that_could_bootstrap_waits_for_a_cluster_without_a_leader() {
-        let search = Discovery {
+        let discovery = Discovery {
             record: JoinState::default(),
             url: String::new(),
             expect: Some(1),
             cluster: None,
         };
-        let decide = |survey: &DiscoveryRound| search.decide(survey, ClusterId(1));
+        let decide = |survey: &DiscoveryRound| discovery.decide(survey, ClusterId(1));
         let mut survey = DiscoveryRound::default();
         assert!(matches!(decide(&survey), JoinDecision::Plan(Some(_), _)));
         survey.members.push(Status::default());

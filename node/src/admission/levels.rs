@@ -193,14 +193,14 @@ mod tests {
         Levels::new(1, 6, BTreeMap::new(), FIRST_LEVEL)
     }
 
-    /// The format in which node 1 proposes a request, if the nodes up to `last` are members.
+    /// The format in which node 1 proposes a request, if nodes 1 to `last_member` are members.
     fn proposed_format(
         levels: &mut Levels,
         request: Vec<u8>,
-        last: u64,
+        last_member: u64,
         store_format: u8,
     ) -> Result<u8, u64> {
-        let members = Members::of_voters((1..=last).map(NodeId));
+        let members = Members::of_voters((1..=last_member).map(NodeId));
         let proposed_format = levels.negotiate_format(request.into(), &members, store_format);
         proposed_format.map(|proposed_format| Request::version_of(&proposed_format))
     }
@@ -229,6 +229,8 @@ mod tests {
         let transaction = Command::Transaction(Transaction::default());
         let put = Command::put("x", "1");
         let large_put = Command::put("x", vec![0; raftwerk_kv::MAX_LARGE_VALUE_BYTES]);
+        // Each case has node 2's level, the command, the store's format, and the proposed format.
+        // `Err(2)` means that node 2 is too old for the command.
         for (level, command, store_format, expected) in [
             (3, &transaction, 0, Err(2)),
             (3, &put, 0, Ok(2)),
@@ -256,16 +258,17 @@ mod tests {
     fn migrations_and_compactions_use_newer_formats() {
         let mut levels = Levels::new(1, 8, BTreeMap::new(), FIRST_LEVEL);
         let put = Command::put("x", "1");
-        let step = Command::void();
+        let migration = Command::void();
         let compact = Command::Compact { revision: 2 };
+        // Each case has node 2's level, the command, and the proposed format.
         for (level, command, expected) in [
             (7, &put, 2),
-            (6, &step, 6),
+            (6, &migration, 6),
             (6, &compact, 4),
-            (7, &step, 7),
+            (7, &migration, 7),
             (7, &compact, 7),
             (8, &compact, 7),
-            (8, &step, 8),
+            (8, &migration, 8),
         ] {
             levels.record_peer(2, level);
             let request = Request::from(command.clone()).encode();

@@ -97,7 +97,7 @@ impl Admission {
     /// first, so that a node learns of its data loss whatever its flags are.
     ///
     /// For a new peer, returns the updated disk table. Persist it and pass it to
-    /// [`recorded`](Self::set_known_peers) before accepting messages. A full table evicts the lowest ID
+    /// [`Self::set_known_peers`] before accepting messages. A full table evicts the lowest ID
     /// that is not `needed`, since IDs grow and are never reused.
     ///
     /// # Errors
@@ -111,14 +111,15 @@ impl Admission {
     ) -> Result<Option<PeerDiskIds>, HandshakeError> {
         let node = theirs.node.0;
         let disk = format!("{:016x}", theirs.disk);
-        let first = self.peer_disks.get(&node);
-        if first.is_some_and(|first| *first != disk) && !self.tolerates_disk_change() {
+        let known_disk = self.peer_disks.get(&node);
+        if known_disk.is_some_and(|known_disk| *known_disk != disk) && !self.tolerates_disk_change()
+        {
             return Err(HandshakeError::DiskChanged(node));
         }
         if theirs.founders != ours.founders {
             return Err(HandshakeError::InitialMembersMismatch(node, ours.node.0));
         }
-        if first == Some(&disk) {
+        if known_disk == Some(&disk) {
             return Ok(None);
         }
         let mut updated = self.peer_disks.clone();
@@ -136,9 +137,9 @@ impl Admission {
         !self.started && !self.unconfirmed_by.is_empty()
     }
 
-    /// Installs the table from [`meet`](Self::meet), once it is durable.
-    pub fn set_known_peers(&mut self, met: PeerDiskIds) {
-        self.peer_disks = met;
+    /// Installs the table from [`Self::check_peer`], once it is durable.
+    pub fn set_known_peers(&mut self, disk_ids: PeerDiskIds) {
+        self.peer_disks = disk_ids;
     }
 
     /// The peers whose disk IDs are known.
@@ -154,7 +155,7 @@ impl Admission {
 
     /// Handles a peer's report that this node had a different disk. Returns true if the report is
     /// new and trusted. The core then stops ([`Input::DataLost`](crate::Input::DataLost)), and the
-    /// driver persists [`forgot`](Self::data_loss_reporters).
+    /// driver persists [`Self::data_loss_reporters`].
     pub fn on_data_loss_reported(&mut self, now: Time, by: u64, reporter_is_leader: bool) -> bool {
         let is_new = self
             .blank_since
@@ -215,9 +216,10 @@ mod tests {
         }
     }
 
-    fn started(mut admission: Admission, asks: &[u64], is_blank: bool) -> Admission {
+    /// Starts `admission` at time 0, waiting for handshakes from `confirmers`.
+    fn started(mut admission: Admission, confirmers: &[u64], is_blank: bool) -> Admission {
         let start = StartState {
-            required_peers: asks.to_vec(),
+            required_peers: confirmers.to_vec(),
             is_new: is_blank,
             is_blank,
         };
@@ -225,9 +227,10 @@ mod tests {
         admission
     }
 
-    fn meet(admission: &mut Admission, theirs: &PeerHello) -> Result<(), HandshakeError> {
-        if let Some(met) = admission.check_peer(&hello(2, 0), theirs, |id| id == 1)? {
-            admission.set_known_peers(met);
+    /// Handles a peer's handshake at node 2. Peer 1 is never evicted from the table.
+    fn handshake(admission: &mut Admission, theirs: &PeerHello) -> Result<(), HandshakeError> {
+        if let Some(disk_ids) = admission.check_peer(&hello(2, 0), theirs, |id| id == 1)? {
+            admission.set_known_peers(disk_ids);
         }
         Ok(())
     }
@@ -249,12 +252,12 @@ mod tests {
         let mut admission = started(Admission::default(), &[1, 3], true);
         for disk in [5, 6] {
             admission.on_message_dropped(Term(0));
-            assert_eq!(meet(&mut admission, &hello(1, disk)), Ok(()));
+            assert_eq!(handshake(&mut admission, &hello(1, disk)), Ok(()));
         }
         admission.on_message_dropped(Term(1));
-        assert_eq!(meet(&mut admission, &hello(1, 6)), Ok(()));
+        assert_eq!(handshake(&mut admission, &hello(1, 6)), Ok(()));
         assert_eq!(
-            meet(&mut admission, &hello(1, 5)),
+            handshake(&mut admission, &hello(1, 5)),
             Err(HandshakeError::DiskChanged(1))
         );
     }
@@ -263,7 +266,7 @@ mod tests {
     #[test]
     fn disk_change_is_reported_before_member_mismatch() {
         let mut admission = Admission::default();
-        assert_eq!(meet(&mut admission, &hello(1, 5)), Ok(()));
+        assert_eq!(handshake(&mut admission, &hello(1, 5)), Ok(()));
         for (disk, expected) in [
             (5, HandshakeError::InitialMembersMismatch(1, 2)),
             (6, HandshakeError::DiskChanged(1)),
@@ -272,19 +275,19 @@ mod tests {
                 founders: 9,
                 ..hello(1, disk)
             };
-            assert_eq!(meet(&mut admission, &theirs), Err(expected));
+            assert_eq!(handshake(&mut admission, &theirs), Err(expected));
         }
     }
 
     #[test]
     fn full_table_evicts_lowest_unneeded_peer() {
         let max = MAX_KNOWN_PEERS as u64;
-        let met = (1..=max).map(|id| (id, format!("{:016x}", 5))).collect();
-        let mut admission = Admission::new(met, Vec::new(), false);
+        let disk_ids = (1..=max).map(|id| (id, format!("{:016x}", 5))).collect();
+        let mut admission = Admission::new(disk_ids, Vec::new(), false);
         let new = hello(max + 1, 7);
         let all_needed = admission.check_peer(&hello(2, 0), &new, |_| true);
         assert_eq!(all_needed, Err(HandshakeError::TooManyPeers));
-        assert_eq!(meet(&mut admission, &new), Ok(()));
+        assert_eq!(handshake(&mut admission, &new), Ok(()));
         assert!(
             admission
                 .known_peers()

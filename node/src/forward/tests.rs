@@ -69,7 +69,7 @@ fn run(
                 now = until;
                 retry.next(now, known)
             }
-            RetryStep::GiveUp(end) => return (now.0 / 1_000, end),
+            RetryStep::GiveUp(err) => return (now.0 / 1_000, err),
         };
     }
 }
@@ -115,6 +115,8 @@ fn a_write_is_repeated_only_if_it_was_not_executed() {
 #[test]
 fn a_rejection_never_hides_an_earlier_unknown_outcome() {
     let known = led_by(2, 3);
+    // The first attempt times out. Each case has the time (ms) and outcome of the second attempt,
+    // and the error that the client must see.
     for (effect, now, second_outcome, expected) in [
         (Effect::Idempotent, 300, AttemptOutcome::Rejected, "timeout"),
         (Effect::Idempotent, 300, AttemptOutcome::Unready, "timeout"),
@@ -168,6 +170,7 @@ fn a_forwarded_request_is_tried_once_and_only_here() {
 fn each_retry_window_ends() {
     let leaderless = AttemptOutcome::NotLeader(NO_LEADER);
     let known = led_by(2, 3);
+    // When the request gives up (ms) if there is no leader, or it is unreachable, or not ready.
     for (retry_window, without_leader, unreachable, unready) in [
         (RetryWindow::Short, 1_000, 4_500, 1),
         (RetryWindow::Election, 7_000, 7_000, 7_000),

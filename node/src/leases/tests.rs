@@ -80,6 +80,7 @@ fn new_leader_keeps_deadlines() {
     assert_eq!(member.deadlines.pop_expired(at(10)), [7]);
 }
 
+/// `lead(term, now)` returns the remaining TTL, in seconds out of ten.
 #[test]
 fn renewed_lease_restarts_once() {
     let mut member = Member::new();
@@ -113,6 +114,8 @@ fn only_the_first_renewal_of_a_term_waits_for_the_log() {
     assert_eq!(member.deadlines.seconds_left(7, at(6)), 9);
 }
 
+/// A TTL checkpoint would hide a later renewal from the next leader, so that renewal is
+/// acknowledged only after a new `Renewed` checkpoint. Lease 7 has a TTL of ten seconds.
 #[test]
 fn renewal_after_ttl_checkpoint_waits_for_commit() {
     let mut member = Member::new();

@@ -7,7 +7,7 @@ use raftwerk_kv::{Command, KeyValue, Operation, Payload, Put, Range};
 /// One unlock, resign or proclaim call.
 ///
 /// The driver reads [`range`](Self::range) linearizably and executes [`command`](Self::command). If
-/// the comparisons fail, it retries while [`is_same_turn`](Self::is_same_acquisition).
+/// the comparisons fail, it retries while [`Self::is_same_acquisition`].
 #[derive(Clone, Debug)]
 pub struct KeyUpdate {
     key: Payload,

@@ -38,9 +38,10 @@ pub fn check_change(
         heard || node.0 == leader.id
     };
     let mut new_voters = next.voters.iter().filter(|node| !current.is_voter(**node));
-    if let Some(silent) = new_voters.find(|node| !responds(**node)) {
-        return Err(MembershipError::UnreachableVoter(silent.0));
+    if let Some(unresponsive) = new_voters.find(|node| !responds(**node)) {
+        return Err(MembershipError::UnreachableVoter(unresponsive.0));
     }
+    // The change commits only with majorities of both the old and the new voters.
     let joint = Members {
         outgoing: current.voters.clone(),
         ..next.clone()
@@ -48,10 +49,10 @@ pub fn check_change(
     if reached(&joint, responds) {
         return Ok(());
     }
-    let silent = joint.voters.iter().filter(|node| !responds(**node));
+    let unresponsive = joint.voters.iter().filter(|node| !responds(**node));
     Err(MembershipError::NoMajority {
         voters: next.voters.iter().map(|node| node.0).collect(),
-        unreachable: silent.map(|node| node.0).collect(),
+        unreachable: unresponsive.map(|node| node.0).collect(),
     })
 }
 
@@ -121,6 +122,7 @@ fn describe_change(leader: &NodeView, change: &ChangeView) -> String {
     }
 }
 
+/// What a change is waiting for: new voters that are catching up, or the commit.
 fn describe_wait(leader: &NodeView, change: &ChangeView) -> String {
     let behind = |(id, _, goal): &(u64, u64, u64)| {
         let peer = leader.peers.iter().find(|peer| peer.id == *id);
@@ -188,13 +190,14 @@ mod tests {
     /// Node 3 of three voters last responded at time 50.
     #[test]
     fn change_needs_responsive_majority() {
+        // Only responses from time 100 on count, so voter 3 and learner 5 are unresponsive.
         let view = leader(&[1, 2, 3], &[4, 5], &[(2, 101), (3, 50), (4, 102), (5, 50)]);
         let no_majority = |voters: &[u64]| {
             let voters = voters.to_vec();
-            let silent = vec![3];
+            let unresponsive = vec![3];
             Err(MembershipError::NoMajority {
                 voters,
-                unreachable: silent,
+                unreachable: unresponsive,
             })
         };
         for (change, expected) in [
@@ -237,8 +240,8 @@ mod tests {
             MemberChange::Remove { id: 4 },
         ] {
             let result = check_change(&no_quorum, &change, &used(), 100);
-            let silent = |err: &MembershipError| matches!(err, MembershipError::NoMajority { unreachable, .. } if *unreachable == [2, 3]);
-            assert!(result.as_ref().is_err_and(silent), "{result:?}");
+            let unresponsive = |err: &MembershipError| matches!(err, MembershipError::NoMajority { unreachable, .. } if *unreachable == [2, 3]);
+            assert!(result.as_ref().is_err_and(unresponsive), "{result:?}");
         }
     }
 

@@ -78,7 +78,7 @@ impl<C: Caller> Node<C> {
     /// Handles a replica's reply to an attempt. Returns the caller if the reply is final.
     pub(super) fn on_reply(&mut self, attempt: AttemptId, reply: &Reply) -> Option<C> {
         let open = self.calls.remove(attempt)?;
-        let stepped = match open.failure_of(reply) {
+        let step_result = match open.failure_of(reply) {
             Some(outcome) => {
                 StepResult::Failed(outcome, Box::new(AttemptError::Replied(reply.clone())))
             }
@@ -87,7 +87,7 @@ impl<C: Caller> Node<C> {
                 _ => StepResult::Succeeded(Box::new(reply.clone())),
             },
         };
-        self.calls.ready.push_back((open, stepped));
+        self.calls.ready.push_back((open, step_result));
         self.is_dirty = true;
         None
     }
@@ -161,8 +161,8 @@ impl<C: Caller> Node<C> {
             let open = self.calls.remove(id).expect("a throttled call is open");
             self.resume_call(now, open, StepResult::BackoffElapsed, env);
         }
-        while let Some((open, stepped)) = self.calls.ready.pop_front() {
-            self.resume_call(now, open, stepped, env);
+        while let Some((open, step_result)) = self.calls.ready.pop_front() {
+            self.resume_call(now, open, step_result, env);
         }
         while let Some((call, owner)) = self.calls.new.pop_front() {
             if !self.admission.is_participating() {
@@ -178,6 +178,7 @@ impl<C: Caller> Node<C> {
         }
     }
 
+    /// Creates a call's retry state, and performs its first step.
     pub(super) fn start_call(
         &mut self,
         now: Time,
@@ -200,6 +201,7 @@ impl<C: Caller> Node<C> {
         self.take_step(now, Box::new(open), step, env);
     }
 
+    /// Ends a call's current step at its deadline. A timed-out attempt may have been executed.
     fn time_out(&mut self, id: AttemptId) {
         let failure = match self.calls.open[&id].state {
             CallState::Waiting { .. } => return self.end_step(id, StepResult::WaitElapsed),
@@ -278,13 +280,13 @@ impl<C: Caller> Node<C> {
         // Only a write with a session waits after an attempt that may have been executed.
         let may_be_executed = open.call.policy.effect == Effect::Idempotent;
         let (state, until) = match step {
-            RetryStep::GiveUp(end) if open.call.falls_back => {
-                return self.fall_back(now, *open, end, env);
+            RetryStep::GiveUp(err) if open.call.falls_back => {
+                return self.fall_back(now, *open, err, env);
             }
-            RetryStep::GiveUp(end) => return self.end_call(now, open.owner, Err(end), env),
+            RetryStep::GiveUp(err) => return self.end_call(now, open.owner, Err(err), env),
             RetryStep::Wait { .. } if !may_be_executed && self.view().map.is_retired(group) => {
-                let end = RequestError::Failed(Box::new(AttemptError::Retired));
-                return self.end_call(now, open.owner, Err(end), env);
+                let err = RequestError::Failed(Box::new(AttemptError::Retired));
+                return self.end_call(now, open.owner, Err(err), env);
             }
             RetryStep::Wait { until, term } => (CallState::Waiting { term }, until),
             RetryStep::Forward { node, term, until } => {
@@ -321,21 +323,23 @@ impl<C: Caller> Node<C> {
         &mut self,
         now: Time,
         mut open: OpenCall<C>,
-        mut end: RequestError<Box<AttemptError>>,
+        mut err: RequestError<Box<AttemptError>>,
         env: &impl Environment,
     ) {
         let starting = Reply::Read(Err(ReadError::Starting));
+        // A read with a path is already the fallback. A stale read (no path) is retried with
+        // ReadIndex.
         if let Request::Read { path, .. } = &mut open.call.request {
             if path.is_some() {
-                end = RequestError::Failed(Box::new(AttemptError::Replied(starting)));
-            } else if let RequestError::Failed(failure) = &end
+                err = RequestError::Failed(Box::new(AttemptError::Replied(starting)));
+            } else if let RequestError::Failed(failure) = &err
                 && matches!(&**failure, AttemptError::Replied(reply) if *reply == starting)
             {
                 *path = Some(ReadPath::Follower);
                 return self.begin_call(open.call, open.owner);
             }
         }
-        self.end_call(now, open.owner, Err(end), env);
+        self.end_call(now, open.owner, Err(err), env);
     }
 
     /// Queues a call at the local replica, if the settings that authorized it are still current.
@@ -383,6 +387,7 @@ impl<C: Caller> Node<C> {
         known
     }
 
+    /// Delivers a call's final result to the client or internal task that started it.
     fn end_call(
         &mut self,
         now: Time,
@@ -391,10 +396,10 @@ impl<C: Caller> Node<C> {
         env: &impl Environment,
     ) {
         match (owner, result) {
-            (CallOwner::Caller(caller), Err(end)) => {
-                self.outputs.push_back(Output::Failed(caller, end))
+            (CallOwner::Caller(caller), Err(err)) => {
+                self.outputs.push_back(Output::Failed(caller, err))
             }
-            (CallOwner::Caller(_), Ok(_)) => unreachable!("`replied` returns this caller"),
+            (CallOwner::Caller(_), Ok(_)) => unreachable!("`on_reply` returns this caller"),
             (CallOwner::Task(task), result) => self.on_task_reply(now, task, result, env),
             (CallOwner::Cleanup(number), result) => self.cleanup_ended(now, number, result),
             (CallOwner::Expiry(group), result) => self.expiry_ended(now, group, result.err()),

@@ -28,7 +28,8 @@ pub enum ReplicaWork {
 pub enum ReplicaOutput<C> {
     /// Perform `Write`, `Send`, `Stream`, `Discard` and `Install`. The others are notifications.
     Raft(raftwerk_core::Output),
-    /// The core has no more output. The driver may [apply](Step::Apply) now. Reads are served next, so
+    /// The core has no more output. The driver may [apply](ReplicaWork::Apply) now. Reads are
+    /// served next, so
     /// it must read the clock again: the leader lease may have expired during a pause.
     Drained,
     /// Deliver a reply. There is no caller if the node consumed the reply or will retry the request.
@@ -37,6 +38,8 @@ pub enum ReplicaOutput<C> {
     Snapshot(Box<SnapshotMeta>),
 }
 
+/// The progress of [`Node::poll_replica`]: drain the core's outputs, serve the requests that are
+/// ready, then deliver their replies.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
     Idle,

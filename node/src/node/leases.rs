@@ -12,6 +12,7 @@ use raftwerk_wire::problem::ErrorKind;
 const EXPIRY_INTERVAL: Span = Span::millis(100);
 
 impl<C: Caller> Node<C> {
+    /// Applies the lease log to a group's shared leases, and asks `main` to end the overdue ones.
     pub(super) fn advance_shared_leases(&mut self, now: Time, group: u32, host: &mut impl Host) {
         let main = self.group(MAIN);
         let replica = main
@@ -55,9 +56,9 @@ impl<C: Caller> Node<C> {
         let lacks_log = main.is_some_and(|main| main.store().lease_log().is_none());
         let state = self.group(group);
         state.next_expiry = now + EXPIRY_INTERVAL;
-        if let (Some(replica), Some(end)) = (&mut state.replica, error)
+        if let (Some(replica), Some(err)) = (&mut state.replica, error)
             && lacks_log
-            && is_rejected_as(&end, ErrorKind::TooOld)
+            && is_rejected_as(&err, ErrorKind::TooOld)
         {
             replica.leases.expire_locally();
         }

@@ -161,6 +161,7 @@ impl<C: Caller> Node<C> {
             let store = replica.expect("stopping a replica wakes its calls").store();
             waiters.revision = store.revision();
             waiters.watchers.observe(store);
+            // Call `n` has the watch IDs `2n` and `2n + 1`.
             due.extend(waiters.watchers.take_due().into_iter().map(|id| id / 2));
         }
         due.dedup();
@@ -236,18 +237,19 @@ impl<C: Caller> Node<C> {
         {
             return self.next_lock_step(number, |waiter| waiter.on_wake(change.as_ref()));
         }
-        let all = &mut self.locks.waiters;
-        if !all.iter().any(|waiters| waiters.group == group) {
+        let groups = &mut self.locks.waiters;
+        if !groups.iter().any(|waiters| waiters.group == group) {
             let revision = store.revision();
             let mut watchers = Watchers::default();
             watchers.observe(store);
-            all.push(GroupWaiters {
+            groups.push(GroupWaiters {
                 group,
                 revision,
                 watchers,
             });
         }
-        for waiters in all.iter_mut().filter(|waiters| waiters.group == group) {
+        // One watch ID for the call's own key, and one for its predecessor in the queue.
+        for waiters in groups.iter_mut().filter(|waiters| waiters.group == group) {
             waiters.watchers.wait(2 * number, &watches[0]);
             waiters.watchers.wait(2 * number + 1, &watches[1]);
         }
@@ -306,23 +308,25 @@ impl<C: Caller> Node<C> {
             .expect("the call waits for its cleanup");
         let result = result.map(applied_result);
         let has_moved = |group: u32| match &result {
-            Ok(answer) => *answer == Some(CommandResult::Rejected(StoreError::Moved)),
-            Err(end) => is_rejected_as(end, ErrorKind::OldMap) || map.is_retired(group),
+            Ok(applied) => *applied == Some(CommandResult::Rejected(StoreError::Moved)),
+            Err(err) => is_rejected_as(err, ErrorKind::OldMap) || map.is_retired(group),
         };
-        let is_migration_error = |answer: &CommandResult| {
+        // A rejection by a key migration is not final: the write is retried below.
+        let is_migration_error = |applied: &CommandResult| {
             matches!(
-                answer,
+                applied,
                 CommandResult::Rejected(StoreError::Sealed | StoreError::Moved)
             )
         };
-        let answer = result
+        let applied = result
             .as_ref()
             .ok()
             .and_then(Option::as_ref)
             .filter(|result| !is_migration_error(result));
-        match (&mut call.state, answer) {
-            (State::Removing { revocation, .. }, Some(answer)) => {
-                let Some(revocation) = revocation.take().filter(|_| revision_of(answer).is_some())
+        match (&mut call.state, applied) {
+            // Revoke the call's private lease only if this cleanup deleted the key.
+            (State::Removing { revocation, .. }, Some(applied)) => {
+                let Some(revocation) = revocation.take().filter(|_| revision_of(applied).is_some())
                 else {
                     return drop(self.locks.calls.remove(&number));
                 };

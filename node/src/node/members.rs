@@ -191,8 +191,8 @@ impl<C: Caller> Node<C> {
                 self.outputs
                     .push_back(Output::MembersChanged(caller, outcome));
             }
-            (ChangeRequester::Task(task), AdminOutcome::Completed(end))
-                if matches!(end.outcome, Outcome::Committed(_)) =>
+            (ChangeRequester::Task(task), AdminOutcome::Completed(result))
+                if matches!(result.outcome, Outcome::Committed(_)) =>
             {
                 self.end_task(now, task, Ok(TaskOutcome::Done));
             }

@@ -29,7 +29,7 @@ pub(super) struct Tasks<C> {
     /// The caller of each placement job that an operator requested.
     operators: Vec<(JobId, C)>,
     last_id: u64,
-    piece_bytes: u64,
+    chunk_bytes: u64,
     migrates_new_ranges: bool,
 }
 
@@ -81,7 +81,7 @@ impl<C> Tasks<C> {
             operators: Vec::new(),
 
             last_id: 0,
-            piece_bytes: options.chunk_bytes,
+            chunk_bytes: options.chunk_bytes,
             migrates_new_ranges: options.placement.migrates_new_ranges,
         }
     }
@@ -162,22 +162,22 @@ impl<C: Caller> Node<C> {
                 self.placement.on_task_end(now, job, outcome);
             }
             Task::ReadChunk { group, id, from } => {
-                let bytes = self.tasks.piece_bytes;
+                let bytes = self.tasks.chunk_bytes;
                 let local = self.group(group).replica.as_ref();
-                let piece = local.and_then(|local| local.store().migration_chunk(id, from, bytes));
-                if let Some(piece) = &piece {
+                let chunk = local.and_then(|local| local.store().migration_chunk(id, from, bytes));
+                if let Some(chunk) = &chunk {
                     self.outputs
                         .push_back(Output::MigrationProgress(MigrationProgress {
                             migration_id: id,
-                            copied: from.keys.min(piece.keys),
-                            keys: piece.keys,
-                            key: piece.items.first().map(|item| item.key.clone()),
+                            copied: from.keys.min(chunk.keys),
+                            keys: chunk.keys,
+                            key: chunk.items.first().map(|item| item.key.clone()),
                         }));
                 }
                 self.placement.on_task_end(
                     now,
                     job,
-                    piece.map_or(TaskOutcome::Failed, TaskOutcome::Chunk),
+                    chunk.map_or(TaskOutcome::Failed, TaskOutcome::Chunk),
                 );
             }
             Task::Confirm => {
@@ -253,12 +253,13 @@ impl<C: Caller> Node<C> {
         let outcome = match (self.state(task), result) {
             (TaskState::Proposing(_), result) => return self.proposal_replied(now, task, result),
             (TaskState::Confirming, Ok(_)) => Ok(done_if(self.refresh_view(now, env))),
-            (TaskState::Confirming, Err(end)) => Err(ChangeError::ReadFailed(end)),
+            (TaskState::Confirming, Err(err)) => Err(ChangeError::ReadFailed(err)),
             (TaskState::CatchingUp, _) => Ok(TaskOutcome::Done),
             (TaskState::Writing, result) => Ok(migration_step_outcome(result)),
             (TaskState::Administering, result) => Ok(done_if(matches!(
                 result,
-                Ok(Reply::Admin(AdminOutcome::Completed(end))) if matches!(end.outcome, Outcome::HandedOver(_))
+                Ok(Reply::Admin(AdminOutcome::Completed(transfer)))
+                    if matches!(transfer.outcome, Outcome::HandedOver(_))
             ))),
         };
         self.end_task(now, task, outcome);
@@ -310,6 +311,7 @@ impl<C: Caller> Node<C> {
         let next = self.proposal(task).map.clone();
         let current = &settings.ranges;
         let store = self[MAIN].store();
+        // A new range must not cover keys that `main` still has.
         if next.ranges.len() > current.ranges.len() && hides_keys(current, &next, store) {
             return self.end_task(now, task, Ok(TaskOutcome::KeysExist));
         }
@@ -349,6 +351,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
+    /// Advances a range map proposal. If its compare-and-set loses to another settings change, it
+    /// reads `main` again and retries until its deadline.
     fn proposal_replied(
         &mut self,
         now: Time,
@@ -360,9 +364,9 @@ impl<C: Caller> Node<C> {
             (ProposalStep::Reading | ProposalStep::RaisingLevel, Ok(_)) => {
                 return self.propose(now, task);
             }
-            (ProposalStep::Reading, Err(end)) => Err(ChangeError::ReadFailed(end)),
-            (_, Err(end)) if is_rejected_as(&end, ErrorKind::OldMap) => Ok(TaskOutcome::StaleMap),
-            (_, Err(end)) => Err(ChangeError::WriteFailed(end)),
+            (ProposalStep::Reading, Err(err)) => Err(ChangeError::ReadFailed(err)),
+            (_, Err(err)) if is_rejected_as(&err, ErrorKind::OldMap) => Ok(TaskOutcome::StaleMap),
+            (_, Err(err)) => Err(ChangeError::WriteFailed(err)),
             (ProposalStep::Writing, Ok(reply)) => {
                 if let Some(CommandResult::Compared {
                     succeeded: true, ..
@@ -407,21 +411,21 @@ pub(super) fn applied_result(reply: Reply) -> Option<CommandResult> {
 /// The outcome of writing a migration step.
 fn migration_step_outcome(result: Result<Reply, RequestError<Box<AttemptError>>>) -> TaskOutcome {
     match result.map(applied_result) {
-        Err(end) if is_rejected_as(&end, ErrorKind::Restoring) => {
+        Err(err) if is_rejected_as(&err, ErrorKind::Restoring) => {
             TaskOutcome::Applied(CommandResult::Rejected(StoreError::Importing))
         }
         // These clear once the previous migration ends, so they are no reason to abort.
         Ok(Some(CommandResult::Rejected(StoreError::Sealed | StoreError::Moved))) => {
             TaskOutcome::Failed
         }
-        Ok(Some(answer)) => TaskOutcome::Applied(answer),
+        Ok(Some(applied)) => TaskOutcome::Applied(applied),
         Ok(None) | Err(_) => TaskOutcome::Failed,
     }
 }
 
 /// Whether a write was rejected with this error kind, locally or by a peer.
-pub(super) fn is_rejected_as(end: &RequestError<Box<AttemptError>>, kind: ErrorKind) -> bool {
-    let RequestError::Failed(failure) = end else {
+pub(super) fn is_rejected_as(err: &RequestError<Box<AttemptError>>, kind: ErrorKind) -> bool {
+    let RequestError::Failed(failure) = err else {
         return false;
     };
     match &**failure {

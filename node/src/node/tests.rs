@@ -1,4 +1,4 @@
-//! Node tests on a three-node cluster with instant fsync and 1 ms message latency. `at` is a node's
+//! Node tests on a three-node cluster with instant fsync and 1 ms message latency. `node_index` is a node's
 //! index, which is its ID minus one.
 
 mod calls;
@@ -97,10 +97,10 @@ impl Cluster {
         cluster
     }
 
-    fn start(&mut self, at: usize, group: u32, id: u64, durable: Durable) {
+    fn start(&mut self, node_index: usize, group: u32, id: u64, durable: Durable) {
         let config = Config::demo(NodeId(id), ClusterId(u128::from(group) + 1), id);
         let options = crate::ReplicaOptions {
-            node: at as u64 + 1,
+            node: node_index as u64 + 1,
             group,
             needs_confirmed_map: group != MAIN,
             starting: self.starting,
@@ -111,7 +111,7 @@ impl Cluster {
         if group == MAIN {
             replica.track_settings();
         }
-        self.nodes[at].handle(self.now, Input::Start(group, replica.into()));
+        self.nodes[node_index].handle(self.now, Input::Start(group, replica.into()));
     }
 
     fn leader(&self) -> usize {
@@ -131,14 +131,17 @@ impl Cluster {
     fn step(&mut self) {
         self.now = self.now + Span::millis(1);
         let messages = std::mem::take(&mut self.messages);
-        for at in 0..3 {
-            self.nodes[at].advance(self.now, &());
-            while let Some(output) = self.nodes[at].poll() {
-                self.handle_output(at, output);
+        for node_index in 0..3 {
+            self.nodes[node_index].advance(self.now, &());
+            while let Some(output) = self.nodes[node_index].poll() {
+                self.handle_output(node_index, output);
             }
-            for group in 0..self.nodes[at].groups.len() as u32 {
-                if self.nodes[at].groups[group as usize].replica.is_some() {
-                    self.run_replica(at, group, &messages);
+            for group in 0..self.nodes[node_index].groups.len() as u32 {
+                if self.nodes[node_index].groups[group as usize]
+                    .replica
+                    .is_some()
+                {
+                    self.run_replica(node_index, group, &messages);
                 }
             }
         }
@@ -146,15 +149,16 @@ impl Cluster {
 
     fn is_connected(&self, from: usize, to: usize) -> bool {
         self.isolated_node
-            .is_none_or(|silent| silent != from && silent != to)
+            .is_none_or(|isolated| isolated != from && isolated != to)
     }
 
-    fn handle_output(&mut self, at: usize, output: Output<TestCaller>) {
+    fn handle_output(&mut self, node_index: usize, output: Output<TestCaller>) {
         match output {
+            // Node IDs start at 1, and indexes at 0. Forwarded requests arrive immediately.
             Output::Forward(attempt) => {
                 let to = attempt.node as usize - 1;
-                let caller = TestCaller::Node(at, attempt.id);
-                if self.is_connected(at, to) {
+                let caller = TestCaller::Node(node_index, attempt.id);
+                if self.is_connected(node_index, to) {
                     let call = Call::direct(attempt.group, attempt.request);
                     self.nodes[to].handle(self.now, Input::Call(call, caller));
                 }
@@ -163,13 +167,17 @@ impl Cluster {
                 for (to, report) in
                     (0..3).flat_map(|to| reports.iter().map(move |report| (to, report)))
                 {
-                    if to != at && self.is_connected(at, to) {
-                        self.nodes[to].on_leader_report(self.now, at as u64 + 1, report.clone());
+                    if to != node_index && self.is_connected(node_index, to) {
+                        self.nodes[to].on_leader_report(
+                            self.now,
+                            node_index as u64 + 1,
+                            report.clone(),
+                        );
                     }
                 }
             }
-            Output::Replica(range, step) => self.replica_step(at, &range, step),
-            Output::Failed(TestCaller::Client, end) => self.results.push(Err(end)),
+            Output::Replica(range, step) => self.replica_step(node_index, &range, step),
+            Output::Failed(TestCaller::Client, err) => self.results.push(Err(err)),
             Output::Rerouted(_, next) => self.rerouted.push(next),
             Output::Lock(number, step) => self.lock_steps.push((number, *step)),
             Output::RangesChanged(_, outcome) => self.changes.push(outcome),
@@ -177,7 +185,8 @@ impl Cluster {
         }
     }
 
-    fn replica_step(&mut self, at: usize, range: &KeyRange, step: ReplicaStep) {
+    /// Starts or destroys a range replica. There is no disk, so creating one does nothing.
+    fn replica_step(&mut self, node_index: usize, range: &KeyRange, step: ReplicaStep) {
         match step {
             ReplicaStep::Create(_) => {}
             ReplicaStep::Start(id) => {
@@ -191,40 +200,41 @@ impl Cluster {
                     entries,
                     ..Durable::default()
                 };
-                self.start(at, range.group, id, durable);
+                self.start(node_index, range.group, id, durable);
             }
-            ReplicaStep::Destroy(_) => drop(self.nodes[at].stop(range.group)),
+            ReplicaStep::Destroy(_) => drop(self.nodes[node_index].stop(range.group)),
         }
-        self.nodes[at].replica_step_done();
+        self.nodes[node_index].replica_step_done();
     }
 
     /// Delivers a replica's messages, runs it, and performs its outputs like a server's driver.
-    fn run_replica(&mut self, at: usize, group: u32, messages: &[(usize, u32, Message)]) {
+    fn run_replica(&mut self, node_index: usize, group: u32, messages: &[(usize, u32, Message)]) {
         let now = self.now;
-        let id = self.nodes[at][group].raft().view().id();
+        let id = self.nodes[node_index][group].raft().view().id();
         for (from, _, message) in messages
             .iter()
             .filter(|sent| sent.1 == group && sent.2.to == id)
         {
-            if self.is_connected(*from, at) && self.isolated_group != Some(group) {
-                self.nodes[at].input(now, group, ReplicaInput::Message(message.clone()));
+            if self.is_connected(*from, node_index) && self.isolated_group != Some(group) {
+                self.nodes[node_index].input(now, group, ReplicaInput::Message(message.clone()));
             }
         }
-        let node = &mut self.nodes[at];
+        let node = &mut self.nodes[node_index];
         while node.step(now, group, ReplicaWork::Queued, &mut TestHost) {}
         if now >= node[group].timer() {
             node.input(now, group, ReplicaInput::Deadline);
         }
         node.step(now, group, ReplicaWork::Flush, &mut TestHost);
+        // The last WAL write, which is reported as durable once the outputs are drained.
         let mut written = None;
-        while let Some(output) = self.nodes[at].poll_replica(now, group, &mut TestHost) {
-            let node = &mut self.nodes[at];
+        while let Some(output) = self.nodes[node_index].poll_replica(now, group, &mut TestHost) {
+            let node = &mut self.nodes[node_index];
             match output {
                 ReplicaOutput::Raft(raftwerk_core::Output::Write(write)) => {
                     written = Some(write.seq)
                 }
                 ReplicaOutput::Raft(raftwerk_core::Output::Send(message)) => {
-                    self.messages.push((at, group, message))
+                    self.messages.push((node_index, group, message))
                 }
                 ReplicaOutput::Drained
                     if node[group].applicable() > node[group].applied() && !self.delays_apply =>
@@ -237,9 +247,10 @@ impl Cluster {
                     );
                 }
                 ReplicaOutput::Reply(mut caller, reply) => {
+                    // Return a forwarded request's reply to the node that forwarded it.
                     if let Some(TestCaller::Node(from, attempt)) = caller {
                         caller = self
-                            .is_connected(at, from)
+                            .is_connected(node_index, from)
                             .then(|| self.nodes[from].on_reply(attempt, &reply))
                             .flatten();
                     }
@@ -249,22 +260,22 @@ impl Cluster {
             }
         }
         if let Some(seq) = written {
-            self.nodes[at].input(now, group, ReplicaInput::Persisted(seq));
+            self.nodes[node_index].input(now, group, ReplicaInput::Persisted(seq));
         }
     }
 
-    fn start_put(&mut self, at: usize, group: u32, key: &str) {
-        self.start_write(at, group, Command::put(key, "1"));
+    fn start_put(&mut self, node_index: usize, group: u32, key: &str) {
+        self.start_write(node_index, group, Command::put(key, "1"));
     }
 
-    fn start_write(&mut self, at: usize, group: u32, command: Command) {
+    fn start_write(&mut self, node_index: usize, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let call = Call::new(group, Request::Write(entry.into()), RetryWindow::Election);
-        self.call(at, call);
+        self.call(node_index, call);
     }
 
-    fn call(&mut self, at: usize, call: Call) {
-        self.nodes[at].handle(self.now, Input::Call(call, TestCaller::Client));
+    fn call(&mut self, node_index: usize, call: Call) {
+        self.nodes[node_index].handle(self.now, Input::Call(call, TestCaller::Client));
     }
 
     /// Runs until the next client result arrives.
@@ -278,8 +289,8 @@ impl Cluster {
     }
 
     /// Requests a range change, and runs until every node has seen its migration finish.
-    fn change_ranges(&mut self, at: usize, change: RangeChange) {
-        self.nodes[at].change_ranges(self.now, change, TestCaller::Client);
+    fn change_ranges(&mut self, node_index: usize, change: RangeChange) {
+        self.nodes[node_index].change_ranges(self.now, change, TestCaller::Client);
         self.run_until(|cluster| !cluster.changes.is_empty());
         self.changes.remove(0).unwrap();
         self.run_until(|cluster| {
@@ -288,7 +299,7 @@ impl Cluster {
                 .iter()
                 .all(|node| node.view().map.migration_count > 0)
         });
-        let generation = self.nodes[at].view().map.generation;
+        let generation = self.nodes[node_index].view().map.generation;
         let has_ended = |map: &raftwerk_wire::ranges::RangeMap| {
             map.generation >= generation && map.migration.is_none()
         };
@@ -299,10 +310,10 @@ impl Cluster {
 #[test]
 fn write_succeeds_at_any_node_and_leaves_no_timer() {
     let mut cluster = Cluster::new();
-    for at in 0..3 {
-        cluster.start_put(at, MAIN, "a");
+    for node_index in 0..3 {
+        cluster.start_put(node_index, MAIN, "a");
         assert!(
-            matches!(cluster.next_result(), Ok(CommandResult::Put { revision, .. }) if revision == at as u64 + 2)
+            matches!(cluster.next_result(), Ok(CommandResult::Put { revision, .. }) if revision == node_index as u64 + 2)
         );
     }
     cluster.step();
@@ -353,6 +364,7 @@ fn keys_migrate_to_new_range_and_back() {
         cluster.start_put(follower, MAIN, key);
         cluster.next_result().unwrap();
     }
+    // Migrate `b..c` to range 1. Afterwards `main` rejects those keys, and the range accepts them.
     let name = "r".to_string();
     let from = "b".into();
     let to = "c".into();
@@ -369,8 +381,8 @@ fn keys_migrate_to_new_range_and_back() {
         cluster.next_result(),
         Err(AttemptError::Replied(Reply::Write(WriteOutcome::StaleMap)))
     ));
-    for at in 0..3 {
-        cluster.start_put(at, 1, "b3");
+    for node_index in 0..3 {
+        cluster.start_put(node_index, 1, "b3");
         cluster.next_result().unwrap();
     }
     let keys = |cluster: &Cluster, group| {

@@ -94,6 +94,8 @@ impl Placement {
                 NextAction::Nothing => {}
             };
         }
+        // `proposed` is set if the finished task was a map proposal. Otherwise the task refreshed
+        // or confirmed the view, and the job can now decide.
         let outcome = match (result, job.proposed.take()) {
             (TaskOutcome::Done, Some(reason)) => Ok(Some(reason)),
             // A newer map arrived after the view was refreshed.
@@ -159,6 +161,7 @@ impl Placement {
         if !self.options.migrates_new_ranges {
             return view.request(change);
         }
+        // Adding a range by migration is a split of `main`.
         let mut decision = match change {
             RangeChange::Add { name, from, to } if migrates && map.named(name).is_none() => view
                 .request(&RangeChange::Split {
@@ -169,6 +172,7 @@ impl Placement {
                 })?,
             _ => view.request(change)?,
         };
+        // A new range inherits the span of the range that it splits, or else spans its own bounds.
         let new = match decision.as_mut().map(|decision| &mut decision.action) {
             Some(Action::Add(new)) => Some(new),
             Some(Action::Migrate(MigrationEvent::Begin(state))) => state.spare.as_mut(),
@@ -248,6 +252,7 @@ impl Placement {
                 None => Ok(None),
             },
         };
+        // Propose the map that results from the decision, or end the job.
         match decision_result {
             Ok(Some(decision)) => {
                 let mut map = self.view.map.clone();
@@ -281,6 +286,7 @@ impl Placement {
     fn finish(&mut self, now: Time, job: Job, outcome: Result<Option<String>, PlacementError>) {
         let output = match (job.purpose, outcome) {
             (JobKind::Request(_), outcome) => PlacementOutput::Reply(job.id, outcome.map(drop)),
+            // Continue with the next `--ranges` entry, whether this one was added or is invalid.
             (JobKind::AddRange { .. }, outcome @ (Ok(_) | Err(PlacementError::Impossible(_)))) => {
                 self.options.ranges.remove(0);
                 self.add_range(now);

@@ -10,6 +10,7 @@ mod conflict;
 
 use super::jobs::JobKind;
 use super::{Placement, Task, TaskOutcome};
+use crate::node::MAIN;
 use raftwerk_core::Time;
 use raftwerk_kv::{ChunkCursor, Command, CommandResult, Lease, MigrationChunk, MigrationStep};
 use raftwerk_wire::ranges::{KeyMigration, MigrationEvent, MigrationPhase};
@@ -36,7 +37,7 @@ enum MigrationStage {
     Receiving,
     Sealing,
     Copying,
-    Keeping,
+    Activating,
     Dropping,
     /// A read of the out-of-bounds keys of this group.
     FindingKey(u32),
@@ -57,6 +58,8 @@ impl Placement {
         let Some(state) = self.view.map.migration.clone() else {
             return;
         };
+        // A range's leader copies its own keys. The leader of `main` (group 0) does everything
+        // else.
         let is_coordinator = match (state.phase, state.source) {
             (MigrationPhase::Copying, source @ 1..) => self
                 .local_reports()
@@ -86,7 +89,7 @@ impl Placement {
     }
 
     /// The coordinator's state machine. While copying: `Receive`, `Seal`, then one `Add` per chunk.
-    /// After the switch or an abort: `Keep` at the owner, then `Drop` at the other group.
+    /// After the switch or an abort: `Activate` at the owner, then `Drop` at the other group.
     pub(super) fn after_task(
         &self,
         attempt: &mut MigrationAttempt,
@@ -96,8 +99,9 @@ impl Placement {
             return NextAction::Nothing;
         }
         let state = &attempt.state;
-        let (owner, other) = state.owner_and_other();
-        let (awaited, group, step) = match (attempt.stage, outcome) {
+        // `owner` has the keys according to the map: the source until the switch, then the target.
+        let (owner, non_owner) = state.owner_and_other();
+        let (next_stage, group, step) = match (attempt.stage, outcome) {
             // The target comes first, so that no request waits while it elects a leader.
             (MigrationStage::Confirming, TaskOutcome::Done)
                 if state.phase == MigrationPhase::Copying =>
@@ -105,19 +109,24 @@ impl Placement {
                 let parts = state.intervals();
                 (
                     MigrationStage::Receiving,
-                    other,
+                    non_owner,
                     MigrationStep::Receive { parts },
                 )
             }
             (MigrationStage::Receiving, TaskOutcome::Applied(CommandResult::Staged { keys })) => {
+                // A migration that creates no new range is a merge, which retires the whole source.
                 let whole = state.spare.is_none();
                 let parts = state.intervals();
-                let home = self.view.map.key_of(owner);
+                let anchor = self.view.map.key_of(owner);
                 attempt.state.copied = keys;
                 (
                     MigrationStage::Sealing,
                     owner,
-                    MigrationStep::Seal { parts, whole, home },
+                    MigrationStep::Seal {
+                        parts,
+                        whole,
+                        home: anchor,
+                    },
                 )
             }
             (MigrationStage::Sealing, TaskOutcome::Applied(CommandResult::Staged { .. })) => {
@@ -131,51 +140,55 @@ impl Placement {
             (MigrationStage::Copying, TaskOutcome::Chunk(chunk)) => {
                 return self.copy(attempt, chunk);
             }
+            // A store rejected a step. Find the conflicting key or lease, then abort.
             (
                 MigrationStage::FindingKey(_) | MigrationStage::FindingLease,
-                TaskOutcome::Applied(answer),
+                TaskOutcome::Applied(result),
             )
-            | (_, TaskOutcome::Applied(answer @ CommandResult::Rejected(_)))
+            | (_, TaskOutcome::Applied(result @ CommandResult::Rejected(_)))
                 if state.phase == MigrationPhase::Copying =>
             {
-                return attempt.explain_conflict(&self.view.map, answer);
+                return attempt.explain_conflict(&self.view.map, result);
             }
+            // The map has switched or the migration was aborted, so the owner activates its copy.
             (MigrationStage::Confirming, TaskOutcome::Done) => {
                 let revision = state.revision;
                 (
-                    MigrationStage::Keeping,
+                    MigrationStage::Activating,
                     owner,
                     MigrationStep::Keep { revision },
                 )
             }
-            // The target was recovered and is empty. The operator needs the sealed keys until it is
-            // restored.
+            // Revision 1 is an empty store: the target lost its data and was recovered. The source
+            // must keep the sealed keys until the operator has restored the target.
             (
-                MigrationStage::Keeping,
+                MigrationStage::Activating,
                 TaskOutcome::Applied(CommandResult::Imported { revision: 1, .. }),
             ) if state.phase == MigrationPhase::Switched => {
                 return NextAction::Nothing;
             }
-            (MigrationStage::Keeping, TaskOutcome::Applied(CommandResult::Imported { .. }))
-                if !state.is_spare(other) =>
+            // The other group drops its copy, unless that group is about to be deleted anyway.
+            (MigrationStage::Activating, TaskOutcome::Applied(CommandResult::Imported { .. }))
+                if !state.is_spare(non_owner) =>
             {
-                // `main` needs no fence, because the map is in its own log and guards its keys.
-                let fence = state.phase == MigrationPhase::Switched && other != 0;
+                // A fence makes the source reject the moved keys from now on. `main` needs
+                // none, because the map is in its own log and guards its keys.
+                let fence = state.phase == MigrationPhase::Switched && non_owner != MAIN;
                 (
                     MigrationStage::Dropping,
-                    other,
+                    non_owner,
                     MigrationStep::Drop { fence },
                 )
             }
             (
-                MigrationStage::Keeping | MigrationStage::Dropping,
+                MigrationStage::Activating | MigrationStage::Dropping,
                 TaskOutcome::Applied(CommandResult::Imported { .. }),
             ) => {
                 return NextAction::Record(MigrationEvent::End);
             }
             _ => return NextAction::Nothing,
         };
-        attempt.stage = awaited;
+        attempt.stage = next_stage;
         attempt.write(group, step)
     }
 
@@ -191,6 +204,7 @@ impl Placement {
         if items.is_empty() && leases.is_empty() {
             return NextAction::Record(MigrationEvent::Switch { keys, revision });
         }
+        // Leases without keys come after all keys, and have their own cursor.
         if items.is_empty() {
             attempt.last_lease = leases.last().map(|lease| lease.id);
         } else if attempt.chunks == CHUNKS_PER_PROGRESS_UPDATE {

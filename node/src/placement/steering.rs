@@ -21,6 +21,7 @@ impl Placement {
                 continue;
             };
             let range = self.view.map.group(group);
+            // No replica is moving, so this step only returns leadership to the preferred replica.
             if range.is_some_and(|range| range.moving == 0) {
                 let known = before.iter().find(|(other, _)| *other == group);
                 let since = known.map_or(now, |(_, since)| *since);

@@ -67,12 +67,10 @@ impl Harness {
     }
 
     fn refresh_view(&mut self) {
-        let voter = true;
-        let answers = true;
         let members = [1, 2, 3].map(|id| MemberState {
             id,
-            voter,
-            is_reachable: answers,
+            voter: true,
+            is_reachable: true,
         });
         self.node.set_map(&self.map);
         let generation = self.map.generation;

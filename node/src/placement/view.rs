@@ -58,12 +58,13 @@ impl Placement {
         for &MemberState {
             id,
             voter,
-            is_reachable: answers,
+            is_reachable,
         } in members
         {
             let known = before.iter().find(|(node, _)| *node == id);
             let mut tracker = known.map_or(new_tracker, |(_, tracker)| *tracker);
-            let mut health = tracker.observe(now, answers);
+            let mut health = tracker.observe(now, is_reachable);
+            // A node with a full disk is never `Steady`, so it is given no new replicas.
             if self.view.map.label(id).full {
                 health = health.max(Health::Alive);
             }
@@ -91,16 +92,16 @@ impl Placement {
 
     /// Stores a local or remote leader's report. Returns false if a later term is known.
     pub fn on_leader_report(&mut self, now: Time, node: u64, report: LeaderReport) -> bool {
-        let heard = group_entry(&mut self.last_reports, report.group);
-        if report.term < heard.term {
+        let latest = group_entry(&mut self.last_reports, report.group);
+        if report.term < latest.term {
             return false;
         }
         let is_local = node == self.options.id;
-        if is_local && report.term > heard.term {
+        if is_local && report.term > latest.term {
             // Report immediately: other nodes are waiting for a leader to forward requests to.
             self.next_round = now;
         }
-        *heard = ReportState {
+        *latest = ReportState {
             term: report.term,
             expires_at: now + self.options.timing.report_lifetime,
             is_local,

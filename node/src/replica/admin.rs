@@ -78,12 +78,12 @@ impl<C> Replica<C> {
     }
 
     pub(super) fn end_admin(&mut self, ticket: Ticket, outcome: Outcome) {
-        let end = AdminResult {
+        let admin_result = AdminResult {
             outcome,
             members: Box::new(self.current_members()),
             term: self.raft.view().term().0,
         };
-        self.finish(ticket, Reply::Admin(AdminOutcome::Completed(end)));
+        self.finish(ticket, Reply::Admin(AdminOutcome::Completed(admin_result)));
     }
 
     fn submit_admin(

@@ -53,24 +53,26 @@ impl<C> Replica<C> {
                 continue;
             };
             let LogId { term, index } = entry.id;
+            // `main` skips a command that conflicts with the range map. Every replica decides
+            // alike.
             let outcome = if decoded.command().is_none_or(|command| self.admits(command)) {
                 if !host.can_execute(&self.store, index.0, command, &decoded) {
                     to = index.prev();
                     break;
                 }
                 let before = Settings::revision_in(&self.store);
-                let answer = execute(&mut self.store, index.0, command, decoded, host);
+                let result = execute(&mut self.store, index.0, command, decoded, host);
                 if Settings::revision_in(&self.store) != before {
                     load_settings(&mut self.settings, &self.store);
                 }
-                host.applied(&self.store, command, &answer);
-                if matches!(answer, CommandResult::Malformed) {
+                host.applied(&self.store, command, &result);
+                if matches!(result, CommandResult::Malformed) {
                     self.halted = Some(Halt::Unreadable(entry.id));
                     return;
                 }
-                self.leases.on_applied(&self.store, command, &answer, now);
+                self.leases.on_applied(&self.store, command, &result, now);
                 WriteOutcome::Applied(AppliedWrite {
-                    result: answer,
+                    result,
                     term: term.0,
                     index: index.0,
                     leader: self.options.node,
@@ -80,7 +82,12 @@ impl<C> Replica<C> {
             };
             self.snapshots.log_bytes += entry.size();
             // Drop the committed writes that a snapshot has skipped.
-            while self.committed.pop_front_if(|one| one.0 < index).is_some() {}
+            while self
+                .committed
+                .pop_front_if(|write| write.0 < index)
+                .is_some()
+            {}
+            // If a local client proposed this entry, keep the outcome for its reply.
             if let Some((_, ticket)) = self.committed.pop_front_if(|write| write.0 == index)
                 && let Some(state) = self.waiting.state(ticket)
             {
@@ -125,12 +132,12 @@ fn execute(
         watches.before_apply(store, index, command);
     }
 
-    let answer = host.execute(store, index, decoded);
+    let result = host.execute(store, index, decoded);
     if let Some(mut watches) = host.watches() {
         watches.after_apply(store);
     }
 
-    answer
+    result
 }
 
 /// Reloads the settings from the store, if they are tracked.

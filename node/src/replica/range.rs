@@ -52,7 +52,7 @@ impl<C> Replica<C> {
     pub(super) fn aligned_heartbeat(&self) -> Time {
         let view = self.raft.view();
         match view.heartbeat() {
-            Some(timer) if self.options.group != 0 => {
+            Some(timer) if self.options.group != crate::node::MAIN => {
                 Time(timer.due.0 - timer.due.0 % view.config().timing.heartbeat.0)
             }
             _ => Time::NEVER,

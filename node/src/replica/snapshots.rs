@@ -31,7 +31,7 @@ pub(super) struct SnapshotState {
     pub in_progress: bool,
     /// The last entry of the snapshot that has to replace the store next.
     pub installing: Option<LogId>,
-    /// While a snapshot is postponed: the value of `logged` at which to evict next.
+    /// While a snapshot is postponed: the value of `log_bytes` at which to evict next.
     evict_at: Option<u64>,
     /// The earliest time to begin a snapshot for a peer, or to free memory.
     pub retry_at: Time,
@@ -105,9 +105,9 @@ impl<C> Replica<C> {
     /// Schedules the snapshot that the core has requested, unless the log is still small relative
     /// to the store.
     pub(super) fn on_snapshot_requested(&mut self, at_least: Index) {
-        let state = self.store.present_bytes() + self.store.history_bytes();
+        let store_bytes = self.store.present_bytes() + self.store.history_bytes();
         // The core repeats the request after the log has grown by its limit again.
-        if !is_log_large_enough(self.snapshots.log_bytes, state) {
+        if !is_log_large_enough(self.snapshots.log_bytes, store_bytes) {
             self.snapshots.evict_at = Some(0);
             return;
         }

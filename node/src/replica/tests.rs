@@ -41,7 +41,7 @@ impl Host for TestHost {
         entry: &raftwerk_kv::DecodedEntry,
     ) -> bool {
         self.offered += 1;
-        let fits = |turn: &mut ApplyBudget| turn.schedule(store, entry) == Execution::Now;
+        let fits = |budget: &mut ApplyBudget| budget.schedule(store, entry) == Execution::Now;
         !self.is_executing && self.budget.as_mut().is_none_or(fits)
     }
 }
@@ -299,12 +299,14 @@ fn range_pauses_without_confirmed_map() {
     harness.now = until;
     assert_paused(&mut harness);
 
+    // Group 1 once existed and is no longer in the map: it was merged away.
     let mut merged = Settings::default();
     merged.ranges.last_group = 1;
     let until = harness.now + Span::millis(1);
     harness.replica.confirm_map(until, || Arc::new(merged));
     assert_paused(&mut harness);
 
+    // The range exists, but a recovery has retired this replica's ID.
     let mut recovered = Settings::default();
     recovered.ranges.ranges = vec![raftwerk_wire::ranges::KeyRange {
         group: 1,
@@ -461,6 +463,7 @@ fn lease_expires_one_ttl_after_last_renewal() {
     assert_eq!(harness.replica.store().lease(7), None);
 }
 
+/// The old lease expires while its revocation and a new grant of the same ID are in the log.
 #[test]
 fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
     let mut harness = Harness::with_lease();
@@ -484,6 +487,7 @@ fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
 fn a_lease_still_expires_after_a_rejected_revocation() {
     let mut harness = Harness::with_lease();
     let revoke = Command::RevokeLeases { leases: vec![7] };
+    // Session 99 does not exist, so the store rejects this revocation.
     let unknown_session = raftwerk_kv::Request::tagged(99, 1, revoke);
     harness.request(Request::Write(unknown_session.encode().into()));
     harness.now = harness.now + Span::millis(10_000);
@@ -587,6 +591,7 @@ fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
         .unwrap()
         .size();
     let logged = harness.replica.snapshots.log_bytes;
+    // Each slice applies ten entries, and decodes only one more.
     for slices in 1..=100 {
         assert_eq!(harness.replica.halted(), None);
         harness.host.budget = Some(ApplyBudget::new(10));
@@ -608,6 +613,7 @@ fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
 /// ahead of its index.
 #[test]
 fn newer_entry_halts_replica_without_snapshot() {
+    // An unknown request format (9), and an unknown command tag (99) in format 3.
     for content in [&[9, 0, 6][..], &[3, 0, 99, 1]] {
         let mut harness = Harness::leading(ReplicaOptions::default());
         harness.request(put());
@@ -626,6 +632,7 @@ fn newer_entry_halts_replica_without_snapshot() {
 #[test]
 fn corrupt_entry_is_detected_on_retransmission() {
     let mut sent = applying::LastSent::default();
+    // Sends AppendEntries from index 2 on, and returns the corrupt entry if one is detected.
     let mut send = |to: u64, commands: Vec<Payload>| {
         let entries = commands.into_iter().zip(2..).map(|(command, index)| Entry {
             id: LogId::new(1, index),
@@ -671,6 +678,7 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
         }),
         ..ReplicaOptions::default()
     });
+    // Request format 6 makes the leader, not the store, responsible for compaction.
     let first = raftwerk_kv::Request::upgrade_format(&encoded(Command::put("x", "1")), 6).unwrap();
     assert!(is_applied(&harness.call(Request::Write(first.into()))));
     let entries = |harness: &Harness| harness.replica.raft().view().last().index.0;
@@ -682,6 +690,7 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
     assert_eq!(entries(&harness), before + 1);
     assert!(is_applied(&harness.call(put())));
     assert_eq!(harness.replica.store().oldest_revision(), 2);
+    // A follower proposes no compaction, however old its history is.
     harness.step_down();
     for _ in 0..5 {
         harness.now = harness.now + Span::millis(100);
@@ -713,6 +722,7 @@ fn snapshot_threshold_follows_memory_limit() {
         let put = Command::put("x", vec![7; 50_000]);
         assert!(is_applied(&harness.call(Request::Write(encoded(put)))));
     }
+    // Applies a memory measurement, and returns the number of entries left in the log.
     let fit = |harness: &mut Harness, headroom| {
         let usage = MemoryUsage {
             headroom,

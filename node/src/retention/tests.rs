@@ -99,11 +99,13 @@ fn limit_is_half_the_free_space_or_the_reserve() {
         ceiling: 4_096 << 20,
         ..Retention::default()
     };
-    let bounds = [0, 3_072, 3_696, 4_090, 5_000].map(|keys| retention.bound(keys << 20) >> 20);
-    assert_eq!(bounds, [512, 512, 200, 64, 64]);
+    // The history limit for each size of the current keys, all in MiB.
+    let limits_mib =
+        [0, 3_072, 3_696, 4_090, 5_000].map(|keys| retention.history_limit(keys << 20) >> 20);
+    assert_eq!(limits_mib, [512, 512, 200, 64, 64]);
     retention.bytes = 7;
     assert_eq!(
-        retention.bound(5_000 << 20),
+        retention.history_limit(5_000 << 20),
         7,
         "the reserve never exceeds the configured limit"
     );

@@ -131,6 +131,7 @@ fn a_later_watch_does_not_see_what_was_compacted() {
 
 #[test]
 fn stalled_reader_loses_its_store_copy() {
+    // Three ways to lose the copy: too many compactions, too many bytes, or a snapshot install.
     let limits: [fn(&mut Watches, &mut Store); 3] = [
         |watches, store| (0..WATCH_COMPACTIONS).for_each(|_| write_and_compact(watches, store)),
         |watches, store| {
@@ -185,6 +186,7 @@ fn a_write_wakes_one_of_ten_thousand() {
         (Ok(None), 2)
     );
     assert_eq!(watchers[77].try_next(&mut watches), Ok(None));
+    // A write to an unwatched key advances the idle watches without a copy of the store.
     put(&mut watches, &mut store, "other");
     assert_eq!(*watches.store, Store::new(), "no copy is kept");
     assert_eq!(

@@ -10,11 +10,11 @@ fn put() -> Call {
 impl Cluster {
     fn put_authorized_by(
         &mut self,
-        at: usize,
+        node_index: usize,
         revision: u64,
     ) -> Result<CommandResult, AttemptError> {
         self.call(
-            at,
+            node_index,
             Call {
                 settings: Some(revision),
                 ..put()
@@ -23,9 +23,9 @@ impl Cluster {
         self.next_result()
     }
 
-    fn begin_settings_change(&mut self, at: usize) {
+    fn begin_settings_change(&mut self, node_index: usize) {
         let value = b"{}"[..].into();
-        self.start_write(at, MAIN, Command::SetSettings { expect: 0, value });
+        self.start_write(node_index, MAIN, Command::SetSettings { expect: 0, value });
     }
 
     fn with_one_write() -> (Cluster, usize) {
@@ -68,8 +68,8 @@ fn a_new_leader_never_confirms_settings_that_its_predecessor_replaced() {
     cluster.isolated_node = Some(old_leader);
     let confirmed = |cluster: &Cluster| {
         (0..3)
-            .filter(|at| *at != old_leader)
-            .find_map(|at| cluster.nodes[at][MAIN].current_settings())
+            .filter(|node_index| *node_index != old_leader)
+            .find_map(|node_index| cluster.nodes[node_index][MAIN].current_settings())
     };
     cluster.run_until(|cluster| confirmed(cluster).is_some());
     assert_eq!(confirmed(&cluster), Some(1));
@@ -114,11 +114,12 @@ fn before_election() -> (Cluster, usize) {
         cluster
     };
     let winner = |cluster: &Cluster| {
-        (0..3).find(|&at| {
-            Some(at) != cluster.isolated_node
-                && cluster.nodes[at].groups[0].leader.leader == Some(at as u64 + 1)
+        (0..3).find(|&node_index| {
+            Some(node_index) != cluster.isolated_node
+                && cluster.nodes[node_index].groups[0].leader.leader == Some(node_index as u64 + 1)
         })
     };
+    // The cluster is deterministic, so a trial run reveals the winner of the election.
     let mut trial = start();
     let mut cluster = start();
     trial.run_until(|cluster| winner(cluster).is_some());
@@ -177,13 +178,13 @@ fn a_paused_write_times_out_without_effect_or_resumes_early() {
 
 #[test]
 fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
-    for (falls_back, silent, succeeds) in [
+    for (falls_back, isolated_node, succeeds) in [
         (false, None, false),
         (true, None, true),
         (true, Some(0), false),
     ] {
         let mut cluster = Cluster {
-            isolated_node: silent,
+            isolated_node,
             ..Cluster::boot(true)
         };
         let read = Request::Read {

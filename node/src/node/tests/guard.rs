@@ -46,7 +46,7 @@ fn guarded_requests() -> [(Request, Reply); 3] {
 impl Cluster {
     /// A cluster with the lease, in which Bob may write only the key `own`.
     fn with_bob() -> Cluster {
-        let mut rig = Cluster::new();
+        let mut cluster = Cluster::new();
         let own = Permission {
             key: b"own".to_vec(),
             end: Vec::new(),
@@ -68,10 +68,10 @@ impl Cluster {
             settings.to_command(),
             Command::GrantLease { lease, seconds },
         ] {
-            rig.start_write(rig.leader(), MAIN, command);
-            rig.next_result().unwrap();
+            cluster.start_write(cluster.leader(), MAIN, command);
+            cluster.next_result().unwrap();
         }
-        rig
+        cluster
     }
 
     fn begin_as_bob(&mut self, node: usize, request: Request) {
@@ -143,7 +143,7 @@ impl Cluster {
     /// Whether the leader accepts that step.
     fn accepts(&mut self, id: u64, user: access::Caller, step: TicketStep) -> bool {
         self.begin_step(id, user, step);
-        self.run_until(|rig| !rig.results.is_empty());
+        self.run_until(|cluster| !cluster.results.is_empty());
         self.results.remove(0).is_ok()
     }
 
@@ -155,61 +155,61 @@ impl Cluster {
     fn commit_only(&mut self, leader: usize, command: Command) {
         self.delays_apply = true;
         self.start_write(leader, MAIN, command);
-        self.run_until(|rig| {
-            rig.nodes[leader][MAIN].applicable() > rig.nodes[leader][MAIN].applied()
+        self.run_until(|cluster| {
+            cluster.nodes[leader][MAIN].applicable() > cluster.nodes[leader][MAIN].applied()
         });
     }
 }
 
 #[test]
 fn a_key_guards_its_lease_before_it_is_applied() {
-    let mut rig = Cluster::with_bob();
-    let leader = rig.leader();
-    rig.commit_only(leader, attach("secret"));
-    rig.assert_bob_is_rejected(leader);
-    rig.delays_apply = false;
-    rig.next_result().unwrap();
-    rig.assert_bob_is_rejected(leader);
+    let mut cluster = Cluster::with_bob();
+    let leader = cluster.leader();
+    cluster.commit_only(leader, attach("secret"));
+    cluster.assert_bob_is_rejected(leader);
+    cluster.delays_apply = false;
+    cluster.next_result().unwrap();
+    cluster.assert_bob_is_rejected(leader);
 
-    rig.start_write(leader, MAIN, Command::delete("secret"));
-    rig.next_result().unwrap();
+    cluster.start_write(leader, MAIN, Command::delete("secret"));
+    cluster.next_result().unwrap();
     for (request, _) in guarded_requests() {
-        rig.begin_as_bob(leader, request);
-        rig.run_until(|rig| !rig.results.is_empty());
-        rig.results.remove(0).unwrap();
+        cluster.begin_as_bob(leader, request);
+        cluster.run_until(|cluster| !cluster.results.is_empty());
+        cluster.results.remove(0).unwrap();
     }
 }
 
 #[test]
 fn a_key_guards_its_lease_within_one_batch() {
-    let mut rig = Cluster::with_bob();
-    let leader = rig.leader();
+    let mut cluster = Cluster::with_bob();
+    let leader = cluster.leader();
     let [.., (revocation, _)] = guarded_requests();
-    rig.start_write(leader, MAIN, attach("secret"));
-    rig.begin_as_bob(leader, revocation);
-    assert!(rig.next_result().is_err() && rig.next_result().is_ok());
-    assert!(rig.nodes[leader][MAIN].store().get(b"secret").is_some());
+    cluster.start_write(leader, MAIN, attach("secret"));
+    cluster.begin_as_bob(leader, revocation);
+    assert!(cluster.next_result().is_err() && cluster.next_result().is_ok());
+    assert!(cluster.nodes[leader][MAIN].store().get(b"secret").is_some());
 }
 
 #[test]
 fn an_unapplied_settings_change_rejects_guarded_requests() {
-    let mut rig = Cluster::with_bob();
-    let leader = rig.leader();
-    let mut settings = Settings::clone(&rig.nodes[leader].settings());
+    let mut cluster = Cluster::with_bob();
+    let leader = cluster.leader();
+    let mut settings = Settings::clone(&cluster.nodes[leader].settings());
     let delete = Change::DeleteUser("bob".into());
     settings.access.change(delete).unwrap();
-    rig.commit_only(leader, settings.to_command());
-    rig.assert_bob_is_rejected(leader);
+    cluster.commit_only(leader, settings.to_command());
+    cluster.assert_bob_is_rejected(leader);
 }
 
 #[test]
 fn an_anonymous_write_is_rejected_once_authentication_is_enabled() {
-    let mut rig = Cluster::with_bob();
+    let mut cluster = Cluster::with_bob();
     let mut call = Call::new(MAIN, write(Command::put("a", "1")), RetryWindow::Short);
     call.is_anonymous = true;
-    rig.call(rig.leader(), call);
+    cluster.call(cluster.leader(), call);
     assert!(matches!(
-        rig.next_result(),
+        cluster.next_result(),
         Err(AttemptError::StaleSettings)
     ));
 }
@@ -217,36 +217,38 @@ fn an_anonymous_write_is_rejected_once_authentication_is_enabled() {
 #[test]
 fn another_users_check_cancels_a_reservation() {
     use TicketStep::{Attach, Check, Reserve, Revoke};
-    let mut rig = Cluster::with_bob();
-    let term = rig.term();
+    let mut cluster = Cluster::with_bob();
+    let term = cluster.term();
     assert!(
-        rig.accepts(1, bob(), Attach { term }),
+        cluster.accepts(1, bob(), Attach { term }),
         "it is not shared yet"
     );
-    rig.share_lease();
+    cluster.share_lease();
+    // A write needs a reservation. Another user's check cancels it, but Bob's own check does not.
     for (id, commit) in [(10, Attach { term }), (20, Revoke { term })] {
-        assert!(!rig.accepts(id, bob(), commit), "without a reservation");
+        assert!(!cluster.accepts(id, bob(), commit), "without a reservation");
 
-        assert!(rig.accepts(id, bob(), Reserve));
-        assert!(rig.accepts(2, access::Caller::Supervisor, Check));
-        assert!(rig.accepts(id, bob(), Reserve), "a delayed duplicate");
-        assert!(!rig.accepts(id, bob(), commit));
+        assert!(cluster.accepts(id, bob(), Reserve));
+        assert!(cluster.accepts(2, access::Caller::Supervisor, Check));
+        assert!(cluster.accepts(id, bob(), Reserve), "a delayed duplicate");
+        assert!(!cluster.accepts(id, bob(), commit));
 
-        assert!(rig.accepts(id + 1, bob(), Reserve));
-        assert!(rig.accepts(3, bob(), Check));
-        assert!(rig.accepts(id + 1, bob(), commit));
+        assert!(cluster.accepts(id + 1, bob(), Reserve));
+        assert!(cluster.accepts(3, bob(), Check));
+        assert!(cluster.accepts(id + 1, bob(), commit));
     }
-    assert!(rig.accepts(4, bob(), Reserve));
-    assert!(!rig.accepts(4, bob(), Attach { term: term - 1 }));
+    // A reservation is valid only in the term in which it was made.
+    assert!(cluster.accepts(4, bob(), Reserve));
+    assert!(!cluster.accepts(4, bob(), Attach { term: term - 1 }));
 }
 
 #[test]
 fn an_unapplied_revocation_rejects_a_check() {
-    let mut rig = Cluster::with_bob();
-    rig.share_lease();
-    let leader = rig.leader();
-    let leases = Vec::from_iter(rig.nodes[leader][MAIN].store().shared_lease(LEASE));
+    let mut cluster = Cluster::with_bob();
+    cluster.share_lease();
+    let leader = cluster.leader();
+    let leases = Vec::from_iter(cluster.nodes[leader][MAIN].store().shared_lease(LEASE));
     let step = LeaseStep::Revoke;
-    rig.commit_only(leader, Command::SharedLeases { step, leases });
-    assert!(!rig.accepts(1, bob(), TicketStep::Check));
+    cluster.commit_only(leader, Command::SharedLeases { step, leases });
+    assert!(!cluster.accepts(1, bob(), TicketStep::Check));
 }

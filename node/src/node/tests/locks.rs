@@ -4,38 +4,44 @@ use super::*;
 use crate::locks::{Waiter, revision_of};
 
 impl Cluster {
-    fn execute(&mut self, at: usize, command: Command) -> CommandResult {
-        self.start_write(at, MAIN, command);
-        let answer = self.next_result().unwrap();
+    fn execute(&mut self, node_index: usize, command: Command) -> CommandResult {
+        self.start_write(node_index, MAIN, command);
+        let result = self.next_result().unwrap();
         let applied = self.nodes.iter().map(|node| node[MAIN].applied()).max();
-        self.run_until(|cluster| Some(cluster.nodes[at][MAIN].applied()) >= applied);
-        answer
+        self.run_until(|cluster| Some(cluster.nodes[node_index][MAIN].applied()) >= applied);
+        result
     }
 
     /// Begins a call, and returns its first step that is neither a read nor a write.
-    fn lock(&mut self, at: usize, number: u64) -> LockStep {
+    fn lock(&mut self, node_index: usize, number: u64) -> LockStep {
         let lease = number.cast_signed();
         let seconds = 600;
-        self.execute(at, Command::GrantLease { lease, seconds });
+        self.execute(node_index, Command::GrantLease { lease, seconds });
         let waiter = Waiter::new(b"m", lease, b"", true);
-        self.nodes[at].wait_for_lock(number, (MAIN, at as u64 + 1), waiter, TestCaller::Client);
-        self.serve_lock(at, number)
+        self.nodes[node_index].wait_for_lock(
+            number,
+            (MAIN, node_index as u64 + 1),
+            waiter,
+            TestCaller::Client,
+        );
+        self.serve_lock(node_index, number)
     }
 
-    fn serve_lock(&mut self, at: usize, number: u64) -> LockStep {
+    /// Performs a lock call's reads and writes like a driver, until the call waits or ends.
+    fn serve_lock(&mut self, node_index: usize, number: u64) -> LockStep {
         loop {
             self.run_until(|cluster| !cluster.lock_steps.is_empty());
             let (woken, step) = self.lock_steps.remove(0);
             assert_eq!(woken, number, "no other call wakes");
             match step {
                 LockStep::Read(range) => {
-                    let store = self.nodes[at][MAIN].store().clone();
+                    let store = self.nodes[node_index][MAIN].store().clone();
                     let found = store.read(&range).unwrap().items;
-                    self.nodes[at].on_lock_read(number, store.revision(), &found);
+                    self.nodes[node_index].on_lock_read(number, store.revision(), &found);
                 }
                 LockStep::Write(command) => {
-                    let revision = revision_of(&self.execute(at, command));
-                    self.nodes[at].on_lock_write(number, revision);
+                    let revision = revision_of(&self.execute(node_index, command));
+                    self.nodes[node_index].on_lock_write(number, revision);
                 }
                 step => return step,
             }
@@ -68,20 +74,21 @@ fn a_release_wakes_only_the_next_call() {
 #[test]
 fn cleanup_survives_long_partition() {
     let mut cluster = Cluster::new();
-    let at = (cluster.leader() + 1) % 3;
-    cluster.lock(at, 1);
-    cluster.lock(at, 2);
+    let node_index = (cluster.leader() + 1) % 3;
+    cluster.lock(node_index, 1);
+    cluster.lock(node_index, 2);
+    // Call 2 gives up while its node is partitioned, so deleting its key has to be retried.
     let heal_at = cluster.now + Span::millis(15_000);
-    cluster.isolated_node = Some(at);
-    cluster.nodes[at].leave_lock(2);
+    cluster.isolated_node = Some(node_index);
+    cluster.nodes[node_index].leave_lock(2);
     cluster.run_until(|cluster| cluster.now >= heal_at);
-    assert!(cluster.nodes[at].lock_caller(2).is_some());
+    assert!(cluster.nodes[node_index].lock_caller(2).is_some());
     cluster.isolated_node = None;
-    cluster.run_until(|cluster| cluster.nodes[at][MAIN].store().leases().count() == 1);
-    let store = cluster.nodes[at][MAIN].store();
+    cluster.run_until(|cluster| cluster.nodes[node_index][MAIN].store().leases().count() == 1);
+    let store = cluster.nodes[node_index][MAIN].store();
     assert!(store.get(b"m/1").is_some() && store.get(b"m/2").is_none());
-    cluster.execute(at, Command::put("other", "1"));
-    assert!(cluster.nodes[at].lock_caller(2).is_none());
+    cluster.execute(node_index, Command::put("other", "1"));
+    assert!(cluster.nodes[node_index].lock_caller(2).is_none());
 }
 
 #[test]

@@ -36,9 +36,9 @@ impl Cluster {
 
     fn append_to_lease_log(&mut self, step: LeaseStep, lease: SharedLease) -> bool {
         let leases = vec![lease];
-        let answer = self.write_to(MAIN, Command::SharedLeases { step, leases });
+        let result = self.write_to(MAIN, Command::SharedLeases { step, leases });
         matches!(
-            answer,
+            result,
             CommandResult::Compared {
                 succeeded: true,
                 ..
@@ -61,8 +61,8 @@ impl Cluster {
     }
 
     fn leader_of(&self, group: u32) -> Option<usize> {
-        let role = |at: &usize| self.nodes[*at][group].raft().view().role();
-        (0..3).find(|at| role(at) == raftwerk_core::trace::Role::Leader)
+        let role = |node_index: &usize| self.nodes[*node_index][group].raft().view().role();
+        (0..3).find(|node_index| role(node_index) == raftwerk_core::trace::Role::Leader)
     }
 
     fn removal_abort_reason(&mut self) -> String {
@@ -77,8 +77,8 @@ fn empty_range_starts_above_main_revision() {
     cluster.write_to(MAIN, Command::put("n", ""));
     cluster.write_to(MAIN, Command::delete("n"));
     cluster.change_ranges(0, add());
-    let answer = cluster.write_to(1, Command::put("n", ""));
-    assert!(matches!(answer, CommandResult::Put { revision: 4.., .. }));
+    let result = cluster.write_to(1, Command::put("n", ""));
+    assert!(matches!(result, CommandResult::Put { revision: 4.., .. }));
 }
 
 #[test]
@@ -101,6 +101,7 @@ fn renewals_in_main_keep_all_copies_alive_until_they_stop() {
 #[test]
 fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
     for (is_renewed, changes_leader) in [(false, false), (false, true), (true, false)] {
+        // The time before the outage and its duration, in milliseconds. The TTL is two seconds.
         for (before, outage) in [(500, 3_000), (1_500, 800), (1_750, 600)] {
             let mut cluster = Cluster::with_lease(2);
             let mut start = cluster.now;
@@ -114,6 +115,8 @@ fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
             cluster.run(outage);
             cluster.isolated_group = None;
             cluster.run_until(|cluster| cluster.leader_of(MAIN).is_some());
+            // Both keys must survive almost a full TTL after the outage, and expire soon
+            // afterwards.
             let end = cluster.now + Span::millis(1_990);
             if changes_leader {
                 let transfer = Request::Admin(crate::AdminRequest::Transfer(None));
@@ -140,17 +143,28 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
     let mut cluster = Cluster::with_lease(2);
     cluster.change_ranges(0, add());
     let lease = cluster.shared().unwrap();
-    let at = cluster.leader_of(1).unwrap();
+    let node_index = cluster.leader_of(1).unwrap();
     assert!(cluster.append_to_lease_log(LeaseStep::Renew, lease));
     cluster.run(10);
     // The range's leader finds its copy overdue, and has not read the renewal yet.
-    let replica = cluster.nodes[at].groups[1].replica.as_mut().unwrap();
+    let replica = cluster.nodes[node_index].groups[1]
+        .replica
+        .as_mut()
+        .unwrap();
     let mut expired = replica.leases.pop_expired(Time::NEVER);
     let store = replica.store().clone();
     replica.leases.hold_shared(&mut expired, &store);
+    // A delayed "too old" rejection arrives. It must not make the range expire the lease locally.
     let too_old = AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(3)));
-    cluster.nodes[at].expiry_ended(cluster.now, 1, Some(RequestError::Failed(too_old.into())));
-    let replica = cluster.nodes[at].groups[1].replica.as_mut().unwrap();
+    cluster.nodes[node_index].expiry_ended(
+        cluster.now,
+        1,
+        Some(RequestError::Failed(too_old.into())),
+    );
+    let replica = cluster.nodes[node_index].groups[1]
+        .replica
+        .as_mut()
+        .unwrap();
     let mut expired = replica.leases.pop_expired(Time::NEVER);
     replica.leases.hold_shared(&mut expired, &store);
     assert!(expired.is_empty(), "only `main` may end it");
@@ -186,6 +200,7 @@ fn abort_names_conflicting_key_or_lease() {
     );
 
     cluster.write_to(1, Command::delete("hidden"));
+    // Range 1 gets leases 20 to 26, and `main` an unrelated lease 24.
     for (group, lease) in (20..27).map(|lease| (1, lease)).chain([(MAIN, 24)]) {
         cluster.write_to(
             group,

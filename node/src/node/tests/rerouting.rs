@@ -3,8 +3,8 @@
 use super::*;
 
 impl Cluster {
-    fn reroute(&mut self, at: usize, rerouting: Rerouting) -> Option<Rerouting> {
-        self.nodes[at].reroute(self.now, rerouting, TestCaller::Client);
+    fn reroute(&mut self, node_index: usize, rerouting: Rerouting) -> Option<Rerouting> {
+        self.nodes[node_index].reroute(self.now, rerouting, TestCaller::Client);
         self.run_until(|cluster| !cluster.rerouted.is_empty());
         self.rerouted.remove(0)
     }
@@ -21,11 +21,11 @@ fn gives_up_after_eight_attempts_without_map_change() {
 #[test]
 fn a_request_gives_up_if_main_cannot_be_read() {
     let mut cluster = Cluster::new();
-    let at = (cluster.leader() + 1) % 3;
-    cluster.isolated_node = Some(at);
+    let node_index = (cluster.leader() + 1) % 3;
+    cluster.isolated_node = Some(node_index);
     assert!(
         cluster
-            .reroute(at, Rerouting::new(cluster.now, None))
+            .reroute(node_index, Rerouting::new(cluster.now, None))
             .is_none()
     );
 }

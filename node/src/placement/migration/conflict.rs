@@ -34,12 +34,13 @@ impl MigrationAttempt {
                     example.unwrap_or_default()
                 ))
             }
+            // The target accepted the first half of the suspects, so the conflict is in the second.
             (MigrationStage::FindingLease, CommandResult::Staged { .. }) => {
                 self.leases.drain(..self.leases.len() / 2);
                 self.find_lease(map)
             }
-            (awaited, CommandResult::Rejected(StoreError::LeaseExists)) => {
-                if awaited == MigrationStage::FindingLease {
+            (stage, CommandResult::Rejected(StoreError::LeaseExists)) => {
+                if stage == MigrationStage::FindingLease {
                     self.leases.truncate(self.leases.len() / 2);
                 }
                 self.find_lease(map)

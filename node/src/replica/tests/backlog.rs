@@ -138,6 +138,7 @@ fn a_stalled_store_delays_a_transfer_by_one_second() {
     ));
 }
 
+/// The renewal arrives at second 9 of a 10-second TTL, but the store reaches it only at second 11.
 #[test]
 fn a_timely_renewal_behind_the_backlog_keeps_its_lease() {
     let mut harness = Harness::with_backlog();
