@@ -63,7 +63,7 @@ const MAGIC: [u8; 8] = *b"RWBACKUP";
 const PREFIX_BYTES: usize = 14;
 
 /// The maximum header size. JSON escapes can make a prefix or range bound six times larger.
-const MAX_HEAD_BYTES: usize = 2 << 20;
+const MAX_HEADER_BYTES: usize = 2 << 20;
 
 /// The size of a key record without its key and value.
 const RECORD_BYTES: usize = 41;
@@ -77,7 +77,7 @@ const TRAILER_BYTES: usize = 33;
 /// Among stale backups of a group's surviving replicas, returns the one with the most up-to-date
 /// log. A deposed leader may have more keys and a higher revision, yet lack acknowledged writes.
 pub fn best_survivor<T>(saved: &[(BackupHeader, T)]) -> Option<&(BackupHeader, T)> {
-    let last = |(head, _): &&(BackupHeader, T)| (head.last_term, head.last_index);
+    let last = |(header, _): &&(BackupHeader, T)| (header.last_term, header.last_index);
     saved.iter().max_by_key(last)
 }
 
@@ -145,7 +145,7 @@ pub struct BackupHeader {
     pub range: String,
     /// For one group of a cluster with ranges: the key intervals in which it has every migrated
     /// key. Recovery treats keys outside them as possibly missing.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "holds", skip_serializing_if = "Option::is_none")]
     pub holds: Option<Vec<(String, String)>>,
     /// The ranges whose stores follow.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -320,7 +320,7 @@ impl<R: Read> Reader<R> {
             return Err(BackupError::Newer { format });
         }
         let length = read_u32(&prefix[10..]);
-        if format == 0 || length > MAX_HEAD_BYTES {
+        if format == 0 || length > MAX_HEADER_BYTES {
             return Err(BackupError::Corrupt("the header is invalid"));
         }
         let mut reader = Reader {
@@ -332,8 +332,9 @@ impl<R: Read> Reader<R> {
             last_key: Payload::from([]),
             remaining_ranges: Vec::new().into_iter(),
         };
-        let head = serde_json::from_slice(&reader.bytes(length)?);
-        reader.preamble.header = head.map_err(|_| BackupError::Corrupt("the header is invalid"))?;
+        let header = serde_json::from_slice(&reader.bytes(length)?);
+        reader.preamble.header =
+            header.map_err(|_| BackupError::Corrupt("the header is invalid"))?;
         if reader.preamble.header.ranges.len() > MAX_RANGES {
             return Err(BackupError::Corrupt("the header has too many ranges"));
         }
@@ -360,9 +361,10 @@ impl<R: Read> Reader<R> {
             }
             other => other,
         })?;
-        let head = &next.preamble.header;
-        if (&head.range, head.revision, head.keys) != (&listed.name, listed.revision, listed.keys)
-            || !head.ranges.is_empty()
+        let header = &next.preamble.header;
+        if (&header.range, header.revision, header.keys)
+            != (&listed.name, listed.revision, listed.keys)
+            || !header.ranges.is_empty()
         {
             return Err(BackupError::Corrupt("a range does not match the header"));
         }
@@ -415,6 +417,8 @@ impl<R: Read> Reader<R> {
     }
 
     fn record(&mut self) -> Result<KeyValue, BackupError> {
+        // Create revision, mod revision and version (8 bytes each), then key and value length (4
+        // each).
         let fixed: [u8; 32] = self.take()?;
         let lease = match self.format {
             1 => 0,

@@ -85,10 +85,10 @@ pub fn load<F: Files>(
             (None, Store::new())
         }
     };
-    let mut notes = Vec::new();
+    let mut repairs_made = Vec::new();
     for file in corrupt {
         snapshot_dir.quarantine(&file.name)?;
-        notes.push(format!("{file}; it is kept as damaged-{}", file.name));
+        repairs_made.push(format!("{file}; it is kept as damaged-{}", file.name));
     }
 
     // A command may have been corrupted in memory before it was written. That is harmless if the
@@ -102,7 +102,7 @@ pub fn load<F: Files>(
             return Err(BootError::CorruptEntry(id));
         }
         log = repair(Repair::DiscardFrom(id.index))?;
-        notes.push(truncation_message(id));
+        repairs_made.push(truncation_message(id));
     }
     let kept = log.entries.partition_point(|entry| !is_needed(&entry.id));
     if entries::first_corrupt(&log.entries[..kept]).is_some() {
@@ -117,7 +117,7 @@ pub fn load<F: Files>(
             condition: log.suspicion.map_or(Condition::Clean, Condition::Suspect),
         },
         store,
-        repairs: notes,
+        repairs: repairs_made,
     })
 }
 

@@ -74,7 +74,7 @@ type AfterSync = Box<dyn FnMut(&Write) -> io::Result<()> + Send>;
 
 /// The callbacks of a running group.
 struct GroupHooks {
-    complete: AfterSync,
+    after_sync: AfterSync,
     report: Box<dyn Fn(DiskReport) + Send>,
     /// The last of its writes that the thread has dequeued.
     last_seq: WriteSeq,
@@ -106,7 +106,7 @@ impl<F: Files> Flusher<F> {
         reserve: u64,
         on_sync: impl Fn(Duration, usize) + Send + 'static,
     ) -> Flusher<F> {
-        let (jobs, queue_) = channel();
+        let (jobs, receiver) = channel();
         let worker = Worker {
             wal,
             reserve,
@@ -119,7 +119,7 @@ impl<F: Files> Flusher<F> {
         };
         let handle = std::thread::Builder::new()
             .name("raft log".to_string())
-            .spawn(move || worker.run(&queue_));
+            .spawn(move || worker.run(&receiver));
         Flusher(Arc::new(Thread {
             jobs: Some(jobs),
             handle: Some(handle.expect("cannot start the WAL thread")),
@@ -127,15 +127,15 @@ impl<F: Files> Flusher<F> {
     }
 
     /// Creates the queue for a group, which must have a replica in the WAL and no other queue.
-    /// `complete` runs after each write's fsync, before `report` acknowledges it.
+    /// `after_sync` runs after each write's fsync, before `report` acknowledges it.
     pub fn queue(
         &self,
         group: u32,
-        complete: impl FnMut(&Write) -> io::Result<()> + Send + 'static,
+        after_sync: impl FnMut(&Write) -> io::Result<()> + Send + 'static,
         report: impl Fn(DiskReport) + Send + 'static,
     ) -> GroupQueue<F> {
         let hooks = GroupHooks {
-            complete: Box::new(complete),
+            after_sync: Box::new(after_sync),
             report: Box::new(report),
             last_seq: WriteSeq(0),
         };
@@ -217,19 +217,19 @@ struct Worker<F: Files> {
 }
 
 impl<F: Files> Worker<F> {
-    fn run(mut self, queue_: &Receiver<Job<F>>) {
+    fn run(mut self, receiver: &Receiver<Job<F>>) {
         self.wal.ensure_reserve(self.reserve);
-        while let Some(first) = self.wait(queue_) {
-            if let Err(FatalError(why)) =
-                self.run_jobs(std::iter::once(first).chain(queue_.try_iter()))
+        while let Some(first) = self.wait(receiver) {
+            if let Err(FatalError(message)) =
+                self.run_jobs(std::iter::once(first).chain(receiver.try_iter()))
             {
                 for GroupHooks {
                     report, last_seq, ..
                 } in self.groups.values()
                 {
                     let seq = *last_seq;
-                    let why = why.clone();
-                    report(DiskReport::Failed { seq, error: why });
+                    let error = message.clone();
+                    report(DiskReport::Failed { seq, error });
                 }
                 return;
             }
@@ -275,12 +275,12 @@ impl<F: Files> Worker<F> {
         let started = Instant::now();
         wal.append(batch)?;
         for (group, write) in batch {
-            let complete = &mut groups
+            let after_sync = &mut groups
                 .get_mut(group)
                 .expect("a writing group is registered")
-                .complete;
+                .after_sync;
             let completed = wal.with_reserve(|_| {
-                retry_on_emfile(|| complete(write)).map_err(|source| WalError::Io {
+                retry_on_emfile(|| after_sync(write)).map_err(|source| WalError::Io {
                     what: "write beside the log".to_string(),
                     source,
                 })
@@ -302,7 +302,7 @@ impl<F: Files> Worker<F> {
 
     /// Waits for the next job, periodically trying to restore the reserve while space is low.
     /// Returns `None` once all senders are dropped.
-    fn wait(&mut self, queue_: &Receiver<Job<F>>) -> Option<Job<F>> {
+    fn wait(&mut self, receiver: &Receiver<Job<F>>) -> Option<Job<F>> {
         self.report_space();
         self.ask_for_snapshot();
         while self.is_low_on_space {
@@ -311,13 +311,13 @@ impl<F: Files> Worker<F> {
                 self.last_reserve_attempt = Instant::now();
                 self.report_space();
             }
-            match queue_.recv_timeout(RESERVE_PAUSE) {
+            match receiver.recv_timeout(RESERVE_PAUSE) {
                 Ok(job) => return Some(job),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return None,
             }
         }
-        queue_.recv().ok()
+        receiver.recv().ok()
     }
 
     /// Asks a group that pins old segments for a snapshot, at most once per [`SNAPSHOT_REMINDER`].

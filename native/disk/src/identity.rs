@@ -132,7 +132,7 @@ impl DataDir {
         let failed = |what: &str, error: io::Error| {
             DataError::Unusable(format!("{what} {}: {error}", path.display()))
         };
-        let note = private::ensure_private_dir(path)
+        let warning = private::ensure_private_dir(path)
             .map_err(|error| failed("cannot create the data directory", error))?;
         let lock = OpenOptions::new()
             .create(true)
@@ -143,7 +143,7 @@ impl DataDir {
         match lock.try_lock() {
             Ok(()) => Ok(DataDir {
                 path: path.to_path_buf(),
-                permission_warning: note,
+                permission_warning: warning,
                 lock,
             }),
             Err(std::fs::TryLockError::WouldBlock) => Err(DataError::Unusable(format!(

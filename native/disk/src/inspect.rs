@@ -256,6 +256,7 @@ impl Inspection {
             return;
         };
         let is_corrupt = matches!(log.end, Ending::Corruption { .. });
+        // The identity exists, so the log must exist too, and belong to the same node.
         let what = match log.opening {
             Some(opening) if !owns(found, &opening) => format!(
                 "does not match the log, which belongs to node {} of cluster {}: the node \

@@ -216,6 +216,8 @@ impl Survivor {
         // Even a range that owns no keys may have the only complete copy of a migration's keys.
         for range in self.map().groups() {
             let best = self.replicas.get(&range.group).map(GroupState::rank);
+            // Skip replicas that an earlier range recovery abandoned, empty ones, and those in the
+            // middle of a restore.
             if let Some(state) = replicas.remove(&range.group)
                 && state.replica > range.lost
                 && state.last.index > Index(0)
@@ -266,6 +268,7 @@ impl Survivor {
         let node = NodeId(self.identity.node);
         let mut settings = Settings::of(&self.main.store);
         let has_ranges = settings.ranges.groups().next().is_some();
+        // Finish any interrupted key migration, then assign every range to this node.
         let mut stores = self.stores();
         reconcile(&mut settings.ranges, &mut stores);
         for (group, store) in stores {
@@ -285,6 +288,7 @@ impl Survivor {
             disk: format!("{:016x}", generate_id()?),
             initial_members: vec![node.0],
         };
+        // Write the new WAL and snapshots to a staging directory. `switch::commit` activates them.
         let new_dir = switch::begin(&self.path).map_err(|err| RecoverError::Write(err.into()))?;
         let revisions = self.replicas.values().map(|state| state.store.revision());
         let clock = RevisionClock::covering(revisions.fold(self.main.store.revision(), u64::max));

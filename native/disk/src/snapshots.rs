@@ -58,7 +58,7 @@ pub trait SnapshotObserver: Send + 'static {
     /// Sends a report to the event loop.
     fn report(&self, report: SnapshotEvent);
     /// Tells the sending node how many bytes of its snapshot have arrived.
-    fn acknowledge(&self, to: u64, got: ChunkAck);
+    fn acknowledge(&self, to: u64, ack: ChunkAck);
     /// A clone of the replica's store, or an empty one. A received store shares memory with it.
     fn store(&self) -> Store;
 }
@@ -103,12 +103,8 @@ impl Snapshots {
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
-    pub fn start<F: Files>(disk: SnapshotDisk<F>, listener: impl SnapshotObserver) -> Snapshots {
-        let SnapshotDisk {
-            dir: folder,
-            path,
-            reserve,
-        } = disk;
+    pub fn start<F: Files>(disk: SnapshotDisk<F>, observer: impl SnapshotObserver) -> Snapshots {
+        let SnapshotDisk { dir, path, reserve } = disk;
         let (jobs, queue) = channel();
         let chunks = ChunkQueue {
             jobs: jobs.clone(),
@@ -116,9 +112,9 @@ impl Snapshots {
         };
         let commit = Arc::<AtomicU64>::default();
         let worker = Worker {
-            folder,
+            dir,
             reserve,
-            listener,
+            observer,
             waiting: Arc::clone(&chunks.waiting),
             commit: Arc::clone(&commit),
             incoming: None,
@@ -203,9 +199,9 @@ impl Drop for Snapshots {
 
 /// The state of the thread.
 struct Worker<F: Files, H> {
-    folder: SnapshotDir<F>,
+    dir: SnapshotDir<F>,
     reserve: u64,
-    listener: H,
+    observer: H,
     waiting: Arc<AtomicUsize>,
     commit: Arc<AtomicU64>,
     incoming: Option<Incoming<F>>,
@@ -225,7 +221,7 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
                 Job::Discard(meta) => self.discard(&meta),
                 Job::Activate(last) => {
                     self.staged.retain(|meta| meta.last != last);
-                    self.clean_up(|folder| folder.remove_older(last));
+                    self.clean_up(|dir| dir.remove_older(last));
                 }
                 Job::DropStore(store) => drop(store),
                 Job::Stop => return,
@@ -235,9 +231,9 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
 
     /// Deletes obsolete files. Failure is only logged, because the next start deletes them.
     fn clean_up(&self, remove: impl FnOnce(&SnapshotDir<F>) -> std::io::Result<()>) {
-        if let Err(error) = remove(&self.folder) {
+        if let Err(error) = remove(&self.dir) {
             let message = format!("cannot remove an obsolete snapshot: {error}");
-            self.listener.report(SnapshotEvent::Warning(message));
+            self.observer.report(SnapshotEvent::Warning(message));
         }
     }
 
@@ -245,7 +241,7 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
     fn discard(&mut self, meta: &SnapshotMeta) {
         if let Some(position) = self.staged.iter().position(|staged| staged == meta) {
             self.staged.swap_remove(position);
-            self.clean_up(|folder| folder.remove(&directory::staged_name(meta.last)));
+            self.clean_up(|dir| dir.remove(&directory::staged_name(meta.last)));
         }
     }
 
@@ -263,22 +259,22 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
             let reason = format!(
                 "the state is {bytes} bytes, but the snapshot size limit is {SNAPSHOT_BYTES}"
             );
-            return self.listener.report(SnapshotEvent::Failed(reason));
+            return self.observer.report(SnapshotEvent::Failed(reason));
         }
         // Leave the last free space to the WAL, because a failed WAL write stops the node.
-        let free = self.folder.free_space();
+        let free = self.dir.free_space();
         if free.is_some_and(|free| free < self.reserve / 2 + bytes) {
             let reason = "there is not enough space on the disk".to_string();
-            return self.listener.report(SnapshotEvent::Failed(reason));
+            return self.observer.report(SnapshotEvent::Failed(reason));
         }
-        let written = self.folder.write_chunks(&meta, |write_chunk| {
+        let written = self.dir.write_chunks(&meta, |write_chunk| {
             store.encode_chunked(directory::SYNC_BYTES, write_chunk)
         });
-        self.listener.report(match written {
+        self.observer.report(match written {
             Ok(()) => SnapshotEvent::Taken(meta.into()),
             Err(error) => {
                 let name = directory::temp_name(&directory::active_name(meta.last));
-                self.clean_up(|folder| folder.remove(&name));
+                self.clean_up(|dir| dir.remove(&name));
                 SnapshotEvent::Failed(error.to_string())
             }
         });
@@ -298,31 +294,31 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
         };
         if last.index.0 <= self.commit.load(SeqCst) {
             // The node already has these entries, and the core tells the leader so.
-            return self.listener.acknowledge(from, ack(chunk.meta.bytes, true));
+            return self.observer.acknowledge(from, ack(chunk.meta.bytes, true));
         }
         if self.staged.contains(&chunk.meta) {
-            self.listener.acknowledge(from, ack(chunk.meta.bytes, true));
+            self.observer.acknowledge(from, ack(chunk.meta.bytes, true));
             let meta = chunk.meta.into();
             let store = None;
             return self
-                .listener
+                .observer
                 .report(SnapshotEvent::Staged { lane, meta, store });
         }
-        match Incoming::receive(&mut self.incoming, &self.folder, chunk, || {
-            self.listener.store()
+        match Incoming::receive(&mut self.incoming, &self.dir, chunk, || {
+            self.observer.store()
         }) {
             ChunkOutcome::Ignored => {}
-            ChunkOutcome::Received(upto) => self.listener.acknowledge(from, ack(upto, false)),
+            ChunkOutcome::Received(upto) => self.observer.acknowledge(from, ack(upto, false)),
             ChunkOutcome::Discarded(reason) => {
-                self.listener.report(SnapshotEvent::Warning(reason));
-                self.listener.acknowledge(from, ack(0, false));
+                self.observer.report(SnapshotEvent::Warning(reason));
+                self.observer.acknowledge(from, ack(0, false));
             }
             ChunkOutcome::Complete(meta, store) => {
-                self.listener.acknowledge(from, ack(meta.bytes, true));
+                self.observer.acknowledge(from, ack(meta.bytes, true));
                 self.staged.retain(|staged| staged.last != last);
                 self.staged.push((*meta).clone());
                 let store = Some(store);
-                self.listener
+                self.observer
                     .report(SnapshotEvent::Staged { lane, meta, store });
             }
         }

@@ -18,7 +18,8 @@
 //! ```
 //!
 //! A power failure can destroy the block that is being written. The next batch shares that block
-//! only with a seal, so no acknowledged record is at risk.
+//! only with a seal, so no acknowledged record is at risk. The exception is a full disk: while the
+//! WAL [is low on space](Wal::is_low_on_space), batches are not padded.
 //!
 //! # Recovery
 //!
@@ -50,7 +51,8 @@
 //!   nothing shows that record 6 was synced, so it is truncated. The group restarts with entries 1
 //!   and 2 and its vote. Entry 3 was never acknowledged.
 //! - Instead, batch B completes, and later a bit flips in record 4. The watermark is 6, so record 4
-//!   was acknowledged. Seals 5 and 7 still hold the vote and show that the log reached index 3. The
+//!   was acknowledged. Both seals repeat the vote, and seal 7 shows that the log reached index 3.
+//! The
 //!   group restarts with entries 1 and 2 and its vote, and is suspect for entry 3. The old segment
 //!   is saved as `damaged-1-NAME`, which is never read again.
 //!
@@ -62,8 +64,10 @@
 //! | Invariant | Checked in `wal::tests` by |
 //! |---|---|
 //! | [`Wal::append`] returns only once all its writes are durable, in order. | `acknowledged_writes_survive_any_io_error`, `acknowledged_writes_survive_power_loss` |
-//! | Nothing is written after an I/O error, because a retried fsync can falsely succeed. | `full::d2_failed_sync_is_not_retried_with_reserve` |
-//! | A torn write never destroys acknowledged data. | `torn_last_record_is_truncated`, `groups::torn_block_loses_no_acknowledged_write` |
+//! | A failed fsync closes the WAL, because a retry can falsely succeed. |
+//! `full::d2_failed_sync_is_not_retried_with_reserve` |
+//! | A torn write of a padded batch never destroys acknowledged data. |
+//! `torn_last_record_is_truncated`, `groups::torn_block_loses_no_acknowledged_write` |
 //! | Corruption is reported, and never returns wrong data. | `corruption_never_yields_wrong_data`, `groups::d3_any_bit_flip_is_repaired` |
 //! | A node never starts without its latest vote. | `groups::d3_lost_vote_prevents_startup` |
 //! | Recovery itself can crash at any point. | `corruption::repair_is_crash_safe` |
@@ -71,8 +75,9 @@
 //! # Reclaiming space
 //!
 //! A segment is deleted once snapshots cover all its entries (`content`). If an idle group pins old
-//! segments until the WAL is more than twice the size of its live entries, that group's entries are
-//! copied to the newest segment. If there are too many to copy, the group is asked for a snapshot
+//! segments until the WAL is more than twice the size of its live entries plus a few segments, that
+//! group's entries are copied to the newest segment. If there are too many to copy, the group is
+//! asked for a snapshot
 //! ([`Wal::needs_snapshot`]). The [`RESERVE`] file provides space when the disk fills up.
 
 mod content;
@@ -383,6 +388,7 @@ impl<F: Files> Wal<F> {
         }
         // Every early return below closes the log.
         self.closed = true;
+        // A segment in an older format cannot take new records.
         let is_required = self.encoder.format != self.opening.format;
         if has_records && (is_required || self.should_roll || self.offset >= self.sizes.segment) {
             self.start_segment(is_required)?;
@@ -406,12 +412,12 @@ impl<F: Files> Wal<F> {
     /// If a group pins too many old segments, adds a copy of its entries to the batch. The copy is
     /// deferred if it might not fit on the disk, because a failed write stops the node.
     fn copy_forward_if_needed(&mut self) {
-        let spare = if self.is_low_on_space {
+        let slack_segments = if self.is_low_on_space {
             0
         } else {
             SPARE_SEGMENTS
         };
-        let slack = self.sizes.segment.saturating_mul(spare);
+        let slack = self.sizes.segment.saturating_mul(slack_segments);
         let Some((group, ..=COPY_BYTES)) = self.encoder.content.pinning_group(slack) else {
             return;
         };

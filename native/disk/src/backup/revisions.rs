@@ -169,6 +169,7 @@ mod tests {
     fn backups_ahead_of_clock_restore_in_any_order() {
         const DAY: u64 = 86_400;
         let clock = RevisionClock::LuaSafe;
+        // The cluster is three days ahead of a clock that advances by 100,000 per second.
         let lead = 100_000 * 3 * DAY;
         let etcd = |day| BackupHeader {
             revision: clock.reading(NOW) + lead + day * 1_000_000,
@@ -191,8 +192,9 @@ mod tests {
 
     #[test]
     fn restore_never_goes_below_older_versions_clock() {
+        // A revision that version 0.1.0 could have chosen in a restore just before now.
         let earlier = NOW.as_micros() as u64 - 1;
-        for (version, revision, is_long) in [
+        for (version, revision, uses_unix_micros) in [
             ("0.1.0", 7, true),
             ("0.4.0", earlier, true),
             ("0.4.0", 7, false),
@@ -208,7 +210,7 @@ mod tests {
             };
             assert_eq!(
                 RevisionClock::for_backup(&head).reading(NOW) > earlier,
-                is_long
+                uses_unix_micros
             );
         }
     }

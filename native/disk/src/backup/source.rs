@@ -64,7 +64,8 @@ impl BackupSource {
         group: u32,
         head: BackupHeader,
     ) -> (BackupHeader, Store) {
-        let holds = match (self.is_sealed, map.group(group)) {
+        // The intervals in which this store is known to have every migrated key.
+        let complete = match (self.is_sealed, map.group(group)) {
             (Some(is_sealed), _) => {
                 let migration = map.migration.as_ref().filter(|_| is_sealed);
                 migration.map(|migration| (migration.from.clone(), migration.to.clone()))
@@ -78,7 +79,7 @@ impl BackupSource {
         keep_owned_keys(&mut self.store, owns, min_revision(map, group));
         let last = self.unapplied.last();
         let head = BackupHeader {
-            holds: map.groups().next().map(|_| Vec::from_iter(holds)),
+            holds: map.groups().next().map(|_| Vec::from_iter(complete)),
             omitted_entries: self.unapplied.count(),
             last_term: last.map(|last| last.term.0),
             last_index: last.map(|last| last.index.0),

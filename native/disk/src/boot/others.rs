@@ -40,9 +40,9 @@ impl OtherNodes {
         let from_log = entries.iter().rev().find_map(membership_in);
         let from_snapshot =
             snapshot.map(|meta| (meta.membership.index(), &meta.membership.members));
-        let noted = self.recorded_membership.as_ref();
-        let noted = noted.map(|noted| (noted.index(), &noted.members));
-        let known = [from_snapshot, from_log, noted].into_iter().flatten();
+        let recorded = self.recorded_membership.as_ref();
+        let recorded = recorded.map(|recorded| (recorded.index(), &recorded.members));
+        let known = [from_snapshot, from_log, recorded].into_iter().flatten();
         match known.max_by_key(|(index, _)| *index) {
             Some((_, members)) => is_only_voter(self.me, members),
             None => !self.has_peer_addresses,
@@ -83,6 +83,7 @@ mod tests {
         }
     }
 
+    /// A membership entry with these voters and learners.
     fn entry(index: u64, voters: &[u64], learners: &[u64]) -> Entry {
         Entry {
             id: LogId::new(1, index),
@@ -98,11 +99,11 @@ mod tests {
         }
     }
 
-    fn others(noted: Option<Membership>, addresses: bool) -> OtherNodes {
+    fn others(recorded: Option<Membership>, addresses: bool) -> OtherNodes {
         let me = NodeId(1);
         OtherNodes {
             me,
-            recorded_membership: noted,
+            recorded_membership: recorded,
             has_peer_addresses: addresses,
         }
     }
@@ -120,8 +121,8 @@ mod tests {
                 "a learner"
             );
             assert!(!unknown.is_sole_voter(&[], Some(&snapshot(7, &[1, 2, 3]))));
-            let noted = others(Some(membership(3, &[1, 2], &[])), addresses);
-            assert!(!noted.is_sole_voter(&[], None));
+            let recorded = others(Some(membership(3, &[1, 2], &[])), addresses);
+            assert!(!recorded.is_sole_voter(&[], None));
             let mut joint = members(&[1], &[]);
             joint.outgoing = vec![NodeId(1), NodeId(2)];
             let leaving = Entry {
@@ -163,14 +164,23 @@ mod tests {
         let one = &[1][..];
         let three = &[1, 2, 3][..];
         for (older, newer, alone) in [(one, three, false), (three, one, true)] {
-            let noted = others(Some(membership(9, newer, &[])), false);
-            assert_eq!(noted.is_sole_voter(&[entry(1, older, &[])], None), alone);
-            assert_eq!(noted.is_sole_voter(&[], Some(&snapshot(4, older))), alone);
-            let noted = others(Some(membership(2, older, &[])), false);
+            let recorded = others(Some(membership(9, newer, &[])), false);
+            assert_eq!(recorded.is_sole_voter(&[entry(1, older, &[])], None), alone);
+            assert_eq!(
+                recorded.is_sole_voter(&[], Some(&snapshot(4, older))),
+                alone
+            );
+            let recorded = others(Some(membership(2, older, &[])), false);
             let log = [entry(1, older, &[]), entry(8, newer, &[])];
-            assert_eq!(noted.is_sole_voter(&log, None), alone);
-            assert_eq!(noted.is_sole_voter(&log, Some(&snapshot(1, older))), alone);
-            assert_eq!(noted.is_sole_voter(&[], Some(&snapshot(8, newer))), alone);
+            assert_eq!(recorded.is_sole_voter(&log, None), alone);
+            assert_eq!(
+                recorded.is_sole_voter(&log, Some(&snapshot(1, older))),
+                alone
+            );
+            assert_eq!(
+                recorded.is_sole_voter(&[], Some(&snapshot(8, newer))),
+                alone
+            );
         }
     }
 }

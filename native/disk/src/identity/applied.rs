@@ -50,6 +50,7 @@ pub fn decode(bytes: &[u8]) -> Applied {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let record = |pair: &[&str]| {
+        // Each number follows its label: "term T index I", then "group G" except for `main`.
         let mut words = pair[0].split_whitespace();
         let term = words.nth(1)?.parse().ok()?;
         let index = words.nth(1)?.parse().ok()?;

@@ -64,20 +64,21 @@ enum Body {
 
 /// The content of a nested log.
 pub struct Nested {
-    /// The log's segments and ending, with its groups under their current IDs.
+    /// The inspected nested log. Its groups have the IDs that the current version uses.
     pub log: LogContent,
-    /// Whether `main` has moved into it.
+    /// Whether the log of `main` is stored in the nested log, instead of in the `log` directory.
     pub holds_main: bool,
-    /// Why it cannot be converted, other than corruption at `log.end`.
+    /// The data loss that prevents conversion, if any. A corrupt record is reported in `log.end`.
     pub lost: Option<&'static str>,
+    /// Each group's last applied entry.
     applied: BTreeMap<u32, LogId>,
 }
 
 /// Whether a data directory has a nested log, or should have one.
 #[must_use]
 pub fn needs_conversion(data: &Path) -> bool {
-    let mark = Path::new("log").join(segment_name(MARKER));
-    [Path::new(NESTED), Path::new(NESTED_LOG_FLAG), &mark]
+    let marker = Path::new("log").join(segment_name(MARKER));
+    [Path::new(NESTED), Path::new(NESTED_LOG_FLAG), &marker]
         .iter()
         .any(|name| data.join(name).exists())
 }
@@ -91,44 +92,45 @@ pub fn inspect(data: &Path) -> Result<Nested, WalError> {
     read(&dir("."), &dir("log"), &dir(NESTED))
 }
 
-/// Converts a data directory if necessary. Returns whether it did.
+/// Moves the groups of a nested log into the shared WAL, which belongs to `identity`. Returns
+/// whether there was a nested log to convert.
 ///
 /// # Errors
 /// The nested log is corrupt, or the disk failed. No data is lost in either case.
-pub fn convert(data: &Path, opening: FileIdentity) -> Result<bool, WalError> {
+pub fn convert(data: &Path, identity: FileIdentity) -> Result<bool, WalError> {
     let nested = data.join(NESTED);
     let converted = data.join(RANGES).join("log.converted");
     let failed = || io_error("converting the range log");
-    let due = needs_conversion(data);
-    if due {
+    let is_needed = needs_conversion(data);
+    if is_needed {
         let root = DirFiles::new(data).map_err(failed())?;
         let log = DirFiles::new(&data.join("log")).map_err(failed())?;
-        let old = DirFiles::new(&nested).map_err(failed())?;
-        free_reserve(&old);
-        merge(&root, &log, &old, opening)?;
+        let nested_dir = DirFiles::new(&nested).map_err(failed())?;
+        free_reserve(&nested_dir);
+        merge(&root, &log, &nested_dir, identity)?;
         // Rename before deleting, so that a crash cannot leave a partial nested log.
         std::fs::rename(&nested, &converted).map_err(failed())?;
         sync_dir(&DirFiles::new(&data.join(RANGES)).map_err(failed())?)?;
     }
     match std::fs::remove_dir_all(converted) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed()(error)),
-        _ => Ok(due),
+        _ => Ok(is_needed),
     }
 }
 
-/// Writes all groups from the nested log in `old` to `log`. `root` is the data directory.
+/// Writes all groups from the nested log in `nested_dir` to `log`. `root` is the data directory.
 fn merge<F: Files + Clone>(
     root: &F,
     log: &F,
-    old: &F,
-    opening: FileIdentity,
+    nested_dir: &F,
+    identity: FileIdentity,
 ) -> Result<(), WalError> {
-    let nested = read(root, log, old)?;
+    let nested = read(root, log, nested_dir)?;
     let Nested { log: found, .. } = &nested;
     let owner = |candidate: &FileIdentity| (candidate.cluster, candidate.node);
     if let Some(found) = found
         .opening
-        .filter(|candidate| owner(candidate) != owner(&opening))
+        .filter(|candidate| owner(candidate) != owner(&identity))
     {
         return Err(WalError::Foreign { found });
     }
@@ -141,10 +143,10 @@ fn merge<F: Files + Clone>(
     let mut groups = nested.log.groups;
     if nested.holds_main {
         remove_all_but_marker(log)?;
-        rewrite(log, opening, Sizes::default(), &groups)?;
+        rewrite(log, identity, Sizes::default(), &groups)?;
     } else {
         // The ordinary log is authoritative for `main`, and for groups from an earlier attempt.
-        let (current, _) = Wal::open(log.clone(), opening, Sizes::default())?;
+        let (current, _) = Wal::open(log.clone(), identity, Sizes::default())?;
         groups.extend(
             current
                 .groups()
@@ -155,7 +157,7 @@ fn merge<F: Files + Clone>(
             return Err(WalError::Unconvertible(reason));
         }
         if groups.len() > current.groups().count() {
-            rewrite(log, opening, Sizes::default(), &groups)?;
+            rewrite(log, identity, Sizes::default(), &groups)?;
         }
     }
     applied::add(root, &nested.applied).map_err(io_error("writing the applied index"))?;
@@ -189,9 +191,10 @@ fn has<F: Files>(files: &F, name: &str) -> Result<bool, WalError> {
 }
 
 /// Reads the nested log, and checks that none of its segments were deleted.
-fn read<F: Files>(root: &F, log: &F, old: &F) -> Result<Nested, WalError> {
+fn read<F: Files>(root: &F, log: &F, nested_dir: &F) -> Result<Nested, WalError> {
     let holds_main = has(log, &segment_name(MARKER))?;
-    let mut found = inspect_log(old)?;
+    let mut found = inspect_log(nested_dir)?;
+    // The nested log is itself a single-group WAL, whose entries encode the real groups.
     let outer = found.groups.remove(&MAIN).unwrap_or_default();
     let unknown = WalError::Unconvertible("it contains an entry of an unknown kind");
     let (mut groups, mut applied) = replay(&outer).ok_or(unknown)?;

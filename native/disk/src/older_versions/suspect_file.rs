@@ -56,7 +56,7 @@ impl SuspectFile {
 
     /// Whether a crash interrupted the repair. In that case the file has the latest term and vote.
     pub fn has_latest_vote(self) -> bool {
-        matches!(self, SuspectFile::Valid(note) if !note.is_truncated)
+        matches!(self, SuspectFile::Valid(contents) if !contents.is_truncated)
     }
 
     /// Merges the file into the state of `main`.
@@ -64,13 +64,13 @@ impl SuspectFile {
     /// # Errors
     /// The file is behind the log, so it belongs to another one.
     pub fn apply(self, main: &mut State) -> Result<(), WalError> {
-        let SuspectFile::Valid(note) = self else {
+        let SuspectFile::Valid(contents) = self else {
             // The log's former length is unknown.
             main.suspicion = Some(main.suspicion_of(main.last_index().next(), None));
             return Ok(());
         };
-        if !note.is_truncated {
-            let saved = note.hard_state;
+        if !contents.is_truncated {
+            let saved = contents.hard_state;
             let log = main.hard_state;
             let voted_twice =
                 saved.term == log.term && log.vote.is_some() && log.vote != saved.vote;
@@ -81,10 +81,10 @@ impl SuspectFile {
             }
             main.hard_state = saved;
         }
-        let Suspicion { from, to, .. } = note.suspicion;
+        let Suspicion { from, to, .. } = contents.suspicion;
         main.suspicion = Some(match main.suspicion {
             Some(_) => main.suspicion_of(from, to),
-            None => note.suspicion,
+            None => contents.suspicion,
         });
         Ok(())
     }
@@ -99,6 +99,8 @@ impl SuspectRecord {
             hard_state: HardState { term, vote },
             is_truncated: cut,
         } = *self;
+        // Layout: magic, flags, five 64-bit words, checksum. Flag bits: 0 truncated, 1 the end of
+        // the lost range is known, 2 there is a vote.
         let flags = u32::from(cut) | u32::from(to.is_some()) << 1 | u32::from(vote.is_some()) << 2;
         let mut bytes = [0; BYTES];
         bytes[..4].copy_from_slice(&MAGIC);
@@ -137,6 +139,7 @@ impl SuspectRecord {
         if bytes[..4] != MAGIC || u32_at(BYTES - 4) != checksum(&bytes[..BYTES - 4]) {
             return None;
         }
+        // Flag bits: 0 truncated, 1 the end of the lost range is known, 2 there is a vote.
         let flags = u32_at(4);
         Some(SuspectRecord {
             suspicion: Suspicion {
@@ -181,7 +184,7 @@ mod tests {
             since: Term(1 << 40),
         };
         for (to, vote) in [(None, None), (Some(Index(u64::MAX)), Some(NodeId(3)))] {
-            let note = SuspectRecord {
+            let contents = SuspectRecord {
                 suspicion: suspicion(to),
                 hard_state: HardState {
                     term: Term(9),
@@ -189,8 +192,8 @@ mod tests {
                 },
                 is_truncated: to.is_some(),
             };
-            let bytes = note.encode();
-            assert_eq!(SuspectRecord::decode(&bytes), Some(note));
+            let bytes = contents.encode();
+            assert_eq!(SuspectRecord::decode(&bytes), Some(contents));
             for offset in 0..bytes.len() {
                 let mut corrupt = bytes;
                 corrupt[offset] ^= 1 << (offset % 8);

@@ -40,13 +40,14 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
                 [migration.source, migration.target].contains(&map.group_of(key))
             });
             let is_whole_range = migration.is_spare(migration.source);
-            let home = map.key_of(migration.source);
-            source.seal_late(migration.id, migration.intervals(), is_whole_range, &home);
+            let anchor = map.key_of(migration.source);
+            source.seal_late(migration.id, migration.intervals(), is_whole_range, &anchor);
             role = Role::Partial;
         }
         donor = Some((role, with_staged_keys(source)));
         stays_sealed = (!stores.contains_key(&migration.target)).then_some(migration.source);
     }
+    // Rebuild every range, then `main` (group 0).
     for group in map.ranges.iter().map(|range| range.group).chain([0]) {
         let own_store = stores.get_mut(&group);
         let missing = rebuild(
@@ -78,13 +79,13 @@ fn rebuild(
 ) -> Vec<Keys> {
     let mut own_store = store.as_deref().cloned().unwrap_or_default();
     let mut planner = Planner::new(map, group);
-    let mut ended = own_store.last_finished_migration_id();
-    let arriving = map
+    let mut last_finished_id = own_store.last_finished_migration_id();
+    let incoming = map
         .incoming_migration(group)
-        .filter(|migration| migration.id > ended);
+        .filter(|migration| migration.id > last_finished_id);
     // Whether the store has staged every key of the incoming migration.
     let mut is_copied = false;
-    if let Some(migration) = arriving {
+    if let Some(migration) = incoming {
         is_copied = staged_key_count(&own_store, migration.id).unwrap_or(0) >= migration.keys;
         if let Some((role, source)) = donor {
             planner.add(*role, migration.intervals(), source);
@@ -92,11 +93,12 @@ fn rebuild(
     }
     if store.is_none() {
         // The command reports a range without a replica separately.
-        ended = map.group(group).map_or(0, |range| range.received);
+        last_finished_id = map.group(group).map_or(0, |range| range.received);
     }
-    let mut complete = complete_keys(map, group, ended);
+    // The intervals in which this store has every key, and so needs no donor.
+    let mut complete = complete_keys(map, group, last_finished_id);
     complete.extend(
-        arriving
+        incoming
             .iter()
             .filter(|_| is_copied)
             .flat_map(|migration| migration.intervals()),
@@ -110,7 +112,7 @@ fn rebuild(
         return plan.missing;
     };
     store.clone_from(&own_store);
-    if let Some(migration) = arriving {
+    if let Some(migration) = incoming {
         // Replace the migrating intervals with the keys that the plan selects.
         let parts = migration.intervals();
         let mut items = Vec::<KeyValue>::new();
@@ -155,13 +157,16 @@ fn advance_map(map: &mut RangeMap, stores: &Stores) -> Vec<String> {
     let mut lost = Vec::new();
     let mut has_switched = false;
     for (group, store) in stores {
-        let ended = copying.filter(|migration| migration.id == store.last_finished_migration_id());
-        if let Some(migration) = ended {
+        let finished =
+            copying.filter(|migration| migration.id == store.last_finished_migration_id());
+        if let Some(migration) = finished {
+            // The switch happened if the target activated the keys, or the source rejects them as
+            // moved.
             let is_gone = |keys: &Keys| store.check_keys(keys) == Err(StoreError::Moved);
             has_switched |= store.has_received(migration.id)
                 || (*group == migration.source && migration.intervals().iter().any(is_gone));
         }
-        if ended.is_some() || store.last_migration_id() > map.migration_count {
+        if finished.is_some() || store.last_migration_id() > map.migration_count {
             lost.push(format!(
                 "{} is further along in a key migration than this directory's range map, so \
                  migrated keys may be missing",

@@ -98,13 +98,13 @@ impl<'a> NewLeases<'a> {
     }
 
     /// Keeps the leases that a migration of the intervals `taken` would have copied from `store`.
-    /// That store holds the intervals `owned`, and `home` routes to the group in which its clients
+    /// That store holds the intervals `owned`, and `renewal_key` routes to the group in which its clients
     /// renew leases.
     pub fn take(
         &mut self,
         store: &dyn SavedStore,
         owned: &[Keys],
-        home: Option<Payload>,
+        renewal_key: Option<Payload>,
         taken: &[Keys],
     ) -> Result<(), BackupError> {
         let map = self.map;
@@ -124,20 +124,22 @@ impl<'a> NewLeases<'a> {
             }
             Ok(())
         })?;
-        let home_group = home.as_ref().map(|key| map.group_of(key));
+        let renewal_group = renewal_key.as_ref().map(|key| map.group_of(key));
         // Every group that is recovered from this store derives the same mark.
-        let hash = Sha256::digest(&home.unwrap_or_default()[..]);
+        let hash = Sha256::digest(&renewal_key.unwrap_or_default()[..]);
         let mark = u64::from_le_bytes(std::array::from_fn(|index| hash[index])) ^ store.revision();
         for lease in leases {
+            // Skip a lease that has no key or anchor in the taken intervals, unless its clients now
+            // renew it in this group.
             if !needed.contains(&lease.id)
                 && !lease.is_anchored_in(taken)
-                && home_group != Some(self.group)
+                && renewal_group != Some(self.group)
             {
                 continue;
             }
             // An unavailable group that is recovered from the same backup will have a copy too.
             let has_copy = |group: &&u32| {
-                home_group == Some(**group) || lease_groups.contains(&(lease.id, **group))
+                renewal_group == Some(**group) || lease_groups.contains(&(lease.id, **group))
             };
             let groups = self
                 .copies
@@ -180,6 +182,8 @@ impl Candidates {
                 .any(|candidate| candidate.mark() == copy.mark())
         });
         known.chain(current).for_each(|copy| lease.link(copy));
+        // Saved leases with different marks are unrelated, and are linked only if a running group's
+        // copy shows which mark survived.
         if !current.is_empty()
             || saved
                 .iter()

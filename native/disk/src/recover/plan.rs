@@ -96,13 +96,13 @@ impl<'a, S: SavedStore> Planner<'a, S> {
 
     /// Abandons the group's own keys, so that only those of an incoming migration are recovered.
     pub fn discard_own(&mut self) {
-        let arriving = self
+        let incoming = self
             .map
             .incoming_migration(self.group)
             .map(KeyMigration::intervals);
         self.complete = subtract(
             &owned_keys(self.map, self.group),
-            &arriving.unwrap_or_default(),
+            &incoming.unwrap_or_default(),
         );
     }
 
@@ -181,6 +181,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
     #[must_use]
     pub fn plan(&self) -> Plan<'_, S> {
         let bounds = owned_keys(self.map, self.group);
+        // Keys that a migration's source has sealed are newer than the group's own copies.
         let sealed = self
             .sources
             .iter()
@@ -277,7 +278,7 @@ impl<S: SavedStore> Plan<'_, S> {
                     .for_each(|lease| leases.keep(lease));
             }
             if !taken.is_empty() {
-                leases.take(source.store, &source.keys, source.home(), &taken)?;
+                leases.take(source.store, &source.keys, source.renewal_key(), &taken)?;
             }
         }
         Ok(leases.finish())
@@ -286,7 +287,8 @@ impl<S: SavedStore> Plan<'_, S> {
 
 impl<S> Source<'_, S> {
     /// A key that routes to the group in which this store's clients now renew their leases.
-    fn home(&self) -> Option<Payload> {
+    fn renewal_key(&self) -> Option<Payload> {
+        // The DNS prefix always stays in `main`, so it identifies a store of `main`.
         let dns = DNS_PREFIX.as_bytes();
         match self.role {
             Role::Sealed | Role::Partial => None,
@@ -319,11 +321,11 @@ pub fn complete_keys(map: &RangeMap, group: u32, last_finished: u64) -> Vec<Keys
     {
         return Vec::new();
     }
-    let arriving = map
+    let incoming = map
         .incoming_migration(group)
         .filter(|migration| migration.id > last_finished);
     subtract(
         &owned_keys(map, group),
-        &arriving.map(KeyMigration::intervals).unwrap_or_default(),
+        &incoming.map(KeyMigration::intervals).unwrap_or_default(),
     )
 }

@@ -56,14 +56,20 @@ fn map(phase: Option<MigrationPhase>) -> RangeMap {
         source: 1,
         target: 2,
         from: "m".into(),
+        // The range that the split creates. It owns no keys until the switch.
         spare: Some(range(2, "m")),
         ..KeyMigration::default()
     };
     record(&mut map, MigrationEvent::Begin(migration.into()));
     if phase != Some(MigrationPhase::Copying) {
-        let keys = 1;
-        let revision = 9;
-        record(&mut map, MigrationEvent::Switch { keys, revision });
+        // The source had sealed one key, at revision 9.
+        record(
+            &mut map,
+            MigrationEvent::Switch {
+                keys: 1,
+                revision: 9,
+            },
+        );
     }
     if phase.is_none() {
         record(&mut map, MigrationEvent::End);
@@ -93,18 +99,19 @@ fn target_continues_above_revision_of_lost_source() {
 #[test]
 fn migrated_keys_are_kept_or_reported_missing() {
     let step = |step| Command::Migration { id: 1, step };
+    // The source's log, replayed up to each step.
     let parts = range_keys("m", "");
-    let whole = false;
     let steps = [
         Command::put("n", "v"),
         step(MigrationStep::Seal {
             parts,
-            whole,
+            whole: false,
             home: b"a"[..].into(),
         }),
         step(MigrationStep::Drop { fence: true }),
     ];
     let [unsealed, sealed, dropped] = [1, 2, 3].map(|count| store_after(&steps[..count]));
+    // The target's log, replayed up to each step.
     let parts = range_keys("m", "");
     let items = unsealed.range(b"", None, 1).items;
     let leases = Vec::new();
@@ -113,22 +120,23 @@ fn migrated_keys_are_kept_or_reported_missing() {
         step(MigrationStep::Add { leases, items }),
         step(MigrationStep::Keep { revision: 9 }),
     ];
-    let [new, receiving, copied, kept] = [0, 1, 2, 3].map(|count| store_after(&steps[..count]));
+    let [new, receiving, copied, activated] =
+        [0, 1, 2, 3].map(|count| store_after(&steps[..count]));
     let copying = Some(MigrationPhase::Copying);
     let switched = Some(MigrationPhase::Switched);
     // Each case has the map's phase, both stores, the expected warning, and the group that ends up
     // with the key.
     for (phase, source, target, loss, owner) in [
         (copying, &sealed, &copied, None, Some(1)),
-        (copying, &sealed, &kept, Some("further"), Some(2)),
+        (copying, &sealed, &activated, Some("further"), Some(2)),
         (copying, &dropped, &copied, Some("further"), Some(2)),
         (switched, &sealed, &new, None, Some(2)),
         (switched, &sealed, &receiving, None, Some(2)),
-        (switched, &unsealed, &kept, None, Some(2)),
+        (switched, &unsealed, &activated, None, Some(2)),
         (switched, &dropped, &copied, None, Some(2)),
         (switched, &unsealed, &new, Some("missed part"), Some(2)),
         (switched, &dropped, &receiving, Some("missed part"), None),
-        (None, &unsealed, &kept, None, Some(2)),
+        (None, &unsealed, &activated, None, Some(2)),
         (None, &dropped, &copied, Some("missed part"), Some(2)),
         (None, &dropped, &new, Some("missed part"), None),
     ] {
@@ -244,6 +252,8 @@ fn shared_lease(mark: u64, anchors: &str) -> Lease {
 fn saved_leases_are_linked_with_current_copies() {
     let plain = || Lease::new(7, 9);
     let shared = || shared_lease(5, "a m");
+    // Each case has the saved leases, the copies in running groups, and the linked result.
+    // `shared_lease` takes a mark (the identity that all copies share) and anchor keys.
     for (saved, leases, expected) in [
         (vec![plain()], vec![shared()], shared()),
         (vec![shared_lease(4, "a z")], vec![shared()], shared()),
@@ -273,6 +283,7 @@ fn both_halves_of_split_share_restored_lease() {
         planner.add(role, range_keys("a", ""), &saved);
         let copies = LeaseCopies {
             leases: Vec::new(),
+            // The other half of the split.
             unavailable: vec![3 - group],
         };
         planner.plan().leases(&copies).unwrap()
@@ -298,6 +309,8 @@ fn survivor_links_leases_only_for_missed_migrations() {
         step(MigrationStep::Drop { fence: true }),
         leased().remove(0),
     ];
+    // Each case has the source's log, and the mark of its lease 7 afterwards: `None` if the lease
+    // does not exist, and `Some(None)` if it is not shared.
     for (commands, mark) in [
         (vec![], None),
         (leased(), Some(Some(5))),

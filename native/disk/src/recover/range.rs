@@ -136,6 +136,7 @@ pub async fn recover<D: Driver>(
     data: &RecoverySource<D::Backup>,
 ) -> Result<D::Output, RangeRecoveryError<D::Error>> {
     let survivors = survivors(driver, view, range).await?;
+    // Declared before the planner, which borrows them.
     let (survivor, donor);
     let mut planner = Planner::<D::Backup>::new(&view.map, range.group);
     match data {
@@ -164,6 +165,7 @@ pub async fn recover<D: Driver>(
         survivor = best;
         driver.add_stores(&mut planner, &survivor)?;
     }
+    // Keys that were migrating into the range may exist only in the migration's source.
     if let Some(migration) = planner.pending_migration()
         && let Some((head, store)) = save_source(driver, view, migration).await?
     {

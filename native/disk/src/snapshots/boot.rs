@@ -73,7 +73,7 @@ pub fn find<F: Files>(
                 found = Some((meta, store));
                 break;
             }
-            Err(SnapshotError::Corrupt(why)) => corrupt.push(CorruptSnapshot { name, reason: why }),
+            Err(SnapshotError::Corrupt(reason)) => corrupt.push(CorruptSnapshot { name, reason }),
             Err(SnapshotError::Foreign(reason)) => {
                 let reason = format!(
                     "the snapshot {file_name} does not belong to this node: {reason}. The node refuses to \

@@ -108,8 +108,8 @@ impl<F: Files> SnapshotDir<F> {
         {
             names.push((staged_name(last), last));
         }
-        let in_force = self.active()?.into_iter();
-        names.extend(in_force.map(|last| (active_name(last), last)));
+        let active_snapshots = self.active()?.into_iter();
+        names.extend(active_snapshots.map(|last| (active_name(last), last)));
         Ok(names)
     }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const CLUSTER: ClusterId = ClusterId(5);
 
-fn folder(files: &MemFiles) -> SnapshotDir<MemFiles> {
+fn snapshot_dir(files: &MemFiles) -> SnapshotDir<MemFiles> {
     SnapshotDir::new(files.clone(), CLUSTER)
 }
 
@@ -44,7 +44,7 @@ fn snapshot(term: u64, index: u64) -> (SnapshotMeta, Vec<u8>) {
 
 fn write(files: &MemFiles, term: u64, index: u64) -> std::io::Result<()> {
     let (meta, state) = snapshot(term, index);
-    folder(files).write(&meta, &state)
+    snapshot_dir(files).write(&meta, &state)
 }
 
 /// An empty log that starts after index `base`.
@@ -59,7 +59,7 @@ fn log(base: u64, installed: Option<LogId>) -> State {
 /// Returns the last index of the snapshot that startup selects (0 if none is needed, `None` if it
 /// is lost), and the number of corrupt snapshots.
 fn startup_snapshot(files: &MemFiles, log: &State) -> (Option<u64>, usize) {
-    let (found, corrupt_files) = find(&folder(files), log).unwrap();
+    let (found, corrupt_files) = find(&snapshot_dir(files), log).unwrap();
     let found = match found {
         Lookup::NotNeeded => Some(0),
         Lookup::Snapshot(meta, found) => {
@@ -130,7 +130,7 @@ fn any_bit_flip_or_truncation_is_detected() {
     let original = files.bytes(name);
     let is_corrupt = |bytes: Vec<u8>| {
         files.set_bytes(name, bytes);
-        let loaded = folder(&files).load(name, &Store::new()).unwrap();
+        let loaded = snapshot_dir(&files).load(name, &Store::new()).unwrap();
         matches!(loaded, Err(directory::SnapshotError::Corrupt(_)))
     };
     for offset in 0..original.len() {
@@ -178,13 +178,13 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
     let mut state = state;
     state[0] = 9;
     set_length_and_hash(&mut newer, &state);
-    folder(&other_files).write(&newer, &state).unwrap();
+    snapshot_dir(&other_files).write(&newer, &state).unwrap();
     let newer_store = other_files.bytes(&active_name(meta.last));
     // A store of a known version with unknown trailing data.
     let mut unknown = snapshot(1, 100).1;
     unknown.push(0);
     set_length_and_hash(&mut newer, &unknown);
-    folder(&other_files).write(&newer, &unknown).unwrap();
+    snapshot_dir(&other_files).write(&newer, &unknown).unwrap();
     let unknown_content = other_files.bytes(&active_name(meta.last));
 
     for (bytes, expected) in [
@@ -209,7 +209,7 @@ fn foreign_or_newer_snapshot_is_not_treated_as_corrupt() {
             }
             let before = files.names().unwrap();
             for base in [0, 25, 90] {
-                let found = find(&folder(&files), &log(base, installed)).unwrap();
+                let found = find(&snapshot_dir(&files), &log(base, installed)).unwrap();
                 let (Lookup::Incompatible(message), []) = (&found.0, &found.1[..]) else {
                     panic!("{found:?}");
                 };
@@ -227,10 +227,10 @@ fn s3_staged_snapshot_is_used_only_if_installed() {
     let files = MemFiles::default();
     write(&files, 1, 9).unwrap();
     let (meta, state) = snapshot(2, 50);
-    let (mut file, start) = folder(&files).create_incoming(&meta).unwrap();
+    let (mut file, start) = snapshot_dir(&files).create_incoming(&meta).unwrap();
     crate::wal::LogFile::write_at(&mut file, start, &state).unwrap();
     crate::wal::LogFile::sync(&mut file).unwrap();
-    folder(&files).stage(meta.last).unwrap();
+    snapshot_dir(&files).stage(meta.last).unwrap();
     for (log, expected) in [
         (log(3, None), Some(9)),
         (log(3, Some(LogId::new(1, 50))), Some(9)),
@@ -253,12 +253,12 @@ fn s3_staged_snapshot_is_used_only_if_installed() {
 fn installing_missing_snapshot_fails() {
     let files = MemFiles::default();
     let (meta, state) = snapshot(2, 50);
-    let error = folder(&files)
+    let error = snapshot_dir(&files)
         .install(meta.last)
         .expect_err("the file is missing");
     assert!(error.to_string().contains("2:50"), "{error}");
-    folder(&files).write(&meta, &state).unwrap();
-    folder(&files).install(meta.last).unwrap();
+    snapshot_dir(&files).write(&meta, &state).unwrap();
+    snapshot_dir(&files).install(meta.last).unwrap();
 }
 
 /// After any failed operation and crash, either the old or the new snapshot is complete.
@@ -293,9 +293,9 @@ fn snapshot_write_is_atomic() {
 }
 
 /// Forwards the snapshot thread's reports and acknowledgments to the test.
-struct TestListener(Sender<SnapshotEvent>, Sender<ChunkAck>);
+struct TestObserver(Sender<SnapshotEvent>, Sender<ChunkAck>);
 
-impl SnapshotObserver for TestListener {
+impl SnapshotObserver for TestObserver {
     fn report(&self, report: SnapshotEvent) {
         let _ = self.0.send(report);
     }
@@ -321,13 +321,13 @@ fn harness() -> Harness {
     let files = MemFiles::default();
     let (report_sender, reports) = channel();
     let (ack_sender, acks) = channel();
-    let listener = TestListener(report_sender, ack_sender);
+    let observer = TestObserver(report_sender, ack_sender);
     let disk = SnapshotDisk {
-        dir: folder(&files),
+        dir: snapshot_dir(&files),
         path: PathBuf::new(),
         reserve: RESERVE_BYTES,
     };
-    let snapshots = Snapshots::start(disk, listener);
+    let snapshots = Snapshots::start(disk, observer);
     Harness {
         files,
         snapshots,
@@ -486,6 +486,7 @@ fn disk_error_fails_only_the_snapshot() {
             other => panic!("{other:?}"),
         }
     }
+    // Now fail each operation of receiving a snapshot, until one attempt succeeds.
     harness.snapshots.set_active(LogId::new(2, 41));
     for call in 0..5 {
         harness.exchange(2, &meta, 0, &[]);

@@ -176,6 +176,7 @@ impl Content {
         } else {
             size(&group.state.entries)
         };
+        // An installed snapshot or a truncation changes which segments the group still needs.
         if let Some(last) = after {
             self.update_bases(group_id, |_| last.index);
         }
@@ -276,12 +277,12 @@ impl Content {
     /// entries were evicted from memory and so cannot be copied.
     pub fn pinning_group(&self, slack: u64) -> Option<(u32, u64)> {
         let on_disk: u64 = self.segments.iter().map(|segment| segment.bytes).sum();
-        let spare = on_disk.checked_sub(slack)?;
+        let beyond_slack = on_disk.checked_sub(slack)?;
         let sizes = self
             .groups
             .values()
             .map(|group| group.bytes + group.evicted.bytes());
-        if spare <= 2 * sizes.sum::<u64>() {
+        if beyond_slack <= 2 * sizes.sum::<u64>() {
             return None;
         }
         let group = self.group_needing_oldest()?;

@@ -38,6 +38,7 @@ pub(super) fn repair<F>(
         _ => corruption.record,
     };
     let heads = scan_after_corruption(segments, intact, corruption, lost_from)?;
+    // Only groups that changed at or after the corruption have lost anything.
     for head in heads.into_values().filter(|head| head.record >= lost_from) {
         let state = groups.entry(head.group).or_default();
         if state.replica != head.replica {

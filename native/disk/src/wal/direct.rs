@@ -71,7 +71,8 @@ impl Direct {
             file.read_exact_at(&mut aligned(&mut self.buffer)[..present as usize], start)?;
             bypass_cache(file, true)?;
         }
-        let (buffer, mut last_block) = (aligned(&mut self.buffer), [0; BLOCK]);
+        let buffer = aligned(&mut self.buffer);
+        let mut last_block = [0; BLOCK];
         let limit = until.max(end).next_multiple_of(BLOCK as u64);
         while start < limit {
             let chunk = &mut buffer[..(limit - start).min(CHUNK as u64) as usize];
@@ -93,6 +94,7 @@ impl Direct {
     }
 }
 
+/// The [`CHUNK`] bytes of `buffer` that start at a block-aligned address, as direct I/O requires.
 fn aligned(buffer: &mut [u8]) -> &mut [u8] {
     let address = buffer.as_ptr().addr();
     &mut buffer[address.next_multiple_of(BLOCK) - address..][..CHUNK]
@@ -141,6 +143,8 @@ mod tests {
         #[test]
         fn file_holds_written_bytes_then_zeros(
             unsupported: bool,
+            // Each write has a length, the zeros to preallocate, and whether a buffered read
+            // follows.
             writes in prop::collection::vec(
                 (
                     prop_oneof![1..100_usize, Just(BLOCK), 1..3 * BLOCK, CHUNK - BLOCK..CHUNK + BLOCK],

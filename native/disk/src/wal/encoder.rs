@@ -65,9 +65,9 @@ impl Encoder {
     }
 
     /// Encodes the header of a segment that continues the existing WAL.
-    pub fn continue_in(&mut self, name: &str, opening: FileIdentity) {
+    pub fn continue_in(&mut self, name: &str, identity: FileIdentity) {
         let start = FileStart {
-            opening,
+            opening: identity,
             replaces: false,
             heads: self.content.heads().collect(),
         };

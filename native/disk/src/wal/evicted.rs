@@ -61,6 +61,7 @@ mod tests {
             let random_index = Index(rng.between(state.base.0, state.last_index().0 + 1));
             let mut change = Change::default();
             let mut covered = Index(0);
+            // Mostly append. Occasionally install a snapshot, truncate, or compact.
             match rng.below(200) {
                 0 => change.after = Some(LogId::new(1, random_index.0 + 9)),
                 1..4 => change.cut_from = Some(random_index.next()),
@@ -92,6 +93,7 @@ mod tests {
             assert!(evicting.heads().eq(reference.heads()));
             let [all, kept] =
                 [&reference, &evicting].map(|content| content.state(MAIN).unwrap().entries.len());
+            // 4 MiB entries: the copy limit of 64 MiB plus one eviction chunk.
             assert!(kept <= 21);
             if kept < all {
                 evictions += 1;

@@ -15,10 +15,10 @@ impl<F: Files> Wal<F> {
     /// if any. A WAL in an older format moves to a new segment on its first write.
     pub fn open(
         files: F,
-        opening: FileIdentity,
+        identity: FileIdentity,
         sizes: Sizes,
     ) -> Result<(Wal<F>, Option<TornTail>), WalError> {
-        let mut recovered = read(&files, Some(opening))?;
+        let mut recovered = read(&files, Some(identity))?;
         // Corruption, or an older version's `suspect` file, requires rewriting the whole WAL.
         if recovered.end.is_err() || recovered.note.is_some() {
             let groups = recovered.groups()?;
@@ -37,21 +37,21 @@ impl<F: Files> Wal<F> {
             let has_suspect_file = recovered.note.is_some();
             // Avoid holding a large WAL in memory twice.
             drop(recovered);
-            rewrite(&files, opening, sizes, &groups)?;
+            rewrite(&files, identity, sizes, &groups)?;
             drop(groups);
             if has_suspect_file {
                 older_versions::suspect_file::remove(&files)?;
             }
-            recovered = read(&files, Some(opening))?;
+            recovered = read(&files, Some(identity))?;
         }
         let torn = recovered.torn_tail();
-        Ok((Wal::resume(files, opening, sizes, recovered)?, torn))
+        Ok((Wal::resume(files, identity, sizes, recovered)?, torn))
     }
 
     /// Prepares an intact WAL for appending: deletes leftover segments, and reopens the last one.
     fn resume(
         files: F,
-        opening: FileIdentity,
+        identity: FileIdentity,
         sizes: Sizes,
         recovered: RecoveredWal<F::File>,
     ) -> Result<Wal<F>, WalError> {
@@ -84,14 +84,14 @@ impl<F: Files> Wal<F> {
             }
             None => {
                 let (name, file) = create_file(&files, scan.next)?;
-                encoder.continue_in(&name, opening);
+                encoder.continue_in(&name, identity);
                 (name, file, 0, 0)
             }
         };
         sync_dir(&files)?;
         let mut wal = Wal {
             files,
-            opening,
+            opening: identity,
             sizes,
             file,
             name,

@@ -45,7 +45,8 @@ pub(super) fn read<F: Files>(
 ) -> Result<RecoveredWal<F::File>, WalError> {
     let names = names(files)?;
     let last_synced = watermark::read(files, &names)?;
-    let note = SuspectFile::read(files, &names)?;
+    let old_suspect_file = SuspectFile::read(files, &names)?;
+    // The newest rewrite supersedes all segments before it.
     let mut replaced = read_segments(files, names)?;
     let segments = replaced.split_off(replaced.iter().rposition(is_rewrite).unwrap_or(0));
     let mut headers = segments
@@ -74,7 +75,7 @@ pub(super) fn read<F: Files>(
         replaced,
         scan,
         end,
-        note,
+        note: old_suspect_file,
     })
 }
 
@@ -91,6 +92,8 @@ impl<F> RecoveredWal<F> {
     /// A term or vote may have been lost.
     pub fn groups(&self) -> Result<Groups, WalError> {
         let mut groups = self.scan.content.to_groups();
+        // Version 0.1.0 may have saved the term and vote in its `suspect` file, so no head is
+        // needed.
         let has_saved_vote =
             groups.len() == 1 && self.note.is_some_and(SuspectFile::has_latest_vote);
         if let Err(corruption) = &self.end
@@ -99,8 +102,8 @@ impl<F> RecoveredWal<F> {
             let repaired = corruption::repair(&mut groups, &self.segments, &self.scan, corruption);
             repaired.ok_or_else(|| corruption.to_error())?;
         }
-        if let Some(note) = self.note {
-            note.apply(groups.entry(MAIN).or_default())?;
+        if let Some(file) = self.note {
+            file.apply(groups.entry(MAIN).or_default())?;
         }
         Ok(groups)
     }

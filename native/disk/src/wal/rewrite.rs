@@ -16,7 +16,7 @@ use raftwerk_wire::record::{Change, FORMAT, FileIdentity, FileStart, GroupState}
 /// Writes a new WAL that contains exactly these groups.
 pub(crate) fn rewrite<F: Files>(
     files: &F,
-    opening: FileIdentity,
+    identity: FileIdentity,
     sizes: Sizes,
     groups: &Groups,
 ) -> Result<(), WalError> {
@@ -30,7 +30,7 @@ pub(crate) fn rewrite<F: Files>(
         .filter_map(|used| used.checked_add(1));
     let first = first.max().unwrap_or(1);
     let name = segment_name(first);
-    let mut encoder = encode(&name, first, opening, groups);
+    let mut encoder = encode(&name, first, identity, groups);
     let synced = encoder.seal(0, sizes.block);
 
     write_atomically(files, &name, &encoder.buffer)?;
@@ -45,7 +45,7 @@ pub(crate) fn rewrite<F: Files>(
     watermark_file.sync().map_err(what)
 }
 
-fn encode(name: &str, first: u64, opening: FileIdentity, groups: &Groups) -> Encoder {
+fn encode(name: &str, first: u64, identity: FileIdentity, groups: &Groups) -> Encoder {
     let heads = groups.iter().map(|(group, state)| GroupState {
         end: state.base,
         ..state.head(*group, first)
@@ -53,7 +53,7 @@ fn encode(name: &str, first: u64, opening: FileIdentity, groups: &Groups) -> Enc
     let start = FileStart {
         opening: FileIdentity {
             format: FORMAT,
-            ..opening
+            ..identity
         },
         replaces: true,
         heads: heads.collect(),

@@ -93,6 +93,7 @@ impl State {
             return None;
         }
         copy.retain(|entry| entry.id.index <= self.base);
+        // Indexes must be consecutive and terms must not decrease, up to the first existing entry.
         let joined = || {
             copy.iter()
                 .chain(self.entries.first())

@@ -32,6 +32,7 @@ fn entry(term: u64, index: u64, text: &str) -> Entry {
     }
 }
 
+/// A write that optionally votes in `term` and truncates from index `cut`, then appends entries.
 fn write(term: Option<u64>, cut: Option<u64>, append: Vec<Entry>) -> Write {
     Write {
         seq: WriteSeq(0),
@@ -343,6 +344,7 @@ fn acknowledged_writes_survive_any_io_error() {
     let writes = script(30);
     let expected_states = states(&writes);
     each_fault(&writes, |case, acknowledged, _, (_, found)| {
+        // Any prefix of the failed batch of three writes may have survived too.
         let kept = &expected_states[acknowledged..(acknowledged + 4).min(expected_states.len())];
         assert!(kept.contains(&found.state), "{case}, {acknowledged}");
     });

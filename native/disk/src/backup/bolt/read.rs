@@ -99,6 +99,7 @@ impl<R: Read + Seek> Database<R> {
             return Err(INVALID_PAGE);
         }
         let header = self.bytes_at(id * page_size, HEADER)?;
+        // The page header has the ID at offset 0, and the number of overflow pages at offset 12.
         let pages = uint::<4>(&header, 12)? + 1;
         let fits =
             pages <= (page_count - id).min(self.pages_left) && pages * page_size <= MAX_NODE_BYTES;
@@ -118,6 +119,7 @@ impl<R: Read + Seek> Database<R> {
         depth: usize,
         visit: Visit,
     ) -> Result<(), BackupError> {
+        // The page header has the kind at offset 8, and the element count at offset 10.
         let kind = uint::<2>(node, 8)?;
         let count = uint::<2>(node, 10)? as usize;
         let elements = (1..=count).map(|index| index * HEADER);
@@ -133,6 +135,8 @@ impl<R: Read + Seek> Database<R> {
         // Reject overlapping entries, which would let a small file expand to any amount of data.
         let mut end = 0;
         for position in elements {
+            // A leaf element has the key offset at 4, the key length at 8 and the value length at
+            // 12.
             let key_start = position as u64 + uint::<4>(node, position + 4)?;
             let value_start = key_start + uint::<4>(node, position + 8)?;
             let previous_end =
@@ -153,6 +157,7 @@ impl<R: Read + Seek> Database<R> {
 /// Reads the meta page at `offset`. Returns `None` if it is invalid.
 fn meta(file: &mut (impl Read + Seek), offset: u64) -> Result<Option<Meta>, BackupError> {
     let bytes = read(file, offset + HEADER as u64, META + 8)?;
+    // The offsets follow the meta layout in the `bolt` module documentation.
     let meta = Meta {
         page_size: uint::<4>(&bytes, 8)?,
         root: uint::<8>(&bytes, 16)?,

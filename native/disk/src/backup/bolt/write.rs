@@ -83,6 +83,7 @@ impl<V: Value> Layout<V> {
     /// Writes the file.
     pub fn write(&self, mut output: impl Write) -> io::Result<()> {
         let mut id = 0_u64;
+        // Writes the next node, padded to whole pages.
         let mut write = |kind: u16, count: usize, content: Vec<u8>| {
             let pages = (HEADER + content.len()).div_ceil(self.page_size);
             let count = u16::try_from(count).expect("a page holds fewer than 2^16 elements");
@@ -165,6 +166,8 @@ impl<V: Value> Layout<V> {
         self.next_page + root.div_ceil(self.page_size) as u64
     }
 
+    /// Encodes a meta page: magic, version, page size, flags, root bucket, freelist page, page
+    /// count, transaction ID and checksum.
     fn meta(&self, transaction: u64) -> Vec<u8> {
         let mut meta = [MAGIC, VERSION].map(u32::to_le_bytes).concat();
         meta.extend([u32_bytes(self.page_size), [0; 4]].concat());
@@ -176,6 +179,7 @@ impl<V: Value> Layout<V> {
     }
 }
 
+/// Encodes a leaf: fixed-size elements, followed by the keys and values that they point to.
 fn leaf(entries: &[(Vec<u8>, impl Value)], are_buckets: bool) -> Vec<u8> {
     let mut out = vec![0; entries.len() * HEADER];
     for (offset, (key, value)) in (0..).step_by(HEADER).zip(entries) {
@@ -192,6 +196,7 @@ fn leaf(entries: &[(Vec<u8>, impl Value)], are_buckets: bool) -> Vec<u8> {
     out
 }
 
+/// Encodes a branch: fixed-size elements with child page IDs, followed by their keys.
 fn branch(children: &[Child]) -> Vec<u8> {
     let mut out = vec![0; children.len() * HEADER];
     for (offset, (key, page)) in (0..).step_by(HEADER).zip(children) {

@@ -7,7 +7,7 @@ use crate::wal::faulty::{Crash, MemFiles};
 use raftwerk_core::{ClusterId, Entry, NodeId, Term, Write, WriteSeq};
 use raftwerk_wire::record::{HEADER_BYTES, Header, RecordKind};
 
-const OPENING: FileIdentity = FileIdentity {
+const IDENTITY: FileIdentity = FileIdentity {
     format: record::FORMAT,
     cluster: ClusterId(77),
     node: NodeId(1),
@@ -72,16 +72,16 @@ fn log_of(hard_state: HardState, entries: Vec<Entry>) -> MemFiles {
         trim_to: None,
         must_sync: true,
     };
-    records::fixture(OPENING, &[write])
+    records::fixture(IDENTITY, &[write])
 }
 
 /// Returns the data directory, `log` and `ranges/log` of an old node, and the expected groups. The
 /// nested log ends with an interrupted copy. Unless `main` has moved there, it also has an outdated
 /// copy of `main`.
-fn directory(has_moved: bool) -> ([MemFiles; 3], Groups) {
+fn directory(main_is_nested: bool) -> ([MemFiles; 3], Groups) {
     let groups = Groups::from([(MAIN, state(0, 0)), (1, state(2, 0)), (5, state(3, 40))]);
     let outdated = State::default();
-    let (main, ordinary) = match has_moved {
+    let (main, ordinary) = match main_is_nested {
         true => (&groups[&MAIN], &outdated),
         false => (&outdated, &groups[&MAIN]),
     };
@@ -101,39 +101,40 @@ fn directory(has_moved: bool) -> ([MemFiles; 3], Groups) {
             body: EntryBody::Command(bytes[HEADER_BYTES..][..length].into()),
         }
     };
+    // Nine of the ten items: the last copy lacks its entries, as after a crash.
     let items = (1..10).zip(copies.into_iter().flatten());
-    let old = log_of(HardState::default(), items.map(entry).collect());
+    let nested = log_of(HardState::default(), items.map(entry).collect());
     let root = MemFiles::default();
     let log = log_of(ordinary.hard_state, ordinary.entries.clone());
     root.create(NESTED_LOG_FLAG).unwrap();
-    if has_moved {
+    if main_is_nested {
         log.create(&segment_name(MARKER)).unwrap();
     }
-    let dirs = [root, log, old].map(|files| files.crash(Crash::Process));
+    let dirs = [root, log, nested].map(|files| files.crash(Crash::Process));
     (dirs, groups)
 }
 
 fn opened(log: &MemFiles) -> Groups {
-    let (wal, _) = Wal::open(log.clone(), OPENING, SIZES).unwrap();
+    let (wal, _) = Wal::open(log.clone(), IDENTITY, SIZES).unwrap();
     let groups = wal.groups().map(|(group, state)| (group, state.clone()));
     groups.collect()
 }
 
 #[test]
 fn conversion_resumes_after_any_failure() {
-    for has_moved in [false, true] {
+    for main_is_nested in [false, true] {
         // Fail each operation in the data directory (0) and in `log` (1).
         for failing in 0..2 {
             for call in 0.. {
-                let (dirs, groups) = directory(has_moved);
+                let (dirs, groups) = directory(main_is_nested);
                 dirs[failing].fail_after(call);
-                let succeeded = merge(&dirs[0], &dirs[1], &dirs[2], OPENING).is_ok();
+                let succeeded = merge(&dirs[0], &dirs[1], &dirs[2], IDENTITY).is_ok();
                 for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
-                    let [root, log, old] = dirs.each_ref().map(|files| files.crash(mode));
+                    let [root, log, nested] = dirs.each_ref().map(|files| files.crash(mode));
                     // After a successful merge, `convert` deletes the nested log and does not merge
                     // again.
                     if !succeeded {
-                        merge(&root, &log, &old, OPENING).unwrap();
+                        merge(&root, &log, &nested, IDENTITY).unwrap();
                     }
                     assert_eq!(opened(&log), groups, "call {call}, {mode:?}");
                     assert_eq!(root.names().unwrap(), [applied::APPLIED]);
@@ -152,24 +153,26 @@ fn conversion_resumes_after_any_failure() {
 
 #[test]
 fn d7_conversion_needs_space_for_one_copy() {
-    for has_moved in [false, true] {
-        let ([root, log, old], groups) = directory(has_moved);
+    for main_is_nested in [false, true] {
+        let ([root, log, nested], groups) = directory(main_is_nested);
+        // Measure one conversion, then interrupt it twice on a disk with only that much space.
         let before = log.calls();
-        merge(&root, &log, &old, OPENING).unwrap();
+        merge(&root, &log, &nested, IDENTITY).unwrap();
         let space = log.used();
         let calls = log.calls() - before;
         for call in 0..calls {
             for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
-                let (mut dirs, _) = directory(has_moved);
+                let (mut dirs, _) = directory(main_is_nested);
                 dirs[1].set_space(Some(space));
                 for _ in 0..2 {
                     dirs[1].fail_after(call);
                     // The second attempt may need fewer calls, and succeed.
-                    let _ = merge(&dirs[0], &dirs[1], &dirs[2], OPENING);
+                    let _ = merge(&dirs[0], &dirs[1], &dirs[2], IDENTITY);
                     dirs = dirs.each_ref().map(|files| files.crash(mode));
                 }
-                let result = merge(&dirs[0], &dirs[1], &dirs[2], OPENING);
-                result.unwrap_or_else(|err| panic!("{has_moved}, call {call}, {mode:?}: {err}"));
+                let result = merge(&dirs[0], &dirs[1], &dirs[2], IDENTITY);
+                result
+                    .unwrap_or_else(|err| panic!("{main_is_nested}, call {call}, {mode:?}: {err}"));
                 assert_eq!(opened(&dirs[1]), groups, "call {call}, {mode:?}");
             }
         }
@@ -178,8 +181,8 @@ fn d7_conversion_needs_space_for_one_copy() {
 
 #[test]
 fn corrupt_or_incomplete_log_is_not_converted() {
-    let error_message = |[root, log, old]: &[MemFiles; 3]| {
-        let err = merge(root, log, old, OPENING).expect_err("the conversion should fail");
+    let error_message = |[root, log, nested]: &[MemFiles; 3]| {
+        let err = merge(root, log, nested, IDENTITY).expect_err("the conversion should fail");
         assert!(has(root, NESTED_LOG_FLAG).unwrap());
         err.to_string()
     };
@@ -220,8 +223,8 @@ fn released_nested_log_is_converted_once() {
             .values()
             .all(|log| log.hard_state.vote == Some(NodeId(1)))
     );
-    assert!(convert(data, OPENING).unwrap());
-    assert!(!convert(data, OPENING).unwrap() && !data.join(NESTED).exists());
+    assert!(convert(data, IDENTITY).unwrap());
+    assert!(!convert(data, IDENTITY).unwrap() && !data.join(NESTED).exists());
     let after = inspect_log(&ReadOnly(log)).unwrap().groups;
     assert_eq!(after, before);
     let applied = applied::read(&data.join(applied::APPLIED));

@@ -244,6 +244,7 @@ fn discarding_entries_is_crash_safe() {
     let from = Index(end / 2);
     for sizes in [SMALL, ONE_FILE] {
         let files = written(sizes, &writes);
+        // Returns whether the entry was still there to discard.
         let discard = |files: &MemFiles| {
             let (mut wal, found) = open(files, sizes)?;
             let has_entry = found.state.last_index() >= from;

@@ -7,23 +7,23 @@ use raftwerk_wire::record::{Header, Replica};
 
 /// One batch, written with a single fsync.
 #[derive(Clone)]
-enum Step {
+enum Batch {
     Writes(Vec<(u32, Write)>),
     Replica(u32, Replica),
 }
 
-impl Step {
+impl Batch {
     fn perform(&self, wal: &mut Wal<MemFiles>) -> Result<(), WalError> {
         match self {
-            Step::Writes(writes) => wal.append(writes),
-            Step::Replica(group, replica) => wal.set_replica(*group, *replica, vec![]),
+            Batch::Writes(writes) => wal.append(writes),
+            Batch::Replica(group, replica) => wal.set_replica(*group, *replica, vec![]),
         }
     }
 }
 
 /// A random workload, with the expected state of all groups after each record.
 struct Workload {
-    steps: Vec<Step>,
+    steps: Vec<Batch>,
     history: Vec<Groups>,
     /// The position in `history` after each number of steps.
     step_ends: Vec<usize>,
@@ -41,13 +41,13 @@ impl Workload {
         };
         let replica = |id, destroyed| Replica { id, destroyed };
         for group in 1..=ranges {
-            workload.add(Step::Replica(group, replica(1, false)));
+            workload.add(Batch::Replica(group, replica(1, false)));
         }
         let mut rng = Rng::new(seed);
         for round in 0..length {
             if ranges >= 2 && round == length / 2 {
-                workload.add(Step::Replica(2, replica(1, true)));
-                workload.add(Step::Replica(2, replica(4, false)));
+                workload.add(Batch::Replica(2, replica(1, true)));
+                workload.add(Batch::Replica(2, replica(4, false)));
             }
             let mut writes = Vec::new();
             for (group, state) in workload.last() {
@@ -57,16 +57,16 @@ impl Workload {
                 }
             }
             if !writes.is_empty() {
-                workload.add(Step::Writes(writes));
+                workload.add(Batch::Writes(writes));
             }
         }
         workload
     }
 
-    fn add(&mut self, step: Step) {
+    fn add(&mut self, step: Batch) {
         let mut groups = self.last().clone();
         match &step {
-            Step::Replica(group, replica) => {
+            Batch::Replica(group, replica) => {
                 let state = State {
                     replica: *replica,
                     ..State::default()
@@ -74,7 +74,7 @@ impl Workload {
                 groups.insert(*group, state);
                 self.history.push(groups);
             }
-            Step::Writes(writes) => {
+            Batch::Writes(writes) => {
                 for (group, write) in writes {
                     perform(groups.get_mut(group).unwrap(), write);
                     self.history.push(groups.clone());
@@ -113,8 +113,8 @@ impl Workload {
     fn matches_at(&self, found: &Groups, position: usize, steps: usize) -> bool {
         let covered = |group: u32| {
             let batches = self.steps[..steps].iter().filter_map(|step| match step {
-                Step::Writes(writes) => Some(writes),
-                Step::Replica(..) => None,
+                Batch::Writes(writes) => Some(writes),
+                Batch::Replica(..) => None,
             });
             let writes = batches.flatten().filter(|(id, _)| *id == group);
             writes.filter_map(|(_, write)| write.trim_to).max()
@@ -264,6 +264,7 @@ fn d3_lost_vote_prevents_startup() {
     let workload = Workload::new(3, 1, 200, false);
     let files = workload.written(ONE_FILE);
     let name = only_file(&files);
+    // Corrupt records 6 to 99. Later seals no longer repeat the idle group's head.
     let mut bytes = files.bytes(&name);
     let mut offset = 0;
     while let Some(header) = Header::read(&bytes[offset..]) {

@@ -124,10 +124,10 @@ fn wal_with_newer_segment_is_not_repaired() {
     drop(files.create(&newer).unwrap());
     files.set_bytes(&newer, file);
     assert_rejected_unchanged(&files, &newer);
-    let mut damaged = files.bytes(&name);
-    let middle = damaged.len() / 2;
-    damaged[middle] ^= 1;
-    files.set_bytes(&name, damaged);
+    let mut corrupt = files.bytes(&name);
+    let middle = corrupt.len() / 2;
+    corrupt[middle] ^= 1;
+    files.set_bytes(&name, corrupt);
     assert_rejected_unchanged(&files, &newer);
 }
 

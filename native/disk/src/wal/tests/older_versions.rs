@@ -69,7 +69,7 @@ fn d3_format_2_bit_flip_is_repaired_except_in_last_record() {
 }
 
 /// An older version's `suspect` file. `cut` says whether that version finished truncating the log.
-fn note(term: u64, cut: bool) -> SuspectRecord {
+fn suspect_record(term: u64, cut: bool) -> SuspectRecord {
     SuspectRecord {
         suspicion: Suspicion {
             from: Index(1),
@@ -94,11 +94,11 @@ fn d3_suspect_file_is_merged_crash_safely() {
         other => panic!("{other:?}"),
     };
     assert!(!is_repairable(&files) && open(&files, SMALL).is_err());
-    write_file(&files, SUSPECT_FILE, &note(6, false).encode());
+    write_file(&files, SUSPECT_FILE, &suspect_record(6, false).encode());
     assert!(is_repairable(&files));
     let expected = inspect_log(&files).unwrap().main().clone();
-    assert_eq!(expected.hard_state, note(6, false).hard_state);
-    assert_eq!(expected.suspicion, Some(note(6, false).suspicion));
+    assert_eq!(expected.hard_state, suspect_record(6, false).hard_state);
+    assert_eq!(expected.suspicion, Some(suspect_record(6, false).suspicion));
     for call in 0..30 {
         for mode in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
             let copy = files.crash(Crash::Process);
@@ -123,11 +123,11 @@ fn d3_suspect_file_is_used_unless_corrupt_or_foreign() {
         opened
     };
     assert_eq!(
-        open_with_suspect_file(&note(4, true).encode()).ok(),
-        Some(note(4, true).suspicion)
+        open_with_suspect_file(&suspect_record(4, true).encode()).ok(),
+        Some(suspect_record(4, true).suspicion)
     );
-    assert!(open_with_suspect_file(&note(5, false).encode()).is_ok());
-    let foreign = open_with_suspect_file(&note(4, false).encode());
+    assert!(open_with_suspect_file(&suspect_record(5, false).encode()).is_ok());
+    let foreign = open_with_suspect_file(&suspect_record(4, false).encode());
     assert!(matches!(foreign, Err(WalError::ForeignSuspectFile { .. })));
     let unknown = open_with_suspect_file(b"damaged").unwrap();
     assert_eq!((unknown.to, unknown.since), (None, Term(5)));
@@ -137,6 +137,7 @@ fn d3_suspect_file_is_used_unless_corrupt_or_foreign() {
 fn format_1_continues_in_current_format() {
     let all = script(20);
     let files = MemFiles::default();
+    // Build a format 1 segment by hand from the first ten writes.
     let mut bytes = Vec::new();
     let opening = FileIdentity {
         format: 1,

@@ -30,7 +30,10 @@ fn writes() -> Vec<Write> {
     let mut covered = 0;
     for step in 1..60u64 {
         if step % 23 == 0 {
-            (last, term, covered) = (last + 40, term + 1, last + 40);
+            // Install a snapshot 40 entries ahead, from a new leader.
+            last += 40;
+            term += 1;
+            covered = last;
             writes.push(install(term, last, vec![entry(term, last + 1, "behind")]));
             last += 1;
             continue;
