@@ -82,11 +82,8 @@ impl<C> Replica<C> {
             };
             self.snapshots.log_bytes += entry.size();
             // Drop the committed writes that a snapshot has skipped.
-            while self
-                .committed
-                .pop_front_if(|write| write.0 < index)
-                .is_some()
-            {}
+            let is_skipped = |(committed, _): &mut (Index, _)| *committed < index;
+            while self.committed.pop_front_if(is_skipped).is_some() {}
             // If a local client proposed this entry, keep the outcome for its reply.
             if let Some((_, ticket)) = self.committed.pop_front_if(|write| write.0 == index)
                 && let Some(state) = self.waiting.state(ticket)
