@@ -10,6 +10,7 @@
 //! The actions of the fault phase are recorded as a [`Script`], which replays the run exactly.
 
 mod context;
+mod error;
 mod outcome;
 mod recording;
 mod script;
@@ -18,6 +19,7 @@ mod streams;
 mod ticks;
 
 pub use context::{Context, Counters, Phase};
+pub use error::CheckError;
 pub use outcome::{Outcome, check_title};
 pub use script::{LineError, Script, ScriptError};
 pub use streams::{Source, Streams};
@@ -34,7 +36,7 @@ pub trait Plugin {
     fn install(&mut self, _cx: &mut Context) {}
 
     /// Called after every tick of the first three phases. Use [`Context::observe`] to see every event.
-    fn tick(&mut self, _cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, _cx: &mut Context) -> Result<(), CheckError> {
         Ok(())
     }
 
@@ -53,7 +55,7 @@ pub trait Plugin {
     }
 
     /// Runs final checks on the healed cluster.
-    fn finish(&mut self, _cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, _cx: &mut Context) -> Result<(), CheckError> {
         Ok(())
     }
 }
@@ -102,15 +104,15 @@ impl Script {
 }
 
 /// Calls a function, and returns the panic message as an error if it panics.
-pub fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> {
+pub fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, CheckError> {
     catch_unwind(AssertUnwindSafe(function)).map_err(|payload| match payload.downcast::<String>() {
-        Ok(text) => *text,
-        Err(payload) => (*payload.downcast_ref::<&str>().unwrap_or(&"panic")).to_string(),
+        Ok(text) => CheckError::from(*text),
+        Err(payload) => CheckError::from(*payload.downcast_ref::<&str>().unwrap_or(&"panic")),
     })
 }
 
 /// Runs the fault phase, with either random or scripted actions.
-type FaultPhase<'a> = &'a dyn Fn(&mut Runner) -> Result<(), String>;
+type FaultPhase<'a> = &'a dyn Fn(&mut Runner) -> Result<(), CheckError>;
 
 /// Drives one run through its phases.
 struct Runner<'a> {
@@ -129,13 +131,13 @@ impl<'a> Runner<'a> {
             let error = match catch_panic(|| runner.run_phases(faults)) {
                 Ok(result) => result
                     .err()
-                    .map(|message| (outcome::CLUSTER_CHECK, message)),
-                Err(message) => Some((PANIC, message)),
+                    .map(|err| (outcome::CLUSTER_CHECK, err.to_string())),
+                Err(panic) => Some((PANIC, panic.to_string())),
             };
             (runner.observe)(&runner.cx.cluster);
             Outcome::new(runner.script, runner.cx, error)
         });
-        outcome.unwrap_or_else(|message| Outcome::without_state(script.clone(), message))
+        outcome.unwrap_or_else(|panic| Outcome::without_state(script.clone(), panic.to_string()))
     }
 
     fn new(mut script: Script, observe: &'a mut dyn FnMut(&Cluster)) -> Self {
@@ -168,7 +170,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn run_phases(&mut self, faults: FaultPhase) -> Result<(), String> {
+    fn run_phases(&mut self, faults: FaultPhase) -> Result<(), CheckError> {
         for (_, plugin) in &mut self.plugins {
             plugin.install(&mut self.cx);
         }
@@ -195,12 +197,12 @@ impl<'a> Runner<'a> {
     }
 
     /// Runs `work` on the world of `main`, and returns any violation as an error.
-    fn in_main(&mut self, work: impl FnOnce(&mut World)) -> Result<(), String> {
+    fn in_main(&mut self, work: impl FnOnce(&mut World)) -> Result<(), CheckError> {
         self.cx.cluster.in_world(MAIN, |world| {
             work(world);
             world
                 .violation()
-                .map_or(Ok(()), |violation| Err(violation.detail.clone()))
+                .map_or(Ok(()), |violation| Err(violation.detail.clone().into()))
         })
     }
 }

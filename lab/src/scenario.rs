@@ -2,6 +2,7 @@
 
 use crate::linear::{self, Limit, Recorder, Verdict};
 use crate::plugins::trace::Validator;
+use crate::runner::CheckError;
 use raftwerk_sim::World;
 use raftwerk_sim::scenario::{CommandText, Directive, Player, ScenarioFile};
 use std::sync::Arc;
@@ -52,7 +53,10 @@ pub fn run(file: ScenarioFile) -> Result<String, ScenarioFailure> {
     let trace = trace.join("\n") + "\n";
     match result {
         Ok(()) => Ok(trace),
-        Err(message) => Err(ScenarioFailure { message, trace }),
+        Err(err) => Err(ScenarioFailure {
+            message: err.to_string(),
+            trace,
+        }),
     }
 }
 
@@ -64,7 +68,7 @@ fn play(
     checkers: &mut Checkers,
     trace: &mut Vec<String>,
     indent: &str,
-) -> Result<(), String> {
+) -> Result<(), CheckError> {
     loop {
         let directive = player.next(world);
         let lines = player.take_lines();
@@ -76,7 +80,7 @@ fn play(
                 .map_err(|err| format!("step {step}: {}: {err}", CommandText(&action)))?,
             Directive::Step => {
                 if !world.step() {
-                    return Err(format!("step {step}: there are no more events"));
+                    return Err(format!("step {step}: there are no more events").into());
                 }
             }
             Directive::Fork(fork) => {
@@ -99,7 +103,7 @@ fn play(
         checkers.observe(world);
         check_step(world, step)?;
         if world.events() > MAX_EVENTS {
-            return Err(format!("step {step}: more than {MAX_EVENTS} events"));
+            return Err(format!("step {step}: more than {MAX_EVENTS} events").into());
         }
     }
     match linear::check(&checkers.history.history(world), Limit::DEFAULT) {
@@ -111,12 +115,11 @@ fn play(
 }
 
 /// Returns the world's violation, if any, as an error for this step.
-fn check_step(world: &World, step: usize) -> Result<(), String> {
+fn check_step(world: &World, step: usize) -> Result<(), CheckError> {
     match world.violation() {
         None => Ok(()),
-        Some(violation) => Err(format!(
-            "step {step}: {}: {}",
-            violation.check, violation.detail
-        )),
+        Some(violation) => {
+            Err(format!("step {step}: {}: {}", violation.check, violation.detail).into())
+        }
     }
 }

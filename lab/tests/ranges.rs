@@ -1,7 +1,7 @@
 //! Reads through nodes with stale range maps.
 
 use raftwerk_lab::Readers;
-use raftwerk_lab::runner::Streams;
+use raftwerk_lab::runner::{CheckError, Streams};
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::client::ReadMode;
@@ -31,7 +31,7 @@ fn write_and_read(
     mut cluster: Cluster,
     key: &str,
     mode: &'static ReadMode,
-) -> Result<(u64, u64), String> {
+) -> Result<(u64, u64), CheckError> {
     let is_current = |cluster: &Cluster| cluster.view_of(1).map == *cluster.map();
     cluster.wait("node 1 does not learn the map", &is_current)?;
     let node = 1;
@@ -49,14 +49,14 @@ fn write_and_read(
     Ok((readers.completed, readers.redirected))
 }
 
-fn read_with_stale_map(mode: &'static ReadMode) -> Result<(u64, u64), String> {
+fn read_with_stale_map(mode: &'static ReadMode) -> Result<(u64, u64), CheckError> {
     let mut cluster = with_node_3_cut_off();
     cluster.act(Event::add("s", "g", "m"))?;
     cluster.wait("no range", &|cluster| cluster.map().ranges.len() == 2)?;
     write_and_read(cluster, "hat", mode)
 }
 
-fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<(u64, u64), String> {
+fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<(u64, u64), CheckError> {
     let mut cluster = with_node_3_cut_off();
     let name = "r".into();
     let from = 3;
@@ -81,8 +81,12 @@ fn stale_map_read_finds_the_newest_value() {
 /// The simulator's own checks allow a stale read to be old, so only the readers can detect these.
 #[test]
 fn misrouted_and_stale_reads_are_detected() {
-    let violation = read_with_stale_map(&ReadMode::Stale).unwrap_err();
+    let violation = read_with_stale_map(&ReadMode::Stale)
+        .unwrap_err()
+        .to_string();
     assert!(violation.contains("is misrouted"), "{violation}");
-    let violation = read_at_a_retired_replica(&ReadMode::Stale).unwrap_err();
+    let violation = read_at_a_retired_replica(&ReadMode::Stale)
+        .unwrap_err()
+        .to_string();
     assert!(violation.contains("is stale"), "{violation}");
 }

@@ -2,7 +2,7 @@
 
 use raftwerk_kv::Command;
 use raftwerk_lab::profiles::{Driver, Profile, plugin};
-use raftwerk_lab::runner::{Context, Plugin, Script};
+use raftwerk_lab::runner::{CheckError, Context, Plugin, Script};
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_wire::view::NodeCondition::Frozen;
@@ -72,7 +72,7 @@ impl Plugin for Fragile {
         }]
     }
 
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let is_paused = |id| cx.cluster.nodes().any(|node| node == (id, Frozen));
         assert!(
             !is_paused(1) || !is_paused(3),
@@ -186,7 +186,7 @@ mod mutants {
 struct KeyLoss;
 
 impl Plugin for KeyLoss {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         if cx.cluster.now() == 10_000_000 {
             let delete = Command::Delete {
                 key: "j0".as_bytes().into(),

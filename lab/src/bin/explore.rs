@@ -5,6 +5,7 @@
 //! exits with status 1 if a scope exceeds the default state limit, but not if it exceeds an explicit
 //! `--states` limit. With `--json` the last line is a JSON object.
 
+use anyhow::{Error, Result, bail};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, value_parser};
 use raftwerk_lab::explore::{
@@ -62,13 +63,13 @@ struct Options {
 /// The result of one scope's search, or the panic that ended it.
 struct SearchRun {
     scope: &'static str,
-    result: Result<Report, String>,
+    result: Result<Report>,
     seconds: f64,
 }
 
 impl Options {
     /// The scopes to search, with the command-line overrides applied.
-    fn scopes(&self) -> Result<Vec<Scope>, String> {
+    fn scopes(&self) -> Result<Vec<Scope>> {
         let mut selected = if self.broken {
             broken_scopes()
         } else {
@@ -76,7 +77,7 @@ impl Options {
         };
         let is_known = |name: &String| selected.iter().any(|scope| scope.name == name);
         if let Some(unknown) = self.names.iter().find(|name| !is_known(name)) {
-            return Err(format!("unknown scope {unknown}; --list names them"));
+            bail!("unknown scope {unknown}; --list names them");
         }
         if !self.names.is_empty() {
             selected.retain(|scope| self.names.iter().any(|name| name == scope.name));
@@ -202,8 +203,8 @@ fn search(scope: &Scope, states: usize) -> SearchRun {
     SearchRun {
         scope: scope.name,
         result: result.map_err(|panic| match panic.downcast::<String>() {
-            Ok(text) => *text,
-            Err(panic) => (*panic.downcast_ref::<&str>().unwrap_or(&"a panic")).to_string(),
+            Ok(text) => Error::msg(*text),
+            Err(panic) => Error::msg(*panic.downcast_ref::<&str>().unwrap_or(&"a panic")),
         }),
         seconds: started.elapsed().as_secs_f64(),
     }
@@ -285,7 +286,7 @@ fn print_results(options: &Options, runs: &[SearchRun], seconds: f64) {
 fn run_json(run: &SearchRun) -> Value {
     let report = match &run.result {
         Ok(report) => report,
-        Err(panic) => return json!({ "name": run.scope, "panic": panic }),
+        Err(panic) => return json!({ "name": run.scope, "panic": panic.to_string() }),
     };
     let violation = report.violation.as_ref().map(|violation| {
         let steps = violation.path.iter().map(|step| step.action.as_str());

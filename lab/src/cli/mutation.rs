@@ -8,6 +8,7 @@ mod search;
 use crate::mutation::{Lesson, Mutant, lessons, manifest, page};
 use crate::profiles::{GROUP_PROFILES, Profile};
 use crate::runner::check_title;
+use anyhow::anyhow;
 use clap::{Args, Parser, value_parser};
 use raftwerk_sim::{URL_FRAGMENT, statements};
 use search::Outcome;
@@ -172,7 +173,7 @@ fn run(options: &Options) -> (Vec<String>, Value) {
     lessons.retain(|lesson| options.selects(&lesson.mutant));
     errors.extend(lessons.iter().filter_map(Lesson::mismatch));
     if options.mode.write || options.mode.update {
-        errors.extend(save(options, &outcomes).err());
+        errors.extend(save(options, &outcomes).err().map(|err| err.to_string()));
     }
     if options.mode.check && rows.len() == manifest::rows().len() {
         let page = std::fs::read_to_string(page::PATH).unwrap_or_default();
@@ -198,7 +199,7 @@ fn run(options: &Options) -> (Vec<String>, Value) {
 }
 
 /// Rewrites the manifest and its page with the new results.
-fn save(options: &Options, outcomes: &[Outcome]) -> Result<(), String> {
+fn save(options: &Options, outcomes: &[Outcome]) -> anyhow::Result<()> {
     let mut rows = manifest::rows().to_vec();
     for (row, outcome) in rows
         .iter_mut()
@@ -207,7 +208,7 @@ fn save(options: &Options, outcomes: &[Outcome]) -> Result<(), String> {
     {
         *row = outcome.mutant;
     }
-    let write = |path, text| std::fs::write(path, text).map_err(|err| format!("{path}: {err}"));
+    let write = |path, text| std::fs::write(path, text).map_err(|err| anyhow!("{path}: {err}"));
     write(manifest::PATH, manifest::render(&rows))?;
     write(page::PATH, page::render(&rows))
 }

@@ -32,7 +32,7 @@ pub fn main() -> ExitCode {
         _ => Ok(search(&options)),
     };
     result.unwrap_or_else(|err| {
-        eprintln!("{err}");
+        eprintln!("{err:#}");
         ExitCode::from(2)
     })
 }

@@ -11,6 +11,7 @@ mod rows;
 
 use super::{Mutant, SAFETY_CHECKS};
 use crate::linear::{self, Limit, Recorder, Verdict};
+use crate::runner::CheckError;
 use raftwerk_sim::World;
 use raftwerk_sim::scenario::{Directive, Player, ScenarioFile};
 use rows::{ROWS, Row};
@@ -111,7 +112,7 @@ impl Lesson {
         }
         Run {
             failed,
-            stopped: stopped.err(),
+            stopped: stopped.err().map(|err| err.to_string()),
         }
     }
 
@@ -141,14 +142,16 @@ fn play_to_end(
     world: &mut World,
     mut player: Player,
     mut after_event: impl FnMut(&World),
-) -> Result<(), String> {
+) -> Result<(), CheckError> {
     after_event(world);
     loop {
         match player.next(world)? {
             Directive::Act(at, action) => world.act_at(&action, at)?,
             Directive::Step if world.step() => {}
-            Directive::Step => return Err("there are no more events".to_string()),
-            Directive::Fork(fork) => return Err(format!("no branch is played: {}", fork.name)),
+            Directive::Step => return Err("there are no more events".into()),
+            Directive::Fork(fork) => {
+                return Err(format!("no branch is played: {}", fork.name).into());
+            }
             Directive::End => return Ok(()),
         }
         after_event(world);

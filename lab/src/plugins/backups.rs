@@ -3,7 +3,7 @@
 //! A backup must contain each key once, and must equal the ledger at some instant between its start and end.
 
 use super::{BACKUP_CLIENT, ledger::all_items};
-use crate::runner::{Context, Phase, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Phase, Plugin, Source, Streams};
 use raftwerk_core::{Span, Time};
 use raftwerk_disk::backup::{BackupError, BackupHeader, SavedRange, keep_owned_keys, min_revision};
 use raftwerk_disk::recover::plan::{SavedStore, Visitor};
@@ -92,7 +92,7 @@ struct Read {
 }
 
 impl Plugin for Backups {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         if cx.phase != Phase::Faults {
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl Backups {
     }
 
     /// Assembles and checks a finished backup, and keeps it for recoveries.
-    fn complete(cx: &mut Context, running: Running) -> Result<(), String> {
+    fn complete(cx: &mut Context, running: Running) -> Result<(), CheckError> {
         let map = running.map;
         let mut stores = running.copies;
         for (group, store) in &mut stores {
@@ -281,11 +281,11 @@ impl Read {
 fn check(
     stores: &[(u32, Store)],
     ledger_states: &[BTreeMap<Payload, KeyValue>],
-) -> Result<(), String> {
+) -> Result<(), CheckError> {
     let mut saved = BTreeMap::new();
     for item in stores.iter().flat_map(|(_, store)| all_items(store)) {
         if let Some(other) = saved.insert(item.key.clone(), item) {
-            return Err(format!("a backup has a key twice: {other:?}"));
+            return Err(format!("a backup has a key twice: {other:?}").into());
         }
     }
     if ledger_states.contains(&saved) {
@@ -303,21 +303,21 @@ fn check(
         let is_as_saved = |state: &BTreeMap<_, _>| state.get(key) == saved.get(key);
         let first = ledger_states.iter().position(is_as_saved);
         let Some((first, last)) = first.zip(ledger_states.iter().rposition(is_as_saved)) else {
-            return Err(match saved.get(key) {
+            return Err(CheckError::from(match saved.get(key) {
                 Some(item) => format!("a backup has a value of another time: {item:?}"),
                 None => format!("a backup lacks a key: {:?}", ledger_states[0].get(key)),
-            });
+            }));
         };
         let name = Some(String::from_utf8_lossy(key));
         later = later.max((first, name.clone()));
         earlier = earlier.min((last, name));
     }
-    Err(match (later, earlier) {
+    Err(CheckError::from(match (later, earlier) {
         ((first, Some(later)), (last, Some(earlier))) if first > last + 1 => {
             format!(
                 "a backup has a later write, to {later}, and lacks an earlier one, to {earlier}"
             )
         }
         _ => format!("a backup is of no moment: {saved:?}"),
-    })
+    }))
 }

@@ -18,7 +18,7 @@ mod handshake;
 mod host;
 pub mod operator;
 
-use crate::runner::{Context, Counters, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
 use checker::Checker;
 use host::{Flags, Host, Process};
 use raftwerk_core::{Message, NodeId};
@@ -54,7 +54,7 @@ impl Plugin for Bootstrap {
         cx.cluster.delegate_membership();
     }
 
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         with_hosts(cx, Hosts::tick)?;
         self.have_all_joined = cx
             .cluster
@@ -76,13 +76,16 @@ impl Plugin for Bootstrap {
         self.have_all_joined
     }
 
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.tick(cx)
     }
 }
 
 /// Runs `work`, and then adds, stops and starts machines to match the hosts. A platform cannot do that itself.
-fn with_hosts(cx: &mut Context, work: impl FnOnce(&mut Hosts, &mut World)) -> Result<(), String> {
+fn with_hosts(
+    cx: &mut Context,
+    work: impl FnOnce(&mut Hosts, &mut World),
+) -> Result<(), CheckError> {
     let (occupied, events) = cx.cluster.with_platform(|hosts: &mut Hosts, world| {
         work(hosts, world);
         (
@@ -103,7 +106,7 @@ fn with_hosts(cx: &mut Context, work: impl FnOnce(&mut Hosts, &mut World)) -> Re
     counters
         .iter()
         .for_each(|(name, count)| cx.count(name, count));
-    violation.map_or(Ok(()), Err)
+    violation.map_or(Ok(()), |message| Err(message.into()))
 }
 
 /// Identifies a host while its machine and node ID change.

@@ -3,7 +3,7 @@
 //! Every call gets exactly one [`Response`], which is available for one tick.
 
 use super::ledger::awaits_keys;
-use crate::runner::{Context, Phase};
+use crate::runner::{CheckError, Context, Phase};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{CommandResult, Store};
 use raftwerk_node::forward::{RequestError, RetryWindow};
@@ -206,7 +206,7 @@ impl Context {
     }
 
     /// Replaces the responses and events of the previous tick, and delivers the delayed calls that are due.
-    pub(super) fn poll_clients(&mut self) -> Result<(), String> {
+    pub(super) fn poll_clients(&mut self) -> Result<(), CheckError> {
         let now = self.cluster.now();
         let clients = &mut self.clients;
         clients.observations.clear();
@@ -252,7 +252,7 @@ impl Context {
         replica: u64,
         reply: Reply,
         store: Store,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         let Some(call) = self.clients.pending.remove(&id) else {
             return Ok(());
         };
@@ -262,7 +262,9 @@ impl Context {
             (true, Reply::Write(WriteOutcome::Unknown)) => Response::Unknown,
             (false, Reply::Read(Ok(_))) => Response::Read(store),
             (true, Reply::Write(_)) | (false, Reply::Read(_)) => Response::NotExecuted,
-            (_, reply) => return Err(format!("a call gets another call's response: {reply:?}")),
+            (_, reply) => {
+                return Err(format!("a call gets another call's response: {reply:?}").into());
+            }
         };
         self.clients.responses.insert(id, response);
         Ok(())

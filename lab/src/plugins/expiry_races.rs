@@ -1,7 +1,7 @@
 //! Clients whose revocations race with the expiry of a lease. Their leases have no keys, and stay in `main`.
 
 use super::clients::{Response, write};
-use crate::runner::{Context, Phase, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Phase, Plugin, Source, Streams};
 use raftwerk_kv::{Command, CommandResult, SessionTag, Store};
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::node::MAIN;
@@ -40,7 +40,7 @@ impl Regrants {
 }
 
 impl Plugin for Regrants {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let now = cx.cluster.now();
         if let Some((write, store)) = self.call.and_then(|call| applied(cx, call))
             && matches!(write.result, CommandResult::LeaseGranted { .. })
@@ -57,7 +57,8 @@ impl Plugin for Regrants {
             return Err(format!(
                 "a re-granted lease expires early: after {} µs",
                 now - self.sent_at
-            ));
+            )
+            .into());
         }
         if cx.phase == Phase::Faults && now >= self.next_regrant_at {
             send(cx, revocation(REGRANTED_LEASE));
@@ -82,7 +83,7 @@ pub struct RejectedRevocations {
 }
 
 impl Plugin for RejectedRevocations {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let now = cx.cluster.now();
         self.calls.retain(|(_, sent_at)| now < sent_at + TTL / 3);
         for (call, sent_at) in &self.calls {
@@ -103,7 +104,8 @@ impl Plugin for RejectedRevocations {
             return Err(format!(
                 "rejected revocations defer an expiry: {} after its deadline",
                 self.late_revocations
-            ));
+            )
+            .into());
         }
         let Some(store) = leader_store(cx).filter(|_| cx.phase == Phase::Faults) else {
             return Ok(());

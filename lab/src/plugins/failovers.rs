@@ -1,7 +1,7 @@
 //! Leader changes in any group: failover hints, leadership transfers, and faults that target a leader.
 
 use super::schedule::{Choice, Picker, Schedule};
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Action, Stream};
@@ -17,7 +17,7 @@ impl Hints {
 }
 
 impl Plugin for Hints {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         if !cx.is_under_load() {
             return Ok(());
         }
@@ -58,7 +58,7 @@ impl Transfers {
 }
 
 impl Plugin for Transfers {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for group in cx.cluster.groups() {
             if cx.is_under_load()
                 && self.0.below(60) == 0

@@ -1,7 +1,7 @@
 //! Random machine and network faults.
 
 use super::schedule::{Choice, Picker, Schedule};
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::Action::{Clog, Cut, Restore, ResumeDisk, SetClockRate, StallDisk, Unclog};
 use raftwerk_sim::ranges::{Event, TICK};
@@ -110,7 +110,7 @@ impl Corruption {
 }
 
 impl Plugin for Corruption {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let main = cx.cluster.group(MAIN);
         let rafts = cx.cluster.nodes().filter_map(|(id, _)| main.raft(id));
         let suspects = rafts.filter(|raft| raft.view().suspect().is_some()).count();

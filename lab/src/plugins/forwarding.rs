@@ -4,7 +4,7 @@
 //! response must come from its own log entry.
 
 use super::clients::{Response, pick, write};
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_kv::{Command, CommandResult, Request};
 use raftwerk_node::forward::{ELECTION_WAIT, Effect, RetryWindow};
 use raftwerk_node::node::Call;
@@ -65,7 +65,7 @@ impl ForwardedWrites {
 }
 
 impl Plugin for ForwardedWrites {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for (_, entry, result) in cx.clients.applied() {
             if !matches!(result, CommandResult::Rejected(_))
                 && let Ok(request) = Request::decode(entry)
@@ -89,7 +89,7 @@ impl Plugin for ForwardedWrites {
 
 impl Write {
     /// Checks a write's executions so far, and its response if one has arrived.
-    fn check(&mut self, response: Option<Response>) -> Result<(), String> {
+    fn check(&mut self, response: Option<Response>) -> Result<(), CheckError> {
         match response {
             Some(Response::NotExecuted) => self.is_rejected = true,
             Some(Response::Written(write, _)) => match &write.result {
@@ -100,15 +100,18 @@ impl Write {
                 result => {
                     return Err(format!(
                         "a call gets another call's response: {result:?} for {self:?}"
-                    ));
+                    )
+                    .into());
                 }
             },
             _ => {}
         }
         match self.results.len() {
-            1.. if self.is_rejected => Err(format!("a rejected write is executed: {self:?}")),
+            1.. if self.is_rejected => {
+                Err(format!("a rejected write is executed: {self:?}").into())
+            }
             2.. if self.effect == Effect::Once => {
-                Err(format!("a key gets one write twice: {self:?}"))
+                Err(format!("a key gets one write twice: {self:?}").into())
             }
             _ => Ok(()),
         }

@@ -9,7 +9,7 @@
 
 use super::clients::{Response, leader_read, write};
 use super::ledger::{Incarnation, LedgerChecker};
-use crate::runner::{Context, Plugin};
+use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_kv::Command;
 use raftwerk_node::node::MAIN;
 use raftwerk_node::{ReadSubject, Request};
@@ -27,7 +27,7 @@ const MAX_TRANSFER_DELAY: u64 = 1_000_000;
 pub struct LeaseFailovers;
 
 impl Plugin for LeaseFailovers {
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         LedgerChecker.tick(cx)?;
         match cx.seed % 3 {
             0 => check_renewal_during_transfer(cx)?,
@@ -45,7 +45,7 @@ impl Plugin for LeaseFailovers {
             .find(|lease| !cx.ledger.leases.has_ended(**lease))
         {
             if cx.cluster.now() > deadline {
-                return Err(format!("leader changes keep a lease alive: {lease}"));
+                return Err(format!("leader changes keep a lease alive: {lease}").into());
             }
             transfer_leadership(cx, cx.seed % 3 == 1)?;
         }
@@ -53,7 +53,7 @@ impl Plugin for LeaseFailovers {
     }
 }
 
-fn grant(cx: &mut Context, ttl: u64) -> Result<i64, String> {
+fn grant(cx: &mut Context, ttl: u64) -> Result<i64, CheckError> {
     let lease = cx.clients.next_id().cast_signed();
     let seconds = ttl / 1_000_000;
     cx.ledger.leases.register(lease, seconds);
@@ -61,12 +61,12 @@ fn grant(cx: &mut Context, ttl: u64) -> Result<i64, String> {
     Ok(lease)
 }
 
-fn renew(cx: &mut Context, lease: i64) -> Result<(), String> {
+fn renew(cx: &mut Context, lease: i64) -> Result<(), CheckError> {
     start_ttl(cx, lease, &leader_read(cx, ReadSubject::Renewal(lease)))
 }
 
 /// Retries a grant or a renewal until it is acknowledged.
-fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), String> {
+fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), CheckError> {
     let sent_at = cx.ledger.leases.now;
     let mut call = None;
     run_until(cx, |cx| {
@@ -87,7 +87,7 @@ fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), Stri
 }
 
 /// The TTLs that a leader logs for its successor must not undo a later renewal.
-fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), String> {
+fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), CheckError> {
     let lease = grant(cx, TTL)?;
     renew(cx, lease)?;
     sleep(cx, 2 * PAUSE)?;
@@ -98,7 +98,7 @@ fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), String> {
 
 /// Restarts the leader, and asks its successor to transfer back at once. The successor must first pass on
 /// the remaining TTLs, which the restarted node no longer knows.
-fn check_transfer_after_election(cx: &mut Context) -> Result<(), String> {
+fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     let counts = |cx: &Context| cx.cluster.group(MAIN).counts();
     let before = counts(cx);
     // A node that started from a snapshot resets all TTLs, unless it has since applied a logged renewal.
@@ -130,7 +130,7 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), String> {
     {
         cx.count("transfers.delayed_after_election", is_delayed.into());
         if !cx.ledger.leases.has_ended(lease) {
-            return Err(format!("a leadership transfer resets a TTL: lease {lease}"));
+            return Err(format!("a leadership transfer resets a TTL: lease {lease}").into());
         }
     }
     Ok(())
@@ -144,7 +144,7 @@ fn request_transfer(cx: &mut Context, to: Option<u64>) {
 
 /// Crashes the leader, and isolates all other nodes for a TTL. Clients must still get a chance to
 /// renew.
-fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), String> {
+fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), CheckError> {
     // Lets the followers apply the grants.
     sleep(cx, PAUSE)?;
     leases.retain(|lease| cx.ledger.leases.time_left(*lease) > TTL / 2);
@@ -162,13 +162,13 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), String> {
         .iter()
         .find(|lease| cx.ledger.leases.has_ended(**lease))
     {
-        Some(lease) => Err(format!("a lease expires before it can be renewed: {lease}")),
+        Some(lease) => Err(format!("a lease expires before it can be renewed: {lease}").into()),
         None => Ok(()),
     }
 }
 
 /// Transfers leadership to the next voter in ID order, optionally restarting that voter first.
-fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
+fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), CheckError> {
     let node = leader(cx);
     let voters = cx.cluster.group(MAIN).members().voters;
     let next = voters
@@ -208,7 +208,7 @@ fn leader(cx: &Context) -> u64 {
     cx.leader(MAIN).expect("a leader has granted the leases").1
 }
 
-fn sleep(cx: &mut Context, duration: u64) -> Result<(), String> {
+fn sleep(cx: &mut Context, duration: u64) -> Result<(), CheckError> {
     let end = cx.cluster.now() + duration;
     run_until(cx, |cx| cx.cluster.now() >= end)
 }
@@ -217,7 +217,7 @@ fn sleep(cx: &mut Context, duration: u64) -> Result<(), String> {
 fn run_until(
     cx: &mut Context,
     mut is_done: impl FnMut(&mut Context) -> bool,
-) -> Result<(), String> {
+) -> Result<(), CheckError> {
     let deadline = cx.cluster.now() + HEALING_TIME;
     while !is_done(cx) {
         if cx.cluster.now() > deadline {

@@ -7,7 +7,7 @@
 
 use super::clients::{Response, leader_read, pick, write};
 use super::ledger::Incarnation;
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_kv::{
     Command, CommandResult, LeaseStep, Operation, Put, SharedLease, Store, StoreError, Transaction,
 };
@@ -103,7 +103,7 @@ impl Leases {
 }
 
 impl Plugin for Leases {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for client in &mut self.0 {
             if let Some(response) = client.call.and_then(|call| cx.clients.response(call)) {
                 client.on_response(cx, response)?;
@@ -125,7 +125,7 @@ impl Plugin for Leases {
         !cx.ledger.leases.has_guarantees()
     }
 
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let have_expired = |cluster: &Cluster| {
             let groups = cluster
                 .map()
@@ -140,7 +140,7 @@ impl Plugin for Leases {
         };
         cx.cluster
             .wait("an abandoned lease does not end", &have_expired)
-            .map_err(String::from)
+            .map_err(CheckError::from)
     }
 }
 
@@ -236,7 +236,7 @@ impl Client {
     }
 
     /// Completes the current step, and schedules the next. A failed request abandons the operation.
-    fn on_response(&mut self, cx: &mut Context, response: Response) -> Result<(), String> {
+    fn on_response(&mut self, cx: &mut Context, response: Response) -> Result<(), CheckError> {
         self.call = None;
         match (self.plan.pop(), response) {
             (Some(Step::Revoked(_)), _) => self.check_revocation(cx)?,
@@ -267,7 +267,7 @@ impl Client {
         cx: &mut Context,
         step: Step,
         result: &CommandResult,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         match (step, result) {
             (Step::Grant { .. }, CommandResult::LeaseGranted { lease, .. })
                 if *lease == self.lease =>
@@ -311,7 +311,7 @@ impl Client {
                 CommandResult::LeasesRevoked { .. } | CommandResult::Compared { .. },
             ) => {}
             (_, CommandResult::Rejected(_)) => self.plan.clear(),
-            _ => return Err(format!("a call gets another call's response: {result:?}")),
+            _ => return Err(format!("a call gets another call's response: {result:?}").into()),
         }
         Ok(())
     }
@@ -322,7 +322,7 @@ impl Client {
         cx: &mut Context,
         step: Step,
         store: Option<&Store>,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         match store {
             Some(store) => self
                 .search
@@ -355,7 +355,7 @@ impl Client {
     }
 
     /// Handles a "lease not found" result, which is a violation if the home group still has the lease.
-    fn check_not_found(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn check_not_found(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.plan.clear();
         // A migration may be about to deliver the lease.
         if self.map.migration.is_some() || self.has_raced_with_migration(cx) {
@@ -370,13 +370,13 @@ impl Client {
             .get(&self.home)
             .and_then(|store| store.lease(self.lease))
         {
-            Some(lease) => Err(format!("a live lease is not found: {lease:?}")),
+            Some(lease) => Err(format!("a live lease is not found: {lease:?}").into()),
             None => Ok(()),
         }
     }
 
     /// Records a successful renewal. No copy may be missing while the lease has time left.
-    fn check_renewal(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn check_renewal(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let lease = self.lease;
         let search = &self.search;
         let predates_recovery = cx.ledger.leases.predates_recovery(lease);
@@ -390,7 +390,7 @@ impl Client {
         }
         self.has_lease = search.overlaps_migration(&self.map) || self.has_raced_with_migration(cx);
         if !self.has_lease && !predates_recovery && cx.ledger.leases.time_left(lease) > 0 {
-            return Err(format!("lease {lease} has lost a copy: {search:?}"));
+            return Err(format!("lease {lease} has lost a copy: {search:?}").into());
         }
         Ok(())
     }
@@ -420,7 +420,7 @@ impl Client {
     }
 
     /// Checks that a completed revocation has deleted all of the lease's keys.
-    fn check_revocation(&self, cx: &mut Context) -> Result<(), String> {
+    fn check_revocation(&self, cx: &mut Context) -> Result<(), CheckError> {
         // An overlapping migration deletes its sealed keys only when it ends.
         if self.has_raced_with_migration(cx) {
             return Ok(());
@@ -432,10 +432,10 @@ impl Client {
         self.check_no_keys(cx, "a key outlives the revocation of its lease")
     }
 
-    fn check_no_keys(&self, cx: &Context, violation: &str) -> Result<(), String> {
+    fn check_no_keys(&self, cx: &Context, violation: &str) -> Result<(), CheckError> {
         match cx.ledger.key_of_lease(self.lease) {
             Some(item) if !cx.ledger.leases.predates_recovery(self.lease) => {
-                Err(format!("{violation}: {item:?}"))
+                Err(format!("{violation}: {item:?}").into())
             }
             _ => Ok(()),
         }

@@ -9,7 +9,7 @@ mod leases;
 pub use leases::Incarnation;
 
 use crate::plugins::LATEST;
-use crate::runner::{Context, Plugin};
+use crate::runner::{CheckError, Context, Plugin};
 use leases::LeaseLedger;
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
 use raftwerk_node::node::MAIN;
@@ -53,13 +53,13 @@ pub struct Ledger {
 pub struct LedgerChecker;
 
 impl Plugin for LedgerChecker {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         cx.poll_clients()?;
         cx.ledger.follow(&cx.cluster)?;
         cx.ledger.leases.follow(&cx.cluster, &cx.clients)
     }
 
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.tick(cx)?;
         cx.count("leases.ended", cx.ledger.leases.count_ended());
         let writes = &cx.ledger.writes_before_switch;
@@ -73,7 +73,7 @@ impl Plugin for LedgerChecker {
 
 impl Ledger {
     /// Checks new changes. A key can migrate within one tick, so the groups are merged by revision.
-    pub fn follow(&mut self, cluster: &Cluster) -> Result<(), String> {
+    pub fn follow(&mut self, cluster: &Cluster) -> Result<(), CheckError> {
         self.processed.resize(cluster.groups().len(), 0);
         let views = Vec::from_iter(cluster.groups().map(|group| cluster.group(group)));
         while let Some((group, change)) = cluster
@@ -154,7 +154,12 @@ impl Ledger {
     }
 
     /// Checks that a change continues its key's history, and records it.
-    fn add(&mut self, cluster: &Cluster, group: u32, change: ModelChange) -> Result<(), String> {
+    fn add(
+        &mut self,
+        cluster: &Cluster,
+        group: u32,
+        change: ModelChange,
+    ) -> Result<(), CheckError> {
         let ModelChange {
             before,
             after,
@@ -196,7 +201,7 @@ impl Ledger {
             return Err(format!(
                 "{key} {problem}: group {group} makes {change:?}; since revision {since} it was {known:?} in \
                  group {owner:?}"
-            ));
+            ).into());
         }
         history.owner = after.map(|_| group);
         history.revision = revision;
@@ -223,7 +228,7 @@ impl Ledger {
     }
 
     /// Between migrations, each key must be in the group that the map routes it to.
-    fn check_owners(&self, cluster: &Cluster) -> Result<(), String> {
+    fn check_owners(&self, cluster: &Cluster) -> Result<(), CheckError> {
         for (key, history) in self
             .keys
             .iter()
@@ -236,9 +241,7 @@ impl Ledger {
             if !is_routed_to_owner {
                 let key = String::from_utf8_lossy(key);
                 let owner = history.owner;
-                return Err(format!(
-                    "{key} is lost in a migration; its group is {owner:?}"
-                ));
+                return Err(format!("{key} is lost in a migration; its group is {owner:?}").into());
             }
         }
         Ok(())

@@ -4,7 +4,7 @@
 //! acknowledged writes, so it ends the history of its keys.
 
 use crate::linear::{self, Limit, Operation, Outcome, Recorder, Verdict};
-use crate::runner::{Context, Plugin};
+use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_sim::ranges::TICK;
 use raftwerk_wire::ranges::RangeMap;
 use raftwerk_wire::view::show_bytes;
@@ -34,7 +34,7 @@ impl Plugin for Linearizability {
         });
     }
 
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let groups = cx.cluster.incarnations().map(|group| group.incarnation());
         for group in groups.filter(|(_, recoveries)| *recoveries > 0) {
             let recovery = || (cx.cluster.now() - TICK, cx.cluster.map().clone());
@@ -43,7 +43,7 @@ impl Plugin for Linearizability {
         Ok(())
     }
 
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let mut history = Vec::new();
         for group in cx.cluster.incarnations() {
             if let Some(recorder) = self.recorders.borrow().get(&group.incarnation()) {

@@ -2,7 +2,7 @@
 
 use super::clients::{Response, local_read, pick};
 use super::ledger::items_at;
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_kv::{Keys, Range, Store};
 use raftwerk_sim::Stream;
 
@@ -41,7 +41,7 @@ impl Lists {
 }
 
 impl Plugin for Lists {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         if let Some(list) = self.pending.take() {
             match cx.clients.response(list.call) {
                 Some(Response::Read(store)) if store.check_keys(&list.keys).is_ok() => {
@@ -59,20 +59,21 @@ impl Plugin for Lists {
 
 impl List {
     /// Checks that the response is not stale, and matches the reference store at its revision.
-    fn check(self, cx: &mut Context, store: &Store) -> Result<(), String> {
+    fn check(self, cx: &mut Context, store: &Store) -> Result<(), CheckError> {
         let revision = store.revision();
         let min_revision = self.min_revision;
         if revision < min_revision {
-            return Err(format!(
-                "a list is stale: revision {revision} after {min_revision}"
-            ));
+            return Err(
+                format!("a list is stale: revision {revision} after {min_revision}").into(),
+            );
         }
         let expected = items_at(&cx.cluster, self.group, &self.keys, revision);
         let items = store.read(&Range::of(self.keys)).map(|page| page.items);
         if items.as_ref() != Ok(&expected) {
             return Err(format!(
                 "a list is wrong: {items:?} instead of {expected:?} at revision {revision}"
-            ));
+            )
+            .into());
         }
         cx.count("reads.lists", 1);
         Ok(())

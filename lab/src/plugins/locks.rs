@@ -8,7 +8,7 @@ mod handler;
 
 use super::clients::{Response, write};
 use super::ledger::{Incarnation, items_at};
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use handler::{Handler, Job, Outcome};
 use raftwerk_kv::{Command, CommandResult, KeyValue, Keys, Operation, Request};
 use raftwerk_node::locks::{KeyUpdate, Waiter, queue_head, revision_of};
@@ -51,7 +51,7 @@ enum State {
 }
 
 impl Plugin for Locks {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         if self.name.is_empty() {
             let prefixes = cx.key_prefixes();
             let Some(prefix) = prefixes.get(prefixes.len() * 2 / 3) else {
@@ -133,7 +133,7 @@ impl Locks {
     }
 
     /// Checks one client, and starts its next call when that is due.
-    fn advance(&mut self, cx: &mut Context, index: usize) -> Result<(), String> {
+    fn advance(&mut self, cx: &mut Context, index: usize) -> Result<(), CheckError> {
         let Client {
             state,
             lease,
@@ -241,7 +241,7 @@ impl Locks {
         cx: &mut Context,
         index: usize,
         outcome: Outcome,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         let client = &mut self.clients[index];
         client.next_call_at = cx.cluster.now();
         match outcome {
@@ -257,7 +257,7 @@ impl Locks {
                 // The response to an expired holder may arrive after its successor's.
                 if grant != self.last_grant && !cx.ledger.leases.has_ended(client.lease) {
                     if token <= last {
-                        return Err(format!("a fencing token falls from {last} to {token}"));
+                        return Err(format!("a fencing token falls from {last} to {token}").into());
                     }
                     self.last_grant = grant;
                 }
@@ -278,11 +278,15 @@ impl Locks {
 }
 
 /// Checks that the oldest key in the queue belongs to `lease`.
-fn check_first<'a>(queue: impl Iterator<Item = &'a KeyValue>, lease: i64) -> Result<(), String> {
+fn check_first<'a>(
+    queue: impl Iterator<Item = &'a KeyValue>,
+    lease: i64,
+) -> Result<(), CheckError> {
     match queue.min_by_key(|item| item.create_revision) {
         Some(first) if first.lease == lease => Ok(()),
         first => Err(format!(
             "a lock holder is not first in the queue: lease {lease} is behind {first:?}"
-        )),
+        )
+        .into()),
     }
 }

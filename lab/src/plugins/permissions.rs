@@ -8,7 +8,7 @@ mod shared_leases;
 
 use super::clients::{Response, TIMEOUT, pick, write};
 use super::users::{AccessHistory, is_allowed_by, is_granted};
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, CommandResult, Keys, Operation, Put, Store, Transaction};
 use raftwerk_node::access::{
@@ -73,7 +73,7 @@ pub struct Permissions {
 }
 
 impl Plugin for Permissions {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.check_applied(cx)?;
         self.acknowledge(cx);
         let bob = self.bob();
@@ -96,7 +96,9 @@ impl Plugin for Permissions {
                 }
                 (Some(Response::Read(store)), Pending::Renewal(lease, epoch)) => {
                     if epoch == self.history.epoch() && store.keys_of_lease(lease).count() > 0 {
-                        return Err(format!("a lease is renewed without permission: {lease}"));
+                        return Err(
+                            format!("a lease is renewed without permission: {lease}").into()
+                        );
                     }
                 }
                 (Some(Response::NotExecuted), Pending::Renewal(..)) => {
@@ -283,7 +285,7 @@ impl Permissions {
         mut read: Read,
         key: &str,
         store: &Store,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         let value = store.get(key.as_bytes()).map(|item| item.value);
         let written =
             value.and_then(|bytes| str::from_utf8(&bytes).ok()?.split(' ').next()?.parse().ok());
@@ -323,7 +325,7 @@ impl Permissions {
     }
 
     /// Fails if outdated permissions decided a read differently than the required epoch would have.
-    fn check_read(&self, cx: &mut Context, read: Read, main: &Store) -> Result<(), String> {
+    fn check_read(&self, cx: &mut Context, read: Read, main: &Store) -> Result<(), CheckError> {
         let access = Settings::of(main).access;
         let is_allowed = is_allowed_by(&access, |permissions| {
             permissions.keys(PermissionType::Read, &Keys::all())
@@ -336,7 +338,7 @@ impl Permissions {
             let verb = if is_allowed { "allow" } else { "deny" };
             return Err(format!(
                 "stale permissions {verb} a read: of group {group} at S{node}, by epoch {used} instead of {epoch}"
-            ));
+            ).into());
         }
         if group != MAIN {
             cx.count("permissions.range_reads_allowed", is_allowed.into());
@@ -346,7 +348,7 @@ impl Permissions {
     }
 
     /// Tracks applied notices, and fails if one of Bob's revocations deleted a key.
-    fn check_applied(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn check_applied(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let mut revoked = 0;
         for (seen, entry, answer) in cx.clients.applied() {
             self.history.observe(seen);
@@ -372,7 +374,8 @@ impl Permissions {
                     let group = seen.group;
                     return Err(format!(
                         "a revocation deletes a key without permission: {key} in group {group}"
-                    ));
+                    )
+                    .into());
                 }
                 revoked += count;
             }

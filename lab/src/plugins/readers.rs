@@ -4,7 +4,7 @@
 //! from the group that owned the key when the read started, unless the key migrated in between. It must
 //! also be at least as new as every write or read of that key that had completed by then.
 
-use crate::runner::{Context, Phase, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Phase, Plugin, Source, Streams};
 use raftwerk_kv::{Keys, Store};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, WRITER_CLIENTS};
@@ -127,12 +127,12 @@ impl Readers {
     ///
     /// # Errors
     /// If a check fails.
-    pub fn wait(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+    pub fn wait(&mut self, cluster: &mut Cluster) -> Result<(), CheckError> {
         // This terminates because every client has a timeout.
         while self.pending.iter().any(Option::is_some) {
             cluster.tick();
             if let Some(violation) = cluster.violation() {
-                return Err(violation.to_string());
+                return Err(violation.into());
             }
             self.check_responses(cluster)?;
         }
@@ -140,7 +140,7 @@ impl Readers {
     }
 
     /// Checks that every range serves reads after healing.
-    fn read_every_range(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+    fn read_every_range(&mut self, cluster: &mut Cluster) -> Result<(), CheckError> {
         self.wait(cluster)?;
         let nodes: Vec<u64> = cluster.nodes().map(|(id, _)| id).collect();
         for ranges in cluster.map().ranges.clone().chunks(READERS) {
@@ -152,7 +152,7 @@ impl Readers {
             self.wait(cluster)?;
             if self.completed < expected {
                 let view = cluster.view();
-                return Err(format!("a read after healing gets no response: {view:?}"));
+                return Err(format!("a read after healing gets no response: {view:?}").into());
             }
         }
         Ok(())
@@ -166,13 +166,13 @@ impl Readers {
         self.pending[reader] = is_sent.then_some(read);
     }
 
-    fn check_responses(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+    fn check_responses(&mut self, cluster: &mut Cluster) -> Result<(), CheckError> {
         (0..READERS).try_for_each(|reader| self.complete(cluster, reader))
     }
 
     /// Completes a reader's read if it has a response. A read that reached the wrong group is
     /// redirected.
-    fn complete(&mut self, cluster: &mut Cluster, reader: usize) -> Result<(), String> {
+    fn complete(&mut self, cluster: &mut Cluster, reader: usize) -> Result<(), CheckError> {
         let has_ended = |read: &mut Read| cluster.group(read.group).is_idle(client(reader));
         let Some(read) = self.pending[reader].take_if(has_ended) else {
             return Ok(());
@@ -215,7 +215,7 @@ impl Plugin for Readers {
         }
     }
 
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for group in &cx.recovered {
             self.forget(&cx.cluster, *group);
         }
@@ -226,7 +226,7 @@ impl Plugin for Readers {
         Ok(())
     }
 
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         cx.count("reads.completed", self.completed);
         cx.count("reads.redirected", self.redirected);
         self.read_every_range(&mut cx.cluster)
@@ -235,7 +235,7 @@ impl Plugin for Readers {
 
 impl Read {
     /// Checks that the right group responded, and that the revision is not stale.
-    fn check(&self, cluster: &Cluster, revision: u64) -> Result<(), String> {
+    fn check(&self, cluster: &Cluster, revision: u64) -> Result<(), CheckError> {
         let Read {
             key,
             group,
@@ -250,13 +250,13 @@ impl Read {
         {
             return Err(format!(
                 "a {mode} read is misrouted: group {group} responds for {key}, which is in group {owner}"
-            ));
+            ).into());
         }
         if revision < *min_revision {
             return Err(format!(
                 "a {mode} read is stale: {key} has revision {revision} in group {group}, but had revision \
                  {min_revision} before"
-            ));
+            ).into());
         }
         Ok(())
     }

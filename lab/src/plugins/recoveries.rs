@@ -7,7 +7,7 @@ mod task;
 
 use super::backups::Backup;
 use super::ledger::awaits_keys;
-use crate::runner::{Context, Phase, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Phase, Plugin, Source, Streams};
 use driver::Content;
 use raftwerk_disk::recover::range::RecoverySource;
 use raftwerk_sim::Stream;
@@ -42,7 +42,7 @@ struct RangeState {
 }
 
 impl Plugin for Recoveries {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for (group, (state, _)) in &mut self.ranges {
             state.follow(cx, *group)?;
         }
@@ -117,7 +117,7 @@ fn may_replace(cx: &Context, range: &KeyRange) -> bool {
 
 impl RangeState {
     /// Reports a new group to the other plug-ins, and checks the group once it has its keys.
-    fn follow(&mut self, cx: &mut Context, group: u32) -> Result<(), String> {
+    fn follow(&mut self, cx: &mut Context, group: u32) -> Result<(), CheckError> {
         let cluster = &cx.cluster;
         let map = cx.cluster.map();
         let range = map.group(group);

@@ -2,7 +2,7 @@
 
 use super::ledger::awaits_keys;
 use crate::plugins::LATEST;
-use crate::runner::{Context, Plugin};
+use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_kv::Store;
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ const REVISION_LIMIT: u64 = 10_u64.pow(14);
 pub struct Revisions(BTreeMap<String, (u32, u64)>);
 
 impl Plugin for Revisions {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let cluster = &cx.cluster;
         let map = cx.cluster.map();
         if map.migration.is_some() || map.ranges.iter().any(|range| awaits_keys(cluster, range)) {
@@ -38,7 +38,7 @@ impl Plugin for Revisions {
                 if start < *highest {
                     return Err(format!(
                         "a new owner lowers the revision: {key} moves to group {group} at {start}, after {highest}"
-                    ));
+                    ).into());
                 }
             }
             let world = cluster.group(group);
@@ -47,7 +47,8 @@ impl Plugin for Revisions {
             if *highest >= REVISION_LIMIT {
                 return Err(format!(
                     "a revision is too large for Lua clients: {highest} in group {group}"
-                ));
+                )
+                .into());
             }
         }
         Ok(())

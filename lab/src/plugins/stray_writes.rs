@@ -1,7 +1,7 @@
 //! Writes and deletes keys outside a range's bounds, as a client that addresses the range by name can.
 
 use super::{STRAY_CLIENT, ledger::STRAY};
-use crate::runner::{Context, Phase, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Phase, Plugin, Source, Streams};
 use raftwerk_sim::{Op, Stream};
 
 pub struct StrayWrites(Stream);
@@ -13,7 +13,7 @@ impl StrayWrites {
 }
 
 impl Plugin for StrayWrites {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let rng = &mut self.0;
         let ranges = &cx.cluster.map().ranges;
         if cx.phase != Phase::Faults || ranges.is_empty() {

@@ -3,7 +3,7 @@
 //! The paper's nodes start with the same members and keep their disks. That excludes recovered ranges, and
 //! `main` if the machines start empty.
 
-use crate::runner::{Context, Plugin};
+use crate::runner::{CheckError, Context, Plugin};
 use crate::trace_validation::Machine;
 use raftwerk_core::trace::Kind;
 use raftwerk_node::node::MAIN;
@@ -26,7 +26,7 @@ impl Plugin for Trace {
         cx.observe(move |world| validator.borrow_mut().observe(world));
     }
 
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let events: usize = self.0.borrow().groups.values().map(Machine::accepted).sum();
         cx.count("trace.events", events as u64);
         cx.count("trace.seeds", (events > 0).into());

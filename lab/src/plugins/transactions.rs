@@ -3,7 +3,7 @@
 //! The reference store checks every response.
 
 use super::TRANSACTION_CLIENTS;
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_kv::{
     Command, Compare, Keys, MAX_SHORT_KEY_BYTES, Operation, Payload, Put, Range, Relation, Target,
     Transaction,
@@ -24,7 +24,7 @@ const LONG_KEY_FROM: u64 = 40;
 pub struct Transactions(Stream);
 
 impl Plugin for Transactions {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for client in TRANSACTION_CLIENTS {
             if cx.is_under_load()
                 && cx.cluster.group(MAIN).is_idle(client)

@@ -5,7 +5,7 @@
 //! change grants everything, and every even change revokes something that the user needs.
 
 use super::clients::{Observation, Response, TIMEOUT, local_read, pick, write};
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_node::access::{Access, Caller, Change, Permission, Permissions, ROOT, Secret};
 use raftwerk_node::forward::{Executor, RetryWindow};
@@ -91,7 +91,7 @@ pub struct Users {
 }
 
 impl Plugin for Users {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         self.check_applied(cx)?;
         for (call, node, number) in std::mem::take(&mut self.reads) {
             match cx.clients.response(call) {
@@ -152,7 +152,7 @@ impl Users {
         node: u64,
         number: usize,
         read: &Store,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         // A node that has restarted since has lost the request.
         if cx.cluster.group(MAIN).store(node).map(Store::applied) < Some(read.applied()) {
             return Ok(());
@@ -161,9 +161,9 @@ impl Users {
         if let Some((put, _)) = authorize(cx, node, number) {
             cx.send((MAIN, node), write(put));
         } else if is_granted(epoch) && epoch == self.history.epoch() {
-            return Err(format!(
-                "stale permissions deny a write: at S{node} in epoch {epoch}"
-            ));
+            return Err(
+                format!("stale permissions deny a write: at S{node} in epoch {epoch}").into(),
+            );
         } else {
             cx.count("users.denied", 1);
         }
@@ -171,7 +171,7 @@ impl Users {
     }
 
     /// Checks that no write is applied while its permission has been revoked since before it was sent.
-    fn check_applied(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn check_applied(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let mut written = 0;
         for (observation, entry, _) in cx.clients.applied() {
             self.history.observe(observation);
@@ -182,7 +182,7 @@ impl Users {
             {
                 let epoch = self.writes[number];
                 if !is_granted(epoch) && epoch == self.history.epoch() {
-                    return Err(format!("stale permissions allow a write: in epoch {epoch}"));
+                    return Err(format!("stale permissions allow a write: in epoch {epoch}").into());
                 }
                 written += 1;
             }

@@ -16,7 +16,7 @@ mod snapshots;
 mod space;
 
 use super::schedule::{Choice, Schedule};
-use crate::runner::{Context, Counters, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Counters, Plugin, Source, Streams};
 use disk::{Disk, Failure};
 use raftwerk_node::node::NodeConfig;
 use raftwerk_node::placement::ReplicaStep;
@@ -74,7 +74,7 @@ impl Plugin for RealWal {
         }));
     }
 
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let (counters, due) = cx.cluster.with_platform(|disks: &mut Disks, world| {
             let due = disks.restarts.extract_if(.., |(at, _)| *at <= world.now());
             (std::mem::take(&mut disks.counters), Vec::from_iter(due))
@@ -96,7 +96,7 @@ impl Plugin for RealWal {
     }
 
     /// Crashes every machine, to check that the files alone are enough to bring the cluster back.
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
             cx.perform(Event::Crash(machine));
         }

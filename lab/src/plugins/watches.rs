@@ -7,7 +7,7 @@ mod watchers;
 
 use super::clients::Observation;
 use super::users::AccessHistory;
-use crate::runner::{Context, Plugin};
+use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::{NodeEvent, World};
 use raftwerk_wire::view::NodeCondition::Up;
@@ -30,7 +30,7 @@ struct GroupWatches {
 }
 
 impl Plugin for Watches {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         if !cx.cluster.group(MAIN).setup().as_server {
             return Ok(());
         }
@@ -88,7 +88,7 @@ impl GroupWatches {
     }
 
     /// Checks that no replica still claims to know a leader long after it was cut off from all peers.
-    fn check_isolated(&mut self, world: &World) -> Result<(), String> {
+    fn check_isolated(&mut self, world: &World) -> Result<(), CheckError> {
         let setup = world.setup();
         let timeout = ELECTION_TIMEOUTS * setup.timing.election_max.0 + 2 * setup.host.apply_max;
         self.isolated.clear();
@@ -112,7 +112,8 @@ impl GroupWatches {
                 return Err(format!(
                     "a watch stays open at an isolated replica: S{replica} of group {}",
                     setup.group
-                ));
+                )
+                .into());
             } else {
                 self.isolated.insert(replica);
             }

@@ -1,5 +1,6 @@
 //! The state that plug-ins share, including the coverage counters.
 
+use super::CheckError;
 use crate::plugins::{backups::Backup, clients::Clients, ledger::Ledger};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Cluster, Event};
@@ -168,7 +169,7 @@ impl Context {
     }
 
     /// Advances the cluster by one tick, and returns any violation as an error.
-    pub(crate) fn tick(&mut self) -> Result<(), String> {
+    pub(crate) fn tick(&mut self) -> Result<(), CheckError> {
         self.recovered.clear();
         self.cluster.tick();
         match self.cluster.take_rejection() {

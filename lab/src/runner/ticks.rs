@@ -1,6 +1,6 @@
 //! The phases of a cluster run, which advances in ticks.
 
-use super::{Phase, Runner, Source, Streams};
+use super::{CheckError, Phase, Runner, Source, Streams};
 use crate::profiles::{DEFAULT_STEPS, OpeningStep};
 use raftwerk_node::node::MAIN;
 use raftwerk_sim::ranges::{Event, TICK};
@@ -32,7 +32,7 @@ impl Runner<'_> {
         }
     }
 
-    fn tick(&mut self) -> Result<(), String> {
+    fn tick(&mut self) -> Result<(), CheckError> {
         if self.cx.phase == Phase::Faults {
             self.script.heal_at = self.now() + TICK;
         }
@@ -58,7 +58,7 @@ impl Runner<'_> {
     }
 
     /// Runs the fault phase with the script's actions.
-    pub(super) fn replay_ticks(&mut self) -> Result<(), String> {
+    pub(super) fn replay_ticks(&mut self) -> Result<(), CheckError> {
         self.start_machines();
         let heal_at = self.script.heal_at;
         let mut actions = std::mem::take(&mut self.script.actions)
@@ -78,7 +78,7 @@ impl Runner<'_> {
         &mut self,
         opening: &[OpeningStep],
         steps: u64,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         self.start_machines();
         self.run_opening(opening)?;
         let mut rng = Streams::new(self.cx.seed).claim(Source::FaultPhaseLength);
@@ -97,7 +97,7 @@ impl Runner<'_> {
 
     /// Runs the opening steps. No faults are injected yet, so a step that times out is a liveness
     /// violation.
-    fn run_opening(&mut self, opening: &[OpeningStep]) -> Result<(), String> {
+    fn run_opening(&mut self, opening: &[OpeningStep]) -> Result<(), CheckError> {
         'steps: for (number, step) in (1..).zip(opening) {
             for _ in 0..TIMEOUT {
                 self.tick()?;
@@ -107,14 +107,14 @@ impl Runner<'_> {
                 }
             }
             let view = self.cx.cluster.view();
-            return Err(format!("opening step {number} timed out: {view:?}"));
+            return Err(format!("opening step {number} timed out: {view:?}").into());
         }
         Ok(())
     }
 
     /// Heals only a majority, and requires every group to accept a write. Restarting all machines
     /// at once would hide states that only one particular machine can resolve.
-    pub(super) fn majority_phase(&mut self) -> Result<(), String> {
+    pub(super) fn majority_phase(&mut self) -> Result<(), CheckError> {
         self.cx.phase = Phase::Majority;
         for (_, plugin) in &mut self.plugins {
             plugin.stop(&mut self.cx);
@@ -157,11 +157,11 @@ impl Runner<'_> {
         let view = self.cx.cluster.view();
         Err(format!(
             "a majority makes no progress: if nodes {down:?} stay down, {keys:?} cannot be written: {view:?}"
-        ))
+        ).into())
     }
 
     /// Heals all machines, and waits until the cluster and the plug-ins are idle.
-    pub(super) fn healed_phase(&mut self) -> Result<(), String> {
+    pub(super) fn healed_phase(&mut self) -> Result<(), CheckError> {
         self.cx.phase = Phase::Healed;
         for _ in 0..TIMEOUT {
             // Repeated, because a node that fails to leave the cluster stops.
@@ -173,8 +173,12 @@ impl Runner<'_> {
         }
         let view = self.cx.cluster.view();
         match (&self.cx.cluster.map().migration, self.busy_plugin()) {
-            (Some(state), _) => Err(format!("a migration does not end: {state:?}: {view:?}")),
-            (_, Some(name)) => Err(format!("`{name}` is still busy after healing: {view:?}")),
+            (Some(state), _) => {
+                Err(format!("a migration does not end: {state:?}: {view:?}").into())
+            }
+            (_, Some(name)) => {
+                Err(format!("`{name}` is still busy after healing: {view:?}").into())
+            }
             // The final checks report what placement is waiting for.
             _ => Ok(()),
         }

@@ -3,6 +3,7 @@
 use super::Options;
 use crate::explore::{Scope, explore, scopes};
 use crate::mutation::{Counterexample, Mutant, Target};
+use anyhow::{Context, Result, anyhow};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// How many seeds are searched for a consequence.
@@ -17,7 +18,7 @@ pub struct Outcome {
     /// The row, with current seeds.
     pub mutant: Mutant,
     /// The expected violation, or why the row does not hold.
-    pub result: Result<String, String>,
+    pub result: Result<String>,
 }
 
 /// Verifies a row. `--check` and `--update` try its seeds first; otherwise the lowest seeds are found.
@@ -29,7 +30,7 @@ pub fn verify(row: &Mutant, options: &Options, progress: &dyn Fn(u64)) -> Outcom
 
 /// Confirms the row's counterexample, failing seed and consequence, and stores the current values
 /// in it. Returns a description of the failure that the mutant causes.
-fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result<String, String> {
+fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result<String> {
     let Options {
         mode,
         steps,
@@ -53,7 +54,7 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
             .find(|candidate| candidate.name == scope)
             .and_then(|scope| counterexample(row, scope, NAMED_SCOPE_STATES))
             .filter(|found| found.check == check)
-            .ok_or(format!("{check} does not fail in scope {scope}"))?;
+            .with_context(|| format!("{check} does not fail in scope {scope}"))?;
         message = format!("{check}: explore, scope {scope}, {} steps", found.steps);
         row.explored = Some(found);
     } else if mode.write {
@@ -70,7 +71,7 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
     if let Some((check, hint)) = row.consequence.filter(|_| uses_hints) {
         let seed = seeds(Some(hint), CONSEQUENCE_SEEDS)
             .find(|seed| row.consequence_of(*seed, steps) == Some(check))
-            .ok_or(format!("no seed has the consequence {check:?}"))?;
+            .with_context(|| format!("no seed has the consequence {check:?}"))?;
         row.consequence = Some((check, seed));
     } else if mode.write && row.is_in_setup() {
         row.consequence = seeds(None, CONSEQUENCE_SEEDS)
@@ -85,14 +86,14 @@ fn failing_seed(
     row: &Mutant,
     seeds: impl Iterator<Item = u64>,
     steps: u64,
-) -> Result<(u64, String), String> {
+) -> Result<(u64, String)> {
     let mut other_failure = String::new();
     for seed in seeds {
         match row.failure(seed, steps) {
             Some(failure) if failure.contains(row.check) => {
                 return match row.control_failure(seed, steps) {
                     None => Ok((seed, failure)),
-                    Some(failure) => Err(format!(
+                    Some(failure) => Err(anyhow!(
                         "seed {seed} also fails without the mutant: {failure}"
                     )),
                 };
@@ -103,9 +104,10 @@ fn failing_seed(
             _ => {}
         }
     }
-    Err(format!(
+    Err(anyhow!(
         "not caught by {:?} in profile {}{other_failure}",
-        row.check, row.profile
+        row.check,
+        row.profile
     ))
 }
 
@@ -152,7 +154,8 @@ mod tests {
     fn another_check_does_not_count() {
         let error = check("e2-twice", |row| row.check = "Commit rule")
             .result
-            .unwrap_err();
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("seed 3 fails with: One vote per term"),
             "{error}"
@@ -161,7 +164,7 @@ mod tests {
             row.explored.as_mut().unwrap().check = "OneLease"
         });
         assert_eq!(
-            outcome.result.unwrap_err(),
+            outcome.result.unwrap_err().to_string(),
             "OneLease does not fail in scope election"
         );
     }
@@ -175,7 +178,9 @@ mod tests {
             check: unrelated.check,
             ..Mutant::named("e2-twice").unwrap()
         };
-        let error = failing_seed(&row, 0..20, DEFAULT_STEPS).unwrap_err();
+        let error = failing_seed(&row, 0..20, DEFAULT_STEPS)
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("also fails without the mutant"), "{error}");
     }
 

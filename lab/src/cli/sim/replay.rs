@@ -4,14 +4,15 @@ use super::options::Options;
 use super::report;
 use super::summary::coverage;
 use crate::runner::{Script, check_title};
+use anyhow::{Context, Result, bail};
 use raftwerk_sim::{Claim, Recording, Run, decode, strip_code_fence};
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
 /// Replays a script file, and prints its coverage and any failure.
-pub fn script(options: &Options, file: &Path) -> Result<ExitCode, String> {
-    let script = read(file).map_err(|err| format!("cannot read {}: {err}", file.display()))?;
+pub fn script(options: &Options, file: &Path) -> Result<ExitCode> {
+    let script = read(file).with_context(|| format!("cannot read {}", file.display()))?;
     let outcome = script.run();
     coverage(&outcome.counters).for_each(|line| println!("{line}"));
     if !outcome.skipped.is_empty() {
@@ -32,24 +33,23 @@ pub fn script(options: &Options, file: &Path) -> Result<ExitCode, String> {
     Ok(ExitCode::FAILURE)
 }
 
-fn read(file: &Path) -> Result<Script, String> {
-    let bytes = fs::read(file).map_err(|err| err.to_string())?;
-    let text = decode(&bytes).ok_or("it is not a text file")?;
-    let script = strip_code_fence(&text).parse::<Script>();
-    script.map_err(|err| err.to_string())
+fn read(file: &Path) -> Result<Script> {
+    let bytes = fs::read(file)?;
+    let text = decode(&bytes).context("it is not a text file")?;
+    Ok(strip_code_fence(&text).parse::<Script>()?)
 }
 
 /// Replays a link or a saved run, and reports whether it fails in the same way as when it was recorded.
-pub fn link(text: &str) -> Result<ExitCode, String> {
+pub fn link(text: &str) -> Result<ExitCode> {
     let run = match fs::read(text) {
         Ok(file) => Recording::from_file(&file)?.run(),
-        Err(err) if text.ends_with(".json") => return Err(format!("cannot read {text}: {err}")),
+        Err(err) if text.ends_with(".json") => bail!("cannot read {text}: {err}"),
         Err(_) => Run::from_token(text)?,
     };
     let outcome = Script::of_run(&run).run();
     let replayed = outcome
         .playground_run()
-        .ok_or("This run panics at startup.")?;
+        .context("This run panics at startup.")?;
     report::describe(&outcome)
         .iter()
         .for_each(|line| println!("{line}"));

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::profiles::{Driver, PluginEntry, plugin};
-use crate::runner::{Context, Phase, Plugin, Script};
+use crate::runner::{CheckError, Context, Phase, Plugin, Script};
 use raftwerk_sim::{History, Run, Setup, URL_FRAGMENT};
 
 /// The disks lose synced writes.
@@ -114,7 +114,7 @@ fn an_inconclusive_run_fails_without_a_violation() {
 struct NeedsFirstNode;
 
 impl Plugin for NeedsFirstNode {
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         match cx.cluster.group(0).raft(1) {
             None if cx.phase == Phase::Faults => Err("node 1 is down".into()),
             _ => Ok(()),

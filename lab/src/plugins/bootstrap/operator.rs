@@ -6,7 +6,7 @@
 use super::host::{DataDir, Flags, Host};
 use super::{Hosts, with_hosts};
 use crate::plugins::schedule::{Choice, Picker, Schedule};
-use crate::runner::{Context, Plugin, Source, Streams};
+use crate::runner::{CheckError, Context, Plugin, Source, Streams};
 use raftwerk_core::NodeId;
 use raftwerk_kv::{Command, Detail, Transaction};
 use raftwerk_node::admission::{Exclusion, FIRST_LEVEL};
@@ -69,7 +69,7 @@ impl Plugin for Operator {
         installed.expect("a world has room for five machines");
     }
 
-    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         with_hosts(cx, |hosts, world| {
             if hosts.chance_percent(4) {
                 hosts.repair(world);
@@ -86,7 +86,7 @@ impl Plugin for Operator {
     }
 
     /// Erases most disks and restarts the hosts. The checker fails if they bootstrap a second cluster.
-    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         with_hosts(cx, |hosts, _| hosts.lose_most_disks())?;
         for _ in 0..DISASTER_TICKS {
             with_hosts(cx, Hosts::tick)?;

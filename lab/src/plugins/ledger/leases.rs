@@ -4,6 +4,7 @@
 //! jump, so time advances with the fastest clock of each tick.
 
 use crate::plugins::clients::Clients;
+use crate::runner::CheckError;
 use raftwerk_core::Time;
 use raftwerk_kv::{CommandResult, Lease, SharedLease};
 use raftwerk_node::node::MAIN;
@@ -81,13 +82,13 @@ impl LeaseLedger {
         lease: i64,
         sent_at: u64,
         incarnation: Incarnation,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         self.record(lease).renewed = Some((sent_at, incarnation));
         self.check(lease)
     }
 
     /// Records an expiry or a revocation.
-    pub fn ended(&mut self, lease: i64, incarnation: Incarnation) -> Result<(), String> {
+    pub fn ended(&mut self, lease: i64, incarnation: Incarnation) -> Result<(), CheckError> {
         let now = self.now;
         self.record(lease).ends.push((now, incarnation));
         self.check(lease)
@@ -134,7 +135,11 @@ impl LeaseLedger {
     }
 
     /// Advances the clock, records the leases that ended in this tick, and checks the copies.
-    pub(super) fn follow(&mut self, cluster: &Cluster, clients: &Clients) -> Result<(), String> {
+    pub(super) fn follow(
+        &mut self,
+        cluster: &Cluster,
+        clients: &Clients,
+    ) -> Result<(), CheckError> {
         let main = cluster.group(MAIN);
         let elapsed = (1..=main.setup().nodes).filter_map(|node| {
             let time = main.local_time(node, Time(cluster.now())).0;
@@ -175,7 +180,7 @@ impl LeaseLedger {
     }
 
     /// Checks that a lease did not end within the TTL of its last acknowledged renewal.
-    fn check(&self, lease: i64) -> Result<(), String> {
+    fn check(&self, lease: i64) -> Result<(), CheckError> {
         let record = &self.records[&lease];
         let Some((sent_at, incarnation)) = record.renewed else {
             return Ok(());
@@ -186,20 +191,18 @@ impl LeaseLedger {
             .find(|(_, ended)| !record.predates_recovery || *ended == incarnation)
         {
             Some((end, _)) if *end < sent_at => {
-                Err(format!("a lease is renewed after its end: {lease}"))
+                Err(format!("a lease is renewed after its end: {lease}").into())
             }
             Some((end, _)) if *end < sent_at + record.ttl => {
                 let early = sent_at + record.ttl - end;
-                Err(format!(
-                    "a lease ends before its TTL: {lease}, by {early} µs"
-                ))
+                Err(format!("a lease ends before its TTL: {lease}, by {early} µs").into())
             }
             _ => Ok(()),
         }
     }
 
     /// After a migration, every guaranteed lease must exist, with a copy at each of its anchors.
-    fn check_copies(&self, map: &RangeMap, clients: &Clients) -> Result<(), String> {
+    fn check_copies(&self, map: &RangeMap, clients: &Clients) -> Result<(), CheckError> {
         let is_guaranteed = |id: &i64| self.time_left(*id) > 0 && !self.predates_recovery(*id);
         for id in self.records.keys().copied().filter(is_guaranteed) {
             let copy_in = |group: u32| clients.stores.get(&group)?.lease(id);
@@ -207,7 +210,7 @@ impl LeaseLedger {
             let copies = Vec::from_iter(groups.filter_map(copy_in));
             let mut anchors = copies.iter().flat_map(|copy| copy.anchors());
             if copies.is_empty() || anchors.any(|key| copy_in(map.group_of(key)).is_none()) {
-                return Err(format!("lease {id} has lost a copy: {copies:?}"));
+                return Err(format!("lease {id} has lost a copy: {copies:?}").into());
             }
         }
         Ok(())
@@ -215,7 +218,7 @@ impl LeaseLedger {
 
     /// Checks that a range's leader promptly releases its copy of an ended lease. The final checks
     /// would miss a stale copy, because the next leader releases it.
-    fn check_release(&mut self, cluster: &Cluster, range: &KeyRange) -> Result<(), String> {
+    fn check_release(&mut self, cluster: &Cluster, range: &KeyRange) -> Result<(), CheckError> {
         let known = self.stale_copies.remove(&range.group);
         let Some((mut copy, applied)) = stale_copy(cluster, range) else {
             return Ok(());
@@ -232,7 +235,8 @@ impl LeaseLedger {
             return Err(format!(
                 "a copy outlives its lease: {} in group {}",
                 copy.lease, range.group
-            ));
+            )
+            .into());
         }
         self.stale_copies.insert(range.group, copy);
         Ok(())

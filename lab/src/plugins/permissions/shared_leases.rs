@@ -3,7 +3,7 @@
 //! Both follow the steps of [`LeaseTicket`]. Bob may not delete that key, so at most one may succeed.
 
 use crate::plugins::clients::{Response, TIMEOUT, pick, write};
-use crate::runner::Context;
+use crate::runner::{CheckError, Context};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, LeaseStep, SharedLease};
 use raftwerk_node::access::{Caller, LeaseGuard, LeaseTicket, TicketStep};
@@ -62,7 +62,7 @@ impl SharedLeases {
         rng: &mut Stream,
         bob: Option<Caller>,
         settings: &Settings,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         self.check(cx)?;
         if !cx.is_under_load() {
             return Ok(());
@@ -158,7 +158,7 @@ impl SharedLeases {
     }
 
     /// Fails if both the attachment and the revocation of a race succeeded.
-    fn check(&mut self, cx: &mut Context) -> Result<(), String> {
+    fn check(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         for mut race in std::mem::take(&mut self.races) {
             let stores = &cx.clients.stores;
             let log = stores.get(&MAIN).and_then(|main| main.lease_log());
@@ -173,7 +173,8 @@ impl SharedLeases {
                 return Err(format!(
                     "a revocation deletes a key without permission: {} of a shared lease",
                     race.key
-                ));
+                )
+                .into());
             }
             // A race is over once no copy is left to attach the key to.
             let mut stores = cx.clients.stores.values();

@@ -8,6 +8,7 @@ use super::driver::{Content, replica_on};
 use crate::plugins::LATEST;
 use crate::plugins::backups::Backup;
 use crate::plugins::ledger::Ledger;
+use crate::runner::CheckError;
 use raftwerk_core::{Index, Raft};
 use raftwerk_kv::{KeyValue, Keys, Lease, Store, StoreError};
 use raftwerk_sim::GroupView;
@@ -32,7 +33,7 @@ impl Content {
         cluster: &Cluster,
         view: &RangesView,
         survivor: Option<&Store>,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         let group = self.range.group;
         let world = cluster.group(self.range.group);
         let nodes = self.range.replicas.iter().map(|replica| replica.node);
@@ -50,9 +51,9 @@ impl Content {
         match items.find(|item| {
             cluster.map().group_of(&item.key) == group && !self.restores(item, survivor)
         }) {
-            Some(item) => Err(format!(
-                "a recovery loses a write that has survived: {item:?}"
-            )),
+            Some(item) => {
+                Err(format!("a recovery loses a write that has survived: {item:?}").into())
+            }
             None => Ok(()),
         }
     }
@@ -63,7 +64,7 @@ impl Content {
         view: &RangesView,
         file: Option<&Backup>,
         copies: &[Lease],
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         for copy in copies {
             let is_anchored = copy
                 .anchors()
@@ -82,7 +83,7 @@ impl Content {
             if self.migration.is_none()
                 && saved.all(|backup| backup.store.lease(lease.id).is_none())
             {
-                return Err(format!("a recovery recreates a lease: {lease:?}"));
+                return Err(format!("a recovery recreates a lease: {lease:?}").into());
             }
             let is_related = lease.mark().is_none() || lease.mark() == copy.mark();
             if is_related
@@ -91,9 +92,7 @@ impl Content {
                     .iter()
                     .any(|key| !lease.anchors().contains(key))
             {
-                return Err(format!(
-                    "a recovery unlinks a lease: {lease:?} from {copy:?}"
-                ));
+                return Err(format!("a recovery unlinks a lease: {lease:?} from {copy:?}").into());
             }
         }
         Ok(())
@@ -106,7 +105,7 @@ impl Content {
         cluster: &Cluster,
         ledger: &Ledger,
         survivor: Option<&Store>,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         let parts = cluster
             .map()
             .incoming_migration(self.range.group)
@@ -117,7 +116,7 @@ impl Content {
             .in_transit()
             .find(|item| is_promised(item) && !self.restores(item, survivor))
         {
-            Some(item) => Err(format!("a recovery loses a key of its migration: {item:?}")),
+            Some(item) => Err(format!("a recovery loses a key of its migration: {item:?}").into()),
             None => Ok(()),
         }
     }
@@ -141,21 +140,19 @@ pub fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError>
 
 /// Checks that the new group rejects the keys that had migrated away. A node with a stale range map
 /// may still send them.
-pub fn check_fence(cluster: &Cluster, group: u32, fenced: &[&str]) -> Result<(), String> {
+pub fn check_fence(cluster: &Cluster, group: u32, fenced: &[&str]) -> Result<(), CheckError> {
     for key in fenced {
         if cluster.map().group_of(key.as_bytes()) != group
             && rejection(cluster, group, key).is_none()
         {
-            return Err(format!(
-                "a recovery drops a fence: group {group} accepts {key}"
-            ));
+            return Err(format!("a recovery drops a fence: group {group} accepts {key}").into());
         }
     }
     Ok(())
 }
 
 /// Checks that the new group's revision is above every revision of its lost predecessors.
-pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
+pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), CheckError> {
     let changes = |group: GroupView| {
         (0..)
             .map_while(|index| Some(group.model_change(index)?.revision))
@@ -166,7 +163,8 @@ pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
     match cluster.store_at(group, LATEST).map_or(0, Store::revision) {
         new if new <= highest_seen => Err(format!(
             "group {group} continues at revision {new}, but clients have seen {highest_seen}"
-        )),
+        )
+        .into()),
         _ => Ok(()),
     }
 }

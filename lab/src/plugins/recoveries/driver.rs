@@ -5,6 +5,7 @@ use super::may_replace;
 use super::task::{Handle, Task};
 use crate::plugins::RECOVERY_CLIENT;
 use crate::plugins::backups::Backup;
+use crate::runner::CheckError;
 use raftwerk_core::Raft;
 use raftwerk_disk::backup::{BackupHeader, BackupSource, RevisionClock, import_chunks};
 use raftwerk_disk::recover::LeaseCopies;
@@ -60,7 +61,7 @@ fn matches_incoming_migration(map: &RangeMap, group: u32, migration: Option<u64>
 /// Why the command ended early.
 enum Stop {
     Interrupted,
-    Violation(String),
+    Violation(CheckError),
 }
 
 /// Starts one run of the command, with `--accept-loss`.
@@ -328,7 +329,7 @@ impl Recovery {
                         CommandResult::Imported { .. } => Ok(()),
                         // A delayed `Begin` of an interrupted command has displaced this import.
                         CommandResult::Rejected(StoreError::NoSuchImport) => Err(Stop::Interrupted),
-                        other => Err(Stop::Violation(format!("a recovery gets {other:?}"))),
+                        other => Err(Stop::Violation(format!("a recovery gets {other:?}").into())),
                     });
                 }
                 let leader = world.leaders().next()?;
@@ -373,7 +374,7 @@ fn save(
     }
     source
         .apply_log(group == MAIN)
-        .map_err(|err| Stop::Violation(err.to_string()))?;
+        .map_err(|err| Stop::Violation(err.to_string().into()))?;
     let head = BackupHeader {
         range: map.name_of(group).to_string(),
         ..BackupHeader::default()

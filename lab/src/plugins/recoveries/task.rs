@@ -4,7 +4,7 @@
 //! them during its tick.
 
 use super::RangeState;
-use crate::runner::Context;
+use crate::runner::{CheckError, Context};
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -44,12 +44,16 @@ impl Handle {
 pub(super) struct Task {
     pub handle: Handle,
     /// Fails with a violation. It may await only `handle`.
-    pub future: Pin<Box<dyn Future<Output = Result<(), String>>>>,
+    pub future: Pin<Box<dyn Future<Output = Result<(), CheckError>>>>,
 }
 
 impl Task {
     /// Runs the task until it ends or has to wait for the next tick.
-    pub fn poll(&mut self, cx: &mut Context, state: &mut RangeState) -> Poll<Result<(), String>> {
+    pub fn poll(
+        &mut self,
+        cx: &mut Context,
+        state: &mut RangeState,
+    ) -> Poll<Result<(), CheckError>> {
         let mut waker = task::Context::from_waker(Waker::noop());
         while self.future.as_mut().poll(&mut waker)?.is_pending() {
             let mut step = self.handle.0.take().expect("the task awaits its handle");

@@ -282,7 +282,7 @@ impl Disk {
                 process
                     .trimming
                     .check(&process.wal, &self.wal_dir, self.sizes, self.reserve);
-            checked.map_err(Failure::Violation)?;
+            checked.map_err(|err| Failure::Violation(err.to_string()))?;
         }
         self.record_applied(world)
     }

@@ -1,5 +1,6 @@
 //! Checks that a restart finds every synced write, and beyond that only writes that were pending.
 
+use crate::runner::CheckError;
 use raftwerk_core::{Condition, Durable, Entry, Index, Write};
 use raftwerk_sim::World;
 
@@ -20,32 +21,31 @@ impl Expected {
 
     /// Checks the state that was loaded from the files: the hard state, the snapshot, that no
     /// synced entry is lost, and that no unknown entry appears.
-    pub fn check(&self, found: &Durable) -> Result<(), String> {
+    pub fn check(&self, found: &Durable) -> Result<(), CheckError> {
         let Expected { synced, unsynced } = self;
         let mut pending_states = unsynced.iter().filter_map(|write| write.hard_state);
         let actual = found.hard_state;
         let synced_state = synced.hard_state;
         if actual != synced_state && !pending_states.any(|pending| pending == actual) {
-            return Err(format!("with {actual:?}, but had synced {synced_state:?}"));
+            return Err(format!("with {actual:?}, but had synced {synced_state:?}").into());
         }
         if let Condition::Suspect(suspicion) = found.condition {
-            return Err(format!(
-                "with {suspicion:?}, although nothing was corrupted"
-            ));
+            return Err(format!("with {suspicion:?}, although nothing was corrupted").into());
         }
         let snapshot_index = snapshot_index_of(found);
         let synced_index = snapshot_index_of(synced);
         if snapshot_index < synced_index {
             return Err(format!(
                 "with a snapshot up to {snapshot_index}, but had one up to {synced_index}"
-            ));
+            )
+            .into());
         }
         let first_removed = self.first_removed(found).unwrap_or(Index(u64::MAX));
         let needed =
             |entry: &&Entry| snapshot_index < entry.id.index && entry.id.index < first_removed;
         let mut kept = synced.entries.iter().filter(needed);
         if let Some(lost) = kept.find(|entry| !contains(&found.entries, entry)) {
-            return Err(format!("without the synced entry {}", lost.id));
+            return Err(format!("without the synced entry {}", lost.id).into());
         }
         let is_known = |entry: &Entry| {
             let mut appended = unsynced.iter().flat_map(|write| write.append.iter());
@@ -53,10 +53,9 @@ impl Expected {
         };
         let mut entries = found.entries.iter();
         match entries.find(|entry| entry.id.index > snapshot_index && !is_known(entry)) {
-            Some(entry) => Err(format!(
-                "with the entry {}, which it did not have",
-                entry.id
-            )),
+            Some(entry) => {
+                Err(format!("with the entry {}, which it did not have", entry.id).into())
+            }
             None => Ok(()),
         }
     }

@@ -1,5 +1,6 @@
 //! Checks that the WAL removes old segments, and does not fail while a batch still fits on the disk.
 
+use crate::runner::CheckError;
 use raftwerk_core::{Entry, Write};
 use raftwerk_disk::limits::SPARE_SEGMENTS;
 use raftwerk_disk::wal::faulty::MemFiles;
@@ -35,7 +36,7 @@ impl TrimChecker {
         files: &MemFiles,
         sizes: Sizes,
         reserve: u64,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         let entries = wal.groups().flat_map(|(_, state)| &state.entries);
         let needed = entries.map(Entry::size).sum::<u64>();
         let used = files.used();
@@ -55,9 +56,9 @@ impl TrimChecker {
         };
         self.oldest = oldest;
         if self.batches > BATCHES_PER_GROUP * wal.groups().count() {
-            return Err(format!(
-                "keeps a WAL of {used} bytes for {needed} bytes of entries"
-            ));
+            return Err(
+                format!("keeps a WAL of {used} bytes for {needed} bytes of entries").into(),
+            );
         }
         Ok(())
     }

@@ -6,6 +6,7 @@
 //! notification advances the client, so no earlier event may be missing or arrive later. Only the
 //! compaction revision is taken from the node's own store.
 
+use crate::runner::CheckError;
 use raftwerk_kv::{Change, Event, Payload, Store, Update, Watch};
 use raftwerk_sim::{ModelChange, World};
 
@@ -77,7 +78,7 @@ impl Position {
 
     /// Checks that the watch does not pass a migration of its keys, which produces no event. A
     /// watch may start at that revision, as it may at a compaction's.
-    fn check_no_migration(&self, model: &Model, until: u64) -> Result<(), String> {
+    fn check_no_migration(&self, model: &Model, until: u64) -> Result<(), CheckError> {
         let first = self.request.progress() + 1;
         let mut passed = model
             .migrated
@@ -85,14 +86,19 @@ impl Position {
             .filter(|(migrated_at, _)| first < *migrated_at && *migrated_at <= until);
         match passed.find(|(_, key)| self.request.keys.contains(key)) {
             Some((migrated_at, _)) => {
-                Err(format!("misses the migration at revision {migrated_at}"))
+                Err(format!("misses the migration at revision {migrated_at}").into())
             }
             None => Ok(()),
         }
     }
 
     /// Checks an update against the model, and advances past it.
-    pub fn update(&mut self, model: &Model, update: &Update, store: &Store) -> Result<(), String> {
+    pub fn update(
+        &mut self,
+        model: &Model,
+        update: &Update,
+        store: &Store,
+    ) -> Result<(), CheckError> {
         let revision = update.revision;
         let events = &update.events;
         self.check_no_migration(model, revision)?;
@@ -104,7 +110,7 @@ impl Position {
             && expected.starts_with(events)
             && update.fragment == (events.len() < expected.len());
         if !is_expected {
-            return Err(format!("returns {update:?}, not {expected:?}"));
+            return Err(format!("returns {update:?}, not {expected:?}").into());
         }
         self.received += events.len();
         if !update.fragment {
@@ -115,30 +121,35 @@ impl Position {
     }
 
     /// Checks that no event up to `revision` is missing, and advances to it.
-    pub fn progress(&mut self, model: &Model, revision: u64) -> Result<(), String> {
+    pub fn progress(&mut self, model: &Model, revision: u64) -> Result<(), CheckError> {
         self.check_no_migration(model, revision)?;
         if let Some(event) = self.missing(model, revision).next() {
-            return Err(format!("reaches revision {revision} without {event:?}"));
+            return Err(format!("reaches revision {revision} without {event:?}").into());
         }
         self.request.skip_to(revision);
         Ok(())
     }
 
     /// Checks the revision that a watch reports once it has read everything in `store`.
-    pub fn caught_up(&mut self, model: &Model, revision: u64, store: &Store) -> Result<(), String> {
+    pub fn caught_up(
+        &mut self,
+        model: &Model,
+        revision: u64,
+        store: &Store,
+    ) -> Result<(), CheckError> {
         let expected = store.revision().max(self.request.progress());
         if revision != expected {
-            return Err(format!("stops at revision {revision}, not {expected}"));
+            return Err(format!("stops at revision {revision}, not {expected}").into());
         }
         self.progress(model, revision)
     }
 
     /// Checks that a watch may be canceled as compacted at `revision`.
-    pub fn compacted(&self, revision: u64, store: &Store) -> Result<(), String> {
+    pub fn compacted(&self, revision: u64, store: &Store) -> Result<(), CheckError> {
         if revision <= self.request.progress()
             || revision != store.compacted_revision_of(&self.request.keys)
         {
-            return Err(format!("wrongly ends as compacted up to {revision}"));
+            return Err(format!("wrongly ends as compacted up to {revision}").into());
         }
         Ok(())
     }

@@ -6,7 +6,7 @@
 use super::model::{Model, Position};
 use crate::plugins::transactions::PREFIX;
 use crate::plugins::users::{AccessHistory, is_allowed};
-use crate::runner::Counters;
+use crate::runner::{CheckError, Counters};
 use raftwerk_kv::{Command, CommandResult, Compacted, Keys, MigrationStep, Request, Store, Watch};
 use raftwerk_node::watches::OpenWatchError;
 use raftwerk_sim::{HostState, NodeEvent, Purpose, Stream, World};
@@ -152,7 +152,7 @@ impl Watchers {
         Some(())
     }
 
-    pub fn tick(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), String> {
+    pub fn tick(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), CheckError> {
         self.model.follow(world);
         while self.next_step <= world.events() {
             self.next_step += EVENTS_PER_STEP;
@@ -162,7 +162,7 @@ impl Watchers {
     }
 
     /// Wakes the readers, and runs one client.
-    fn step(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), String> {
+    fn step(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), CheckError> {
         for node in self.compactions.keys() {
             for reader in host_of(world, *node).woken.drain(..) {
                 let connection = self.clients[reader].connection.as_mut();
@@ -172,7 +172,7 @@ impl Watchers {
         // The minimum of two draws makes the last clients slow readers.
         let index = self.rng.below(CLIENTS).min(self.rng.below(CLIENTS)) as usize;
         self.step_client(index, world, access)
-            .map_err(|problem| format!("a watch {problem}; {:?}", self.clients[index]))
+            .map_err(|problem| format!("a watch {problem}; {:?}", self.clients[index]).into())
     }
 
     /// Performs one random client action: connect, disconnect, change the request, or read.
@@ -181,7 +181,7 @@ impl Watchers {
         index: usize,
         world: &mut World,
         access: &AccessHistory,
-    ) -> Result<(), String> {
+    ) -> Result<(), CheckError> {
         let client = &mut self.clients[index];
         let Some(connection) = &client.connection else {
             return self.connect(index, world);
@@ -221,7 +221,7 @@ impl Watchers {
 
     /// Opens a watch at a random node, resuming after the last complete revision. Fragments of the
     /// next revision are discarded.
-    fn connect(&mut self, index: usize, world: &mut World) -> Result<(), String> {
+    fn connect(&mut self, index: usize, world: &mut World) -> Result<(), CheckError> {
         let node = 1 + self.rng.below(world.setup().nodes);
         let Some(store) = world.store(node).cloned() else {
             return Ok(());
@@ -248,7 +248,9 @@ impl Watchers {
                 client.position.request.skip_to(revision);
                 self.counters.add("watches.compacted", 1);
             }
-            Err(OpenWatchError::TooMany(limit)) => return Err(format!("finds {limit} others")),
+            Err(OpenWatchError::TooMany(limit)) => {
+                return Err(format!("finds {limit} others").into());
+            }
         }
         Ok(())
     }
@@ -266,7 +268,7 @@ impl Watchers {
         index: usize,
         world: &mut World,
         access: &AccessHistory,
-    ) -> Result<Option<Compacted>, String> {
+    ) -> Result<Option<Compacted>, CheckError> {
         let client = &mut self.clients[index];
         let rng = &mut self.rng;
         let connection = client.connection.as_mut().expect("the client is connected");
@@ -286,7 +288,8 @@ impl Watchers {
                         return Err(format!(
                             "returns revision {} by stale permissions",
                             update.revision
-                        ));
+                        )
+                        .into());
                     }
                     self.counters
                         .add("watches.events", update.events.len() as u64);
@@ -300,7 +303,7 @@ impl Watchers {
                 }
                 Ok(None) => {}
                 Err(_) if self.compactions[&connection.node] < connection.safe_until => {
-                    return Err("is overtaken by a compaction".to_string());
+                    return Err("is overtaken by a compaction".into());
                 }
                 Err(compacted) => {
                     position.compacted(compacted.revision, &store)?;
