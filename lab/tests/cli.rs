@@ -10,10 +10,10 @@ fn run_binary(args: &[&str]) -> Output {
 }
 
 #[test]
-fn storm_is_an_alias_of_sim() {
-    let mut storm = Command::new(env!("CARGO_BIN_EXE_storm"));
+fn released_binary_name_is_an_alias() {
+    let mut alias = Command::new(env!("CARGO_BIN_EXE_storm"));
     assert_eq!(
-        storm.arg("--list").output().unwrap(),
+        alias.arg("--list").output().unwrap(),
         run_binary(&["--list"])
     );
 }

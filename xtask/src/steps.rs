@@ -150,7 +150,7 @@ pub const STEPS: &[Step] = &[
         cargo(workspace, "fmt --all --check")
     })
     .needing(&[&[setup::RUSTFMT]]),
-    step("docs", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),
+    step("docs", When::Fast, "source file headers and terminology, and links in the documentation", |workspace| passed(tidy::run(workspace))),
     step("unit", When::Fast, "`cargo test`", rust::unit).building(rust::build_unit).with_timers(),
     // The web UI has its own build directory, so it compiles in parallel with the next steps.
     step("browser", When::Default, "each view of the web UI, in Chromium", browser::views)

@@ -1,10 +1,11 @@
-//! Checks source file headers and the documentation, and lists long files.
+//! Checks source file headers, terminology and the documentation, and lists long files.
 //!
 //! Length is only a hint: split a file when it has two jobs, not when it is long.
 
 mod links;
 mod manual;
 mod markdown;
+mod terms;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,6 +25,7 @@ type Files = BTreeMap<String, String>;
 pub fn run(workspace: &Workspace) -> Result<()> {
     let files = read_files(workspace)?;
     let mut problems = [links::check(&files), manual::check(&files)].concat();
+    problems.extend(terms::check(workspace)?);
     let is_source = |path: &str| extension(path) == "rs" && !path.contains("/generated/");
     for (path, text) in files.iter().filter(|(path, _)| is_source(path)) {
         if !text.trim_start().starts_with("//!") {
