@@ -60,12 +60,12 @@ impl SavedStore for Backup {
 
 /// A client that takes backups one at a time.
 pub struct Backups {
-    running: Option<Running>,
+    running: Option<BackupInProgress>,
     rng: Stream,
 }
 
 /// A backup in progress. Each round reads every group, until `BackupRounds` finds a consistent cut.
-struct Running {
+struct BackupInProgress {
     /// The coordinating node.
     node: u64,
     map: RangeMap,
@@ -103,10 +103,12 @@ impl Plugin for Backups {
         else {
             return Ok(());
         };
+        // Remember each state of the ledger, because the backup must equal one of them.
         if running.version.replace(cx.ledger.version) != Some(cx.ledger.version) {
             running.ledger_states.push(cx.ledger.items());
         }
         let succeeded = running.advance(&mut cx.cluster, BACKUP_CLIENT);
+        // Simulate the write pause that a round may request by stopping the background load.
         let is_paused = succeeded.is_none() && cx.cluster.now() < running.paused_until;
         cx.cluster
             .act(Event::Load(if is_paused { 0 } else { cx.load_rate }))?;
@@ -128,15 +130,16 @@ impl Backups {
     }
 
     /// Occasionally starts a backup, coordinated by a random node.
-    fn maybe_start(&mut self, cluster: &Cluster) -> Option<Running> {
+    fn maybe_start(&mut self, cluster: &Cluster) -> Option<BackupInProgress> {
         if self.rng.below(MEAN_INTERVAL) > 0 {
             return None;
         }
         let index = self.rng.below(cluster.nodes().count() as u64) as usize;
-        let ((node, _), now) = (cluster.nodes().nth(index)?, cluster.now());
+        let (node, _) = cluster.nodes().nth(index)?;
+        let now = cluster.now();
         let map = cluster.view_of(node).map.clone();
         let rounds = BackupRounds::new(map.clone(), Span(MAX_PAUSE), Time(now + TIMEOUT));
-        let mut running = Running {
+        let mut running = BackupInProgress {
             node,
             map,
             rounds,
@@ -154,7 +157,7 @@ impl Backups {
     }
 
     /// Assembles and checks a finished backup, and keeps it for recoveries.
-    fn complete(cx: &mut Context, running: Running) -> Result<(), CheckError> {
+    fn complete(cx: &mut Context, running: BackupInProgress) -> Result<(), CheckError> {
         let map = running.map;
         let mut stores = running.copies;
         for (group, store) in &mut stores {
@@ -170,6 +173,7 @@ impl Backups {
         if cx.backups.len() == MAX_KEPT {
             cx.backups.remove(0);
         }
+        // The first store is that of `main`, and the ranges follow in map order.
         let mut backup = Backup::new(BackupHeader::default(), stores.remove(0).1);
         for (range, (_, store)) in map.ranges.iter().zip(stores) {
             let saved = SavedRange::new(&map, range, store.revision(), store.keys() as u64);
@@ -183,7 +187,7 @@ impl Backups {
     }
 }
 
-impl Running {
+impl BackupInProgress {
     /// Advances the reads. Returns `None` while the backup is in progress, and then whether it
     /// succeeded.
     fn advance(&mut self, cluster: &mut Cluster, client: u64) -> Option<bool> {
@@ -194,11 +198,13 @@ impl Running {
         if now < self.next_round_at {
             return None;
         }
+        // A round with `hold` starts a write pause. Clear the flag, so that it starts only once.
         if let RoundStep::Round {
-            hold: hold @ true, ..
+            hold: pauses_writes @ true,
+            ..
         } = &mut self.next
         {
-            *hold = false;
+            *pauses_writes = false;
             self.paused_until = now + MAX_PAUSE;
         }
         for read in &mut self.reads {
@@ -207,6 +213,8 @@ impl Running {
         if self.reads.iter().any(|read| read.copy.is_none()) {
             return None;
         }
+        // Every group has responded. Finish if this was the confirmation, or else plan the next
+        // round.
         let copies = self.reads.drain(..);
         let copies: Vec<_> = copies
             .filter_map(|read| Some((read.group, read.copy?)))
@@ -252,6 +260,8 @@ impl Read {
         }
         if self.copy.is_none() {
             let leader = cluster.group(self.group).newest_leader().unwrap_or(1);
+            // A mutant removes the linearizable read path, which leaves a stale read at the
+            // coordinator.
             let (mode, replica) = if BackupRounds::read_path().is_none() {
                 (ReadMode::Stale, node)
             } else {

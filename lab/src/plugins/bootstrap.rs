@@ -160,7 +160,7 @@ impl Hosts {
 
     fn host_id_at(&self, machine: u64) -> Option<HostId> {
         let found = self.hosts.iter().find(|(_, host)| host.machine == machine);
-        found.map(|(name, _)| *name)
+        found.map(|(host_id, _)| *host_id)
     }
 
     fn host_at(&mut self, machine: u64) -> Option<&mut Host> {
@@ -186,6 +186,7 @@ impl Hosts {
     fn persist(&mut self, machine: u64, write: impl FnOnce(&mut host::DataDir)) -> Option<()> {
         let crashes =
             self.injects_crashes && self.chance_percent(if self.has_operator { 16 } else { 4 });
+        // Half of the crashes happen after the write, and half before it.
         if !crashes || self.chance_percent(50) {
             write(&mut self.host_at(machine)?.data);
         }
@@ -199,13 +200,14 @@ impl Hosts {
 
     /// Advances discovery, and queues crashes and restarts for the hosts whose process is down.
     fn tick(&mut self, world: &mut World) {
+        // Without an operator to reuse them, the hosts of removed members disappear.
         if !self.has_operator {
             let removed = &self.checker.removed;
             self.hosts
                 .retain(|_, host| host.id().is_none_or(|id| !removed.contains(&id)));
         }
-        for name in Vec::from_iter(self.hosts.keys().copied()) {
-            self.discover(world, name);
+        for host_id in Vec::from_iter(self.hosts.keys().copied()) {
+            self.discover(world, host_id);
         }
         for host in self
             .hosts
@@ -288,6 +290,7 @@ impl Platform for Hosts {
         sent_at: u64,
         raft: Option<&Message>,
     ) -> bool {
+        // A message that was sent before this connection opened was lost with the previous one.
         let is_connected = self
             .connections
             .get(&(from, to))

@@ -78,8 +78,8 @@ impl Clients {
         self.observations
             .iter()
             .filter_map(|observation| match &observation.event {
-                NodeEvent::Applied(entry, answer) if observation.previous.is_some() => {
-                    Some((observation, &**entry, answer))
+                NodeEvent::Applied(entry, result) if observation.previous.is_some() => {
+                    Some((observation, &**entry, result))
                 }
                 _ => None,
             })
@@ -214,6 +214,7 @@ impl Context {
         clients
             .stores
             .retain(|group, _| !self.recovered.contains(group));
+        // A call that has timed out has an unknown outcome.
         let expired = clients
             .pending
             .extract_if(.., |_, call| call.deadline < now);

@@ -42,6 +42,7 @@ impl Regrants {
 impl Plugin for Regrants {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let now = cx.cluster.now();
+        // Once the grant is acknowledged, schedule the next one for just before its expiry.
         if let Some((write, store)) = self.call.and_then(|call| applied(cx, call))
             && matches!(write.result, CommandResult::LeaseGranted { .. })
         {
@@ -49,6 +50,7 @@ impl Plugin for Regrants {
             self.granted_index = Some(store.applied());
             self.next_regrant_at = now + TTL - self.rng.below(TTL / 8);
         }
+        // The lease must not vanish early, as it would if the old lease's expiry hit the new one.
         if let Some((index, store)) = self.granted_index.zip(leader_store(cx))
             && store.applied() >= index
             && store.lease(REGRANTED_LEASE).is_none()
@@ -93,11 +95,16 @@ impl Plugin for RejectedRevocations {
                 continue;
             };
             cx.count("leases.revocations_rejected", 1);
+            // Count the revocations sent well after the deadline. A new leader may restart the
+            // TTL, so the count starts over in each term.
             match self.first_seen {
                 Some((term, since)) if term == write.term => {
                     self.late_revocations += u64::from(*sent_at > since + TTL * 5 / 4)
                 }
-                _ => (self.first_seen, self.late_revocations) = (Some((write.term, now)), 0),
+                _ => {
+                    self.first_seen = Some((write.term, now));
+                    self.late_revocations = 0;
+                }
             }
         }
         if self.late_revocations > MAX_LATE_REVOCATIONS {

@@ -83,6 +83,7 @@ pub fn leader_faults(streams: &mut Streams) -> Schedule {
     fn leader(pick: &Picker) -> u64 {
         pick.cluster.group(MAIN).newest_leader().unwrap_or(1)
     }
+    // Each choice starts with its percent chance.
     let faults: [Choice; 3] = [
         (6, |pick| vec![Event::Crash(leader(pick))]),
         (6, |pick| vec![Event::Freeze(leader(pick))]),

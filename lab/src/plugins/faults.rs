@@ -12,6 +12,7 @@ pub const DRIFT_PPM: u32 = 50_000;
 
 /// Crashes, pauses, partitions and power failures of the whole cluster.
 pub fn outages(streams: &mut Streams) -> Schedule {
+    // Each choice starts with its percent chance. The last restarts all nodes at once.
     let faults: [Choice; 4] = [
         (12, |pick| vec![Event::Crash(pick.node())]),
         (9, |pick| vec![Event::Freeze(pick.node())]),
@@ -67,6 +68,7 @@ impl Plugin for GrayFailures {
         let cluster = &cx.cluster;
         let due = self.repairs.extract_if(.., |(at, _)| *at <= cluster.now());
         let mut actions = Vec::from_iter(due.map(|(_, repair)| Event::Machine(repair)));
+        // About once in 60 ticks, inject a fault and schedule its repair within two seconds.
         if rng.below(60) == 0 {
             let mut pick = Picker { rng, cluster };
             let from = pick.node();

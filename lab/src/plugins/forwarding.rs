@@ -66,6 +66,7 @@ impl ForwardedWrites {
 
 impl Plugin for ForwardedWrites {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
+        // Match each applied entry to its write. Every command is unique.
         for (_, entry, result) in cx.clients.applied() {
             if !matches!(result, CommandResult::Rejected(_))
                 && let Ok(request) = Request::decode(entry)

@@ -39,6 +39,7 @@ impl Plugin for LeaseFailovers {
         if cx.seed % 3 == 2 {
             check_outage(cx, leases.to_vec())?;
         }
+        // Keep transferring leadership until both leases have expired.
         let deadline = cx.cluster.now() + MAX_LIFETIME;
         while let Some(lease) = leases
             .iter()
@@ -53,6 +54,7 @@ impl Plugin for LeaseFailovers {
     }
 }
 
+/// Grants a new lease, and returns its ID. `ttl` is in microseconds.
 fn grant(cx: &mut Context, ttl: u64) -> Result<i64, CheckError> {
     let lease = cx.clients.next_id().cast_signed();
     let seconds = ttl / 1_000_000;
@@ -70,6 +72,7 @@ fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), Chec
     let sent_at = cx.ledger.leases.now;
     let mut call = None;
     run_until(cx, |cx| {
+        // Wait while the call is pending. Send it again if it has failed, or has not been sent.
         match call.map(|call| cx.clients.response(call)) {
             Some(Some(Response::Written(..) | Response::Read(_))) => return true,
             Some(None) => {}

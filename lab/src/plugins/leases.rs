@@ -32,7 +32,7 @@ enum Behavior {
 }
 
 /// One request in a client's operation.
-enum Step {
+enum LeaseRequest {
     Grant {
         seconds: u64,
     },
@@ -57,12 +57,12 @@ struct Client {
     /// False if the next operation needs a new lease.
     has_lease: bool,
     /// The group that owned the lease's first key, and that key.
-    home: u32,
+    home_group: u32,
     key: String,
     /// The home group's leader at the start of the operation.
     leader: Option<u64>,
     /// The operation's remaining steps, as a stack.
-    plan: Vec<Step>,
+    plan: Vec<LeaseRequest>,
     /// Finds the groups that have a copy of the lease.
     search: CopySearch,
     /// The range map at the start of the operation.
@@ -84,7 +84,7 @@ impl Leases {
             behavior,
             lease: 0,
             has_lease: false,
-            home: 0,
+            home_group: 0,
             key: String::new(),
             leader: None,
             plan: Vec::new(),
@@ -152,54 +152,62 @@ impl Client {
     /// Plans the next operation: a grant, a revocation or a renewal.
     fn plan_operation(&mut self, cx: &mut Context) {
         self.map = cx.cluster.map().clone();
-        if self.home != MAIN && self.map.ranges.iter().all(|range| range.group != self.home) {
-            self.home = self.map.group_of(self.key.as_bytes());
+        // If the range was merged or removed, follow the key to its new group.
+        if self.home_group != MAIN
+            && self
+                .map
+                .ranges
+                .iter()
+                .all(|range| range.group != self.home_group)
+        {
+            self.home_group = self.map.group_of(self.key.as_bytes());
         }
-        let is_spread = self.search.found().len() > 1;
-        self.search = CopySearch::new(self.home);
+        let spans_groups = self.search.found().len() > 1;
+        self.search = CopySearch::new(self.home_group);
         let leader = cx
             .cluster
-            .group(self.home)
+            .group(self.home_group)
             .leaders()
             .next()
             .map(|leader| leader.0);
         let has_failed_over = std::mem::replace(&mut self.leader, leader) != leader;
         // The lease is abandoned or revoked with a chance of one in these numbers.
-        let (abandon_odds, revoke_odds, may_revoke) = match self.behavior {
-            Behavior::Steady => (256, 64, is_spread),
-            Behavior::Revoking => (32, 3, is_spread),
+        let (abandon_one_in, revoke_one_in, may_revoke) = match self.behavior {
+            Behavior::Steady => (256, 64, spans_groups),
+            Behavior::Revoking => (32, 3, spans_groups),
             Behavior::Stalling => (32, 3, true),
             // A renewal is most likely to be lost with its leader.
             Behavior::Erratic => (if has_failed_over { 2 } else { 5 }, 12, true),
         };
-        if !self.has_lease || self.rng.below(abandon_odds) == 0 {
+        if !self.has_lease || self.rng.below(abandon_one_in) == 0 {
             self.plan_grant(cx);
-        } else if may_revoke && self.rng.below(revoke_odds) == 0 {
-            self.plan.push(Step::Find);
+        } else if may_revoke && self.rng.below(revoke_one_in) == 0 {
+            self.plan.push(LeaseRequest::Find);
         } else {
-            self.plan.push(Step::Renew);
+            self.plan.push(LeaseRequest::Renew);
         }
     }
 
     /// Plans to grant a new lease and attach keys to it. The previous lease is abandoned.
     fn plan_grant(&mut self, cx: &mut Context) -> Option<()> {
-        let (count, seconds) = match self.behavior {
+        let (key_count, seconds) = match self.behavior {
             Behavior::Erratic => (self.rng.below(2), self.rng.within(1, 2)),
             _ => (5, 1),
         };
         self.lease = cx.clients.next_id().cast_signed();
         self.has_lease = false;
-        for _ in 0..count.max(1) {
+        // Even a lease without keys draws one key, to select the group that grants it.
+        for _ in 0..key_count.max(1) {
             self.key = format!(
                 "{}/{}",
                 pick(&mut self.rng, &cx.key_prefixes())?,
                 self.lease
             );
-            self.plan.push(Step::Attach(self.key.clone()));
+            self.plan.push(LeaseRequest::Attach(self.key.clone()));
         }
-        self.plan.truncate(count as usize);
-        self.home = self.map.group_of(self.key.as_bytes());
-        self.plan.push(Step::Grant { seconds });
+        self.plan.truncate(key_count as usize);
+        self.home_group = self.map.group_of(self.key.as_bytes());
+        self.plan.push(LeaseRequest::Grant { seconds });
         cx.ledger.leases.register(self.lease, seconds);
         Some(())
     }
@@ -207,25 +215,31 @@ impl Client {
     /// Sends the request for the next step. Returns its call ID, or `None` if there is nothing to send.
     fn send(&mut self, cx: &mut Context) -> Option<u64> {
         let lease = self.lease;
-        let home = self.home;
+        let home_group = self.home_group;
         let map = cx.cluster.map();
         // Skip keys that the home group does not own.
         self.plan.retain(
-            |step| !matches!(step, Step::Attach(key) if map.group_of(key.as_bytes()) != home),
+            |step| !matches!(step, LeaseRequest::Attach(key) if map.group_of(key.as_bytes()) != home_group),
         );
         let (group, request) = match self.plan.last()? {
-            &Step::Grant { seconds } => (home, write(Command::GrantLease { lease, seconds })),
-            Step::Attach(key) => (home, write(attach(key, cx.clients.next_id(), lease))),
-            Step::Renew if self.search.found().is_empty() => {
-                (home, leader_read(cx, ReadSubject::Renewal(lease)))
+            &LeaseRequest::Grant { seconds } => {
+                (home_group, write(Command::GrantLease { lease, seconds }))
             }
-            Step::Renew | Step::Find => (
+            LeaseRequest::Attach(key) => {
+                (home_group, write(attach(key, cx.clients.next_id(), lease)))
+            }
+            LeaseRequest::Renew if self.search.found().is_empty() => {
+                (home_group, leader_read(cx, ReadSubject::Renewal(lease)))
+            }
+            LeaseRequest::Renew | LeaseRequest::Find => (
                 self.search.next_group()?,
                 leader_read(cx, ReadSubject::Store),
             ),
-            Step::LogRenewal => (MAIN, write(shared(LeaseStep::Renew, self.search.lease()))),
-            Step::Revoke(command, group) => (*group, write(command.clone())),
-            Step::Revoked(_) => return None,
+            LeaseRequest::LogRenewal => {
+                (MAIN, write(shared(LeaseStep::Renew, self.search.lease())))
+            }
+            LeaseRequest::Revoke(command, group) => (*group, write(command.clone())),
+            LeaseRequest::Revoked(_) => return None,
         };
         self.sent_at = cx.ledger.leases.now;
         let target = match self.behavior {
@@ -239,16 +253,18 @@ impl Client {
     fn on_response(&mut self, cx: &mut Context, response: Response) -> Result<(), CheckError> {
         self.call = None;
         match (self.plan.pop(), response) {
-            (Some(Step::Revoked(_)), _) => self.check_revocation(cx)?,
+            (Some(LeaseRequest::Revoked(_)), _) => self.check_revocation(cx)?,
             (Some(step), Response::Written(write, _)) => self.on_write(cx, step, &write.result)?,
             (Some(step), Response::Read(store)) => self.on_search(cx, step, Some(&store))?,
-            (Some(Step::Renew), _) if self.search.lease().is_some() => {
-                self.on_search(cx, Step::Renew, None)?
+            (Some(LeaseRequest::Renew), _) if self.search.lease().is_some() => {
+                self.on_search(cx, LeaseRequest::Renew, None)?
             }
             _ => self.plan.clear(),
         }
+        // Pause before the next step, in microseconds. An erratic client sometimes waits until
+        // just after its TTL has run out.
         let pause = match (self.behavior, self.plan.last()) {
-            (Behavior::Stalling, Some(Step::LogRenewal | Step::Revoke(..))) => {
+            (Behavior::Stalling, Some(LeaseRequest::LogRenewal | LeaseRequest::Revoke(..))) => {
                 self.rng.below(1_500_000)
             }
             (Behavior::Erratic, None) if self.has_lease && self.rng.below(16) == 0 => {
@@ -265,11 +281,11 @@ impl Client {
     fn on_write(
         &mut self,
         cx: &mut Context,
-        step: Step,
+        step: LeaseRequest,
         result: &CommandResult,
     ) -> Result<(), CheckError> {
         match (step, result) {
-            (Step::Grant { .. }, CommandResult::LeaseGranted { lease, .. })
+            (LeaseRequest::Grant { .. }, CommandResult::LeaseGranted { lease, .. })
                 if *lease == self.lease =>
             {
                 self.has_lease = true;
@@ -277,37 +293,38 @@ impl Client {
                     .leases
                     .renewed(*lease, self.sent_at, self.incarnation(cx))?;
             }
-            (Step::Attach(_), CommandResult::Rejected(StoreError::NoSuchLease)) => {
+            (LeaseRequest::Attach(_), CommandResult::Rejected(StoreError::NoSuchLease)) => {
                 self.check_not_found(cx)?
             }
             (
-                Step::LogRenewal,
+                LeaseRequest::LogRenewal,
                 CommandResult::Compared {
                     succeeded: true, ..
                 },
             ) => self.check_renewal(cx)?,
-            (Step::LogRenewal, CommandResult::Compared { .. }) => {
+            // The lease log has rejected the renewal, because the lease has already ended.
+            (LeaseRequest::LogRenewal, CommandResult::Compared { .. }) => {
                 self.has_lease = false;
                 cx.ledger.leases.ended(self.lease, self.incarnation(cx))?;
             }
             (
-                Step::Revoke(Command::RevokeLeases { .. }, _),
+                LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { count: 1, .. },
             ) => {
                 self.check_no_keys(cx, "a migrated key escapes a revocation")?;
             }
             // The API reports "not found". If the lease has expired, other copies may still be releasing it.
             (
-                Step::Revoke(Command::RevokeLeases { .. }, _),
+                LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { .. },
             ) => {
                 self.plan.retain(
-                    |step| matches!(step, Step::Revoked(until) if cx.ledger.leases.now < *until),
+                    |step| matches!(step, LeaseRequest::Revoked(until) if cx.ledger.leases.now < *until),
                 );
             }
-            (Step::Attach(_), CommandResult::Transaction { .. })
+            (LeaseRequest::Attach(_), CommandResult::Transaction { .. })
             | (
-                Step::Revoke(..),
+                LeaseRequest::Revoke(..),
                 CommandResult::LeasesRevoked { .. } | CommandResult::Compared { .. },
             ) => {}
             (_, CommandResult::Rejected(_)) => self.plan.clear(),
@@ -320,7 +337,7 @@ impl Client {
     fn on_search(
         &mut self,
         cx: &mut Context,
-        step: Step,
+        step: LeaseRequest,
         store: Option<&Store>,
     ) -> Result<(), CheckError> {
         match store {
@@ -334,19 +351,20 @@ impl Client {
                 self.has_lease &= self.rng.below(8) > 0;
             }
         }
+        // Query the next group. Once the search is complete, go on to the revocation or renewal.
         match step {
             _ if self.search.next_group().is_some() => self.plan.push(step),
             _ if self.search.found().is_empty() => self.check_not_found(cx)?,
-            Step::Find if self.search.overlaps_migration(&self.map) => {}
-            Step::Find => self.plan_revocation(cx),
-            _ if self.search.lease().is_some() => self.plan.push(Step::LogRenewal),
+            LeaseRequest::Find if self.search.overlaps_migration(&self.map) => {}
+            LeaseRequest::Find => self.plan_revocation(cx),
+            _ if self.search.lease().is_some() => self.plan.push(LeaseRequest::LogRenewal),
             _ => self.check_renewal(cx)?,
         }
         Ok(())
     }
 
     fn incarnation(&self, cx: &Context) -> Incarnation {
-        Incarnation::of(&cx.cluster, self.home, self.search.lease())
+        Incarnation::of(&cx.cluster, self.home_group, self.search.lease())
     }
 
     /// Whether a migration has started during the operation.
@@ -367,7 +385,7 @@ impl Client {
         match cx
             .clients
             .stores
-            .get(&self.home)
+            .get(&self.home_group)
             .and_then(|store| store.lease(self.lease))
         {
             Some(lease) => Err(format!("a live lease is not found: {lease:?}").into()),
@@ -398,9 +416,10 @@ impl Client {
     /// Plans a revocation: end a shared lease in `main`, and then release each copy, the home
     /// group's last.
     fn plan_revocation(&mut self, cx: &mut Context) {
+        // The plan is a stack, so the steps are pushed in reverse order.
         if let time_left @ 1.. = cx.ledger.leases.time_left(self.lease) {
             self.plan
-                .push(Step::Revoked(cx.ledger.leases.now + time_left));
+                .push(LeaseRequest::Revoked(cx.ledger.leases.now + time_left));
         }
         cx.ledger.leases.revoking(self.lease);
         self.has_lease = false;
@@ -411,11 +430,12 @@ impl Client {
             lease => shared(LeaseStep::Release, lease),
         };
         for group in self.search.found() {
-            self.plan.push(Step::Revoke(release.clone(), *group));
+            self.plan
+                .push(LeaseRequest::Revoke(release.clone(), *group));
         }
         if let lease @ Some(_) = self.search.lease() {
             self.plan
-                .push(Step::Revoke(shared(LeaseStep::Revoke, lease), MAIN));
+                .push(LeaseRequest::Revoke(shared(LeaseStep::Revoke, lease), MAIN));
         }
     }
 

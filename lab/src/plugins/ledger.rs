@@ -23,7 +23,7 @@ pub(super) const STRAY: &str = "~";
 
 /// The latest state of a key.
 #[derive(Default)]
-struct History {
+struct KeyHistory {
     item: Option<KeyValue>,
     /// The group that serves the key; `None` while the key is in transit.
     owner: Option<u32>,
@@ -35,7 +35,7 @@ struct History {
 /// The expected state of all keys and leases.
 #[derive(Default)]
 pub struct Ledger {
-    keys: BTreeMap<Payload, History>,
+    keys: BTreeMap<Payload, KeyHistory>,
     /// The number of changes that have been processed, by group.
     processed: Vec<usize>,
     pub leases: LeaseLedger,
@@ -84,6 +84,7 @@ impl Ledger {
                     views[group as usize].model_change(self.processed[group as usize])?,
                 ))
             })
+            // At equal revisions, the removal from the source precedes the arrival in the target.
             .min_by_key(|(_, change)| (change.revision, change.before.is_none()))
         {
             self.processed[group as usize] += 1;
@@ -93,6 +94,7 @@ impl Ledger {
         if map.generation != self.previous_map.generation {
             self.previous_map = map.clone();
         }
+        // Check ownership once per map generation, when no keys are in transit.
         let awaits_keys = |range: &KeyRange| awaits_keys(cluster, range);
         if map.migration.is_none()
             && map.generation > self.generation
@@ -172,6 +174,7 @@ impl Ledger {
         let history = self.keys.entry(item.key.clone()).or_default();
         // A migration appears as a removal from the source, followed by an arrival in the target.
         let arrives = is_migrated && before.is_none();
+        // Find the first violated rule. An empty string means that there is none.
         let problem = if history.owner.is_some_and(|owner| owner != group) {
             "is in two groups"
         } else if history.item.as_ref() != if arrives { after } else { before } {

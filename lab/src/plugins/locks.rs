@@ -32,7 +32,7 @@ struct Client {
     state: State,
     lease: i64,
     /// The group that granted the lease.
-    home: u32,
+    lease_group: u32,
     /// When the client abandons its call, if any, and starts the next one.
     next_call_at: u64,
 }
@@ -91,6 +91,7 @@ impl Locks {
     fn follow_recoveries(&mut self, cx: &Context) {
         let map = cx.cluster.map();
         let owner = map.group_of(&self.name);
+        // During a migration, the lock's keys may be in the source or the target group.
         let groups = match map
             .migration
             .as_ref()
@@ -103,7 +104,7 @@ impl Locks {
         let is_recovered = groups_to_check.any(|group| cx.recovered.contains(group));
         self.groups = groups;
         for index in 0..self.clients.len() {
-            if is_recovered || cx.recovered.contains(&self.clients[index].home) {
+            if is_recovered || cx.recovered.contains(&self.clients[index].lease_group) {
                 self.clients[index] = Client::default();
                 self.disconnect(cx, index);
             }
@@ -137,9 +138,10 @@ impl Locks {
         let Client {
             state,
             lease,
-            home,
+            lease_group,
             next_call_at,
         } = self.clients[index];
+        // A client without a lease first waits for its grant.
         if let State::Granting { call, sent_at } = state {
             self.clients[index].state = match cx.clients.response(call) {
                 Some(Response::Written(write, _))
@@ -148,7 +150,7 @@ impl Locks {
                     cx.ledger.leases.renewed(
                         lease,
                         sent_at,
-                        Incarnation::of(&cx.cluster, home, None),
+                        Incarnation::of(&cx.cluster, lease_group, None),
                     )?;
                     State::Locking
                 }
@@ -176,11 +178,11 @@ impl Locks {
     }
 
     /// Requests a new lease, and returns the client that waits for it.
-    fn grant(&mut self, cx: &mut Context, home: u32) -> Option<Client> {
+    fn grant(&mut self, cx: &mut Context, lease_group: u32) -> Option<Client> {
         let lease = cx.clients.next_id().cast_signed();
         let seconds = [1, 3, 6][self.rng.below(3) as usize];
         let call = cx.send(
-            cx.leader(home)?,
+            cx.leader(lease_group)?,
             write(Command::GrantLease { lease, seconds }),
         )?;
         cx.ledger.leases.register(lease, seconds);
@@ -188,7 +190,7 @@ impl Locks {
         Some(Client {
             state: State::Granting { call, sent_at },
             lease,
-            home,
+            lease_group,
             next_call_at: 0,
         })
     }
@@ -202,6 +204,8 @@ impl Locks {
         };
         let now = cx.cluster.now();
         let waiter = Waiter::new(&self.name, client.lease, b"", false);
+        // A client that may hold the lock unlocks two times out of three. Otherwise it locks
+        // again.
         if client.state != State::Locking && rng.below(3) > 0 {
             client.state = State::Unlocking;
             client.next_call_at = now + rng.within(50_000, 300_000);
@@ -252,19 +256,21 @@ impl Locks {
             } => {
                 let queue = items_at(&cx.cluster, group, &queue_head(&self.name).keys, revision);
                 check_first(queue.iter(), client.lease)?;
-                let last = self.last_grant.0;
+                let (last_token, _) = self.last_grant;
                 let grant = (token, client.lease);
                 // The response to an expired holder may arrive after its successor's.
                 if grant != self.last_grant && !cx.ledger.leases.has_ended(client.lease) {
-                    if token <= last {
-                        return Err(format!("a fencing token falls from {last} to {token}").into());
+                    if token <= last_token {
+                        return Err(
+                            format!("a fencing token falls from {last_token} to {token}").into(),
+                        );
                     }
                     self.last_grant = grant;
                 }
                 cx.count("locks.granted", 1);
                 cx.count(
                     "locks.granted_after_migration",
-                    (group != client.home).into(),
+                    (group != client.lease_group).into(),
                 );
                 client.state = State::Holding;
                 client.next_call_at += self.rng.below(400_000);

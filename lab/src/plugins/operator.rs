@@ -12,6 +12,7 @@ const NAMES: [&str; 7] = ["p", "q", "r", "s", "t", "u", "v"];
 
 /// Moves replicas, drains nodes, and adds and removes nodes.
 pub fn placement(streams: &mut Streams) -> Schedule {
+    // Each choice starts with its percent chance.
     let choices: [Choice; 5] = [
         (9, |pick| {
             Vec::from_iter(pick.replica_move().map(Event::Change))
@@ -96,6 +97,8 @@ impl Picker<'_> {
         let next = ends.position(|end| map.ranges.iter().any(|range| range.from == *end));
         let ends = &BOUNDARIES[index + 1..next.map_or(BOUNDARIES.len(), |next| index + next + 2)];
         let to = self.one_of(ends)?.to_string();
+        // Split the range that contains the boundary. If `main` has it, either split `main` or add
+        // a range.
         let (name, to) = match map.range_of(from.as_bytes()) {
             Some(range) => (range.name.clone(), None),
             None if self.rng.below(2) == 0 => (MAIN.to_string(), Some(to)),

@@ -3,6 +3,9 @@
 //! Ada reads through any replica while her permissions are revoked and restored, and while authentication
 //! is disabled and enabled. Bob has no permission, and revokes and renews leases while an administrator
 //! attaches keys to them.
+//!
+//! An *epoch* is the number of permission changes so far. A *notice* is the log entry that tells a range
+//! that authentication was enabled.
 
 mod shared_leases;
 
@@ -60,7 +63,8 @@ pub struct Permissions {
     targets: Vec<(u32, i64)>,
     /// The last epoch whose change has been acknowledged. Enabling also waits for the notices.
     acknowledged: usize,
-    /// The ranges that have yet to apply the notice, if authentication has just been enabled.
+    /// The ranges that have yet to apply the notice, a log entry that tells them that authentication
+    /// is now enabled.
     unnotified: Vec<u32>,
     /// The entry of that notice. `None` while authentication is disabled.
     notice: Option<Vec<u8>>,
@@ -79,6 +83,8 @@ impl Plugin for Permissions {
         let bob = self.bob();
         self.shared_leases
             .tick(cx, &mut self.rng, bob, self.history.settings())?;
+        // Advance each outstanding call: a read is authorized, and a lease is granted, gets a key,
+        // and is then renewed by Bob.
         for (call, pending) in std::mem::take(&mut self.pending) {
             match (cx.clients.response(call), pending) {
                 (None, pending) => drop(self.pending.insert(call, pending)),
@@ -137,7 +143,7 @@ impl Permissions {
         Some(Caller::User(BOB.into(), user.since))
     }
 
-    /// Acknowledges the last change, once every range knows that authentication is enabled.
+    /// Acknowledges the last permission change, once every range knows that authentication is enabled.
     fn acknowledge(&mut self, cx: &mut Context) {
         let settings = self.history.settings();
         if !settings.access.enabled {
@@ -155,13 +161,14 @@ impl Permissions {
         }
     }
 
+    /// Sends the authentication notice to a random range that has not applied it yet.
     fn notify(&mut self, cx: &mut Context) -> Option<u64> {
         let group = pick(&mut self.rng, &self.unnotified)?;
         let notice = Request::Write(self.notice.clone()?.into());
         cx.send(cx.any_replica(group, &mut self.rng)?, notice)
     }
 
-    /// Begins the next epoch. Disabling authentication is one way to grant everything.
+    /// Proposes the next permission change, which begins a new epoch. Disabling authentication is one way to grant everything.
     fn change_access(&mut self, cx: &mut Context) -> Option<u64> {
         let extra_change = match self.history.epoch() {
             0 => Change::AddUser(BOB.into(), None),
@@ -223,11 +230,13 @@ impl Permissions {
         Some(())
     }
 
+    /// Bob tries to revoke a lease. This must fail if the lease has a key.
     fn revoke(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<u64> {
         let leases = vec![lease, MARKER_LEASE];
         self.send_as_bob(cx, group, lease, write(Command::RevokeLeases { leases }))
     }
 
+    /// Bob tries to renew a lease that has a key, which must fail.
     fn renew(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<()> {
         let renewal = Request::Read {
             path: Some(ReadPath::Leader),
@@ -260,7 +269,8 @@ impl Permissions {
         cx.send_call(pick(&mut self.rng, &leaders)?.0, call, TIMEOUT)
     }
 
-    /// What a node knows from its replica of `main`, and from the notices in the range that it has read.
+    /// What a node knows about authentication: the settings in its replica of `main`, and the
+    /// authentication notices that its replica of the range has applied.
     fn known_settings(&self, main: &Store, group: u32, range: &Store) -> KnownSettings {
         let settings = Settings::of(main);
         let notices = self.notices.iter();
@@ -278,7 +288,8 @@ impl Permissions {
         }
     }
 
-    /// Makes the read of `main` that the node requires after a read, and then checks the permission.
+    /// Authorizes a read that a replica has served. If the node's settings may be stale, this first
+    /// sends a linearizable read to `main`, as the server does.
     fn confirm(
         &mut self,
         cx: &mut Context,
@@ -286,13 +297,16 @@ impl Permissions {
         key: &str,
         store: &Store,
     ) -> Result<(), CheckError> {
+        // The value starts with the epoch of its write. Permissions older than that must not
+        // expose it.
         let value = store.get(key.as_bytes()).map(|item| item.value);
         let written =
             value.and_then(|bytes| str::from_utf8(&bytes).ok()?.split(' ').next()?.parse().ok());
         read.epoch = read.epoch.max(written.unwrap_or(0));
         let main = match read.group {
             MAIN => Some(store.clone()),
-            // Faults rarely keep a node behind `main` from just before authentication is enabled.
+            // Simulate a node whose `main` still has authentication disabled, because faults rarely
+            // produce that lag.
             group if self.rng.below(8) == 0 => {
                 // A node routes no client to a new range before the switch is in its map.
                 let has_range = |old: &Store| {
@@ -350,28 +364,29 @@ impl Permissions {
     /// Tracks applied notices, and fails if one of Bob's revocations deleted a key.
     fn check_applied(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let mut revoked = 0;
-        for (seen, entry, answer) in cx.clients.applied() {
-            self.history.observe(seen);
-            if seen.group != MAIN && raftwerk_kv::Request::sets_settings(entry) {
+        for (observation, entry, result) in cx.clients.applied() {
+            self.history.observe(observation);
+            if observation.group != MAIN && raftwerk_kv::Request::sets_settings(entry) {
                 // A delayed notice may belong to an earlier time that authentication was enabled.
                 if self.notice.as_deref() == Some(entry) {
-                    self.unnotified.retain(|group| *group != seen.group);
+                    self.unnotified.retain(|group| *group != observation.group);
                 }
-                let index = seen.store.applied();
-                self.notices.push((seen.group, index, entry.to_vec()));
+                let index = observation.store.applied();
+                self.notices
+                    .push((observation.group, index, entry.to_vec()));
             }
             // The leader of `main` checks by its own settings, which may allow everything by now.
-            if seen.group == MAIN && self.bob().is_none() {
-                self.last_disabled = Some(seen.store.clone());
+            if observation.group == MAIN && self.bob().is_none() {
+                self.last_disabled = Some(observation.store.clone());
                 continue;
             }
             if let [lease, MARKER_LEASE] = raftwerk_kv::Request::revoked_leases(entry)[..]
                 && let (CommandResult::LeasesRevoked { count, .. }, Some(before)) =
-                    (answer, &seen.previous)
+                    (result, &observation.previous)
             {
                 if let Some(key) = before.keys_of_lease(lease).next() {
                     let key = String::from_utf8_lossy(key);
-                    let group = seen.group;
+                    let group = observation.group;
                     return Err(format!(
                         "a revocation deletes a key without permission: {key} in group {group}"
                     )

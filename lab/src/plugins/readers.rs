@@ -69,14 +69,14 @@ impl Readers {
     }
 
     fn maybe_start(&mut self, cluster: &mut Cluster) {
-        let up = cluster
+        let running_nodes = cluster
             .nodes()
             .filter(|(_, condition)| *condition == NodeCondition::Up);
-        let up: Vec<u64> = up.map(|(id, _)| id).collect();
-        if up.is_empty() || self.rng.below(2) == 0 {
+        let running_nodes: Vec<u64> = running_nodes.map(|(id, _)| id).collect();
+        if running_nodes.is_empty() || self.rng.below(2) == 0 {
             return;
         }
-        let node = up[self.rng.below(up.len() as u64) as usize];
+        let node = running_nodes[self.rng.below(running_nodes.len() as u64) as usize];
         let key = self.random_key(cluster);
         self.begin(cluster, node, key);
     }
@@ -188,9 +188,9 @@ impl Readers {
         let key = read.key.as_bytes();
         let store = cluster.store_at(read.group, index);
         let keys = Keys::One(key.into());
-        let is_claimed = read.group == MAIN && cluster.map_at(index).range_of(key).is_some();
+        let has_left_main = read.group == MAIN && cluster.map_at(index).range_of(key).is_some();
         let rejects = |store: &Store| store.is_importing() || store.check_keys(&keys).is_err();
-        if is_claimed || store.is_some_and(rejects) {
+        if has_left_main || store.is_some_and(rejects) {
             self.redirected += 1;
             let (group, replica) = match cluster.map().range_of(key) {
                 Some(range) => (range.group, range.replicas[0].id),

@@ -121,6 +121,8 @@ impl RangeState {
         let cluster = &cx.cluster;
         let map = cx.cluster.map();
         let range = map.group(group);
+        // A higher recovery count in the map means that a new, empty group has replaced the lost
+        // one. The second branch runs once that group has imported its keys.
         if let Some(range) = range.filter(|range| range.recoveries > self.recoveries) {
             self.recoveries = range.recoveries;
             self.awaits_keys = true;

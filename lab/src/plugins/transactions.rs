@@ -53,6 +53,8 @@ impl Transactions {
 
     /// A random compaction, revocation, grant or transaction.
     fn command(&mut self, seed: u64, revision: u64, value: u64) -> Command {
+        // Of 12 commands, 2 are compactions, 1 is a revocation, 4 are grants and 5 are
+        // transactions.
         match self.0.below(12) {
             0 | 6 => Command::Compact {
                 revision: self.0.within(revision.saturating_sub(4), revision + 4),

@@ -106,6 +106,7 @@ impl Plugin for Users {
         else {
             return Ok(());
         };
+        // Occasionally change the permissions. Otherwise write, either directly or after a read.
         if self.rng.below(16) == 0 {
             let change = self.history.next_change(&mut self.rng, None);
             cx.send((MAIN, node), write(change));

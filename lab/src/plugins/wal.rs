@@ -34,6 +34,8 @@ pub fn faults(streams: &mut Streams) -> Schedule {
         let free = |(id, _)| Event::Host(id, HostAction::FreeDisk);
         pick.cluster.nodes().map(free).collect()
     });
+    // Each choice starts with its percent chance. A failure takes the number of file system calls
+    // that still succeed, and a full disk the number of bytes that remain.
     let faults: [Choice; 3] = [
         (30, |pick| {
             vec![Event::Host(

@@ -102,6 +102,7 @@ impl GroupWatches {
                 (1..=setup.nodes).any(|peer| peer != replica && world.reaches(peer, replica));
             let keeps_leading =
                 !setup.switches.check_quorum && world.leaders().any(|leader| leader.0 == replica);
+            // Restart the timer while the replica can still have a leader, or is not running.
             if is_reachable
                 || keeps_leading
                 || !needs_peers

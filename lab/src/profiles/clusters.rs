@@ -52,6 +52,7 @@ pub const LIGHT_LOAD: &[OpeningStep] = &[|_| Some(vec![Event::Load(200_000)])];
 /// Mostly large enough that `main` keeps its quorum when a range loses its own.
 const RECOVERABLE_SIZES: &[u64] = &[1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 7, 7];
 
+/// One to six nodes, which use the server's replica options in 15% of the seeds.
 pub fn ranges(seed: u64) -> Setup {
     random(seed, &[1, 2, 3, 3, 4, 4, 5, 6], 15)
 }
@@ -110,6 +111,7 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
     setup.as_server = rng.below(100) < server_percent;
     setup.timing.drift_ppm = DRIFT_PPM.into();
     setup.switches.lease_reads = rng.below(2) == 0;
+    // Each fault is disabled in half of the seeds, and otherwise has a random rate below `max`.
     let mut rate = |max| (rng.below(2) * rng.below(max)) as u32;
     setup.network.loss_per_million = rate(100_000);
     setup.network.duplicate_per_million = rate(50_000);

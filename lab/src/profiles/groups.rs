@@ -203,6 +203,7 @@ fn reads(seed: u64) -> Setup {
     setup.spares = 0;
     setup.clients = 6;
     setup.timing = Setup::playground(nodes, seed).timing;
+    // Times are in microseconds. The operation and fault counts are relative weights.
     setup.workload = Workload {
         pause_min: 500,
         pause_max: rng.between(2_000, 30_000),

@@ -214,7 +214,8 @@ impl Context {
     }
 }
 
-/// The name under which [`World::injected`] counts the same fault in a single group.
+/// The counter name under which [`World::injected`] counts the same fault in a single group. These
+/// names are part of the released JSON output.
 fn fault_class(action: &Event) -> Option<&'static str> {
     Some(match action {
         Event::Crash(_) => "crash",

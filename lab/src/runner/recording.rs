@@ -30,6 +30,8 @@ impl Script {
         let mut items = Vec::new();
         let mut captions = Vec::new();
         let mut since = 0;
+        // Each step becomes the node reports for its state, and a caption that lists the actions
+        // since the previous step. An age is the playback time until the end of the recording.
         for (index, step) in steps.iter().enumerate() {
             let age = (steps.len() - 1 - index) as u64 * INTERVAL;
             let now = step.view.now;
@@ -79,12 +81,15 @@ impl Script {
     }
 
     /// The last ticks in which the group or the range map changed, and the final state.
-    fn last_steps(&self, group: u32) -> VecDeque<Step> {
-        let mut steps = VecDeque::<Step>::new();
+    fn last_steps(&self, group: u32) -> VecDeque<GroupState> {
+        let mut steps = VecDeque::<GroupState>::new();
         let mut last = None;
         self.run_with(&mut |cluster| {
-            let is_new = |step: &Step| steps.back().is_none_or(|last| last.differs_from(step));
-            let step = std::mem::replace(&mut last, Step::of(cluster, group)).filter(is_new);
+            // Each state is appended one tick late, so that the final one is still in `last` at
+            // the end.
+            let is_new =
+                |step: &GroupState| steps.back().is_none_or(|last| last.differs_from(step));
+            let step = std::mem::replace(&mut last, GroupState::of(cluster, group)).filter(is_new);
             steps.extend(step);
             if steps.len() == MAX_STEPS {
                 steps.pop_front();
@@ -99,21 +104,21 @@ impl Script {
 }
 
 /// The state of one group at one tick.
-struct Step {
+struct GroupState {
     view: ClusterView,
     map: RangeMap,
 }
 
-impl Step {
-    fn of(cluster: &Cluster, group: u32) -> Option<Step> {
-        cluster.groups().contains(&group).then(|| Step {
+impl GroupState {
+    fn of(cluster: &Cluster, group: u32) -> Option<GroupState> {
+        cluster.groups().contains(&group).then(|| GroupState {
             view: cluster.group(group).view(cluster.now()),
             map: cluster.map().clone(),
         })
     }
 
     /// Whether anything visible has changed: the range map, the network, or a replica's Raft state.
-    fn differs_from(&self, other: &Step) -> bool {
+    fn differs_from(&self, other: &GroupState) -> bool {
         let state = |card: &NodeCard| {
             let node = card.view.as_ref();
             (

@@ -138,14 +138,14 @@ impl Script {
     /// Converts a single-group script to a playground run.
     pub(super) fn to_run(&self) -> Run {
         let faults = self.actions.iter().filter_map(|(at, action)| match action {
-            Event::Machine(what) => Some((*at, what.clone())),
+            Event::Machine(action) => Some((*at, action.clone())),
             _ => None,
         });
         let actions = faults.chain(self.heals.then_some((self.heal_at, Action::StopFaults)));
         Run {
             setup: self.setup.clone(),
             actions: actions
-                .map(|(at, what)| TimedAction { at, action: what })
+                .map(|(at, action)| TimedAction { at, action })
                 .collect(),
             until: self.heal_at,
             claim: None,

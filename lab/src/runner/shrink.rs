@@ -33,6 +33,7 @@ impl Outcome {
     #[must_use]
     pub fn shrink(&self, max_runs: u64) -> Option<Outcome> {
         let mut script = self.script.clone();
+        // Disable the expensive checkers, unless one of them found the failure.
         for (checker, check) in [
             ("linearizability", "Linearizable history"),
             ("trace", "Refinement of Figure 2"),
@@ -160,6 +161,7 @@ impl Search<'_> {
     /// Halves long pauses before actions.
     fn shorten_pauses(&mut self) {
         for next in (0..self.best.actions.len()).rev() {
+            // If the pause before this action is at least 40 ticks, remove half of it.
             if let Some([earlier @ .., (to, _)]) = self.best.actions.get(..=next)
                 && let ticks @ 20.. = (to - earlier.last().map_or(0, |(from, _)| *from)) / TICK / 2
             {

@@ -130,6 +130,7 @@ impl Runner<'_> {
             self.cx.count("liveness.skipped_without_spare_node", 1);
             return Ok(());
         }
+        // Write one key per range, and one DNS key for `main`, through each node in turn.
         let starts = self
             .cx
             .cluster

@@ -17,7 +17,7 @@ const OTHER_SCOPE_STATES: usize = 60_000;
 pub struct Outcome {
     /// The row, with current seeds.
     pub mutant: Mutant,
-    /// The expected violation, or why the row does not hold.
+    /// A description of the violation, or an error if the mutant is not caught as the row specifies.
     pub result: Result<String>,
 }
 
@@ -45,6 +45,8 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
             .inspect(|seed| progress(*seed))
     };
     let mut message = String::new();
+    // First, the model checker: confirm the recorded counterexample, or with `--write` look for
+    // one.
     if let Some(expected) = row.explored
         && (uses_hints || mode.write || row.check.is_empty())
     {
@@ -63,11 +65,13 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
             .filter_map(|scope| counterexample(row, scope, OTHER_SCOPE_STATES))
             .find(|found| found.check != "NoPanic");
     }
+    // Second, the simulator: find a seed that fails the named check.
     if !row.check.is_empty() {
         let (seed, failure) = failing_seed(row, seeds(row.seed, max_seeds), steps)?;
         row.seed = Some(seed);
         message = format!("seed {seed}: {failure}");
     }
+    // Third, the consequence: the Raft guarantee that breaks if every node is mutated.
     if let Some((check, hint)) = row.consequence.filter(|_| uses_hints) {
         let seed = seeds(Some(hint), CONSEQUENCE_SEEDS)
             .find(|seed| row.consequence_of(*seed, steps) == Some(check))

@@ -123,6 +123,8 @@ impl Options {
             ],
         };
         names.retain(|(_, one_in)| *one_in > 0);
+        // The defaults for the first seed and the number of seeds. A timed search starts at the
+        // current time, so that each search tries new seeds.
         let (first, seeds) = match (self.duration, self.seed) {
             (Some(_), _) => (
                 UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64,

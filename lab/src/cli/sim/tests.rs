@@ -132,6 +132,7 @@ fn failing_script_is_shrunk_into_a_new_file() {
         ..*script.profile
     }));
     script.plugins.push("first-node");
+    // The source has the name that a saved run could get, and must not be overwritten.
     let out = tempfile::tempdir().unwrap();
     let source = out.path().join("replayed-real-log-0.sim");
     std::fs::write(&source, text).unwrap();

@@ -27,7 +27,7 @@ const RESERVATION_TIMEOUT: u64 = 2_000_000;
 pub enum Message {
     GetStatus(u64),
     Member(u64, Box<Status>),
-    Newcomer(u64, UnassignedNode),
+    Unassigned(u64, UnassignedNode),
     ReserveId(u64),
     Reserved(u64, Option<Assignment>),
     /// Add the node with this ID as a learner.
@@ -65,78 +65,83 @@ pub enum Reservation {
 
 impl Hosts {
     /// The host's current round, if it is discovering.
-    fn round(&mut self, name: HostId) -> Option<&mut Round> {
-        match &mut self.hosts.get_mut(&name)?.process {
+    fn round(&mut self, host_id: HostId) -> Option<&mut Round> {
+        match &mut self.hosts.get_mut(&host_id)?.process {
             Process::Discovering(round) => Some(round),
             _ => None,
         }
     }
 
-    fn search(&self, name: HostId) -> Option<Discovery> {
+    /// The host's discovery state machine, rebuilt from its data directory.
+    fn discovery(&self, host_id: HostId) -> Option<Discovery> {
         Some(Discovery {
-            record: self.hosts.get(&name)?.data.record.clone()?,
+            record: self.hosts.get(&host_id)?.data.record.clone()?,
             expect: Some(self.initial_members.len() as u8),
             ..Discovery::default()
         })
     }
 
     /// Retransmits a host's open requests, or ends its round.
-    pub(super) fn discover(&mut self, world: &mut World, name: HostId) -> Option<()> {
-        self.round(name)?;
+    pub(super) fn discover(&mut self, world: &mut World, host_id: HostId) -> Option<()> {
+        self.round(host_id)?;
         let mut unresponsive =
-            Vec::from_iter(self.hosts.keys().copied().filter(|other| *other != name));
+            Vec::from_iter(self.hosts.keys().copied().filter(|other| *other != host_id));
         let next = Round::new(self.rng.bits(), world.now());
-        let round = self.round(name)?;
+        let round = self.round(host_id)?;
         unresponsive.retain(|other| {
             !round.members.contains_key(other) && !round.newcomers.contains_key(other)
         });
         let id = round.id;
         let is_open = world.now() < round.deadline;
+        // While the round is open, repeat the unanswered requests. An ID request that times out
+        // starts a new round; otherwise the responses decide what happens next.
         match round.id_provider {
-            Some(member) if is_open => self.send(world, name, member, Message::ReserveId(id)),
+            Some(member) if is_open => self.send(world, host_id, member, Message::ReserveId(id)),
             Some(_) => *round = next,
             None if is_open && !unresponsive.is_empty() => {
                 unresponsive
                     .into_iter()
-                    .for_each(|to| self.send(world, name, to, Message::GetStatus(id)));
+                    .for_each(|to| self.send(world, host_id, to, Message::GetStatus(id)));
             }
             None => {
                 let finished = std::mem::replace(round, next);
-                self.decide(name, finished, &unresponsive);
+                self.decide(host_id, finished, &unresponsive);
             }
         }
         Some(())
     }
 
     /// Acts on a finished round: waits, records a bootstrap plan, takes an ID, or requests one.
-    fn decide(&mut self, name: HostId, round: Round, unresponsive: &[HostId]) -> Option<()> {
-        let machine = self.hosts[&name].machine;
-        let flags = self.hosts[&name].flags;
-        let (names, members): (Vec<HostId>, Vec<Status>) = round.members.into_iter().unzip();
+    fn decide(&mut self, host_id: HostId, round: Round, unresponsive: &[HostId]) -> Option<()> {
+        let machine = self.hosts[&host_id].machine;
+        let flags = self.hosts[&host_id].flags;
+        let (member_hosts, members): (Vec<HostId>, Vec<Status>) = round.members.into_iter().unzip();
+        // A host with an explicit ID only needs the cluster identity, from any member.
         if flags == Flags::Join {
             let status = members.get(self.rng.below(members.len().max(1) as u64) as usize)?;
             check_id(machine, "", status).ok()?;
-            return self.assign(name, Assignment::new(machine, status));
+            return self.assign(host_id, Assignment::new(machine, status));
         }
-        let survey = DiscoveryRound {
+        let responses = DiscoveryRound {
             members,
             newcomers: round.newcomers.into_values().collect(),
             unreachable: unresponsive
                 .iter()
-                .map(|name| format!("{name:?}"))
+                .map(|host_id| format!("{host_id:?}"))
                 .collect(),
         };
-        let mut search = self.search(name)?;
-        match search.decide(&survey, ClusterId(self.rng.bits().into())) {
+        let mut discovery = self.discovery(host_id)?;
+        match discovery.decide(&responses, ClusterId(self.rng.bits().into())) {
             JoinDecision::Wait(_) => Some(()),
             JoinDecision::Plan(plan, _) => {
-                search.record.plan = plan;
-                self.persist(machine, |data| data.record = Some(search.record))
+                discovery.record.plan = plan;
+                self.persist(machine, |data| data.record = Some(discovery.record))
             }
-            JoinDecision::Start(assignment) => self.assign(name, assignment),
+            JoinDecision::Start(assignment) => self.assign(host_id, assignment),
             JoinDecision::RequestId(candidates) => {
-                let member = names[candidates[self.rng.below(candidates.len() as u64) as usize]];
-                let round = self.round(name)?;
+                let member =
+                    member_hosts[candidates[self.rng.below(candidates.len() as u64) as usize]];
+                let round = self.round(host_id)?;
                 round.id_provider = Some(member);
                 round.deadline += RESERVATION_TIMEOUT;
                 Some(())
@@ -145,21 +150,22 @@ impl Hosts {
     }
 
     /// Records a host's ID, and moves the host to the machine with that number.
-    fn assign(&mut self, name: HostId, assignment: Assignment) -> Option<()> {
-        let from = self.hosts[&name].machine;
+    fn assign(&mut self, host_id: HostId, assignment: Assignment) -> Option<()> {
+        let from = self.hosts[&host_id].machine;
         let id = assignment.id;
-        let mut record = self.search(name)?.record;
+        let mut record = self.discovery(host_id)?.record;
         record.assignment = Some(assignment);
         self.persist(from, |data| data.record = Some(record));
+        // The process restarts. It has its ID only if the write above survived any crash.
         let assignment = self.kill(from)?.data.record.as_ref()?.assignment.clone()?;
-        if self.hosts[&name].flags == Flags::Expect && !self.checker.on_assignment(&assignment) {
-            return self.hosts.remove(&name).map(drop);
+        if self.hosts[&host_id].flags == Flags::Expect && !self.checker.on_assignment(&assignment) {
+            return self.hosts.remove(&host_id).map(drop);
         }
         // Swap machines with any host that was waiting on the target machine.
         if let Some(waiting) = self.host_at(id) {
             waiting.machine = from;
         }
-        self.hosts.get_mut(&name)?.machine = id;
+        self.hosts.get_mut(&host_id)?.machine = id;
         self.last_machine = self.last_machine.max(id);
         self.counters
             .add("bootstrap.clusters_created", (id == 1).into());
@@ -184,7 +190,7 @@ impl Hosts {
             }
             (Message::GetStatus(round), None) => {
                 self.round(to)?;
-                Message::Newcomer(round, self.search(to)?.published_state())
+                Message::Unassigned(round, self.discovery(to)?.published_state())
             }
             (Message::ReserveId(round), Some(_)) => self.reserve_id(world, machine, round)?,
             (Message::Add(id), Some(_)) => {
@@ -218,12 +224,13 @@ impl Hosts {
             Message::Member(id, status) if id == round.id => {
                 drop(round.members.insert(from, *status))
             }
-            Message::Newcomer(id, newcomer) if id == round.id => {
-                drop(round.newcomers.insert(from, newcomer))
+            Message::Unassigned(id, node) if id == round.id => {
+                drop(round.newcomers.insert(from, node))
             }
             Message::Reserved(id, Some(assignment)) if id == round.id => {
                 self.assign(to, assignment)?
             }
+            // The reservation failed, so end the round at once.
             Message::Reserved(id, None) if id == round.id => round.deadline = 0,
             _ => {}
         }
@@ -288,6 +295,8 @@ impl Hosts {
             self.counters.add("bootstrap.used_ids_rejected", 1);
         }
         let next = match (self.reservations.remove(&round)?, reply) {
+            // The settings are current: pick an unused ID, and propose the settings that reserve
+            // it.
             (Reservation::Reading, Reply::Read(Ok(_))) => {
                 let status = self.status(world, machine)?;
                 let mut settings = Settings::of(world.store(machine)?);

@@ -85,6 +85,7 @@ impl Hosts {
         message: &Message,
     ) -> Option<()> {
         let ours = self.hello(id, peer)?;
+        // Drop the message if either process has restarted since it was sent.
         if ours.boot != message.receiver_incarnation
             || message.hello.boot != self.host_at(peer)?.node()?.incarnation
         {
@@ -100,6 +101,8 @@ impl Hosts {
             );
             return Some(());
         }
+        // `Accept` answers our own dial, and opens the connection. `Dial` gets an `Accept` or a
+        // `Reject`.
         let has_dialed = matches!(message.phase, Phase::Accept);
         match self.admit(world, &ours, message)? {
             Ok(()) if has_dialed => {
@@ -139,6 +142,7 @@ impl Hosts {
                 world.handshake(id, Handshake::DiskIdsStored(known_disks));
             }
         }
+        // Finally, reject a peer whose feature level is too low for this node's log.
         Some(world.roster(id).levels.as_mut().map_or(Ok(()), |levels| {
             levels.record_peer(peer, theirs.level);
             levels.check(peer)

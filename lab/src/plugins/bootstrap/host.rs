@@ -181,6 +181,8 @@ impl Hosts {
             token,
             ..JoinState::default()
         });
+        // The cluster identity comes from the flags, or from an assignment that discovery has
+        // stored.
         let (cluster, initial_members) = match &record.assignment {
             _ if host.flags == Flags::InitialMember => (NAMED_CLUSTER, configured_members),
             Some(assignment) => {
@@ -230,6 +232,8 @@ impl Hosts {
         let mut was_addition_lost = false;
         let is_joining = node.is_joining.get_or_insert_with(|| {
             let reason = join_request(raft, is_removed);
+            // For coverage: detect that another leader has overwritten the entry that added this
+            // node.
             let entry = view
                 .membership()
                 .map(|membership| membership.id)
@@ -277,15 +281,15 @@ impl Hosts {
         }
         self.dial_peers(world, id);
         let leader = self.any_leader(world)?;
-        let name = self.host_id_at(id)?;
+        let host_id = self.host_id_at(id)?;
         let leader = self.host_id_at(leader)?;
         if is_joining && self.chance_percent(15) {
-            self.send(world, name, leader, Message::Add(id));
+            self.send(world, host_id, leader, Message::Add(id));
         }
         // A node that was removed while it was down can only find out by polling.
         if self.has_operator && self.host_at(id)?.flags == Flags::Expect && self.chance_percent(5) {
             let incarnation = self.host_at(id)?.node()?.incarnation;
-            self.send(world, name, leader, Message::GetStatus(incarnation));
+            self.send(world, host_id, leader, Message::GetStatus(incarnation));
         }
         Some(())
     }

@@ -23,7 +23,7 @@ const MAX_ID: u64 = 14;
 /// How long the hosts run after most disks are lost, in ticks.
 const DISASTER_TICKS: u32 = 200;
 
-/// The operator's random actions.
+/// The operator's random actions, each with its percent chance.
 pub fn actions(streams: &mut Streams) -> Schedule {
     fn on_any(pick: &mut Picker, action: HostAction) -> Vec<Event> {
         vec![Event::Host(pick.node(), action)]
@@ -54,6 +54,8 @@ impl Plugin for Operator {
     fn install(&mut self, cx: &mut Context) {
         let installed = with_hosts(cx, |hosts, _| {
             hosts.has_operator = true;
+            // Either all hosts discover their IDs, or all have explicit IDs and random feature
+            // levels.
             let has_ids = hosts.initial_members.len() == MIN_NODES && hosts.chance_percent(65);
             for machine in 1..=HOSTS {
                 let (flags, level) = match has_ids {
@@ -118,7 +120,9 @@ impl Hosts {
             HostAction::Upgrade if self.host_at(id)?.level < LEVEL => {
                 return self.kill(id).map(|host| host.level = LEVEL);
             }
-            HostAction::EraseDisk if self.can_spare(world, id) && self.is_known_to_all(id) => {
+            HostAction::EraseDisk
+                if self.can_tolerate_loss(world, id) && self.is_known_to_all(id) =>
+            {
                 return self.erase(id).map(drop);
             }
             HostAction::EraseDisk if self.may_be_second_voter(id) => {
@@ -130,7 +134,7 @@ impl Hosts {
                 self.promoted.insert(id);
                 MemberChange::Promote { id }
             }
-            HostAction::Remove if self.can_spare(world, id) => MemberChange::Remove { id },
+            HostAction::Remove if self.can_tolerate_loss(world, id) => MemberChange::Remove { id },
             HostAction::ReuseId => MemberChange::Add {
                 id: *self.checker.removed.last()?,
                 url: String::new(),
@@ -139,6 +143,7 @@ impl Hosts {
         };
         let leader = self.any_leader(world)?;
         let members = &world.raft(leader)?.view().membership()?.members;
+        // Never remove a voter from a cluster of the minimum size.
         let is_needed = members.is_voter(NodeId(id)) && members.voters.len() <= MIN_NODES;
         (action != HostAction::Remove || !is_needed).then(|| change_members(world, leader, change))
     }
@@ -176,8 +181,8 @@ impl Hosts {
     }
 
     /// Whether the cluster can tolerate losing this node. An initial member needs all the others
-    /// until it has joined, so none can be spared before then.
-    fn can_spare(&self, world: &World, id: u64) -> bool {
+    /// until it has joined, so none may be lost before then.
+    fn can_tolerate_loss(&self, world: &World, id: u64) -> bool {
         let checker = &self.checker;
         let has_joined = |id| checker.active.contains(id) || checker.removed.contains(id);
         self.initial_members.iter().all(has_joined)
@@ -229,6 +234,7 @@ impl Hosts {
             self.add(self.last_machine + 1, Flags::Join, level);
             return Some(());
         }
+        // An initial member that still waits for a removed peer can never be admitted.
         let waits_forever = |id: &u64| {
             let not_admitted = world
                 .admission(*id)
@@ -252,6 +258,7 @@ impl Hosts {
             &machines
         }
         .clone();
+        // One random host keeps its disk.
         lost.remove(self.rng.below(lost.len() as u64) as usize);
         for machine in lost {
             if self.erase(machine).is_none() {

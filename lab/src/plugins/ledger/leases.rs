@@ -185,6 +185,7 @@ impl LeaseLedger {
         let Some((sent_at, incarnation)) = record.renewed else {
             return Ok(());
         };
+        // After a recovery, only the end of the renewed incarnation counts.
         match record
             .ends
             .iter()
@@ -223,6 +224,8 @@ impl LeaseLedger {
         let Some((mut copy, applied)) = stale_copy(cluster, range) else {
             return Ok(());
         };
+        // The same copy was already stale in this term. Count a round once the leader has applied
+        // everything that was in its log when the round began.
         if let Some(known) =
             known.filter(|known| (known.term, known.lease) == (copy.term, copy.lease))
         {

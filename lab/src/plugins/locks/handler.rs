@@ -82,10 +82,12 @@ impl Handler {
 
     /// Returns the client and its outcome when the call completes.
     pub fn tick(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<(usize, Outcome)> {
-        let (now, (group, replica)) = (cx.cluster.now(), self.target);
+        let now = cx.cluster.now();
+        let (group, replica) = self.target;
         if let Some(step) = cx.clients.lock_steps.remove(&self.id) {
             self.next_step = Some(step);
         }
+        // Do nothing until the request in progress has a response.
         if let (Some((call, _)), None) = (&self.call, &self.response) {
             self.response = Some(cx.clients.response(*call)?);
         }
@@ -98,6 +100,8 @@ impl Handler {
             return None;
         }
         let mut outcome = self.complete_request(cx);
+        // Keep taking steps until the handler stops. After a delay, remove its waiter from the
+        // node.
         if now < self.stops_at {
             outcome = outcome.or_else(|| self.step(cx, rng));
         } else if now >= self.stops_at + self.cleanup_delay {
@@ -129,12 +133,12 @@ impl Handler {
             LockStep::Write(command) => {
                 let request = write(with_value(command, cx.clients.next_id()));
                 // Some writes are delayed, possibly until after the client's retry.
-                let delay_odds = if matches!(self.job, Job::Unlock(_)) {
+                let delay_one_in = if matches!(self.job, Job::Unlock(_)) {
                     3
                 } else {
                     8
                 };
-                match rng.below(delay_odds) {
+                match rng.below(delay_one_in) {
                     0 => (
                         Some(cx.send_after(rng.below(2 * TIMEOUT), self.target, request)),
                         None,
@@ -161,6 +165,7 @@ impl Handler {
 
     /// Passes the response of a finished read or write to the waiter.
     fn complete_request(&mut self, cx: &mut Context) -> Option<Outcome> {
+        // A read has a key range, and a write has none.
         match (self.call.take()?.1, self.response.take()?) {
             (Some(range), Response::Read(store)) if store.check_keys(&range.keys).is_ok() => {
                 let items = store

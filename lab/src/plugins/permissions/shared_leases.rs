@@ -30,19 +30,20 @@ pub struct SharedLeases {
     attempts: Vec<Attempt>,
 }
 
+/// A shared lease that Bob tries to revoke while the administrator attaches `key` to it.
 struct Race {
     lease: SharedLease,
     key: String,
     was_attached: bool,
 }
 
-/// A request that follows the protocol. It gives up at the first failure.
+/// An attachment or revocation that follows the [`LeaseTicket`] protocol. It gives up at the first failure.
 struct Attempt {
     lease: SharedLease,
     ticket: LeaseTicket,
     settings: Arc<Settings>,
     /// The home group, which is reserved first and written last.
-    home: u32,
+    home_group: u32,
     /// The groups that have yet to be checked.
     unchecked: VecDeque<u32>,
     /// The key to attach. `None` for a revocation.
@@ -131,6 +132,7 @@ impl SharedLeases {
         }
         self.unshared.remove(&lease.id);
         let all_groups = map.ranges.iter().map(|range| range.group).chain([MAIN]);
+        // The administrator checks only `main` before its write, and Bob checks every group.
         let attacher = (Caller::Supervisor, Some(key.clone()), [MAIN].into());
         for (user, key, unchecked) in [attacher, (bob, None, all_groups.collect())] {
             let id = cx.clients.next_id();
@@ -139,7 +141,7 @@ impl SharedLeases {
                 lease,
                 ticket: LeaseTicket { id, user, step },
                 settings: Arc::new(settings.clone()),
-                home: key
+                home_group: key
                     .as_ref()
                     .map_or(MAIN, |key| map.group_of(key.as_bytes())),
                 unchecked,
@@ -214,11 +216,13 @@ impl Attempt {
             path: Some(ReadPath::Leader),
             subject: ReadSubject::Store,
         };
+        // The protocol has three steps: reserve the lease at the home group's leader, check the
+        // other groups, and write in the term of the reservation.
         let Some(term) = self.term else {
-            let (_, leader) = cx.leader(self.home)?;
-            let raft = cx.cluster.group(self.home).raft(leader)?;
+            let (_, leader) = cx.leader(self.home_group)?;
+            let raft = cx.cluster.group(self.home_group).raft(leader)?;
             self.term = Some(raft.view().term().0);
-            self.call = Some(self.send(cx, self.home, TicketStep::Reserve, read)?);
+            self.call = Some(self.send(cx, self.home_group, TicketStep::Reserve, read)?);
             return Some(());
         };
         if let Some(group) = self.unchecked.pop_front() {
@@ -237,7 +241,7 @@ impl Attempt {
                 (TicketStep::Revoke { term }, revoke)
             }
         };
-        self.send(cx, self.home, step, write(command));
+        self.send(cx, self.home_group, step, write(command));
         None
     }
 

@@ -66,6 +66,8 @@ impl Content {
         copies: &[Lease],
     ) -> Result<(), CheckError> {
         for copy in copies {
+            // A copy's anchors are keys that point to the groups with the lease. Skip a lease that
+            // does not point to this range, or is not restored.
             let is_anchored = copy
                 .anchors()
                 .iter()
@@ -85,6 +87,7 @@ impl Content {
             {
                 return Err(format!("a recovery recreates a lease: {lease:?}").into());
             }
+            // Unless it is another lease with the same ID, it must keep all anchors of the copy.
             let is_related = lease.mark().is_none() || lease.mark() == copy.mark();
             if is_related
                 && copy
@@ -110,11 +113,15 @@ impl Content {
             .map()
             .incoming_migration(self.range.group)
             .map(KeyMigration::intervals);
-        let promised = subtract(&parts.unwrap_or_default(), &self.missing);
-        let is_promised = |item: &KeyValue| promised.iter().any(|keys| keys.contains(&item.key));
+        let expected_intervals = subtract(&parts.unwrap_or_default(), &self.missing);
+        let is_expected = |item: &KeyValue| {
+            expected_intervals
+                .iter()
+                .any(|keys| keys.contains(&item.key))
+        };
         match ledger
             .in_transit()
-            .find(|item| is_promised(item) && !self.restores(item, survivor))
+            .find(|item| is_expected(item) && !self.restores(item, survivor))
         {
             Some(item) => Err(format!("a recovery loses a key of its migration: {item:?}").into()),
             None => Ok(()),

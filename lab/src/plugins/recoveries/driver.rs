@@ -59,7 +59,7 @@ fn matches_incoming_migration(map: &RangeMap, group: u32, migration: Option<u64>
 }
 
 /// Why the command ended early.
-enum Stop {
+enum RecoveryAbort {
     Interrupted,
     Violation(CheckError),
 }
@@ -85,7 +85,7 @@ pub(super) fn start(
     };
     let future = Box::pin(async move {
         match recover(&mut recovery, &view, &range, &data).await {
-            Err(RangeRecoveryError::Driver(Stop::Violation(violation))) => Err(violation),
+            Err(RangeRecoveryError::Driver(RecoveryAbort::Violation(violation))) => Err(violation),
             _ => Ok(()),
         }
     });
@@ -109,9 +109,9 @@ impl Driver for Recovery {
     type Backup = Backup;
     type Staged = Content;
     type Output = ();
-    type Error = Stop;
+    type Error = RecoveryAbort;
 
-    async fn members(&mut self) -> Result<Vec<u64>, Stop> {
+    async fn members(&mut self) -> Result<Vec<u64>, RecoveryAbort> {
         let nodes = self
             .sim
             .with(|cx, _| cx.cluster.nodes().map(|(id, _)| id).collect());
@@ -146,7 +146,7 @@ impl Driver for Recovery {
     }
 
     /// Half of the commands have `--yes`. Otherwise the view and the leases go stale at the prompt.
-    async fn confirm(&mut self) -> Result<(), Stop> {
+    async fn confirm(&mut self) -> Result<(), RecoveryAbort> {
         let wait = self.rng.below(2) * self.rng.below(MAX_PROMPT);
         let end = self.now().await + wait;
         self.sim
@@ -154,7 +154,7 @@ impl Driver for Recovery {
             .await
     }
 
-    fn accept(&mut self, _: Loss) -> Result<(), Stop> {
+    fn accept(&mut self, _: Loss) -> Result<(), RecoveryAbort> {
         Ok(())
     }
 
@@ -162,7 +162,7 @@ impl Driver for Recovery {
         &mut self,
         node: u64,
         source_of: Option<&KeyMigration>,
-    ) -> Result<Saved<Backup>, Stop> {
+    ) -> Result<Saved<Backup>, RecoveryAbort> {
         let group = source_of.map_or(self.range.group, |source| source.source);
         let migration = source_of.map(|source| source.id);
         self.sim
@@ -170,7 +170,7 @@ impl Driver for Recovery {
             .await
     }
 
-    fn open(&mut self, file: &Backup) -> Result<Backup, Stop> {
+    fn open(&mut self, file: &Backup) -> Result<Backup, RecoveryAbort> {
         Ok(file.clone())
     }
 
@@ -178,7 +178,7 @@ impl Driver for Recovery {
         &mut self,
         planner: &mut Planner<'a, Backup>,
         file: &'a Backup,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RecoveryAbort> {
         planner.add_backup(&file.head, file, &file.ranges);
         self.file = Some(file.clone());
         self.needs_source = planner.pending_migration().is_some();
@@ -190,7 +190,7 @@ impl Driver for Recovery {
         &mut self,
         plan: &Plan<'_, Backup>,
         copies: &LeaseCopies,
-    ) -> Result<Content, Stop> {
+    ) -> Result<Content, RecoveryAbort> {
         let group = self.range.group;
         let mut items = Vec::new();
         let scanned = plan.scan(&mut |item| {
@@ -212,7 +212,7 @@ impl Driver for Recovery {
         };
         content
             .check_leases(&self.view, self.file.as_ref(), &copies.leases)
-            .map_err(Stop::Violation)?;
+            .map_err(RecoveryAbort::Violation)?;
         let view = Rc::clone(&self.view);
         let data = Rc::clone(&self.data);
         let file = self.file.take();
@@ -244,13 +244,15 @@ impl Driver for Recovery {
             state.file = file.clone();
             Ok(content.clone())
         });
-        checked.await.map_err(Stop::Violation)
+        checked.await.map_err(RecoveryAbort::Violation)
     }
 
     /// Proposes a map with a new group for the range, and waits for it to commit.
-    async fn replace_group(&mut self) -> Result<RangeMap, Stop> {
+    async fn replace_group(&mut self) -> Result<RangeMap, RecoveryAbort> {
         let group = self.range.group;
         let deadline = self.now().await + PROPOSAL_TIMEOUT;
+        // Returns the recovery count to wait for. A rerun reuses the group that still awaits its
+        // keys.
         let proposed = self.sim.with(move |cx, state| {
             let view = cx.cluster.view();
             let range = view.map.group(group)?;
@@ -262,25 +264,29 @@ impl Driver for Recovery {
             cx.cluster.propose(leader, map);
             Some(state.recoveries + 1)
         });
-        let recoveries = proposed.await.ok_or(Stop::Interrupted)?;
+        let recoveries = proposed.await.ok_or(RecoveryAbort::Interrupted)?;
         let committed = self.sim.until(move |cx, state| {
             if state.recoveries >= recoveries {
                 return Some(Ok(cx.cluster.map().clone()));
             }
-            (cx.cluster.now() > deadline).then_some(Err(Stop::Interrupted))
+            (cx.cluster.now() > deadline).then_some(Err(RecoveryAbort::Interrupted))
         });
         committed.await
     }
 
     /// Imports the staged content into the new group, in chunks.
-    async fn import(&mut self, store: Content, migration: Option<u64>) -> Result<(), Stop> {
+    async fn import(
+        &mut self,
+        store: Content,
+        migration: Option<u64>,
+    ) -> Result<(), RecoveryAbort> {
         let group = self.range.group;
         let id = self.rng.within(1, 1 << 62);
         let map = self.sim.with(|cx, _| cx.cluster.map().clone()).await;
         let range = map
             .group(group)
             .filter(|_| matches_incoming_migration(&map, group, migration));
-        let range = range.ok_or(Stop::Interrupted)?;
+        let range = range.ok_or(RecoveryAbort::Interrupted)?;
         if let Some(fence) = map.after_recovery(range) {
             self.execute(range, fence).await?;
         }
@@ -292,9 +298,11 @@ impl Driver for Recovery {
             .with(move |cx, _| cx.ledger.recover(&cx.cluster, group, items.clone()))
             .await;
         let keys = store.items.len() as u64;
-        for chunk in
-            import_chunks::<Stop>(&store.leases, store.items.into_iter().map(Ok), CHUNK_BYTES)
-        {
+        for chunk in import_chunks::<RecoveryAbort>(
+            &store.leases,
+            store.items.into_iter().map(Ok),
+            CHUNK_BYTES,
+        ) {
             let (leases, items) = chunk?;
             import(ImportStep::Add { leases, items }).await?;
         }
@@ -311,25 +319,31 @@ impl Recovery {
     }
 
     /// Retries a command until it succeeds, the import ends, or the new group is lost too.
-    async fn execute(&self, range: &KeyRange, command: Command) -> Result<(), Stop> {
+    async fn execute(&self, range: &KeyRange, command: Command) -> Result<(), RecoveryAbort> {
         let range = range.clone();
         let mut is_sent = false;
         let result = self.sim.until(move |cx, state| {
             if !state.awaits_keys || state.recoveries > range.recoveries || may_replace(cx, &range)
             {
-                return Some(Err(Stop::Interrupted));
+                return Some(Err(RecoveryAbort::Interrupted));
             }
             cx.cluster.in_world(range.group, |world| {
                 if !world.is_idle(RECOVERY_CLIENT) {
                     return None;
                 }
+                // Return the result if the command was applied. Otherwise send it to the current
+                // leader.
                 let last = world.last_operation(RECOVERY_CLIENT).filter(|_| is_sent);
                 if let Some(OperationOutcome::Written(result)) = last.map(|last| &last.outcome) {
                     return Some(match result {
                         CommandResult::Imported { .. } => Ok(()),
                         // A delayed `Begin` of an interrupted command has displaced this import.
-                        CommandResult::Rejected(StoreError::NoSuchImport) => Err(Stop::Interrupted),
-                        other => Err(Stop::Violation(format!("a recovery gets {other:?}").into())),
+                        CommandResult::Rejected(StoreError::NoSuchImport) => {
+                            Err(RecoveryAbort::Interrupted)
+                        }
+                        other => Err(RecoveryAbort::Violation(
+                            format!("a recovery gets {other:?}").into(),
+                        )),
                     });
                 }
                 let leader = world.leaders().next()?;
@@ -359,7 +373,7 @@ fn save(
     group: u32,
     node: u64,
     migration: Option<u64>,
-) -> Result<Saved<Backup>, Stop> {
+) -> Result<Saved<Backup>, RecoveryAbort> {
     let map = cluster.map();
     if migration.is_some() && migration != map.migration.as_ref().map(|current| current.id) {
         return Ok(Err(ReplicaUnavailable("the migration has ended".into())));
@@ -374,7 +388,7 @@ fn save(
     }
     source
         .apply_log(group == MAIN)
-        .map_err(|err| Stop::Violation(err.to_string().into()))?;
+        .map_err(|err| RecoveryAbort::Violation(err.to_string().into()))?;
     let head = BackupHeader {
         range: map.name_of(group).to_string(),
         ..BackupHeader::default()

@@ -12,11 +12,11 @@ use std::rc::Rc;
 use std::task::{self, Poll, Waker};
 
 /// A closure that the plug-in calls once per tick, until it returns true.
-type Step = Box<dyn FnMut(&mut Context, &mut RangeState) -> bool>;
+type TickCallback = Box<dyn FnMut(&mut Context, &mut RangeState) -> bool>;
 
 /// A task's access to the simulation.
 #[derive(Clone, Default)]
-pub(super) struct Handle(Rc<Cell<Option<Step>>>);
+pub(super) struct Handle(Rc<Cell<Option<TickCallback>>>);
 
 impl Handle {
     /// Calls `step` now and then once per tick, until it returns a value.

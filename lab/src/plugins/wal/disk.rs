@@ -76,8 +76,8 @@ struct Process {
 struct RunningReplica {
     id: u64,
 
-    written: Option<WriteSeq>,
     /// The sequence number of the last write that reached the WAL.
+    written: Option<WriteSeq>,
     snapshots: SnapshotWriter,
     /// The commit index that the replica must know as soon as it starts.
     min_commit: Index,
@@ -125,16 +125,17 @@ impl Disk {
     }
 
     fn open_wal(&self) -> Result<(Wal<MemFiles>, Option<TornTail>), WalError> {
-        let opening = FileIdentity {
+        let identity = FileIdentity {
             format: FORMAT,
             cluster: CLUSTER,
             node: NodeId(self.machine),
         };
-        Wal::open(self.wal_dir.clone(), opening, self.sizes)
+        Wal::open(self.wal_dir.clone(), identity, self.sizes)
     }
 
     /// Opens the WAL, and tells the starting process which range replicas it contains.
     pub fn open(&mut self, world: &mut World, counters: &mut Counters) -> Result<(), Failure> {
+        // On a full disk, release the reserved space and try again, as the server does.
         let (mut wal, torn) = match self.open_wal() {
             Err(error) if error.is_full() && free_reserve(&self.wal_dir) => self.open_wal(),
             opened => opened,
@@ -193,6 +194,7 @@ impl Disk {
         });
         let LoadedGroup { durable, store, .. } =
             loaded.map_err(|err| Failure::Io(err.to_string()))?;
+        // Compare with the state at the last crash, or with the initial state on the first start.
         let expected = state
             .expected
             .take()
@@ -263,6 +265,7 @@ impl Disk {
         );
         let free_bytes = self.wal_dir.free_space().unwrap_or(u64::MAX);
         let needed = max_batch_bytes(&batch, process.wal.groups().count(), self.sizes);
+        // Running out of space is a violation if the batch would have fit.
         match process.wal.append(&batch) {
             Err(error) if error.is_full() && !self.will_fail && free_bytes >= needed => {
                 return Err(Failure::Violation(format!(

@@ -21,9 +21,9 @@ pub struct SnapshotWriter {
 
 impl SnapshotWriter {
     /// `current` is the snapshot that the replica has loaded from the directory.
-    pub fn new(folder: SnapshotDir<MemFiles>, current: Option<LogId>) -> SnapshotWriter {
+    pub fn new(dir: SnapshotDir<MemFiles>, current: Option<LogId>) -> SnapshotWriter {
         SnapshotWriter {
-            dir: folder,
+            dir,
             local: None,
             current,
             staged: Vec::new(),
@@ -39,13 +39,14 @@ impl SnapshotWriter {
         let completed = newer.filter(|(meta, _)| !self.staged.contains(&meta.last));
         for (meta, state) in completed.into_iter().chain(wanted.local) {
             if self.local.replace(meta.last) != Some(meta.last) {
-                self.dir.write(&signed(meta, state), state)?;
+                self.dir.write(&with_checksum(meta, state), state)?;
             }
         }
+        // Stage newly received snapshots, and then remove those that the replica has discarded.
         for (meta, state) in &wanted.received {
             if !self.staged.contains(&meta.last) {
                 self.staged.push(meta.last);
-                let (mut file, start) = self.dir.create_incoming(&signed(meta, state))?;
+                let (mut file, start) = self.dir.create_incoming(&with_checksum(meta, state))?;
                 file.write_at(start, state)?;
                 file.sync()?;
                 self.dir.stage(meta.last)?;
@@ -65,7 +66,7 @@ impl SnapshotWriter {
 }
 
 /// Recomputes the checksum, because the simulator uses a different hash than the file format.
-fn signed(meta: &SnapshotMeta, state: &[u8]) -> SnapshotMeta {
+fn with_checksum(meta: &SnapshotMeta, state: &[u8]) -> SnapshotMeta {
     let mut meta = meta.clone();
     set_length_and_hash(&mut meta, state);
     meta

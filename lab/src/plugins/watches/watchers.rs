@@ -79,6 +79,7 @@ impl Watchers {
     pub fn observe(&mut self, node: u64, event: &NodeEvent) {
         let compactions = self.compactions.entry(node).or_default();
         match event {
+            // A restart closes all of the node's watches.
             NodeEvent::Started => {
                 for client in &mut self.clients {
                     let lost = client
@@ -187,6 +188,7 @@ impl Watchers {
             return self.connect(index, world);
         };
         let store = world.store(connection.node);
+        // Disconnect if the node is down, and at random in one of 64 steps.
         let Some(revision) = store
             .filter(|_| self.rng.below(64) > 0)
             .map(Store::revision)
@@ -302,6 +304,7 @@ impl Watchers {
                     break;
                 }
                 Ok(None) => {}
+                // A read fails only if the watch was compacted, which must not happen too early.
                 Err(_) if self.compactions[&connection.node] < connection.safe_until => {
                     return Err("is overtaken by a compaction".into());
                 }

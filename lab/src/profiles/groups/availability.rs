@@ -106,6 +106,7 @@ pub(super) fn await_leader(world: &mut World) -> Option<(u64, u64, Stream)> {
     let nodes = world.setup().nodes;
     let leaders: Vec<u64> = world.leaders().map(|node| node.0).collect();
     if let [leader] = leaders[..] {
+        // Step 1 to `nodes - 1` places past the leader, wrapping around, to pick any other node.
         let node = (leader + rng.within(1, nodes - 1) - 1) % nodes + 1;
         return Some((leader, node, rng));
     }

@@ -33,13 +33,14 @@ pub(super) fn late_response(world: &mut World) {
         }
         _ => false,
     };
+    // Hold back the follower's acknowledgments, while the other nodes commit the entry.
     let link = Link {
         from: node,
         to: leader,
     };
-    hold(world, link, is_response);
+    hold_messages(world, link, is_response);
     run_until(world, 500_000, |world| world.committed() > before);
-    hold(world, link, is_response);
+    hold_messages(world, link, is_response);
     act(world, Action::CorruptRecord { node, before: 0 });
     act(world, Action::Crash(node));
     act(world, Action::Restart(node));
@@ -62,6 +63,7 @@ pub(super) fn late_response(world: &mut World) {
     let network = world.setup().network;
     let committed = world.committed();
     let to = Some(node);
+    // A correct leader rejects the transfer to the corrupted follower, and keeps accepting writes.
     let transfer = world.act(&Action::Transfer { node: leader, to });
     run_for(world, 2 * network.delay_max);
     put(world, leader, "later");
@@ -88,7 +90,7 @@ pub(super) fn timeout_now(world: &mut World) {
         from: leader,
         to: node,
     };
-    hold(world, link, is_timeout_now);
+    hold_messages(world, link, is_timeout_now);
     let timing = world.setup().timing;
     run_for(world, timing.transfer_limit.0 + 4 * timing.heartbeat.0);
     release(world, link);
@@ -113,6 +115,7 @@ pub(super) fn log_gap(world: &mut World) {
     run_until(world, 500_000, |world| {
         !in_flight(world, link, has_entries).is_empty()
     });
+    // Shift every entry up by one index, which leaves a gap after prevLogIndex.
     tamper(world, link, |message| {
         let Body::Append { entries, .. } = &mut message.body else {
             return;
@@ -190,8 +193,8 @@ fn is_on_link(message: &Message, link: Link) -> bool {
     (message.from, message.to) == (NodeId(link.from), NodeId(link.to))
 }
 
-/// Waits for matching messages, and holds them.
-fn hold(world: &mut World, link: Link, filter: impl Fn(&Message) -> bool) {
+/// Waits for matching messages, and holds them in the network until [`release`].
+fn hold_messages(world: &mut World, link: Link, filter: impl Fn(&Message) -> bool) {
     run_until(world, 500_000, |world| {
         !in_flight(world, link, &filter).is_empty()
     });
