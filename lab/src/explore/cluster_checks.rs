@@ -89,6 +89,8 @@ fn record_commit(
     let summary = table.summary(state);
     let committed = committed_logs.entries(world.committed_log());
     let common = summary.commit.min(committed.len());
+    // Each summary includes a digest of the log up to it, so one comparison covers the whole
+    // prefix.
     if common > 0 && summary.log[common - 1] != committed[common - 1].entry {
         let ours = summary.log[common - 1].term;
         let theirs = committed[common - 1].entry.term;
@@ -235,7 +237,7 @@ pub(crate) fn check_transfer(
 fn check_lost_not_committed(world: &World, committed_logs: &CommittedLogs) -> Result<(), Finding> {
     let committed = committed_logs.entries(world.committed_log()).iter();
     let mut commands = committed.filter_map(|entry| entry.entry.command);
-    match commands.find(|ticket| world.lost() >> ticket & 1 == 1) {
+    match commands.find(|ticket| (world.lost() >> ticket) & 1 == 1) {
         None => Ok(()),
         Some(ticket) => {
             let detail = format!("request #{ticket} was reported as lost, but is committed");
@@ -261,15 +263,16 @@ pub(crate) fn check(
     node: u8,
 ) -> Result<(), Finding> {
     let committed = committed_logs.entries(world.committed_log());
-    let moved = table.summary(world.state(node));
+    let stepped = table.summary(world.state(node));
     for (other, state) in (0..).zip(world.states()) {
         let summary = table.summary(*state);
         check_leader_completeness(other, summary, committed)?;
+        // Log Matching must hold for every combination of logs in memory and on disk.
         let pairs = [
-            (&moved.log, &summary.log),
-            (&moved.disk, &summary.disk),
-            (&moved.log, &summary.disk),
-            (&moved.disk, &summary.log),
+            (&stepped.log, &summary.log),
+            (&stepped.disk, &summary.disk),
+            (&stepped.log, &summary.disk),
+            (&stepped.disk, &summary.log),
         ];
         if !pairs.iter().all(|(a, b)| satisfy_log_matching(a, b)) {
             let a = node_id(node);

@@ -47,6 +47,7 @@ impl Model {
         if let Some(first) = world.first_fifo() {
             self.add_completion(world, first, actions);
             if world.left(Budget::Delays) > 0 {
+                // A queue item is a message number, or the `WRITE` flag with the index of a node.
                 actions.push(match first & WRITE {
                     0 => Action::Delay(first),
                     _ => Action::StallWrites((first & !WRITE) as u8),
@@ -94,6 +95,7 @@ impl Model {
         if has_budget(Budget::Timeouts) && summary.term.0 < self.scope.terms {
             actions.push(Action::Timeout(node));
         }
+        // A clock may advance as long as it stays within the allowed skew of the slowest.
         if let Some(clocks) = self.scope.clocks {
             let ticks =
                 (0..self.scope.nodes).map(|node| self.table.summary(world.state(node)).ticks);
@@ -114,6 +116,7 @@ impl Model {
         if !is_leader && has_budget(Budget::Hints) && summary.term.0 < self.scope.terms {
             actions.extend([Action::Hint(node), Action::EarlyPreVote(node)]);
         }
+        // Each fault has one action for every number of writes or entries that could survive it.
         if has_budget(Budget::Reboots) {
             let kept = 0..=summary.writes as u8;
             actions.extend(kept.map(|kept| Action::Reboot { node, kept }));

@@ -169,7 +169,7 @@ impl Host {
 impl Host {
     /// Performs one automatic host task, such as reporting applied entries or, with a fast disk, a
     /// completed write. Returns false if there is none.
-    pub fn serve(&mut self, env: &Environment) -> bool {
+    pub fn run_host_task(&mut self, env: &Environment) -> bool {
         let now = self.now;
         let applied = self.raft.view().applied();
         let writing = self.raft.view().writing();

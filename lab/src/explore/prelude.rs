@@ -21,7 +21,8 @@ pub enum PreludeStep {
     Heartbeat(u8),
     /// A client proposes at the leader.
     Propose(u8),
-    /// The leader is asked to change the membership to one of the scope's targets.
+    /// The leader is asked to change the membership to one of the scope's targets. The fields are the
+    /// leader's ID and the target's index.
     Change(u8, u8),
     /// Delivers all messages between these nodes, including any sent as a result, and completes their writes.
     DeliverAmong(&'static [u8]),
@@ -96,11 +97,11 @@ pub(crate) fn prepare(model: &mut Model) -> Result<(World, Vec<Action>), Finding
                     ticket,
                 })?;
             }
-            PreludeStep::DeliverAmong(ids) => prelude.flush(ids, |_| true)?,
-            PreludeStep::DeliverVotesAmong(ids) => prelude.flush(ids, is_vote)?,
-            PreludeStep::DeliverEntriesAmong(ids) => prelude.flush(ids, has_entries)?,
+            PreludeStep::DeliverAmong(ids) => prelude.deliver_among(ids, |_| true)?,
+            PreludeStep::DeliverVotesAmong(ids) => prelude.deliver_among(ids, is_vote)?,
+            PreludeStep::DeliverEntriesAmong(ids) => prelude.deliver_among(ids, has_entries)?,
             PreludeStep::DropAll => prelude.world.keep(|item| item & WRITE != 0),
-            PreludeStep::DropTo(ids) => prelude.lose_to(ids),
+            PreludeStep::DropTo(ids) => prelude.drop_messages_to(ids),
         }
     }
     assert!(
@@ -147,7 +148,7 @@ impl Prelude<'_> {
     }
 
     /// Drops all in-flight messages to these nodes.
-    fn lose_to(&mut self, ids: &[u8]) {
+    fn drop_messages_to(&mut self, ids: &[u8]) {
         let table = &self.model.table;
         self.world.keep(|item| {
             let to = |item| node_index(table.message_record(item).message.to);
@@ -157,14 +158,14 @@ impl Prelude<'_> {
 
     /// Delivers the matching messages among these nodes, and completes their writes, until none are
     /// left.
-    fn flush(&mut self, ids: &[u8], filter: fn(&Body) -> bool) -> Result<(), Finding> {
+    fn deliver_among(&mut self, ids: &[u8], filter: fn(&Body) -> bool) -> Result<(), Finding> {
         while let Some(action) = self.next(ids, filter) {
             self.act(action)?;
         }
         Ok(())
     }
 
-    /// The next delivery for [`flush`](Self::flush), or else the next write completion.
+    /// The next delivery for [`deliver_among`](Self::deliver_among), or else the next write completion.
     fn next(&self, ids: &[u8], filter: fn(&Body) -> bool) -> Option<Action> {
         let is_listed = |node: NodeId| node_index(node).is_some_and(|n| ids.contains(&(n + 1)));
         let table = &self.model.table;

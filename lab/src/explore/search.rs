@@ -124,6 +124,8 @@ impl Layer {
     }
 }
 
+/// The state of a breadth-first search. A world is a global state of the cluster, and a machine is
+/// the interned state of the reference machine that validates traces.
 struct Search {
     model: Model,
     /// The fingerprints of the visited worlds.
@@ -224,8 +226,8 @@ impl Search {
                 Ok(next_machine) => next_machine,
                 Err(finding) => return self.record_violation(number, action, finding),
             };
-            let moved = match effect {
-                Effect::World(moved) => moved,
+            let stepped_node = match effect {
+                Effect::World(stepped_node) => stepped_node,
                 // A step that does not change the world should not change the machine; if it does,
                 // the new pair is searched.
                 _ if next_machine == machine => continue,
@@ -241,7 +243,8 @@ impl Search {
             if !new_world {
                 continue;
             }
-            if let Some(node) = moved {
+            // The cross-node invariants depend only on the world, so each world is checked once.
+            if let Some(node) = stepped_node {
                 let Model {
                     table,
                     committed_logs,

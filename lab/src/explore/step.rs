@@ -60,7 +60,7 @@ pub(crate) struct StepResult {
     /// The trace events, if requested.
     pub events: Vec<Event>,
     /// Whether the node rejected the input.
-    pub refused: bool,
+    pub is_rejected: bool,
     /// The violation, if there is one.
     pub finding: Option<Finding>,
 }
@@ -73,7 +73,7 @@ impl Host {
             sends: Vec::new(),
             outputs: Vec::new(),
             events: Vec::new(),
-            refused: false,
+            is_rejected: false,
             finding: None,
         };
         result.host.raft.listen(collect_trace);
@@ -204,7 +204,7 @@ impl StepResult {
 
     /// Tracks an accepted request until the core reports its outcome.
     fn track_request(&mut self, ticket: Ticket, accepted: bool) {
-        self.refused = !accepted;
+        self.is_rejected = !accepted;
         self.host.open.extend(accepted.then_some(ticket));
     }
 
@@ -219,7 +219,9 @@ impl StepResult {
                 self.handle_output(output, env)?;
             }
             self.collect_events();
-            if self.host.serve(env) {
+            // A host task may produce more outputs. Stop only when the no-op input has produced
+            // none.
+            if self.host.run_host_task(env) {
                 sent_noop = false;
             } else if !no_output || !sent_noop {
                 self.host.raft.link(self.host.now, NO_NODE, true);

@@ -37,7 +37,7 @@ pub(crate) struct MessageRecord {
 
 /// A memoized node transition.
 #[derive(Clone, Debug)]
-pub(crate) struct Step {
+pub(crate) struct NodeTransition {
     /// The state before the step, and the action.
     source: (u32, Action),
     /// The state after it.
@@ -59,7 +59,7 @@ pub(crate) struct Table {
     node_index: Index,
     messages: Vec<MessageRecord>,
     message_index: Index,
-    steps: Vec<Step>,
+    steps: Vec<NodeTransition>,
     step_index: Index,
 }
 
@@ -93,7 +93,7 @@ impl Table {
     }
 
     /// Looks up a memoized step by number.
-    pub fn step(&self, step: u32) -> &Step {
+    pub fn step(&self, step: u32) -> &NodeTransition {
         &self.steps[step as usize]
     }
 
@@ -169,9 +169,9 @@ impl Table {
     }
 
     /// Interns the node state and messages that a step produced.
-    fn intern_step(&mut self, source: (u32, Action), result: StepResult) -> Step {
+    fn intern_step(&mut self, source: (u32, Action), result: StepResult) -> NodeTransition {
         let (state, _) = source;
-        let mut step = Step {
+        let mut step = NodeTransition {
             source,
             next: state,
             sends: Box::new([]),
@@ -180,8 +180,8 @@ impl Table {
             idle: true,
             finding: result.finding.map(Box::new),
         };
-        if step.finding.is_some() || result.refused {
-            step.idle = result.refused;
+        if step.finding.is_some() || result.is_rejected {
+            step.idle = result.is_rejected;
             return step;
         }
         step.next = self.intern_node(result.host);
@@ -201,6 +201,8 @@ impl Table {
         let perms = self.symmetries.len();
         let next = |step: u32| self.steps[step as usize].next;
         let mut permuted_ids = Vec::with_capacity(perms);
+        // For each permutation `a`: collect the copies of its next state, and check that it sent
+        // the original step's messages with permuted IDs.
         for a in 0..perms {
             let copies: Box<[u32]> = (0..perms)
                 .map(|b| next(steps[self.symmetries.compose(b, a)]))
@@ -220,6 +222,7 @@ impl Table {
                 self.step(steps[a])
             );
         }
+        // A state that was reached before must have the same copies as then.
         for (state, copies) in permuted_ids {
             let known = &mut self.nodes[state as usize];
             if known.permuted_ids.is_empty() {

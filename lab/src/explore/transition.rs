@@ -85,6 +85,8 @@ impl Model {
                 (self.receiver(message), action)
             }
             Action::Duplicate(message) => {
+                // The copy stays in flight. Take it out of the queue order, so that it blocks
+                // nothing.
                 if self.scope.order == Order::Fifo && !after.late().any(|late| late == message) {
                     after.delay(message, false);
                 }
@@ -158,6 +160,7 @@ impl Model {
         if step.idle && (self.scope.order == Order::Any || !matches!(action, Action::Deliver(_))) {
             return Effect::Nothing;
         }
+        // Remember how much was committed when the read began. Its read index must cover that.
         if let Action::Read { ticket, .. } = action {
             world.set_read(
                 ticket,
@@ -214,6 +217,7 @@ impl Model {
             _ => {}
         }
         let late = world.late().any(|item| item == token);
+        // Queue one token for each write that this step has submitted.
         for _ in before..self.table.summary(world.state(node)).writes {
             world.push(if late { token | DELAYED } else { token });
         }
@@ -237,6 +241,7 @@ impl Model {
             if !is_obsolete(table, reply, state) {
                 return true;
             }
+            // Prune the reply only if delivering it really has no effect.
             let step = table.take(state, Action::Deliver(message));
             !table.step(step).idle
         });

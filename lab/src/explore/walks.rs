@@ -99,17 +99,18 @@ fn walk_once(
     let mut actions = Vec::new();
     model.enabled_actions(&world, &mut actions);
     while !actions.is_empty() && path.len() < MAX_STEPS {
+        // Draw without replacement, so that an action without effect is not tried again.
         let action = actions.swap_remove(rng.below(actions.len() as u64) as usize);
-        let moved = match model.act(&world, action, &mut after) {
+        let stepped_node = match model.act(&world, action, &mut after) {
             Effect::Nothing => continue,
-            Effect::World(moved) => moved,
+            Effect::World(stepped_node) => stepped_node,
             Effect::Finding(finding) => {
                 path.push(action);
                 return Err((path, finding));
             }
         };
         path.push(action);
-        let checked = moved.map_or(Ok(()), |node| {
+        let checked = stepped_node.map_or(Ok(()), |node| {
             cluster_checks::check(&after, &model.table, &model.committed_logs, node)
         });
         let validated_step = checked.and_then(|()| walker.follow(model, action));

@@ -145,6 +145,7 @@ impl World {
 
     /// The leader of a term.
     pub fn leader(&self, term: u64) -> Option<u8> {
+        // Each term has four bits, which hold the node index plus one, or zero for no leader.
         let packed = self.words[self.nodes + LEADERS] >> leader_shift(term) & 15;
         packed.checked_sub(1).map(|node| node as u8)
     }
@@ -177,6 +178,7 @@ impl World {
     /// The length of the committed log when a read started, or `None` if the read is not pending.
     pub fn read_start_len(&self, ticket: u8) -> Option<usize> {
         let shift = 8 * u32::from(ticket - FIRST_READ);
+        // Each read has one byte, which holds the length plus one, or zero if it is not pending.
         let committed_len = self.words[self.nodes + READS] >> shift & 255;
         committed_len
             .checked_sub(1)

@@ -73,7 +73,10 @@ fn describe_state(state: &State) -> String {
             describe_range(key.modified),
         )
     });
-    format!("{key}, and the store at revision {} or later", state.floor)
+    format!(
+        "{key}, and the store at revision {} or later",
+        state.min_revision
+    )
 }
 
 fn describe_range(range: Range) -> String {

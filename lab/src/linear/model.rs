@@ -58,14 +58,14 @@ pub(super) struct State {
     /// `None` if the key does not exist.
     pub key: Option<Present>,
     /// A lower bound on the store revision.
-    pub floor: u64,
+    pub min_revision: u64,
 }
 
 impl State {
     /// An empty store is at revision 1.
     pub const EMPTY: State = State {
         key: None,
-        floor: 1,
+        min_revision: 1,
     };
 
     /// The state after an operation with this response, or `None` if the response is impossible.
@@ -113,7 +113,7 @@ impl State {
             }
             (ours, theirs) => ours.is_none() && theirs.is_none(),
         };
-        covers_key && self.floor <= other.floor
+        covers_key && self.min_revision <= other.min_revision
     }
 
     /// Sets or removes the key, at a revision above all earlier ones.
@@ -121,7 +121,7 @@ impl State {
         if self.key.is_none() && value.is_none() {
             return self.unchanged(revision);
         }
-        let new_revision = Range::of(revision).at_least(self.floor.checked_add(1)?)?;
+        let new_revision = Range::of(revision).at_least(self.min_revision.checked_add(1)?)?;
         let (version, created) = self
             .key
             .map_or((0, new_revision), |old| (old.version, old.created));
@@ -133,7 +133,7 @@ impl State {
         });
         State {
             key,
-            floor: new_revision.low,
+            min_revision: new_revision.low,
         }
         .narrowed()
     }
@@ -143,10 +143,10 @@ impl State {
         let Some(revision) = revision else {
             return Some(self);
         };
-        if revision < self.floor {
+        if revision < self.min_revision {
             return None;
         }
-        self.floor = revision;
+        self.min_revision = revision;
         if let Some(key) = &mut self.key {
             key.modified = key.modified.at_most(revision)?;
         }
@@ -199,7 +199,7 @@ impl State {
             key.created = key.created.intersect(key.modified)?;
             key.modified = key.created;
         }
-        self.floor = self.floor.max(key.modified.low);
+        self.min_revision = self.min_revision.max(key.modified.low);
         Some(self)
     }
 }

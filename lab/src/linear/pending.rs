@@ -61,6 +61,8 @@ pub(super) fn after(
     response: &Response,
     mut proceed: impl FnMut() -> bool,
 ) -> Vec<Candidate> {
+    // Breadth-first search: try each candidate as it is, and then with one more pending write
+    // applied.
     let mut reached = candidates.to_vec();
     let mut explained = Vec::new();
     let mut next_index = 0;
@@ -78,7 +80,7 @@ pub(super) fn after(
             }
         }
         for next in candidate.successors(writes) {
-            if next.state.floor <= latest_change(response) {
+            if next.state.min_revision <= latest_change(response) {
                 add(&mut reached, next);
             }
         }

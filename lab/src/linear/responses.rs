@@ -68,8 +68,8 @@ impl Response {
 
     /// Converts a write's response; `None` if its type does not match the action.
     #[must_use]
-    pub fn written(action: &Action, answer: &CommandResult) -> Option<Response> {
-        let (succeeded, item, revision) = match (action, answer) {
+    pub fn written(action: &Action, result: &CommandResult) -> Option<Response> {
+        let (succeeded, item, revision) = match (action, result) {
             (Action::Put(_), CommandResult::Put { revision, previous })
             | (Action::Delete, CommandResult::Deleted { revision, previous }) => {
                 (true, previous, *revision)

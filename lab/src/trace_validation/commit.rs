@@ -180,6 +180,7 @@ fn by_quorum(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) 
             node.matched.get(peer).copied().unwrap_or_default()
         }
     };
+    // The event must list exactly the voters, none above its known matchIndex.
     let mut voters = members.all();
     voters.retain(|voter| members.is_voter(*voter));
     let reported_voters: Vec<NodeId> = matched.iter().map(|(voter, _)| *voter).collect();

@@ -97,6 +97,8 @@ pub(super) fn booted(
     last: LogId,
 ) -> RuleResult {
     let hard_state = HardState { term, vote };
+    // Besides the log, three things carry over a restart: the possible snapshots, the bound on an
+    // unreported snapshot, and the highest term that the node has had.
     let defaults = (BTreeSet::new(), Index(0), term);
     let (log, (snapshots, unreported_snapshot, highest)) = match state.nodes.get(&id) {
         None => (initial_log(state, id, hard_state, last)?, defaults),
@@ -127,6 +129,7 @@ pub(super) fn booted(
     if state.nodes.contains_key(&id) {
         state.record_ack_bound(id);
     }
+    // Volatile state starts over, and the disk is now known to hold exactly this log.
     let node = Node {
         is_running: true,
         term,

@@ -94,9 +94,9 @@ fn trusted(state: &mut State, id: NodeId, reason: TrustReason, durable: Index) -
             let leaders = state.leader_states.range(suspicion.since..=node.term);
             let mut logs = leaders.map(|(_, leader_state)| &leader_state.log);
             let matches_leader = logs.any(|log| match_index_of(log, &node.log) >= to);
-            // A snapshot holds committed entries, whoever leads.
+            // The log may also come from a snapshot, which holds only committed entries.
             let committed = match_index_of(&state.committed, &node.log) >= to;
-            suspicion.to.is_some_and(|promised| promised <= to)
+            suspicion.to.is_some_and(|acknowledged| acknowledged <= to)
                 && durable >= to
                 && (matches_leader || committed)
         }

@@ -181,6 +181,7 @@ fn rejected(
         // `quiet_period` checks the quiet period.
         VoteRefusal::Silent { .. } => true,
     };
+    // A learner that blocks a candidate with a newer membership may campaign once itself.
     if let VoteRefusal::LogBehind { theirs, .. } = reason
         && let Some((entry, members)) = state.membership(id)
         && members.learners.contains(&id)
@@ -203,7 +204,7 @@ fn counted(
     from: NodeId,
     pre: bool,
     granted: bool,
-    tally: (usize, usize),
+    reported: (usize, usize),
 ) -> RuleResult {
     let node = state.node(id);
     let phase = if pre {
@@ -226,9 +227,10 @@ fn counted(
     node.votes.insert(from, granted);
     let voters = node.votes.iter();
     let yes = voters.filter(|(voter, granted)| **granted && members.is_voter(**voter));
+    // Compare the number of granted votes and the quorum size with what the node reported.
     let counted = (yes.count(), members.voters.len() / 2 + 1);
-    require(counted == tally, VOTE_COUNT, || {
-        format!("{tally:?} is reported, {counted:?} is right")
+    require(counted == reported, VOTE_COUNT, || {
+        format!("{reported:?} is reported, {counted:?} is right")
     })
 }
 

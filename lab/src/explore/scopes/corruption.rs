@@ -21,6 +21,7 @@ const COMMITTED_WITHOUT_S3: &[PreludeStep] = &[
 ];
 
 pub(super) fn scopes() -> Vec<Scope> {
+    // The scope names are released, and use "rot" for corruption.
     let base = Scope {
         terms: 3,
         prelude: COMMITTED_WITHOUT_S3,

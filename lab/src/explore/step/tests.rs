@@ -15,7 +15,7 @@ fn empty_result(env: &Environment) -> StepResult {
         sends: Vec::new(),
         outputs: Vec::new(),
         events: Vec::new(),
-        refused: false,
+        is_rejected: false,
         finding: None,
     }
 }
