@@ -73,6 +73,7 @@ fn rejected_trace_is_a_violation() {
         violations.collect::<Vec<_>>()
     };
     let with_paths = violations(Validation::Paths);
+    // Each scope, with the check that fails and the length of the shortest path.
     let expected = [
         ("promises-early", "PromisesAreDurable", 1),
         ("votes-twice", "Refinement", 2),
@@ -103,6 +104,7 @@ fn two_candidates() -> Scope {
 #[test]
 fn validating_every_path_does_not_change_the_states() {
     let small = two_candidates();
+    // The second argument enables symmetry reduction.
     let search = |validation, symmetric| {
         let scope = Scope {
             validation,
@@ -130,6 +132,7 @@ fn validating_every_path_does_not_change_the_states() {
         with_paths.validated.paths_visited > with_paths.states
             && with_paths.validated.steps > steps.validated.steps
     );
+    // Three nodes have six permutations, so symmetry reduction saves at most a factor of six.
     let reduced = with_paths.validated.paths_visited;
     let all = full.validated.paths_visited;
     assert!(
@@ -180,6 +183,8 @@ fn the_path_to_a_violation_is_validated() {
 
 #[test]
 fn some_scopes_are_exhausted() {
+    // Each scope, with the most terms with a leader and the most committed entries that it
+    // reaches.
     for (name, leaders, committed) in [
         ("sticky", 2, 3),
         ("overtaken", 2, 4),
@@ -202,6 +207,7 @@ fn state_limit_is_enforced() {
 /// Each injected host or network fault is found on a shortest path.
 #[test]
 fn faulty_hosts_and_networks_are_detected() {
+    // Each scope, with the check that fails and the length of the shortest path.
     let expected = [
         ("promises-early", "PromisesAreDurable", 1),
         ("votes-twice", "ElectionSafety", 7),

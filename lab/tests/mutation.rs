@@ -84,12 +84,14 @@ fn a_link_opens_the_run_with_its_mutant() {
 
 #[test]
 fn surviving_mutant_fails_the_run() {
+    // One seed is too few to catch this mutant, so it survives.
     let seeds = ["--max-seeds", "1", "--json", "--only"];
     let output = run_binary(&[&seeds[..], &["r8-too-large"]].concat());
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(last(&output)["survivors"], 1);
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(text.contains("r8-too-large: not caught by"));
+    // The model checker catches this mutant, so it needs no seed.
     let output = run_binary(&[&seeds[..], &["m10-speaks"]].concat());
     assert!(output.status.success());
     let last = last(&output);
@@ -138,6 +140,7 @@ fn voting_and_then_campaigning_creates_two_leases() {
     let rule = Rule::L9Campaigns;
     setup.core_mutant = Some(CoreMutant { rule, nodes: !0 });
     let failed = late_pre_vote::play(&setup).failed_checks();
+    // "Silence kept" is the released name of the quiet period check.
     for check in ["Silence kept", "One lease at a time"] {
         assert!(failed.contains(&check), "{check} holds; broken: {failed:?}");
     }

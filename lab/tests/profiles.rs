@@ -59,6 +59,8 @@ fn single_group_profiles_pass_under_their_checkers() {
             );
             total.merge(&outcome.counters);
         }
+        // `one-way-partition` has no client requests, and `lying-disk` does not validate its
+        // trace.
         for counter in ["clients.responses", "linearizability.operations"] {
             assert_eq!(
                 total.get(counter) > 0,
@@ -150,7 +152,7 @@ fn clients_cover_failovers_expiry_and_compaction() {
 }
 
 #[test]
-fn users_meet_revocations_and_lease_guards() {
+fn permissions_cover_revocations_and_lease_guards() {
     let names =
         "calls.unauthorized permissions.empty_leases_revoked permissions.range_reads_allowed
         permissions.range_reads_denied permissions.reads_after_notice permissions.renewals_rejected
@@ -223,7 +225,8 @@ fn a_lock_is_held_and_granted_across_migrations() {
 #[test]
 fn steps_scale_the_fault_phase_of_a_cluster() {
     let script = Profile::named("service").unwrap().script(1);
-    let [a, b, c] = [1_000, 2_000, 3_000].map(|steps| script.generate(steps).script.heal_at);
-    assert!(a < b);
-    assert_eq!(b - a, c - b);
+    let [short, medium, long] =
+        [1_000, 2_000, 3_000].map(|steps| script.generate(steps).script.heal_at);
+    assert!(short < medium);
+    assert_eq!(medium - short, long - medium);
 }

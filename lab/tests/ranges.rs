@@ -49,6 +49,7 @@ fn write_and_read(
     Ok((readers.completed, readers.redirected))
 }
 
+/// Adds a range while node 3 is partitioned, so that its map routes the key to the wrong group.
 fn read_with_stale_map(mode: &'static ReadMode) -> Result<(u64, u64), CheckError> {
     let mut cluster = with_node_3_cut_off();
     cluster.act(Event::add("s", "g", "m"))?;
@@ -56,6 +57,7 @@ fn read_with_stale_map(mode: &'static ReadMode) -> Result<(u64, u64), CheckError
     write_and_read(cluster, "hat", mode)
 }
 
+/// Moves node 3's replica away while it is partitioned, so that it still runs an outdated replica.
 fn read_at_a_retired_replica(mode: &'static ReadMode) -> Result<(u64, u64), CheckError> {
     let mut cluster = with_node_3_cut_off();
     let name = "r".into();
@@ -73,6 +75,7 @@ fn stale_map_read_finds_the_newest_value() {
         .iter()
         .filter(|mode| **mode != ReadMode::Stale)
     {
+        // Each result is the number of completed reads and the number of redirects.
         assert_eq!(read_with_stale_map(mode), Ok((1, 1)));
         assert_eq!(read_at_a_retired_replica(mode), Ok((1, 0)));
     }

@@ -121,7 +121,7 @@ fn every_action_has_a_command() {
         "delete x",
         "get x stale",
     ];
-    let ask = |text: &&str| Action::Request {
+    let request = |text: &&str| Action::Request {
         client: 1,
         node: 2,
         op: op(text),
@@ -200,7 +200,7 @@ fn every_action_has_a_command() {
         Action::Timeouts(None),
         Action::Timeouts(Some(timeouts)),
     ];
-    all.extend(requests.iter().map(ask));
+    all.extend(requests.iter().map(request));
     for action in all {
         let line = CommandText(&action).to_string();
         assert_eq!(Action::parse(&line), Ok(action.clone()), "{line}");
@@ -266,6 +266,7 @@ fn translations_must_have_the_same_texts_and_values() {
 
 #[test]
 fn mistakes_are_reported_with_file_step_and_remedy() {
+    // Each case is an invalid step of a scenario file, and part of the error message for it.
     for (step, expected) in [
         (
             r#"{ "do": ["crsh 1"] }"#,

@@ -208,6 +208,7 @@ fn linearizability_is_checked_across_a_migration() {
         expect migrations.completed"#;
     let mut script = text.parse::<Script>().unwrap().without("ledger");
     assert_eq!(script.run().failure(), None);
+    // Add the plug-in that deletes the key at 10 s, and write the key again at 12 s.
     let plugins = [
         script.profile.plugins,
         &[plugin("key-loss", |_| Box::new(KeyLoss))],

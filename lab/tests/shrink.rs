@@ -41,9 +41,10 @@ fn checkers_do_not_change_a_run() {
     }
 }
 
+/// Replaying a random run's recorded actions gives the same counters and actions.
 #[test]
-// Counts of replayed faults and client requests, to show that the test is not vacuous.
 fn random_faults_replay_as_actions() {
+    // Counts of replayed faults and client requests, to show that the test is not vacuous.
     let mut faults = 0;
     let mut requests = 0;
     for seed in 0..60 {
@@ -114,6 +115,7 @@ fn lost_synced_writes_shrink_to_a_few_actions() {
 #[cfg(feature = "mutants")]
 #[test]
 fn core_mutants_shrink_to_a_few_actions() {
+    // Each mutant, with the maximum number of actions in its shrunk run.
     for (name, limit) in [
         ("e4-pre-vote", 3),
         ("e1-vote", 3),

@@ -23,7 +23,7 @@ pub fn cas(expect: Option<&str>, value: &str) -> Action {
     }
 }
 
-/// An operation with any outcome.
+/// An operation on the key `x`, called at time `called`.
 pub fn operation(client: u64, action: Action, called: u64, outcome: Outcome) -> Operation {
     Operation {
         client,
@@ -97,6 +97,7 @@ fn one_pending_operation_is_linearizable() {
     assert!(is_linearizable(&[unknown(1, Action::Get, 5)]));
 }
 
+/// Client 2 reads 1 (from time 25 to 30), although the write of 2 completed at time 20.
 #[test]
 fn stale_read_is_rejected() {
     let history = [
@@ -115,6 +116,7 @@ fn stale_read_is_rejected() {
     );
 }
 
+/// The write of 2 spans both reads. Once the first has seen it, the second may not return 1.
 #[test]
 fn reads_must_not_go_back_in_time() {
     let history = [
@@ -143,6 +145,7 @@ fn read_of_unwritten_value_is_rejected() {
     assert_eq!(violation_in(&history).operation, 0);
 }
 
+/// A write without a response is called at time 0, and first seen by the read from time 50 to 60.
 #[test]
 fn an_unknown_write_may_appear_later() {
     let history = [
@@ -183,6 +186,7 @@ fn unknown_write_may_explain_an_overlapping_read() {
     ]));
 }
 
+/// Reads may see 2 and then 1, but not 2 again. The violation is the operation at index 4.
 #[test]
 fn unknown_writes_apply_in_any_order_but_once() {
     let mut history = vec![
@@ -210,6 +214,8 @@ fn a_definite_failure_has_no_effect() {
     assert!(is_linearizable(&history));
 }
 
+/// Two clients concurrently try to replace the value 0. The last two numbers of an operation are
+/// its call and response times.
 #[test]
 fn only_one_racing_cas_succeeds() {
     let race = |second: Operation| {
@@ -250,6 +256,8 @@ fn an_unknown_comparison_may_explain_a_lost_race() {
     assert_eq!(violation_in(&history).operation, 3);
 }
 
+/// A read after a completed delete must find no key. The last two numbers of an operation are its
+/// call and response times.
 #[test]
 fn a_delete_is_visible() {
     let history = [

@@ -31,6 +31,8 @@ fn response(
     operation(client, action, times.0, Outcome::Completed { at, response })
 }
 
+/// Two puts succeed at revisions 2 and 5. A later read must report version 2, create revision 2 and
+/// mod revision 5.
 #[test]
 fn versions_and_revisions_in_responses_are_checked() {
     let history = |version, created, modified| {
@@ -57,6 +59,8 @@ fn versions_and_revisions_in_responses_are_checked() {
     assert!(stale.report.contains("changed at revision 5"), "{stale}");
 }
 
+/// A put without a response happens between puts at revisions 4 and 9, so a read must report a mod
+/// revision from 5 to 8 for it.
 #[test]
 fn unreported_revision_is_between_its_neighbors() {
     let history = |modified| {
@@ -74,6 +78,7 @@ fn unreported_revision_is_between_its_neighbors() {
     assert_eq!(violation_in(&history(9)).operation, 3);
 }
 
+/// Two consecutive puts both report revision 7.
 #[test]
 fn put_must_increase_the_revision() {
     let history = [
@@ -85,6 +90,7 @@ fn put_must_increase_the_revision() {
     assert!(found.report.contains("was done, at revision 7."), "{found}");
 }
 
+/// The key is written at revision 7, so a conditional delete can succeed only if it expects 7.
 #[test]
 fn a_comparison_with_a_revision_needs_that_revision() {
     let delete_if_revision = |revision| Action::CompareAndSet {
@@ -121,6 +127,7 @@ fn a_version_counts_the_unknown_writes_that_happened() {
         history.push(response(82, Action::Get, (90, 91), observed, 0));
         history
     };
+    // There are 61 puts in total, so no higher version is possible.
     assert!(is_linearizable(&history(30)));
     assert!(is_linearizable(&history(61)));
     assert_eq!(violation_in(&history(62)).operation, 81);

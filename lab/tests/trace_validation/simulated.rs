@@ -21,7 +21,7 @@ fn collect_events(world: &World, trace: &mut Vec<Event>) {
         world
             .last_step_events()
             .iter()
-            .map(|fresh| fresh.event.clone()),
+            .map(|traced| traced.event.clone()),
     );
 }
 
@@ -46,7 +46,7 @@ fn validate(setup: &Setup, trace: &[Event]) -> Result<Machine, Box<Rejection>> {
 fn random_traces_are_accepted() {
     let mut accepted = 0;
     let mut restarts = 0;
-    let mut cuts = 0;
+    let mut truncations = 0;
     let mut changes = 0;
     let mut transfers = 0;
     let mut taken = 0;
@@ -62,7 +62,7 @@ fn random_traces_are_accepted() {
         for event in &trace {
             match event.kind {
                 Kind::Booted { .. } => restarts += 1,
-                Kind::CutLog { .. } => cuts += 1,
+                Kind::CutLog { .. } => truncations += 1,
                 Kind::AppendedMembership { .. } => changes += 1,
                 Kind::SentTimeoutNow { .. } => transfers += 1,
                 Kind::SnapshotTaken { .. } => taken += 1,
@@ -72,14 +72,15 @@ fn random_traces_are_accepted() {
             }
         }
     }
+    // The runs must contain enough events of each kind, or the test would prove little.
     let snapshot_counts = [taken, trimmed, installed];
-    let seen = [accepted, restarts, cuts, changes, transfers];
+    let seen = [accepted, restarts, truncations, changes, transfers];
     let seen: Vec<usize> = seen.into_iter().chain(snapshot_counts).collect();
     let minimums = [100_000, 400, 60, 100, 20, 1_000, 500, 40];
     let enough = seen
         .iter()
         .zip(minimums)
-        .all(|(seen, minimums)| *seen >= minimums);
+        .all(|(count, minimum)| *count >= minimum);
     assert!(enough, "too few events to validate: {seen:?}");
 }
 
@@ -144,7 +145,7 @@ fn restart_without_synced_entries_is_rejected() {
                 world
                     .last_step_events()
                     .iter()
-                    .map(|fresh| fresh.event.clone()),
+                    .map(|traced| traced.event.clone()),
             );
         }
         world

@@ -6,7 +6,7 @@ use super::*;
 /// were tested.
 pub fn elections() -> BTreeSet<&'static str> {
     let mut trace = TraceBuilder::new();
-    // Before any campaign.
+    // Before any campaign. Each call takes a node, its term, an event and the rule that it breaks.
     trace.assert_rejects(1, 1, timed_out(), "currentTerm only increases");
     trace.assert_rejects(
         1,
@@ -78,7 +78,7 @@ pub fn elections() -> BTreeSet<&'static str> {
         granted(1, 1, last, last),
         "a vote responds to a request from that candidate with that log",
     );
-    // S1 has sent RequestVote.
+    // S1 has sent RequestVote. S2 must not grant it for another term, or after a wrong log comparison.
     trace.accept(1, 1, released(Held::OwnVote));
     trace.assert_rejects(
         2,
@@ -132,7 +132,7 @@ pub fn elections() -> BTreeSet<&'static str> {
         counted_vote(1, 1),
         "only a candidate counts votes, and only a pre-candidate counts pre-votes",
     );
-    // S1 has counted only its own vote.
+    // S1 has counted only its own vote. It must not miscount the next one, or win with one vote.
     trace.accept(1, 1, counted_vote(1, 1));
     assert_s1_rejects(
         counted_vote(2, 1),

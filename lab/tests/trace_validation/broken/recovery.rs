@@ -78,11 +78,11 @@ pub fn corruption() -> BTreeSet<&'static str> {
         to: Some(Index(to)),
         since: Term(1),
     };
-    let found = |to| Kind::FoundRot {
+    let corruption_found = |to| Kind::FoundRot {
         suspicion: suspicion(to),
         alone: false,
     };
-    let lost = |peer| Kind::PeerSuspect {
+    let peer_suspect = |peer| Kind::PeerSuspect {
         peer: NodeId(peer),
         promised: Index(2),
     };
@@ -90,18 +90,18 @@ pub fn corruption() -> BTreeSet<&'static str> {
     trace.assert_rejects(
         9,
         1,
-        found(2),
+        corruption_found(2),
         "corruption is detected at startup, by a node that has a disk",
     );
-    trace.accept(2, 1, found(2));
+    trace.accept(2, 1, corruption_found(2));
     trace.accept(2, 1, booted(1, Some(1), log_id(0, 1)));
     trace.assert_rejects(
         1,
         1,
-        lost(3),
+        peer_suspect(3),
         "a leader restarts replication only with a peer whose log was corrupt",
     );
-    trace.accept(1, 1, lost(2));
+    trace.accept(1, 1, peer_suspect(2));
     let trusted = |reason, durable| Kind::Trusted {
         reason,
         durable: Index(durable),
@@ -144,10 +144,12 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     trace.now = Time(50);
     trace.assert_rejects(1, 0, pre_vote(proposed), quiet_rule);
     trace.assert_rejects(1, 1, started_election(last), quiet_rule);
+    // A vote rejection that reports `left` microseconds of quiet period. At time 50, at least 50
+    // and at most 100 remain.
     let reject_as_quiet = |left: u64| {
-        let why = Silence::Started;
+        let reason = Silence::Started;
         let left = Span(left);
-        refused_vote(3, 1, VoteRefusal::Silent { why, left })
+        refused_vote(3, 1, VoteRefusal::Silent { why: reason, left })
     };
     let duration_rule = "a quiet period follows a promise, and lasts at most an election timeout";
     for left in [0, 49, 101] {

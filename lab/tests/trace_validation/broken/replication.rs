@@ -101,6 +101,7 @@ pub fn replication() -> BTreeSet<&'static str> {
     // S2 has the entry on disk and acknowledges it.
     trace.accept(2, 1, persisted(2));
     trace.accept(2, 1, ack(2));
+    // S1 commits up to index 2, and reports each voter as a pair of node ID and matchIndex.
     let commit_with = |s3_match| committed_by_quorum(0, 2, &[(1, 2), (2, 2), (3, s3_match)]);
     trace.assert_rejects(
         1,
@@ -168,7 +169,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         truncated(2, 1, 1, 1),
         "a committed entry is never truncated",
     );
-    // Reads.
+    // Reads. The no-op entry is at index 2, so a read index of 1 is too low.
     let proof = ReadProof::Round(Round(1));
     let reads = 1;
     let confirmed = |index| Kind::ReadConfirmed {
@@ -194,6 +195,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         reads,
     };
     let quorum_read_rule = "a quorum read uses the highest last index in a majority of a";
+    // One response is not a majority, and the read must use the highest reported last index.
     trace.assert_rejects(2, 1, quorum_read(&[(1, 2)], 2), quorum_read_rule);
     trace.assert_rejects(2, 1, quorum_read(&[(1, 2), (2, 1)], 1), quorum_read_rule);
     let ticket = Ticket(7);
