@@ -46,7 +46,7 @@ struct Run<'a> {
     /// A quick run with unoptimized binaries, whose numbers mean nothing.
     debug: bool,
     as_json: bool,
-    /// A prebuilt server binary, from `--binary`.
+    /// A prebuilt server binary, from `--program`.
     binary: Option<PathBuf>,
     /// Another Raftwerk server to compare with.
     baseline: Option<PathBuf>,
@@ -58,6 +58,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let (name, mut args) = args.split_first().map_or(("", Vec::new()), |(name, rest)| {
         (name.as_str(), rest.to_vec())
     });
+    // `rude`, `watched` and `page` are released aliases.
     let benchmark = match name {
         "core" => core,
         "server" => server::run,
@@ -135,7 +136,7 @@ fn require_optimized(version: &str) -> Result<()> {
 }
 
 impl Run<'_> {
-    /// The server binary to measure. Builds one unless `--binary` was given.
+    /// The server binary to measure. Builds one unless `--program` was given.
     fn raftwerk(&self) -> Result<PathBuf> {
         let prebuilt = self.binary.clone();
         prebuilt.map_or_else(|| crate::server::release(self.workspace, None), Ok)
@@ -293,6 +294,8 @@ fn write_charts(workspace: &Workspace, result: &Value) -> Result<()> {
 
 /// Plots `field` with one panel per payload size, and one series per Raft crate.
 fn chart(result: &Value, field: &str, title: &str, axis: Axis) -> Result<Chart> {
+    // A cell holds the results of all crates (`contestants`) for one payload size and batch size.
+    // Cells are ordered by payload size.
     let cells = list(&result["core"]["cells"])?;
     let mut panels: Vec<Panel> = Vec::new();
     for cell in cells {
@@ -316,6 +319,7 @@ fn chart(result: &Value, field: &str, title: &str, axis: Axis) -> Result<Chart> 
     })
 }
 
+/// A panel with one empty series per Raft crate, and the batch size on its x axis.
 fn empty_panel(title: String, axis: &Axis, contestants: &[Value]) -> Panel {
     let ticks = [1, 16, 256].map(|count| (f64::from(count), count.to_string()));
     let series = |contestant: &Value| Series {
@@ -356,7 +360,8 @@ fn table(result: &Value) -> Result<String> {
     let mut table = Table::new("bytes", &headings);
     for cell in list(&core["cells"])? {
         let contestants = list(&cell["contestants"])?;
-        let ours = number(&contestants[0]["per_second"])?;
+        // The first contestant is `raftwerk-core`, the baseline for relative times.
+        let raftwerk_speed = number(&contestants[0]["per_second"])?;
         let column = |field: &str, format_cell: &dyn Fn(f64) -> String| {
             let values = contestants
                 .iter()
@@ -365,7 +370,9 @@ fn table(result: &Value) -> Result<String> {
         };
         let cells = [
             cell["per_drain"].to_string(),
-            column("per_second", &|speed| format!("{:.2}", ours / speed))?,
+            column("per_second", &|speed| {
+                format!("{:.2}", raftwerk_speed / speed)
+            })?,
             column("nanoseconds", &|time| grouped(time as u64))?,
             column("allocations", &|count| format!("{count:.2}"))?,
             column("messages", &|count| format!("{count:.2}"))?,

@@ -164,6 +164,7 @@ fn render_index(
     let sheets = Vec::from_iter(sheets.map(|directive| sources[&directive.href].as_slice()));
     let mut sheet = Some(sheets.concat());
     for directive in directives {
+        // Copy the HTML up to the directive, and then emit its replacement.
         rendered.push_str(&index_html[offset..directive.span.start]);
         offset = directive.span.end;
         let name = file_name(&directive.href)?;

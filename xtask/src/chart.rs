@@ -134,6 +134,8 @@ impl Chart {
     }
 }
 
+/// The style sheet. Series N has the classes `cN` (line color), `mN` (marker color) and `dN`
+/// (dashes).
 fn style() -> String {
     let mut light = String::from(
         "text { font: 12px system-ui, sans-serif; fill: #1f2328 }\n\
@@ -160,14 +162,17 @@ fn style() -> String {
 }
 
 impl Panel {
+    /// Converts a value to its horizontal SVG coordinate.
     fn x(&self, value: f64) -> f64 {
         LEFT + self.x.fraction(value) * (WIDTH - LEFT - RIGHT)
     }
 
+    /// Converts a value to its vertical SVG coordinate, which grows downward.
     fn y(&self, value: f64) -> f64 {
         HEIGHT - BOTTOM - self.y.fraction(value) * (HEIGHT - TOP - BOTTOM)
     }
 
+    /// Draws the axes, each series with its legend entry, and the reference points.
     fn draw(&self, svg: &mut String) {
         self.draw_axes(svg);
         for (index, series) in self.series.iter().enumerate() {
@@ -201,6 +206,7 @@ impl Panel {
         }
     }
 
+    /// Draws the title, the grid, and the tick and axis labels. Offsets are in pixels.
     fn draw_axes(&self, svg: &mut String) {
         let right = WIDTH - RIGHT;
         let bottom = HEIGHT - BOTTOM;
@@ -227,6 +233,7 @@ impl Panel {
         );
     }
 
+    /// Draws one series' legend entry. The last is followed by an entry for the reference points.
     fn draw_legend(&self, svg: &mut String, index: usize, series: &Series) {
         let x = WIDTH - RIGHT + 14.0;
         let y = TOP + 12.0 + 20.0 * index as f64;

@@ -48,6 +48,7 @@ pub fn run(workspace: &Workspace, binary: Option<&Path>) -> Result<()> {
 
 /// Runs the scenario, and checks that no acknowledged write is lost except by the forced recovery.
 fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
+    // Start three nodes and a client, and split the keys into four ranges.
     project.grow_to(3)?;
     let client = Client::start(binary, project.endpoints()?);
     client.wait_for_writes(1_000)?;
@@ -60,6 +61,7 @@ fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
     ];
     migrate_keys(project, &client, &splits)?;
 
+    // Add two nodes, and wait until the replicas are rebalanced.
     project.grow_to(5)?;
     client.set_endpoints(project.endpoints()?);
     wait_until("all five nodes hold replicas, and none moves", || {
@@ -70,12 +72,14 @@ fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
     })?;
     project.raftwerk("range list")?;
 
+    // Take a backup, then destroy two nodes and recover the ranges that lost their quorum.
     let saved = client.acknowledged();
     project.backup(backup)?;
 
     let at_risk = lose_and_recover(project, &client)?;
     client.wait_for_writes(100)?;
 
+    // Merge all ranges back into `main`, and look for lost writes.
     let merges = [
         "range merge users orders",
         "range merge orders jobs",
@@ -96,6 +100,7 @@ fn run_scenario(project: &Project, binary: &Path, backup: &Path) -> Result<()> {
         "these writes are lost: {unexpected:?}"
     );
 
+    // Restore the backup into a new cluster.
     project.run_verbose("down --volumes --timeout 0")?;
     project.grow_to(3)?;
     project.restore(backup)?;
@@ -129,8 +134,10 @@ fn migrate_keys(project: &Project, client: &Client, commands: &[&str]) -> Result
 /// quorum. Returns the acknowledged keys that the surviving replicas may not have received.
 fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<String>> {
     let mut lost = Vec::new();
-    let mut safe = BTreeSet::new();
+    let mut replicated = BTreeSet::new();
     let mut unavailable = Vec::new();
+    // Pick the nodes to destroy, and find the ranges that will have only one replica left. Start
+    // over if the placement changes meanwhile.
     let containers = project.containers()?;
     wait_until("no replica moves while the survivors are queried", || {
         let before = ranges(project)?;
@@ -139,7 +146,7 @@ fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<Strin
         lost = nodes(orders.context("there is no range orders")?);
         lost.sort_by_key(|node| *node != leader);
         lost.truncate(2);
-        safe = client.acknowledged();
+        replicated = client.acknowledged();
         unavailable = Vec::new();
         for range in &before {
             let mut survivors = nodes(range);
@@ -156,7 +163,8 @@ fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<Strin
     })?;
     client.allow_failures_in(&unavailable);
     project.destroy(lost.iter().map(|node| &containers[node]))?;
-    let mut at_risk = &client.acknowledged() - &safe;
+    // A recovery may lose only the writes to those ranges that were acknowledged after the reads.
+    let mut at_risk = &client.acknowledged() - &replicated;
     at_risk.retain(|key| unavailable.iter().any(|range| key.starts_with(range)));
 
     wait_until("`status` suggests the recovery command", || {

@@ -47,19 +47,23 @@ pub fn run(workspace: &Workspace, program: Option<&Path>) -> Result<()> {
     for (key, value) in WRITES {
         retry(|| request(port, &format!("PUT /v1/kv/{key}"), value))?;
     }
-    let old = retry(|| leader(port))?;
+    let old_leader = retry(|| leader(port))?;
     sleep(2 * MARGIN);
     let crashed_at = Instant::now();
-    let crash = json!({"fault": "crash", "node": old});
+    let crash = json!({"fault": "crash", "node": old_leader});
     request(port, "POST /v1/chaos", &crash.to_string())?;
     // Polling at once would compete with the election for the CPU.
     sleep(MARGIN);
     retry(|| {
-        ensure!(leader(port)? != old, "node {old} is still the leader");
+        ensure!(
+            leader(port)? != old_leader,
+            "node {old_leader} is still the leader"
+        );
         Ok(())
     })?;
     sleep(MARGIN);
 
+    // Download the recording, from just before the crash until now.
     let age = crashed_at.elapsed() + MARGIN;
     let mut recording = request(
         port,

@@ -100,8 +100,9 @@ fn chart(result: &Value, rules: &str, title: &str) -> Result<Chart> {
 
 /// Converts one panel of results to a plot, optionally with the paper's values as reference points.
 fn plot_panel(panel: &Value, with_published: bool) -> Result<Panel> {
-    let scale = panel["panel"] == "scale";
-    let (title, range) = if scale {
+    // Figure 16 has two panels: one varies the length of the timeouts, the other their randomness.
+    let is_scale_panel = panel["panel"] == "scale";
+    let (title, range) = if is_scale_panel {
         ("Shorter and shorter election timeouts", (10.0, 1_000.0))
     } else {
         ("More and more randomness", (50.0, 100_000.0))

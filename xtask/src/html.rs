@@ -48,6 +48,7 @@ pub fn directives(html: &str) -> Result<Vec<Directive>> {
     let mut position = 0;
     while let Some(open) = html[position..].find('<').map(|offset| position + offset) {
         let rest = &html[open..];
+        // Find the end of the comment or tag. Any other `<` is text, and is skipped.
         let end = if rest.starts_with("<!--") {
             open + rest
                 .find("-->")
@@ -143,6 +144,7 @@ fn attributes(tag: &str) -> Vec<(String, String)> {
         .trim_start_matches(|c: char| !c.is_whitespace())
         .trim_start();
     let mut found = Vec::new();
+    // Each iteration consumes one `name`, `name=value` or `name="value"`.
     while !rest.is_empty() {
         let end = rest
             .find(|c: char| c == '=' || c.is_whitespace())

@@ -8,7 +8,7 @@ mod playground;
 
 #[path = "../../native/src/play/browser.rs"]
 mod browser;
-// Only the server reads most of their values.
+// xtask only validates most flags; the server reads them.
 #[allow(dead_code)]
 #[path = "../../native/src/play/flags.rs"]
 mod flags;
@@ -26,10 +26,10 @@ use crate::server::QuickBuild;
 use crate::ui::{self, Profile};
 use crate::workspace::Workspace;
 use flags::PlayFlags;
-use playground::{Playground, Progress};
+use playground::{BuildStatus, Playground};
 
 /// A no-op server build finishes within this time. The browser then opens directly on the cluster.
-const UP_TO_DATE: Duration = Duration::from_secs(2);
+const NO_OP_BUILD_TIME: Duration = Duration::from_secs(2);
 
 /// Build the web UI and the server, and start a local cluster.
 #[derive(Debug, Parser)]
@@ -39,52 +39,61 @@ struct Play {
     flags: PlayFlags,
 }
 
-/// What `--help` prints.
+/// The text of `cargo xtask play --help`.
 pub fn help() -> String {
     Play::command().render_help().to_string()
 }
 
-/// Builds everything, then replaces itself by `raftwerk play` with the given arguments.
+/// Builds everything, then replaces this process with `raftwerk play`, passing on the arguments.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let flags = parse(args)?;
+    // Bind the ports first, so that a conflict is reported before the long build.
     let listener = flags.listen().map_err(Error::msg)?;
     flags.listen_shared().map_err(Error::msg)?;
-    let playground = Playground::start(listener.try_clone()?, Profile::Quick.folder(workspace))?;
-    print_line(Progress::NoPage.why());
+    let playground =
+        Playground::start(listener.try_clone()?, Profile::Quick.output_dir(workspace))?;
+    print_line(BuildStatus::BuildingUi.message());
+    // The server builds in the background, while this thread builds the web UI.
     let build = cfg!(unix)
         .then(|| QuickBuild::start(workspace))
         .transpose()?;
-    let changed = ui::build(workspace, Profile::Quick)?;
+    let ui_changed = ui::build(workspace, Profile::Quick)?;
 
-    let mut shown = false;
-    let mut show = |progress: Progress| {
+    let mut is_announced = false;
+    // Prints the URL and the build status. The first call also opens the browser.
+    let mut announce = |status: BuildStatus| {
         let url = playground.url();
-        playground.report(progress);
+        playground.report(status);
         print_line(&format!(
             "\nThe playground is at {url}\n{}\n",
-            progress.why()
+            status.message()
         ));
-        if !std::mem::replace(&mut shown, true) && !flags.no_open {
+        if !std::mem::replace(&mut is_announced, true) && !flags.no_open {
             browser::open(&url);
         }
     };
     let Some(build) = build else {
-        show(Progress::Unsupported);
+        announce(BuildStatus::Unsupported);
         serve_forever();
     };
-    playground.report(Progress::Building);
-    let timeout = if changed { Duration::ZERO } else { UP_TO_DATE };
-    let binary = match await_server(build, timeout, || show(Progress::Building)) {
+    playground.report(BuildStatus::BuildingServer);
+    // If the UI had to be rebuilt, the server build is probably slow too, so do not wait for it.
+    let timeout = if ui_changed {
+        Duration::ZERO
+    } else {
+        NO_OP_BUILD_TIME
+    };
+    let binary = match await_server(build, timeout, || announce(BuildStatus::BuildingServer)) {
         Ok(binary) => binary,
         Err(error) => {
             print_line(&format!("xtask: {error:#}"));
-            show(Progress::Failed);
+            announce(BuildStatus::Failed);
             serve_forever();
         }
     };
     let mut command = workspace.command(binary);
     command.arg("play").args(args);
-    if shown && !flags.no_open {
+    if is_announced && !flags.no_open {
         command.arg("--no-open");
     }
     // From here on, connections wait until the server accepts them.
@@ -132,7 +141,7 @@ fn exec_server(mut command: Command, listener: TcpListener) -> Error {
 
 #[cfg(not(unix))]
 fn exec_server(_: Command, _: TcpListener) -> Error {
-    anyhow!(Progress::Unsupported.why())
+    anyhow!(BuildStatus::Unsupported.message())
 }
 
 /// Prints to standard error, like cargo. Standard output is reserved for the server.

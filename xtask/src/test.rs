@@ -78,6 +78,8 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
     }
     let queue = Mutex::new(steps.iter());
     let next = || queue.lock().ok()?.next();
+    // Each worker takes steps from the queue and builds them. It runs a step at once, unless the
+    // step depends on timers.
     let first_phase = || {
         let mut results = Vec::new();
         let mut deferred = Vec::new();
@@ -105,6 +107,7 @@ fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, Strin
     });
     let (results, deferred): (Vec<_>, Vec<_>) = workers.into_iter().unzip();
     let mut results = results.concat();
+    // The second phase: all builds are done, so the timing-sensitive steps run alone.
     for step in deferred.concat() {
         eprintln!("  running           {}", step.name);
         let start = Instant::now();

@@ -16,7 +16,7 @@ use anyhow::{Context, Result, ensure};
 use crate::workspace::Workspace;
 
 /// Files with more lines than this get a hint.
-const LONG: usize = 440;
+const LONG_FILE_LINES: usize = 440;
 
 /// File contents by path from the repository root. Binary files have empty contents.
 type Files = BTreeMap<String, String>;
@@ -32,7 +32,7 @@ pub fn run(workspace: &Workspace) -> Result<()> {
             problems.push(format!("{path}: start the file with a `//!` comment"));
         }
         let lines = text.lines().count();
-        if lines > LONG {
+        if lines > LONG_FILE_LINES {
             println!("hint: {path} has {lines} lines. Does it still have one job?");
         }
     }

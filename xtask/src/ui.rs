@@ -31,7 +31,7 @@ impl Profile {
     }
 
     /// The directory of the bundled web UI.
-    pub fn folder(self, workspace: &Workspace) -> PathBuf {
+    pub fn output_dir(self, workspace: &Workspace) -> PathBuf {
         match self {
             Profile::Release => workspace.dist.clone(),
             Profile::Quick => workspace.root.join("dist-dev"),
@@ -43,13 +43,13 @@ pub const TARGET: &str = "wasm32-unknown-unknown";
 
 /// Compiles and bundles the web UI unless it is up to date, and prints the result.
 pub fn run(workspace: &Workspace, profile: Profile) -> Result<()> {
-    let folder = profile.folder(workspace);
+    let dir = profile.output_dir(workspace);
     if !build(workspace, profile)? {
-        eprintln!("{} is up to date", folder.display());
+        eprintln!("{} is up to date", dir.display());
     } else if profile == Profile::Release {
-        eprint!("{}", size::measure(&folder)?);
+        eprint!("{}", size::measure(&dir)?);
     } else {
-        eprintln!("the web UI is in {}", folder.display());
+        eprintln!("the web UI is in {}", dir.display());
     }
     Ok(())
 }
@@ -83,7 +83,7 @@ fn bundle(workspace: &Workspace, profile: Profile) -> Result<bool> {
     Bundle {
         wasm: &workspace.target.join(wasm),
         index: &workspace.root.join("web/index.html"),
-        dist: &profile.folder(workspace),
+        dist: &profile.output_dir(workspace),
         stamp: &workspace
             .target
             .join(format!("xtask/{}.stamp", profile.name())),

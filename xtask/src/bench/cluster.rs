@@ -117,6 +117,7 @@ impl<'a> Servers<'a> {
             cluster.addresses.push(address);
             cluster.metrics.push(metrics);
         }
+        // Poll for up to ten seconds, until every node reports a leader.
         for _ in 0..100 {
             sleep(Duration::from_millis(100));
             if cluster
@@ -273,5 +274,6 @@ fn cpu(pid: u32, field: usize) -> Result<f64> {
     // The second field is the command name in parentheses, and may contain spaces.
     let (_, from_third) = stat.rsplit_once(") ").context("malformed stat file")?;
     let ticks = from_third.split(' ').skip(field - 3).take(2);
+    // A clock tick is 10,000 microseconds.
     ticks.map(|ticks| Ok(ticks.parse::<f64>()? * 1e4)).sum()
 }

@@ -28,7 +28,8 @@ const ROWS: [(&str, &str); 9] = [
     ("all at once", ALL),
 ];
 
-/// The heading of each column, and its JSON pointer in a result.
+/// The heading of each column, and its JSON pointer in a result. `alone` is the well-behaved
+/// client's baseline, and `beside` is its result while the abusive workloads run.
 const COLUMNS: [(&str, &str); 7] = [
     ("baseline p99, ms", "/alone/p99_ms"),
     ("p50, ms", "/beside/p50_ms"),

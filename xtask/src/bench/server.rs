@@ -19,7 +19,8 @@ use super::cluster::{Cluster, Servers, System, children_cpu};
 use super::tls::Certificates;
 use super::{Run, number};
 
-/// A load generator and its arguments, without the duration.
+/// A load generator and its arguments, without the duration. `writes 64 256` means 64 clients that
+/// write values of 256 bytes.
 #[derive(Clone, Copy)]
 enum Load {
     /// `bench/clients`, which uses the `etcd-client` crate with one connection per client.
@@ -55,6 +56,7 @@ const SECURE_LOADS: [(&str, &str); 3] = [
 /// The result of each round, keyed by `"SYSTEM WORKLOAD"`.
 type Results = BTreeMap<String, Vec<Value>>;
 
+/// A comparison in progress, with the results so far.
 struct Comparison<'a> {
     servers: Servers<'a>,
     clients: Clients,
@@ -80,6 +82,7 @@ pub fn run(run: &Run) -> Result<()> {
     for _ in 0..rounds {
         comparison.round(&systems)?;
         comparison.secure_round(&systems, &certificates)?;
+        // Alternate the order, so that no system always runs first.
         systems.reverse();
     }
     for system in systems {
@@ -219,6 +222,7 @@ fn measure(cluster: &Cluster, driver: Command) -> Result<Value> {
     // The third-party clients exit on their first error, so they report no error count.
     let errors = result["errors"].as_u64().unwrap_or_default();
     ensure!(errors == 0, "requests failed: {result}");
+    // Divide the growth of each counter by the number of completed requests.
     for ((name, before), (_, after)) in before.into_iter().zip(costs()?) {
         result[name] = ((after - before) / number(&result["answered"])?).into();
     }

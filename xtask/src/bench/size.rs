@@ -37,6 +37,7 @@ pub fn run(run: &Run) -> Result<()> {
     let mut rows = json!({});
     for (index, ((name, small), (_, large))) in zip(small, large).enumerate() {
         rows[name] = json!([small, large]);
+        // The first row is the number of keys, which is already the heading.
         if index > 0 {
             table.row(name, &[small, large]);
         }
@@ -49,6 +50,8 @@ pub fn run(run: &Run) -> Result<()> {
 fn measure(run: &Run, clients: &Clients, keys: u64) -> Result<Column> {
     let mut column = vec![("keys", grouped(keys))];
     let overload = |nodes: &mut Nodes, _| measure_overload(nodes, clients);
+    // Each insertion order gets a new cluster. Its measurements run in sequence, and each starts
+    // from the state that the previous one left.
     let clusters: [(Order, &[&Measurement]); 2] = [
         (
             Order::Ascending,
@@ -134,6 +137,7 @@ fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
     ])
 }
 
+/// Measures a restart after the overwrite workload.
 fn restart(nodes: &mut Nodes, keys: f64) -> Result<Column> {
     let rows = [
         "restart: time to the first read, s",
@@ -144,6 +148,7 @@ fn restart(nodes: &mut Nodes, keys: f64) -> Result<Column> {
     Ok(zip(rows, measure_restart(nodes, keys)?).collect())
 }
 
+/// Measures a restart directly after the store was filled with large transactions.
 fn restart_after_bulk_load(nodes: &mut Nodes, keys: f64) -> Result<Column> {
     let rows = [
         "restart after a bulk load: time to the first read, s",

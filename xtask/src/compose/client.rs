@@ -77,6 +77,7 @@ impl Client {
     }
 }
 
+/// The writer thread: writes to each range in turn, until the [`Client`] is dropped.
 fn write(binary: &Path, shared: &Weak<Mutex<State>>) {
     for (number, range) in RANGES.iter().cycle().enumerate() {
         let Some(client) = shared.upgrade().map(Client) else {
@@ -94,6 +95,7 @@ fn write(binary: &Path, shared: &Weak<Mutex<State>>) {
     }
 }
 
+/// Runs `raftwerk put`, and retries while the outcome is unknown.
 fn put(binary: &Path, key: &str, endpoints: &str) -> Result<()> {
     let mut put = Command::new(binary);
     put.args(["put", key, key, "--timeout=10", "--endpoint", endpoints]);

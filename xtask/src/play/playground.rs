@@ -12,38 +12,38 @@ use crate::html;
 
 /// The state of the build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum BuildStatus {
     /// The web UI is being built.
-    NoPage,
+    BuildingUi,
     /// The server is being built.
-    Building,
+    BuildingServer,
     /// The server could not be built.
     Failed,
     /// The server does not run on this system.
     Unsupported,
 }
 
-impl Progress {
+impl BuildStatus {
     /// The value of the progress tag, or `None` if the web UI is not built yet.
     fn mode(self) -> Option<&'static str> {
         match self {
-            Progress::NoPage => None,
-            Progress::Building => Some("building"),
-            Progress::Failed => Some("failed"),
-            Progress::Unsupported => Some("unsupported"),
+            BuildStatus::BuildingUi => None,
+            BuildStatus::BuildingServer => Some("building"),
+            BuildStatus::Failed => Some("failed"),
+            BuildStatus::Unsupported => Some("unsupported"),
         }
     }
 
     /// Explains why real nodes are not available.
-    pub fn why(self) -> &'static str {
+    pub fn message(self) -> &'static str {
         match self {
-            Progress::NoPage => {
+            BuildStatus::BuildingUi => {
                 "Building the web UI and the server. The first time, this takes several minutes, and \
                  the playground opens first."
             }
-            Progress::Building => "The real nodes are being built.",
-            Progress::Failed => "The real nodes could not be built.",
-            Progress::Unsupported => {
+            BuildStatus::BuildingServer => "The real nodes are being built.",
+            BuildStatus::Failed => "The real nodes could not be built.",
+            BuildStatus::Unsupported => {
                 "Real nodes need WSL on Windows: run `wsl --install`, and `cargo xtask play` in there."
             }
         }
@@ -53,20 +53,20 @@ impl Progress {
 /// Serves the web UI until it is dropped.
 pub struct Playground {
     server: Server,
-    progress: Arc<Mutex<Progress>>,
+    status: Arc<Mutex<BuildStatus>>,
 }
 
 impl Playground {
-    /// Starts serving the directory `page`, which may still be empty.
-    pub fn start(listener: TcpListener, page: PathBuf) -> Result<Self> {
-        let progress = Arc::new(Mutex::new(Progress::NoPage));
-        let shared = Arc::clone(&progress);
+    /// Starts serving the directory `ui_dir`, which may still be empty.
+    pub fn start(listener: TcpListener, ui_dir: PathBuf) -> Result<Self> {
+        let status = Arc::new(Mutex::new(BuildStatus::BuildingUi));
+        let shared = Arc::clone(&status);
         let server = Server::start(listener, move |request| {
-            let progress = *shared.lock().unwrap_or_else(PoisonError::into_inner);
-            let file = progress.mode().and_then(|mode| file(&page, request, mode));
-            file.unwrap_or_else(|| unavailable(progress))
+            let status = *shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let file = status.mode().and_then(|mode| file(&ui_dir, request, mode));
+            file.unwrap_or_else(|| unavailable(status))
         })?;
-        Ok(Self { server, progress })
+        Ok(Self { server, status })
     }
 
     /// The URL of the web UI.
@@ -75,26 +75,30 @@ impl Playground {
     }
 
     /// Updates the reported progress.
-    pub fn report(&self, progress: Progress) {
-        *self.progress.lock().unwrap_or_else(PoisonError::into_inner) = progress;
+    pub fn report(&self, status: BuildStatus) {
+        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
     }
 }
 
-fn file(page: &Path, request: &Request, mode: &str) -> Option<Response> {
+/// Serves a UI file. `index.html` is sent uncompressed, so that the mode tag can be inserted.
+fn file(ui_dir: &Path, request: &Request, mode: &str) -> Option<Response> {
     let name = request.path.strip_prefix('/')?;
     let is_index = matches!(name, "" | "index.html");
-    let mut file = Response::file(page, name, request.gzip && !is_index)?;
+    let mut file = Response::file(ui_dir, name, request.gzip && !is_index)?;
     if is_index {
-        let page = html::with_mode(&String::from_utf8_lossy(&file.body), mode);
-        file.body = page.ok()?.into_bytes();
+        let index_html = html::with_mode(&String::from_utf8_lossy(&file.body), mode);
+        file.body = index_html.ok()?.into_bytes();
     }
     Some(file)
 }
 
 /// The response to all other requests, such as `/healthz` and the API.
-fn unavailable(progress: Progress) -> Response {
-    let mut response = Response::text("503 Service Unavailable", progress.why());
-    if matches!(progress, Progress::NoPage | Progress::Building) {
+fn unavailable(status: BuildStatus) -> Response {
+    let mut response = Response::text("503 Service Unavailable", status.message());
+    if matches!(
+        status,
+        BuildStatus::BuildingUi | BuildStatus::BuildingServer
+    ) {
         // A browser that connects too early reloads automatically.
         response
             .headers

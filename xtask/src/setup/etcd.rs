@@ -51,7 +51,8 @@ fn mirrors(workspace: &Workspace) -> Result<Vec<String>> {
     let found = codename.and_then(|codename| {
         // This works before the first `apt-get update`, too.
         let list = ["apt-get", "indextargets", "--no-release-info"];
-        let (format, release) = ("--format=$(REPO_URI)", format!("Release: {codename}"));
+        let format = "--format=$(REPO_URI)";
+        let release = format!("Release: {codename}");
         let filters = [format, &release, "Component: main", "Created-By: Packages"];
         try_output(workspace, &[&list[..], &filters].concat())
     });
@@ -90,6 +91,7 @@ fn unpacked(workspace: &Workspace) -> PathBuf {
     workspace.tools().join("etcd")
 }
 
+/// Downloads the packages from one mirror into `dir`, which also holds all apt state.
 fn download(workspace: &Workspace, dir: &Path, mirror: &str) -> Result<()> {
     fs::create_dir_all(dir.join("lists/partial"))?;
     let source = format!("deb [signed-by={KEYRING} target=Packages] {mirror} {SUITE} main\n");

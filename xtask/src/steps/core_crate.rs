@@ -64,6 +64,7 @@ pub fn semver(workspace: &Workspace) -> Result<Outcome> {
     Ok(Outcome::Passed)
 }
 
+/// Runs rustdoc on the core in the checkout at `root`, and returns its JSON output.
 fn rustdoc_json(workspace: &Workspace, root: &Path) -> Result<Value> {
     // `RUSTC_BOOTSTRAP` reruns build scripts, so it would invalidate the main target directory.
     let target = workspace.target.join("semver/target");
@@ -92,6 +93,8 @@ fn public_api(doc: &Value) -> BTreeSet<String> {
     api
 }
 
+/// Adds the item `id` of rustdoc's `index` to `api`, followed by its children. `parent` is the path
+/// of the enclosing item.
 fn describe(index: &Value, id: &Value, parent: &str, api: &mut BTreeSet<String>) {
     let item = &index[id.to_string()];
     let Some((kind, inner)) = item["inner"].as_object().and_then(|map| map.iter().next()) else {
@@ -102,11 +105,13 @@ fn describe(index: &Value, id: &Value, parent: &str, api: &mut BTreeSet<String>)
     match kind.as_str() {
         "use" => return describe(index, &inner["id"], parent, api),
         "module" => children.extend(ids(&inner["items"])),
+        // The methods of an inherent impl are listed under their type.
         "impl" if inner["trait"].is_null() => {
             path = parent.to_string();
             children.extend(ids(&inner["items"]));
         }
         "impl" => {
+            // A trait impl is one line. Blanket and negative impls are omitted.
             if inner["blanket_impl"].is_null() && inner["is_negative"] == false {
                 let implemented = normalize(&inner["trait"]);
                 let name = implemented["path"].as_str().unwrap_or_default();
@@ -191,6 +196,8 @@ mod tests {
 
     #[test]
     fn detects_breaking_field_changes() {
+        // A change is compatible if the released API is a subset of the new one. The last argument
+        // says whether the struct has private fields; only then may a field be added.
         let released = api(&["id"], "u64", false);
         assert!(released.is_subset(&api(&["id"], "u64", false)));
         assert!(!released.is_subset(&api(&[], "u64", false)));

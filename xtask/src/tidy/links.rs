@@ -85,6 +85,7 @@ fn missing_sources(files: &Files, page: &str, is_guide: bool) -> Vec<String> {
     let prose = markdown::prose(page);
     let segments: Vec<&str> = prose.split('`').collect();
     let mut missing = Vec::new();
+    // Every second segment is inside backticks.
     for (index, path) in segments.iter().enumerate().skip(1).step_by(2) {
         let Some((top, _)) = path.split_once('/') else {
             continue;

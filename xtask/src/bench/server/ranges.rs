@@ -55,6 +55,7 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
     sleep(Duration::from_secs(if ranges == 0 { 0 } else { 14 }));
     let before = cluster.cpu()?;
     sleep(Duration::from_secs(3));
+    // Convert microseconds in three seconds to milliseconds per second and node.
     let idle = (cluster.cpu()? - before) / 3e3 / nodes as f64;
     let memory = cluster.memory("VmRSS:")?;
     let flags = "--seconds 4 --clients 256 --api http";
@@ -66,6 +67,7 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
     let victim = leader_ids.iter().copied().max_by_key(count).unwrap_or(1);
     cluster.kill(victim as usize - 1)?;
     let killed_at = Instant::now();
+    // Node IDs start at 1 and indexes at 0, so this polls the node after the victim.
     while leaders(&cluster, victim as usize % nodes)?
         .iter()
         .any(|node| [0, victim].contains(node))
@@ -94,6 +96,7 @@ fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
 fn leaders(cluster: &Cluster, index: usize) -> Result<Vec<u64>> {
     let view: Value =
         serde_json::from_str(&request(&cluster.addresses[index], "GET /v1/ranges", "")?)?;
+    // A range's report names the replica that leads it. Look up the node of that replica.
     let leader = |range: &Value| {
         let report = view["reports"]
             .as_array()?

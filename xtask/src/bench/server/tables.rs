@@ -24,6 +24,7 @@ pub fn write(results: &Results, other: System) -> String {
         .map(|(load, _)| load)
         .into_iter()
         .chain(SECURE_LOADS.map(|(load, _)| load));
+    // Ratios are taken within each round, so that drift between rounds cancels out.
     let ratio = |load: &str, field: &str| {
         let [ours, theirs] = rounds(results, other, load, field);
         let ratios = zip(ours, theirs).map(|(ours, theirs)| ours / theirs);
@@ -45,6 +46,7 @@ pub fn write(results: &Results, other: System) -> String {
     let keys = rounded(median(values(results, "Raftwerk filled", "answered")));
     let memory = format!("resident memory of a node with {keys} keys, MiB");
     let mut others = Table::new("measurement", &[both_heading, ratio_heading]);
+    // Each row has a label, the workload that measured it, and the JSON field.
     for (label, load, field) in [
         (
             "Kubernetes: p99 from an update to its event, ms",
@@ -70,6 +72,7 @@ pub fn write(results: &Results, other: System) -> String {
 
 /// The value of `field` in each round, for Raftwerk and for the other system.
 fn rounds(results: &Results, other: System, load: &str, field: &str) -> [Vec<f64>; 2] {
+    // etcd does not serve our HTTP API, so that workload is compared with its gRPC counterpart.
     let theirs = match LOADS.iter().find(|(name, _)| *name == load) {
         Some((_, Load::Http(_, grpc))) if other == System::Etcd => grpc,
         _ => load,

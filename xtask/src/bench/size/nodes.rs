@@ -64,6 +64,7 @@ impl Node {
     }
 }
 
+/// Parses the number that follows the word `name`.
 fn number_after(text: &str, name: &str) -> Result<f64> {
     let mut words = text.split_whitespace().skip_while(|word| *word != name);
     Ok(words
@@ -144,10 +145,12 @@ impl Nodes {
         let put = |number: u64| {
             let key = match order {
                 Order::Ascending => number as u32,
+                // Knuth's multiplicative hash permutes the 32-bit numbers.
                 Order::Scattered => (number as u32).wrapping_mul(2_654_435_761),
             };
             format!(r#"{{"do":"put","key":"key/{key:011}","value":"{value}"}}"#)
         };
+        // The clients take turns: each writes every `FILLERS`-th batch of keys.
         let fill = |filler| {
             for first in (filler * BATCH..keys).step_by((FILLERS * BATCH) as usize) {
                 let puts = Vec::from_iter((first..keys.min(first + BATCH)).map(put));
