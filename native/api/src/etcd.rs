@@ -97,7 +97,7 @@ impl Etcd {
         options: &ApiOptions,
         info: &NodeInfo,
     ) -> Etcd {
-        let most_streams = options
+        let max_streams = options
             .max_concurrent_streams
             .map_or(GRPC_STREAMS, |limit| GRPC_STREAMS.min(limit as usize));
         Etcd {
@@ -106,9 +106,9 @@ impl Etcd {
             cluster_id: (info.cluster.0 ^ (info.cluster.0 >> 64)) as u64,
             version: options.etcd_version.clone().unwrap_or(VERSION.into()),
             range_ports: options.etcd_range.clone(),
-            max_streams: most_streams,
+            max_streams,
             limits: options.bounds.request_limits(),
-            gateway_streams: Arc::new(Semaphore::new(most_streams)),
+            gateway_streams: Arc::new(Semaphore::new(max_streams)),
             lock_calls: Arc::new(Semaphore::new(LOCK_CALLS as usize)),
             last_lock_call: AtomicU64::new(0),
         }
@@ -232,7 +232,7 @@ impl EtcdCall {
         };
         match applied.result {
             CommandResult::Rejected(error) => Err(RequestError::Rejected(error)),
-            answer => Ok(answer),
+            result => Ok(result),
         }
     }
 
@@ -312,7 +312,7 @@ impl EtcdCall {
             .await??
         {
             CommandResult::Rejected(error) => Err(errors::rejected(error)),
-            answer => Ok(answer),
+            result => Ok(result),
         }
     }
 

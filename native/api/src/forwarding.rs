@@ -100,6 +100,7 @@ impl Forwarder {
             if command.len() > BUDGET_SMALL {
                 lane = Lane::LargeWrites;
             }
+            // A write that this node has fully authorized has no head, and travels in `command`.
             let field = if message.head.is_empty() {
                 &mut message.command
             } else {

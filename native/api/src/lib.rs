@@ -140,7 +140,7 @@ pub struct NodeChannels {
 pub struct Api {
     groups: Arc<GroupRouter>,
     users: Arc<Users>,
-    front: Arc<HttpState>,
+    http_state: Arc<HttpState>,
     etcd: Arc<Etcd>,
     console: Arc<Console>,
     ranges: Arc<Ranges>,
@@ -166,7 +166,7 @@ parts! {
     GroupRouter = groups;
     GroupHandle = groups.main;
     Users = users;
-    HttpState = front;
+    HttpState = http_state;
     Etcd = etcd;
     Console = console;
     Ranges = ranges;
@@ -281,7 +281,7 @@ impl Api {
                 users.clone(),
                 info.data.clone(),
             )),
-            front: Arc::new(HttpState::new(&main, users.clone(), options, info)),
+            http_state: Arc::new(HttpState::new(&main, users.clone(), options, info)),
             groups,
             users,
             profile,
@@ -323,7 +323,7 @@ impl Api {
             .fallback(fallback_route)
             .method_not_allowed_fallback(wrong_method)
             .layer(axum::middleware::from_fn_with_state(
-                Arc::clone(&server.front),
+                Arc::clone(&server.http_state),
                 middleware::handle,
             ))
             .with_state(RouterState(server))
@@ -451,9 +451,12 @@ async fn peer(
 }
 
 /// Serves the web UI for paths without a route, or returns 404.
-async fn fallback_route(State(front): State<Arc<HttpState>>, request: Request<Body>) -> HttpResult {
+async fn fallback_route(
+    State(http_state): State<Arc<HttpState>>,
+    request: Request<Body>,
+) -> HttpResult {
     let path = request.uri().path();
-    let page = match front.page {
+    let page = match http_state.page {
         Some(page) if !path.starts_with("/v1/") => page(path, request.headers()),
         _ => None,
     };

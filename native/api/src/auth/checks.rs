@@ -35,9 +35,11 @@ pub(crate) enum RequiredAccess {
     Root,
 }
 
+/// The access that a route requires.
 fn need(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     let Some(route) = path.strip_prefix("/v1/") else {
-        // The page holds no secret, but a browser asks for a password only here, not for its stream.
+        // The web UI holds no secret, but a browser prompts for a password only here, not for its
+        // WebSocket.
         let is_page = matches!(path, "/" | "/index.html");
         return if is_page {
             RequiredAccess::User
@@ -48,7 +50,8 @@ fn need(path: &str, remote: Option<&Remote>) -> RequiredAccess {
     match route.split_once('/').unwrap_or((route, "")) {
         // `connection` keeps all but nodes away from `peer`.
         ("tokens" | "openapi.json" | "peer", "") => RequiredAccess::Public,
-        // Nodes find each other by it, and new ones get their ids. `stats` checks its caller itself.
+        // Nodes use these to find each other and to obtain IDs. The `figures` handler checks its
+        // caller itself.
         ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
             RequiredAccess::Public
         }
@@ -89,7 +92,7 @@ fn settings_path(request: &Parts) -> Option<ReadPath> {
 
 fn has_parameter(request: &Parts, parameter: &str) -> bool {
     let query = request.uri.query().unwrap_or_default();
-    query.split('&').any(|one| one == parameter)
+    query.split('&').any(|pair| pair == parameter)
 }
 
 /// Whether the node executes a request with its own authority. No later check would reject an anonymous
@@ -110,7 +113,7 @@ pub(crate) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
     HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
 }
 
-/// Finds out who has sent a request.
+/// Identifies the sender of a request.
 pub(crate) struct Users {
     node: Arc<LocalNode>,
     main: Arc<GroupHandle>,
@@ -154,6 +157,7 @@ impl Users {
         if supervisor::is_from_supervisor(&request.headers) {
             request.extensions.insert(Caller::Supervisor);
         } else if confirms_settings(&request)
+            // The fast path: the local settings decide, and the request confirms them as it runs.
             && let Some((caller, revision)) =
                 self.recognize(credentials(request.uri.path(), &request.headers, remote))
         {
@@ -164,18 +168,18 @@ impl Users {
                 Some(path) => self.main.read_settings(RequestContext::NODE, path).await?,
                 None => self.refresh_if_reachable(&request).await?,
             }
-            let shown = credentials(request.uri.path(), &request.headers, remote);
+            let presented = credentials(request.uri.path(), &request.headers, remote);
             let settings = self.node.settings();
-            // It stays in the request, because any other token would allow more.
-            if let Some((caller, scope)) = shown.lease_token(&settings.access)
+            // A lease token stays in the request, because a relay token would allow more.
+            if let Some((caller, scope)) = presented.lease_token(&settings.access)
                 && scope.admits(&request.method, &request.uri)
             {
                 request.extensions.insert(caller);
                 request.extensions.insert(scope);
                 return Ok(Request::from_parts(request, body));
             }
-            let caller = self.identify(shown.clone(), need).await?;
-            if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &shown) {
+            let caller = self.identify(presented.clone(), need).await?;
+            if let Ok(token) = Authenticator::relay_token(&settings.access, &caller, &presented) {
                 let token = HeaderValue::try_from(token).expect("a token is plain text");
                 request.headers.insert(header::AUTHORIZATION, token);
             }
@@ -199,26 +203,26 @@ impl Users {
 
     /// Identifies a caller by the local settings, and returns their revision. After `None`, update the
     /// settings and use [`Users::identify`].
-    pub(crate) fn recognize(&self, shown: Credentials) -> Option<(Caller, u64)> {
+    pub(crate) fn recognize(&self, presented: Credentials) -> Option<(Caller, u64)> {
         let settings = self.node.settings();
         if !settings.access.enabled || self.node.local_settings.is_behind() {
             return None;
         }
         Some((
-            self.logins.recognize(&settings.access, shown).ok()?,
+            self.logins.recognize(&settings.access, presented).ok()?,
             settings.revision,
         ))
     }
 
-    /// The caller with these credentials, if it is one that is needed.
+    /// Identifies the caller, and checks that it has the required access.
     pub(crate) async fn identify(
         &self,
-        shown: Credentials,
+        presented: Credentials,
         need: RequiredAccess,
     ) -> Result<Caller, AccessError> {
         let caller = self
             .logins
-            .identify(&self.node.settings().access, shown)
+            .identify(&self.node.settings().access, presented)
             .await?;
         if need == RequiredAccess::Root {
             self.node
@@ -228,13 +232,15 @@ impl Users {
     }
 }
 
+/// A request's credentials: its `Authorization` header, or else its client certificate.
 pub(crate) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remote>) -> Credentials {
     let header = headers.get(header::AUTHORIZATION);
-    let joins = path == "/v1/cluster/members" && !headers.contains_key(HEADER_FORWARDED);
-    // Whatever else a node asks, it asks for a client, which must not profit from its certificate.
+    let is_join_request = path == "/v1/cluster/members" && !headers.contains_key(HEADER_FORWARDED);
+    // A node's certificate counts as root only when it joins. Its other requests are made for
+    // clients, which must not gain its permissions.
     let name = remote.and_then(|remote| {
         if remote.is_node {
-            joins.then_some(ROOT)
+            is_join_request.then_some(ROOT)
         } else {
             remote.common_name.as_deref()
         }

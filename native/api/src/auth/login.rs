@@ -116,7 +116,7 @@ pub(crate) struct Authenticator {
     recent: Mutex<HashMap<String, (Caller, u128)>>,
     /// Signatures of rejected passwords. Each includes the user's password revision, so that a
     /// password change invalidates it.
-    wrong: Mutex<HashSet<(String, u64)>>,
+    rejected: Mutex<HashSet<(String, u64)>>,
 }
 
 impl Authenticator {
@@ -126,7 +126,7 @@ impl Authenticator {
         Authenticator {
             seconds: seconds.unwrap_or(TOKEN_SECONDS),
             recent: Mutex::default(),
-            wrong: Mutex::default(),
+            rejected: Mutex::default(),
         }
     }
 
@@ -207,8 +207,7 @@ impl Authenticator {
     }
 
     /// A token with which this node proxies a new request. A node that knows of a password change
-    /// rejects
-    /// it, just as it would reject the client's own credentials.
+    /// rejects it, just as it would reject the client's own credentials.
     ///
     /// # Errors
     /// As for [`Authenticator::token`].
@@ -249,8 +248,8 @@ impl Authenticator {
         }
         let user = access.users.get(&name).cloned().unwrap_or_default();
         let attempt = (key, user.since);
-        let wrong = || self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
-        if wrong().contains(&attempt) {
+        let rejected = || self.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+        if rejected().contains(&attempt) {
             tokio::time::sleep(WRONG_PASSWORD_DELAY).await;
             return Err(AccessError::BadPassword);
         }
@@ -259,7 +258,7 @@ impl Authenticator {
         if let Some(caller) = self.cache_lookup(access, &attempt.0) {
             return Ok(caller);
         }
-        if wrong().contains(&attempt) {
+        if rejected().contains(&attempt) {
             return Err(AccessError::BadPassword);
         }
         let password = user.password.unwrap_or_else(secrets::decoy);
@@ -268,11 +267,11 @@ impl Authenticator {
         if matches {
             return Ok(self.cache_insert(attempt.0, Caller::User(name, user.since)));
         }
-        let mut wrong = wrong();
-        if wrong.len() >= CACHE_CAPACITY {
-            wrong.clear();
+        let mut rejected = rejected();
+        if rejected.len() >= CACHE_CAPACITY {
+            rejected.clear();
         }
-        wrong.insert(attempt);
+        rejected.insert(attempt);
         Err(AccessError::BadPassword)
     }
 

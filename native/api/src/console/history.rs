@@ -1,8 +1,8 @@
-//! `GET /v1/past`: the last minutes of the cluster, as its nodes kept them.
+//! `GET /v1/past`: the cluster's event history for the last ten minutes.
 //!
-//! The node asked collects what the others kept; `?own` returns only its own, which is what it asks
-//! them for. A node that does not answer in time is left out. With `max_age_ms`, the response covers
-//! only that time, but includes the messages that a replay needs.
+//! The receiving node collects the other nodes' histories with `?own`, which returns only the local
+//! one. A node that does not respond in time is omitted. With `max_age_ms`, the response covers
+//! only that window, but includes the messages that a replay needs.
 
 use crate::console::{Console, collect, credentials};
 use crate::http::query::QueryParams;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Semaphore;
 
-/// Answers under way that hold the past of all nodes.
+/// Limits concurrent requests, each of which holds the histories of all nodes.
 static PERMITS: Semaphore = Semaphore::const_new(HISTORY_REQUESTS);
 
 /// `GET /v1/past?own=&max_age_ms=&min_age_ms=`.
@@ -34,29 +34,30 @@ pub(crate) async fn past(
     request: Request<Body>,
 ) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
-    let own = call.parameters()?.flag("own")?;
+    let is_local_only = call.parameters()?.flag("own")?;
     let window = window(&call.parameters()?)?;
-    let (mut others, mut permit) = (Vec::new(), None);
-    if !own {
-        let why = "too many concurrent recording requests; try again shortly";
-        let taken = PERMITS.try_acquire();
-        permit = Some(taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))?);
+    let mut others = Vec::new();
+    let mut permit = None;
+    if !is_local_only {
+        let message = "too many concurrent recording requests; try again shortly";
+        let acquired = PERMITS.try_acquire();
+        permit = Some(acquired.map_err(|_| ApiError::new(ErrorKind::Overloaded, message))?);
         others.extend(main.node.peers.links.ids());
     }
     let end = Timestamp::now();
-    let mut kept = main.local().observer.history(end.clock, window);
+    let mut local_items = main.local().observer.history(end.clock, window);
     let credentials = credentials(&main, &call.caller, &call.headers);
     let others = collect_recordings(&main, &credentials, &others, window);
     let (others, current) = join(others, super::observe::opening(&main, &console)).await;
     // A recording ends with the current state.
     for kind in current {
         let report = Box::new(main.local().observer.report(0, kind));
-        kept.push((0, Arc::new(SupervisorEvent::Node(report))));
+        local_items.push((0, Arc::new(SupervisorEvent::Node(report))));
     }
-    let mut items = Vec::from_iter(others.into_iter().flat_map(|past| past.items));
+    let mut items = Vec::from_iter(others.into_iter().flat_map(|recording| recording.items));
     let cluster = main.node.cluster.clone();
     let text = background::run(move || {
-        items.extend(sort_by_time(kept));
+        items.extend(sort_by_time(local_items));
         encode(cluster, end, window, items)
     });
     let stopping = |_| ApiError::stopping();
@@ -97,15 +98,18 @@ async fn collect_recordings(
     nodes: &[u64],
     window: Option<Window>,
 ) -> Vec<ClusterRecording> {
-    const WHOLE: &str = "/v1/past?own";
+    const FULL_HISTORY: &str = "/v1/past?own";
     let decode = |body: &[u8]| serde_json::from_slice::<ClusterRecording>(body).ok();
     let started = Instant::now();
-    let (mut recordings, mut remaining) = (Vec::new(), nodes.to_vec());
+    let mut recordings = Vec::new();
+    let mut remaining = nodes.to_vec();
     if let Some(Window { max_age, min_age }) = window {
-        let (max, min) = (max_age / 1_000, min_age / 1_000);
-        let target = format!("{WHOLE}&max_age_ms={max}&min_age_ms={min}");
+        let max = max_age / 1_000;
+        let min = min_age / 1_000;
+        let target = format!("{FULL_HISTORY}&max_age_ms={max}&min_age_ms={min}");
         recordings = collect(main, credentials, nodes, &target, HISTORY_TIMEOUT, decode).await;
-        // Releases up to 0.4.0 reject these parameters, but have the events of an election.
+        // Releases up to 0.4.0 reject these parameters, so ask the nodes that failed for their full
+        // history.
         let mut responses = recordings.iter();
         remaining.retain(|_| responses.next().is_some_and(Option::is_none));
     }
@@ -115,19 +119,23 @@ async fn collect_recordings(
         main,
         credentials,
         &remaining,
-        WHOLE,
+        FULL_HISTORY,
         HISTORY_TIMEOUT,
         decode,
     )
     .await;
-    for item in late.iter_mut().flatten().flat_map(|past| &mut past.items) {
+    for item in late
+        .iter_mut()
+        .flatten()
+        .flat_map(|recording| &mut recording.items)
+    {
         item.age = item.age.saturating_sub(delay);
     }
     recordings.extend(late);
     recordings.into_iter().flatten().collect()
 }
 
-/// The answer for what was kept of a cluster.
+/// Encodes a cluster's recording as JSON, oldest item first.
 pub fn encode(
     cluster: String,
     end: Timestamp,
@@ -138,7 +146,7 @@ pub fn encode(
     if let Some(window) = window {
         window.apply(&mut items);
     }
-    let past = ClusterRecording {
+    let recording = ClusterRecording {
         past: VERSION,
         cluster,
         taken: end.date,
@@ -146,8 +154,8 @@ pub fn encode(
         check: None,
         replay: None,
     };
-    // Its keys are texts, so this does not fail.
-    serde_json::to_vec(&past).unwrap_or_default()
+    // All map keys are strings, so this cannot fail.
+    serde_json::to_vec(&recording).unwrap_or_default()
 }
 
 /// The response for `raftwerk play`, whose routes do not pass through the node's transport layer.

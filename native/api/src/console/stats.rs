@@ -1,8 +1,9 @@
-//! `GET /v1/figures`: charts, nodes, ranges, leases, watchers, users and alarms, for a console.
+//! `GET /v1/figures`: the console's metrics on requests, nodes, ranges, leases, watchers, users and
+//! alarms.
 //!
-//! The node asked collects the part of every member (`part`) and adds them up. Every node takes a
-//! sample each second (`sampler`). Names of keys and users are only for a caller with the role `root`:
-//! `raftwerk play` asks for a page that may have no user, and its own key does not count for them.
+//! The receiving node collects the statistics of every member (`node_stats`) and merges them. Each
+//! node takes one sample per second (`sampler`). Key and user names require the `root` role. The
+//! supervisor key of `raftwerk play` does not grant that, because its web UI may have no user.
 
 mod health;
 mod node_stats;
@@ -37,31 +38,34 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// The route on which nodes exchange their parts.
+/// The route on which nodes exchange their statistics.
 pub const PEER_STATS_PATH: &str = "/v1/cluster/figures";
 
-/// The rate of a range is the mean of so many seconds.
+/// A range's request rate is averaged over this many seconds.
 const RATE_SECONDS: usize = 3;
-/// A second is left out until all nodes have had this long to record it (milliseconds).
-const SETTLE: u64 = 300;
+/// A second is omitted until all nodes have had this long to record it.
+const SAMPLE_DELAY_MS: u64 = 300;
 
-/// Answers under way that hold the parts of all nodes.
+/// Limits concurrent requests, each of which holds the statistics of all nodes.
 static PERMITS: Semaphore = Semaphore::const_new(STATS_REQUESTS);
 
 /// `GET /v1/figures?seconds=`.
 pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let _permit = permit(&PERMITS)?;
-    let (wanted, viewer) = (wanted_seconds(&call)?, sampler.viewer(&call).await);
-    let asked = wanted.max(RATE_SECONDS as u64) + 2;
-    // Before the parts are taken: the wait for a silent node must not move it.
-    let end = Timestamp::now().date.saturating_sub(SETTLE) / 1_000;
+    let wanted = wanted_seconds(&call)?;
+    let viewer = sampler.viewer(&call).await;
+    // Fetch enough samples for the rates, with a margin for the omitted newest seconds.
+    let fetched_seconds = wanted.max(RATE_SECONDS as u64) + 2;
+    // Fix the end of the charts first, so that waiting for an unresponsive node does not move it.
+    let end = Timestamp::now().date.saturating_sub(SAMPLE_DELAY_MS) / 1_000;
     let status = sampler.groups.main.status().await?;
     let settings = sampler.node.settings();
     let members = status.members.iter().map(|member| member.id);
     let others = Vec::from_iter(members.filter(|id| *id != sampler.node.id));
-    let (main, caller) = (&sampler.groups.main, viewer.clone().unwrap_or_default());
-    let target = format!("{PEER_STATS_PATH}?seconds={asked}");
+    let main = &sampler.groups.main;
+    let caller = viewer.clone().unwrap_or_default();
+    let target = format!("{PEER_STATS_PATH}?seconds={fetched_seconds}");
     let credentials = credentials(main, &caller, &call.headers);
     let collected = collect(
         main,
@@ -71,21 +75,22 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
         STATS_TIMEOUT,
         NodeStats::decode,
     );
-    let (own, collected) = join(sampler.part(asked, viewer.is_some()), collected).await;
-    let has_silent_node = collected.iter().any(Option::is_none);
-    let mut parts = Vec::from_iter(collected.into_iter().map(Option::unwrap_or_default));
-    for (part, id) in parts.iter_mut().zip(others) {
-        part.node.id = id;
+    let (local, collected) = join(sampler.part(fetched_seconds, viewer.is_some()), collected).await;
+    let has_unresponsive_node = collected.iter().any(Option::is_none);
+    // An unresponsive node gets an empty entry with only its ID.
+    let mut all_stats = Vec::from_iter(collected.into_iter().map(Option::unwrap_or_default));
+    for (stats, id) in all_stats.iter_mut().zip(others) {
+        stats.node.id = id;
     }
-    let mut own = own?;
-    // Every node has `main`, whose leader may be gone.
+    let mut local = local?;
+    // Every node has a replica of `main`, so its leases are listed even without a leader.
     if viewer.is_some() {
-        node_stats::add_leases(&sampler.groups.main, &mut own).await;
+        node_stats::add_leases(&sampler.groups.main, &mut local).await;
     }
-    parts.push(own);
-    parts.sort_by_key(|part| part.node.id);
+    all_stats.push(local);
+    all_stats.sort_by_key(|stats| stats.node.id);
 
-    let mut figures = ClusterMetrics {
+    let mut metrics = ClusterMetrics {
         taken: Timestamp::now().date,
         hidden: viewer.is_none(),
         cluster: Some(sampler.node.cluster.clone()),
@@ -95,34 +100,37 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
         },
         ..from_settings(&settings, viewer.is_some())
     };
-    let voters = status.members.iter().filter(|it| it.kind == "voter");
+    let voters = status
+        .members
+        .iter()
+        .filter(|member| member.kind == "voter");
     let voters = Vec::from_iter(voters.map(|member| member.id));
-    health::assess_nodes(&mut figures, &parts, &voters, status.leader);
+    health::assess_nodes(&mut metrics, &all_stats, &voters, status.leader);
     let mut samples = Vec::new();
-    for mut part in parts {
-        // The console already shows the silent node, which would explain these.
-        let problems = &mut part.node.problems;
-        problems.retain(|problem| !(has_silent_node && problem.kind == PEER_UNREACHABLE));
-        add_lists(&mut figures, &part);
-        samples.extend(part.samples);
-        let url = sampler.node.url(part.node.id).unwrap_or_default();
-        figures.nodes.push(NodeMetrics { url, ..part.node });
+    for mut stats in all_stats {
+        // The console already reports the unresponsive node, which explains these problems.
+        let problems = &mut stats.node.problems;
+        problems.retain(|problem| !(has_unresponsive_node && problem.kind == PEER_UNREACHABLE));
+        add_lists(&mut metrics, &stats);
+        samples.extend(stats.samples);
+        let url = sampler.node.url(stats.node.id).unwrap_or_default();
+        metrics.nodes.push(NodeMetrics { url, ..stats.node });
     }
     samples.retain(|sample| sample.at < end);
     let mut samples = by_second(samples);
-    figures.ranges = sampler.range_figures(&settings, &samples);
+    metrics.ranges = sampler.range_metrics(&settings, &samples);
     let view = raftwerk_wire::ranges::RangesView::clone(&sampler.node.handle.view());
-    figures.advise(&view, SNAPSHOT_BYTES);
-    health::assess_ranges(&mut figures);
+    metrics.advise(&view, SNAPSHOT_BYTES);
+    health::assess_ranges(&mut metrics);
     let samples = samples.split_off(&end.saturating_sub(wanted));
-    figures.seconds = seconds(&samples);
-    large_json(figures).await
+    metrics.seconds = seconds(&samples);
+    large_json(metrics).await
 }
 
 fn permit(permits: &Semaphore) -> Result<SemaphorePermit<'_>, ApiError> {
-    let why = "too many concurrent statistics requests; try again shortly";
-    let taken = permits.try_acquire();
-    taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))
+    let message = "too many concurrent statistics requests; try again shortly";
+    let acquired = permits.try_acquire();
+    acquired.map_err(|_| ApiError::new(ErrorKind::Overloaded, message))
 }
 
 fn wanted_seconds(call: &HttpCall) -> Result<u64, ApiError> {
@@ -150,17 +158,17 @@ fn from_settings(settings: &Settings, is_root: bool) -> ClusterMetrics {
 }
 
 /// Adds the leases and watchers of one node.
-fn add_lists(figures: &mut ClusterMetrics, part: &NodeStats) {
-    figures.lease_count = figures.lease_count.saturating_add(part.lease_count);
-    let room = MAX_LISTED - figures.leases.len();
-    figures
+fn add_lists(metrics: &mut ClusterMetrics, stats: &NodeStats) {
+    metrics.lease_count = metrics.lease_count.saturating_add(stats.lease_count);
+    let capacity = MAX_LISTED - metrics.leases.len();
+    metrics
         .leases
-        .extend(part.leases.iter().take(room).cloned());
-    for (keys, count) in &part.watched {
-        let has_room = figures.watched.len() < MAX_LISTED;
-        match figures.watched.iter_mut().find(|(known, _)| known == keys) {
+        .extend(stats.leases.iter().take(capacity).cloned());
+    for (keys, count) in &stats.watched {
+        let has_capacity = metrics.watched.len() < MAX_LISTED;
+        match metrics.watched.iter_mut().find(|(known, _)| known == keys) {
             Some((_, known)) => *known = known.saturating_add(*count),
-            None if has_room => figures.watched.push((keys.clone(), *count)),
+            None if has_capacity => metrics.watched.push((keys.clone(), *count)),
             None => {}
         }
     }
@@ -173,12 +181,16 @@ impl Sampler {
             return Some(Caller::Anonymous);
         }
         self.groups.main.refresh_settings(false).await.ok()?;
-        let shown = call.headers.get(header::AUTHORIZATION);
-        let shown = Credentials::new(shown.map(HeaderValue::as_bytes), None, None);
-        self.users.identify(shown, RequiredAccess::Root).await.ok()
+        let credentials = call.headers.get(header::AUTHORIZATION);
+        let credentials = Credentials::new(credentials.map(HeaderValue::as_bytes), None, None);
+        self.users
+            .identify(credentials, RequiredAccess::Root)
+            .await
+            .ok()
     }
 
-    fn range_figures(
+    /// The size, request rates and leader of `main` and of each range.
+    fn range_metrics(
         &self,
         settings: &Settings,
         samples: &BTreeMap<u64, Vec<Sample>>,
@@ -186,16 +198,16 @@ impl Sampler {
         let recent = samples.values().rev().take(RATE_SECONDS);
         let recent: Vec<GroupSample> = recent.flat_map(|second| groups(second)).collect();
         let measured = |group: u32| {
-            let own = || recent.iter().filter(|one| one.group == group);
-            let mean = |of: fn(&GroupSample) -> u64| {
-                total(own().map(of)).div_ceil(own().count().max(1) as u64)
+            let group_samples = || recent.iter().filter(|sample| sample.group == group);
+            let mean = |field: fn(&GroupSample) -> u64| {
+                total(group_samples().map(field)).div_ceil(group_samples().count().max(1) as u64)
             };
-            let newest = own().next().copied().unwrap_or_default();
+            let newest = group_samples().next().copied().unwrap_or_default();
             RangeMetrics {
                 keys: newest.keys,
                 bytes: newest.bytes,
-                writes: mean(|one| one.writes),
-                reads: mean(|one| one.reads),
+                writes: mean(|sample| sample.writes),
+                reads: mean(|sample| sample.reads),
                 ..RangeMetrics::default()
             }
         };

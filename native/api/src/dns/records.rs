@@ -78,6 +78,8 @@ impl Lookup {
             if !self.directory.has_domain(&name) {
                 // Outside our domains, the resolver follows the CNAME itself or tries its next
                 // server.
+                // Outside our domains, REFUSED applies only to the queried name, not to a CNAME
+                // target.
                 return match self.answers.is_empty() {
                     true => Err(ResponseCode::Refused),
                     false => Ok(()),
@@ -212,6 +214,7 @@ fn soa(name: &Name) -> Record {
     let soa = SOA::new(
         domain.clone(),
         Name::root(),
+        // The serial, refresh, retry and expire fields, which only secondary servers use.
         1,
         7_200,
         1_800,

@@ -111,6 +111,7 @@ impl Directory {
         }
         let key = key_of(&name.to_ascii());
         let is_wild = |label: &str| matches!(label, "*" | "any");
+        // Scan below the labels that precede the first wildcard, and filter by the rest.
         let fixed: Vec<&str> = key.split('/').take_while(|label| !is_wild(label)).collect();
         let prefix = fixed.join("/") + "/";
         let page = self.store.range(prefix.as_bytes(), None, self.keys_left);

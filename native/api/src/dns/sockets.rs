@@ -105,7 +105,8 @@ impl Sockets {
     }
 
     async fn serve_udp(&self, responder: &Arc<Responder<impl DnsSource>>) {
-        let (mut tasks, mut buffer) = (JoinSet::new(), vec![0; RECEIVED_BYTES]);
+        let mut tasks = JoinSet::new();
+        let mut buffer = vec![0; RECEIVED_BYTES];
         loop {
             let Ok(meta) = self.udp.receive(&mut buffer).await else {
                 sleep(ERROR_BACKOFF).await;

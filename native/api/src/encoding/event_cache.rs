@@ -101,6 +101,8 @@ mod tests {
 
     #[tokio::test]
     async fn update_is_encoded_once_until_evicted() {
+        // Each update is a third of the cache's size. A cache hit returns the text that was encoded
+        // first.
         let recent = EventCache::new();
         let text = async |revision, continues, encoded: &str| {
             let key = vec![7; MAX_SOURCE_BYTES / 3].into();

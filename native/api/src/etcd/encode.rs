@@ -68,9 +68,9 @@ pub fn encode_to_bytes(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-/// The tag and length of a field, with `spare` bytes of extra capacity.
-fn field_head(number: u32, length: usize, spare: usize) -> Vec<u8> {
-    let mut head = Vec::with_capacity(8 + spare);
+/// The tag and length of a field, with `extra_capacity` bytes of extra capacity.
+fn field_head(number: u32, length: usize, extra_capacity: usize) -> Vec<u8> {
+    let mut head = Vec::with_capacity(8 + extra_capacity);
     encode_key(number, WireType::LengthDelimited, &mut head);
     encode_varint(length as u64, &mut head);
     head
@@ -103,6 +103,7 @@ pub fn range_with(
         header: response.header.take(),
         ..Default::default()
     };
+    // Field 2 of `RangeResponse` is `kvs`.
     let all = once(encode_to_bytes(&before)).chain(field(2, keys));
     Box::new(all.chain([encode_to_bytes(&response)]))
 }
@@ -125,6 +126,7 @@ impl Split for mvccpb::KeyValue {
 
     fn split(mut self) -> Chunks {
         let value = take(&mut self.value);
+        // Field 5 of `KeyValue` is `value`, which is sent without a copy.
         let head = (!value.is_empty()).then(|| Bytes::from(field_head(5, value.len(), 0)));
         let after = mvccpb::KeyValue {
             lease: take(&mut self.lease),

@@ -336,12 +336,13 @@ async fn line(
     let message = message?;
     let length = message.length();
     let is_write = message.reservation.is_write();
-    let counted = if length > BUDGET_SMALL {
+    let json_bytes = if length > BUDGET_SMALL {
         JSON_GROWTH * length
     } else {
         0
     };
-    let reservation = OUTBOUND.wait_shared(counted, &message.reservation).await;
+    let reservation = OUTBOUND.wait_shared(json_bytes, &message.reservation).await;
+    // Only watch events are worth caching, and an overdraft must not be held by the cache.
     if reservation.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
         let text = translate(message, method, reservation).await?;
         return Ok(delivery::track_buffered(text, is_write));

@@ -33,10 +33,10 @@ pub async fn put(
     {
         return Err(rejected(StoreError::NoSuchLease));
     }
-    let answer = written?;
-    let (header, prev_kv) = match answer {
+    let result = written?;
+    let (header, prev_kv) = match result {
         CommandResult::Put { revision, .. } => (call.header(revision), None),
-        answer => match single_response(&call, answer)? {
+        result => match single_response(&call, result)? {
             (header, Response::ResponsePut(put)) => (header, put.prev_kv),
             _ => return Err(UNEXPECTED_RESULT),
         },
@@ -49,8 +49,8 @@ pub async fn delete(
     request: pb::DeleteRangeRequest,
 ) -> Result<Shared<pb::DeleteRangeResponse>, Status> {
     let command = single_operation(requests::delete(&request)?);
-    let answer = call.write(command).await?;
-    let response = background::run_if_large(move || single_response(&call, answer)).await?;
+    let result = call.write(command).await?;
+    let response = background::run_if_large(move || single_response(&call, result)).await?;
     let (header, Response::ResponseDeleteRange(deleted)) = response? else {
         return Err(UNEXPECTED_RESULT);
     };
@@ -68,9 +68,10 @@ pub async fn txn(
         matches!(&operation.request, Some(Request::RequestRange(range)) if range.serializable)
     });
     // A transaction with only comparisons is linearizable.
+    // Only a transaction whose operations are all serializable reads may be stale.
     let fresh = may_be_stale.min() != Some(true);
-    let answer = call.transact(transaction, fresh).await?;
-    let response = background::run_if_large(move || txn_response(&call, answer)).await?;
+    let result = call.transact(transaction, fresh).await?;
+    let response = background::run_if_large(move || txn_response(&call, result)).await?;
     Ok(Shared(response?))
 }
 
@@ -111,6 +112,7 @@ pub async fn compact(
 /// Returns false if a client has already requested this compaction or a later one.
 async fn record_compaction(call: &EtcdCall, revision: u64) -> Result<bool, Status> {
     let group = call.group.number();
+    // Also drops the entries of ranges that no longer exist.
     let record = |Settings {
                       compacted, ranges, ..
                   }: &mut Settings| {
@@ -135,19 +137,19 @@ fn single_operation(operation: Operation) -> Command {
 /// Extracts the response from the result of a [`single_operation`].
 fn single_response(
     call: &EtcdCall,
-    answer: CommandResult,
+    result: CommandResult,
 ) -> Result<(Option<pb::ResponseHeader>, Response), Status> {
-    let mut txn = txn_response(call, answer)?;
+    let mut txn = txn_response(call, result)?;
     let response = txn.responses.pop().and_then(|op| op.response);
     Ok((txn.header, response.ok_or(UNEXPECTED_RESULT)?))
 }
 
-pub fn txn_response(call: &EtcdCall, answer: CommandResult) -> Result<pb::TxnResponse, Status> {
+pub fn txn_response(call: &EtcdCall, result: CommandResult) -> Result<pb::TxnResponse, Status> {
     let CommandResult::Transaction {
         succeeded,
         revision,
         answers,
-    } = answer
+    } = result
     else {
         return Err(UNEXPECTED_RESULT);
     };

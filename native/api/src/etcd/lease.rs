@@ -84,6 +84,7 @@ pub async fn time_to_live(
 ) -> Result<pb::LeaseTimeToLiveResponse, Status> {
     let id = request.id;
     let left = remaining_ttl(&call, id).await?;
+    // Listing the keys needs permission to read them, which `LeaseKeys` checks.
     let store = match request.keys {
         true => call.submit(&LeaseKeys(id)).await?.0,
         false => call.store(true).await?,

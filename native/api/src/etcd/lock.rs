@@ -97,11 +97,14 @@ pub fn observe(
     request: LeaderRequest,
 ) -> impl Stream<Item = Result<LeaderResponse, Status>> {
     let oldest = queue_head(&request.name);
+    // The state is the keys to watch next, and the revision after which to watch them.
     stream::try_unfold(None, move |mut watched: Option<(Keys, u64)>| {
         let call = call.clone();
         let oldest = oldest.clone();
         async move {
             let (revision, leader) = loop {
+                // A put is a new value or the first candidate. After a delete, look for the next
+                // leader.
                 if let Some((keys, after)) = watched
                     && let Some(Change::Put(item)) = next_change(&call, keys, after).await?
                 {

@@ -134,6 +134,7 @@ pub async fn hash_kv(
 ) -> Result<pb::HashKvResponse, Status> {
     hashing(&call.clone(), move |store| {
         let newest = store.revision();
+        // A store that has never been written reports no compaction, as in etcd.
         let unused = newest == 1 && !store.keeps_versions();
         let oldest = store.oldest_revision_of(&Keys::all());
         let compacted = Some(oldest).filter(|oldest| *oldest > 0 && !unused);

@@ -160,6 +160,7 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
     let main = Arc::clone(&call.etcd.groups.main);
     let permit = CALLS.try_acquire();
     let deadline = call.head.deadline;
+    // Latency is recorded only for key and lease calls, and only at the client's node.
     let is_timed = method.gateway.starts_with("kv/")
         || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
     let started = (is_timed && !call.head.forwarded).then(Instant::now);
@@ -167,6 +168,7 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         reject(NO_LEADER)
+    // The next branch is the slow path, for calls that wait for authentication or for their range.
     } else if (call.group.node.local_settings.may_require_auth() && !auth::recognize(&mut call))
         || call.names_range()
     {

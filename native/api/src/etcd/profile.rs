@@ -51,7 +51,7 @@ pub(crate) async fn maintain_member_list(main: &GroupHandle, profile: &Profile) 
         reservations.expire(main).await;
         if leader == Some(main.node.id) {
             sync_used_ids(main).await;
-            let _ = follow_up(main).await;
+            let _ = apply_pending_actions(main).await;
         }
         if let Ok(Err(_ended)) = timeout(POLL_INTERVAL, leaders.changed()).await {
             sleep(POLL_INTERVAL).await;
@@ -81,7 +81,7 @@ async fn publish(main: &GroupHandle, profile: &Profile) -> Result<bool, ApiError
 
 /// On the leader: drops the entries of removed members, and promotes those that were added as
 /// voters.
-async fn follow_up(main: &GroupHandle) -> Result<(), ApiError> {
+async fn apply_pending_actions(main: &GroupHandle) -> Result<(), ApiError> {
     // Read the settings first. A member is added before its entry, so a new entry never looks
     // stale.
     let listed = main.node.settings();

@@ -77,7 +77,9 @@ impl Reader {
             reservation: Reservation::default(),
             rest: None,
         };
-        (reader.revision, reader.count) = reader.read(range, !request.serializable).await?;
+        let (revision, count) = reader.read(range, !request.serializable).await?;
+        reader.revision = revision;
+        reader.count = count;
         Ok(reader)
     }
 
@@ -91,7 +93,8 @@ impl Reader {
         range.limit = limit.min(RANGE_STREAM_KEYS);
         // Release the previous page first. Waiting for the budget while holding part of it could
         // deadlock.
-        (self.page, self.reservation) = Default::default();
+        self.page = Default::default();
+        self.reservation = Reservation::default();
         let store = self.call.scan(vec![range.keys.clone()], fresh).await?;
         let revision = store.revision();
         let found = read_keys(store, range.clone()).await?.map_err(rejected)?;

@@ -41,10 +41,10 @@ pub fn range(header: Header, found: RangeResult) -> pb::RangeResponse {
 pub fn transaction(
     header: Header,
     succeeded: bool,
-    answers: Vec<OperationResult>,
+    results: Vec<OperationResult>,
 ) -> pb::TxnResponse {
-    let responses = answers.into_iter().map(|answer| pb::ResponseOp {
-        response: Some(operation(answer)),
+    let responses = results.into_iter().map(|result| pb::ResponseOp {
+        response: Some(operation(result)),
     });
     pb::TxnResponse {
         header,
@@ -53,14 +53,14 @@ pub fn transaction(
     }
 }
 
-fn operation(answer: OperationResult) -> Response {
+fn operation(result: OperationResult) -> Response {
     let header = |revision: u64| {
         Some(pb::ResponseHeader {
             revision: revision.cast_signed(),
             ..Default::default()
         })
     };
-    match answer {
+    match result {
         OperationResult::Range { revision, found } => {
             Response::ResponseRange(range(header(revision), found))
         }

@@ -256,6 +256,7 @@ impl WatchStream {
             return Ok(self.rejection(&reason(AccessError::BadToken.into())));
         }
         let mut opened = self.call.watch(watch.clone(), start == 0).await;
+        // If automatic compaction removed the start revision, try to resume past it.
         let is_compacted = matches!(opened, Ok((_, Err(_))));
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
             opened = self.call.watch(watch, false).await;
@@ -329,6 +330,7 @@ impl WatchStream {
             .filter(|(_, watch)| watch.wants_progress)
         {
             watch.idle_ticks = watch.idle_ticks.saturating_add(1);
+            // The timer ticks twice per progress interval.
             if watch.idle_ticks >= 2 && !std::mem::replace(&mut watch.is_due, true) {
                 self.due.push_back(*id);
             }

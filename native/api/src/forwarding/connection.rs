@@ -188,6 +188,7 @@ async fn exchange(
                     .for_each(|waiter| waiter.not_sent("it is stopping"));
             }
             throttled = waiters().take(reply.id);
+            // Stop reading until there is memory for this response, which throttles the peer.
             if lane == Lane::LargeReads
                 && let Some(waiter) = &throttled
             {
@@ -223,7 +224,7 @@ mod tests {
     #[tokio::test]
     async fn idle_connection_stays_open_while_a_task_waits() {
         let linger = Duration::from_millis(1);
-        let (near, _far) = tokio::io::duplex(1_024);
+        let (local, _remote) = tokio::io::duplex(1_024);
         let (queue, mut queued) = mpsc::unbounded_channel();
         let envelope = Arc::<Envelope>::default();
         let waiter = PendingForward {
@@ -232,7 +233,7 @@ mod tests {
             recipient: Recipient::Task(oneshot::channel().0),
         };
         queue.send((ForwardedRequest::default(), waiter)).unwrap();
-        let mut connection = pin!(exchange(near, &mut queued, Lane::Small, linger));
+        let mut connection = pin!(exchange(local, &mut queued, Lane::Small, linger));
         assert!(timeout(100 * linger, &mut connection).await.is_err());
         drop(envelope);
         connection.await;
@@ -240,11 +241,13 @@ mod tests {
 
     #[tokio::test]
     async fn outcome_is_unknown_unless_cancelled_or_peer_closes_cleanly() {
+        // The peer replies to the second request, and then either closes cleanly (ID 0) or drops
+        // the connection.
         for (ids, expected_outcome, expected_text) in [
             (vec![2, 0], AttemptOutcome::NotExecuted, "Nothing was done"),
             (vec![2], AttemptOutcome::Unknown, "the write may"),
         ] {
-            let (near, mut far) = tokio::io::duplex(7);
+            let (local, mut remote) = tokio::io::duplex(7);
             let (queue, mut queued) = mpsc::unbounded_channel();
             let live_envelope = Arc::default();
             let [cancelled, first, second] = [
@@ -262,9 +265,9 @@ mod tests {
                 queue.send((ForwardedRequest::default(), waiter)).unwrap();
                 result
             });
-            tokio::spawn(async move { exchange(near, &mut queued, Lane::Small, LINGER).await });
+            tokio::spawn(async move { exchange(local, &mut queued, Lane::Small, LINGER).await });
             assert_eq!(
-                messages::<ForwardedRequest>(&mut far, 9)
+                messages::<ForwardedRequest>(&mut remote, 9)
                     .take(2)
                     .count()
                     .await,
@@ -274,8 +277,8 @@ mod tests {
                 id,
                 ..ForwardedResponse::default()
             });
-            write(&mut far, &encode(replies)).await.unwrap();
-            drop(far);
+            write(&mut remote, &encode(replies)).await.unwrap();
+            drop(remote);
             assert_eq!(
                 cancelled.await.unwrap().unwrap_err().0,
                 AttemptOutcome::NotExecuted

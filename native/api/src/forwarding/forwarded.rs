@@ -53,6 +53,7 @@ pub(crate) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
             .buffer_unordered(FORWARDED_REQUESTS as usize)
             .right_stream()
     };
+    // The final response has ID 0, which tells the peer that no other request was executed.
     let replies = replies.chain(stream::iter([ForwardedResponse::default()]));
     let mut batches = pin!(replies.ready_chunks(FORWARDED_BATCH));
     loop {
@@ -95,15 +96,17 @@ async fn execute(
         skips_confirmation: true,
         ..RequestContext::NODE
     };
+    // A request with a head is an operation that this node authorizes. Others are writes or lease
+    // lookups.
     if !request.head.is_empty() {
-        let (reply, part) =
+        let (reply, reservation) =
             response::scope(Box::pin(perform(&groups.main, &group, origin, request))).await;
         let mut reply = ForwardedResponse {
             performed: true,
             ..reply?
         };
-        if part.is_counted() {
-            reply.result = part.attach_to(reply.result);
+        if reservation.is_counted() {
+            reply.result = reservation.attach_to(reply.result);
         }
         return Ok(reply);
     }
@@ -234,9 +237,9 @@ async fn perform(
         }
         ForwardedOperation::Backup(id, step) => {
             check_root()?;
-            let answer = execute_step(group, origin, id, step).await?;
+            let result = execute_step(group, origin, id, step).await?;
             Ok(ForwardedResponse {
-                result: answer,
+                result,
                 ..ForwardedResponse::default()
             })
         }
@@ -321,14 +324,14 @@ async fn read(
         .run_in(group, origin)
         .await?
         .split();
-    let mut answer = found.map_or_else(CommandResult::Rejected, |found| {
+    let mut result = found.map_or_else(CommandResult::Rejected, |found| {
         result_of(found, served.revision)
     });
-    if !large && truncate_reads(&mut answer, LIST_BYTES) > BUDGET_SMALL {
+    if !large && truncate_reads(&mut result, LIST_BYTES) > BUDGET_SMALL {
         let message = "the response requires the large-message connection";
         return Err(ApiError::new(ErrorKind::AnswerTooLarge, message));
     }
-    encoded(served.with(answer), LIST_BYTES).await
+    encoded(served.with(result), LIST_BYTES).await
 }
 
 /// Wraps a range result in a transaction result, which is the form that the store can encode.
@@ -376,7 +379,7 @@ async fn lease_with_keys(
     let mut items = state.items;
     // One key beyond the page shows that there are more.
     items.truncate(count_fitting(&items, &mut 0, LIST_BYTES) + 1);
-    let answer = result_of(
+    let result = result_of(
         RangeResult {
             count: items.len() as u64,
             more: false,
@@ -387,7 +390,7 @@ async fn lease_with_keys(
     Ok(ForwardedResponse {
         seconds: Some(state.seconds_left),
         granted_seconds: state.lease.seconds,
-        ..encoded(served.with(answer), usize::MAX).await?
+        ..encoded(served.with(result), usize::MAX).await?
     })
 }
 
@@ -400,10 +403,10 @@ async fn json<T: Serialize>(served: Served<T>) -> Result<ForwardedResponse, ApiE
 }
 
 /// Truncates a transaction's reads to about `max_bytes`. Returns the remaining size.
-fn truncate_reads(answer: &mut CommandResult, max_bytes: usize) -> usize {
+fn truncate_reads(result: &mut CommandResult, max_bytes: usize) -> usize {
     fn truncate_all(answers: &mut [OperationResult], bytes: &mut usize, max_bytes: usize) {
-        for answer in answers {
-            match answer {
+        for result in answers {
+            match result {
                 OperationResult::Range { found, .. } => {
                     let fit = count_fitting(&found.items, bytes, max_bytes);
                     found.more |= fit < found.items.len();
@@ -417,7 +420,7 @@ fn truncate_reads(answer: &mut CommandResult, max_bytes: usize) -> usize {
         }
     }
     let mut bytes = 0;
-    if let CommandResult::Transaction { answers, .. } = answer {
+    if let CommandResult::Transaction { answers, .. } = result {
         truncate_all(answers, &mut bytes, max_bytes);
     }
     bytes

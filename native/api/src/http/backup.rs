@@ -51,6 +51,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 
 /// The query for a [`BackupSource`]. A `fresh` read proves that the log holds no further acknowledged write.
+// A stale read also needs the unapplied log, which may hold acknowledged writes.
 fn source_query(fresh: bool) -> inbox::ReadQuery {
     if fresh {
         inbox::ReadQuery::All

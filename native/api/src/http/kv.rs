@@ -168,12 +168,12 @@ async fn execute_write(
     };
     let (group, applied) = groups.request(&call, &write).await?;
     let AppliedWrite {
-        result: answer,
+        result,
         term,
         leader,
         ..
     } = applied;
-    let (revision, previous, deleted) = match leased::to_put_result(answer) {
+    let (revision, previous, deleted) = match leased::to_put_result(result) {
         Stored::Put { revision, previous } => (revision, previous, None),
         Stored::Deleted { revision, previous } => {
             let deleted = Some(previous.is_some());
@@ -235,8 +235,8 @@ fn precondition_error(current: Option<&KeyValue>) -> ApiError {
 }
 
 /// The API error for a session failure.
-pub(crate) fn session_error(answer: &Stored) -> ApiError {
-    match answer {
+pub(crate) fn session_error(result: &Stored) -> ApiError {
+    match result {
         Stored::UnknownSession => ApiError::new(
             ErrorKind::UnknownSession,
             "session not found: it was never opened, was closed, or was evicted. Nothing was done \

@@ -153,6 +153,7 @@ fn id(call: &HttpCall) -> Result<i64, ApiError> {
 }
 
 /// A lease ID of 53 bits, which JavaScript represents exactly. On failure it is 0, and the store chooses.
+// Shifting out 11 of the 64 bits leaves 53.
 pub(crate) fn random_id() -> i64 {
     getrandom::u64().map_or(0, |bits| (bits >> 11).cast_signed())
 }

@@ -60,7 +60,7 @@ pub(crate) struct HttpState {
 
 /// The middleware that wraps every route.
 pub async fn handle(
-    State(front): State<Arc<HttpState>>,
+    State(state): State<Arc<HttpState>>,
     mut request: Request<Body>,
     next: Next,
 ) -> Response<Body> {
@@ -68,24 +68,24 @@ pub async fn handle(
     let names_cluster = CLUSTER_ID_ROUTES
         .iter()
         .any(|path| request.uri().path().starts_with(path));
-    let started = stats::is_client_request(&front.node, &request).then(Instant::now);
-    let cors_origin = cors::take_sibling_origin(&front.node, &mut request);
+    let started = stats::is_client_request(&state.node, &request).then(Instant::now);
+    let cors_origin = cors::take_sibling_origin(&state.node, &mut request);
     // A script that sends a token must not trigger the browser's password dialog.
     let authorization = request.headers().get(header::AUTHORIZATION);
     let has_token =
         authorization.is_some_and(|authorization| authorization.as_bytes().starts_with(b"Bearer"));
     // Nor must the console, which offers the sign-in form itself.
     let is_script = request.headers().contains_key("x-requested-with");
-    let checked = front.guard.check(request.method(), request.headers());
+    let checked = state.guard.check(request.method(), request.headers());
     let visit = Visit::of(&request);
     let challenge = checked.is_ok() && sign_in::wants_challenge(&request);
-    let result = match checked.and_then(|()| check_cluster(&front.node, &request)) {
+    let result = match checked.and_then(|()| check_cluster(&state.node, &request)) {
         Err(error) => Err(error),
         Ok(()) if cors_origin.is_some() && request.method() == Method::OPTIONS => {
             Ok(Response::default())
         }
         Ok(()) if visit == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
-        Ok(()) => route(&front, request, next).await,
+        Ok(()) => route(&state, request, next).await,
     };
     let mut response = result.unwrap_or_else(|error| match visit {
         Some(_) => sign_in::error_page(&error),
@@ -109,8 +109,8 @@ pub async fn handle(
     // A forwarded response already names the leader.
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
-        .or_insert_with(|| HeaderValue::from(front.node.id));
-    if names_cluster && let Ok(id) = HeaderValue::from_str(&front.node.cluster) {
+        .or_insert_with(|| HeaderValue::from(state.node.id));
+    if names_cluster && let Ok(id) = HeaderValue::from_str(&state.node.cluster) {
         headers.insert(HEADER_CLUSTER, id);
     }
     if is_api {
@@ -120,10 +120,10 @@ pub async fn handle(
             HeaderValue::from_static("nosniff"),
         );
     }
-    front.metrics.record_response(response.status().as_u16());
+    state.metrics.record_response(response.status().as_u16());
     if let Some(started) = started {
         let failed = response.status().is_server_error();
-        front
+        state
             .node
             .activity
             .record_request(started.elapsed(), failed);
@@ -186,14 +186,14 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
 }
 
 /// Authenticates a request, waits for its permits, validates its parameters and runs its handler.
-async fn route(front: &HttpState, mut request: Request<Body>, next: Next) -> HttpResult {
+async fn route(state: &HttpState, mut request: Request<Body>, next: Next) -> HttpResult {
     // Authenticate before taking a permit, because password hashing may queue for a long time.
-    if front.needs_authentication(&request) {
-        request = Box::pin(front.users.authenticate(request)).await?;
+    if state.needs_authentication(&request) {
+        request = Box::pin(state.users.authenticate(request)).await?;
     }
     let mut _permits = None;
     let mut has_waited = false;
-    if let Some(permits) = front.semaphore_for(&request) {
+    if let Some(permits) = state.semaphore_for(&request) {
         let mut acquired = pin!(acquire(permits, request.version()));
         let acquired = poll_fn(|context| {
             let polled = acquired.as_mut().poll(context);
@@ -203,11 +203,11 @@ async fn route(front: &HttpState, mut request: Request<Body>, next: Next) -> Htt
         _permits = Some(acquired.await.ok_or_else(overloaded)?);
     }
     // The caller may have lost its permissions meanwhile.
-    if has_waited && front.needs_authentication(&request) {
-        request = Box::pin(front.users.authenticate(request)).await?;
+    if has_waited && state.needs_authentication(&request) {
+        request = Box::pin(state.users.authenticate(request)).await?;
     }
     let request = validation::check(request).await?;
-    match node_selection::target_url(&front.node, &request)? {
+    match node_selection::target_url(&state.node, &request)? {
         // The web UI is static, and the etcd gateway charges each message.
         None if !request.uri().path().starts_with("/v1/") => Ok(next.run(request).await),
         None => {
@@ -215,7 +215,7 @@ async fn route(front: &HttpState, mut request: Request<Body>, next: Next) -> Htt
             let (response, reservation) = response::scope(pin!(next.run(request))).await;
             response::charge(response, reservation, is_safe).await
         }
-        Some(url) => Box::pin(node_selection::proxy(&front.node, url, request)).await,
+        Some(url) => Box::pin(node_selection::proxy(&state.node, url, request)).await,
     }
 }
 

@@ -4,14 +4,15 @@
 //! docs/reference/http-api.md is generated from this document, and a test compares it with the
 //! actual routes.
 //!
-//! The table is also what a node goes by: `validation` refuses whatever it does not list for a route.
+//! Nodes also validate requests against this table: `validation` rejects whatever it does not list
+//! for a route.
 
 mod descriptions;
 
 use super::middleware::HttpState;
 use crate::console::browse::{BrowsePage, VersionPage};
 use crate::limits::MAX_NODE_ID;
-use Form::{
+use ValueType::{
     Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
     SignedOr, Star, Tag, Text, Type,
 };
@@ -48,10 +49,10 @@ const EVENTS: &str = "Unnamed events and `progress` events carry a WatchUpdate. 
 /// See [`EVENTS`].
 const EVENT_ID: &str = "^([0-9]+|[a-z0-9-]+:[0-9]+(,[a-z0-9-]+:[0-9]+)*)$";
 
-/// How a node reads from its own store.
-const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
+/// The read modes that are served from the local store.
+const LOCAL_READ_MODES: ValueType = OneOf(&["follower", "quorum", "stale"]);
 
-/// The types of all bodies; types inside them follow.
+/// The types of all request and response bodies. Nested types are included automatically.
 #[derive(OpenApi)]
 #[openapi(components(schemas(
     AccessChange,
@@ -90,41 +91,42 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
 )))]
 struct Types;
 
-/// A schema: a type of the API, or one that JSON has.
+/// The schema of a parameter or body: a named API type, or a plain JSON type.
 #[derive(Clone, Copy)]
-enum Form {
+enum ValueType {
     Type(&'static str),
     Bytes,
     Text,
-    /// A text that is neither empty nor longer than a key.
+    /// A non-empty string of at most the maximum key length.
     Key,
-    /// A text of hexadecimal digits.
+    /// A string of hexadecimal digits.
     Cursor,
     /// The name of a range.
     Name,
     /// A revision, or one for each range.
     EventId,
-    /// A text with one tag in it.
+    /// A single ETag.
     Tag,
+    /// The literal `*`.
     Star,
     Number,
     /// A number that may be negative.
     Signed,
-    /// Such a number, or this word.
+    /// A signed integer, or this keyword.
     SignedOr(&'static str),
-    /// A number from 1.
+    /// An integer of at least 1.
     Positive,
-    /// One of these words.
+    /// One of these keywords.
     OneOf(&'static [&'static str]),
     /// The server-sent events of a watch.
     Events,
-    /// The id of a node, or of a lease that the store has chosen.
+    /// The ID of a node, or of a lease that the store has chosen.
     Node,
     Flag,
     Any,
 }
 
-impl Form {
+impl ValueType {
     fn schema(self) -> Value {
         match self {
             Type(name) => json!({"$ref": format!("#/components/schemas/{name}")}),
@@ -161,8 +163,8 @@ impl Form {
     }
 }
 
-/// Name, place, form, what it means.
-type Parameter = (&'static str, &'static str, Form, &'static str);
+/// A parameter's name, location (`path`, `query` or `header`), type and description.
+type Parameter = (&'static str, &'static str, ValueType, &'static str);
 
 const KEY: Parameter = (
     "key",
@@ -183,7 +185,7 @@ const READ: Parameter = (
 const LOCAL_READ: Parameter = (
     "read",
     "query",
-    OWN,
+    LOCAL_READ_MODES,
     "Read consistency. Defaults to `follower`",
 );
 const REVISION: Parameter = (
@@ -198,7 +200,7 @@ const RANGE: Parameter = (
     Name,
     "Use this range, or `main`, as a standalone store instead of routing by key",
 );
-const LED: Parameter = (
+const TRANSFER_RANGE: Parameter = (
     "Raftwerk-Range",
     "header",
     Name,
@@ -217,9 +219,9 @@ const EVERYWHERE: Parameter = (
     "Forward the fault to the other affected nodes",
 );
 
-/// The paths that begin like this are about one store, and take [`RANGE`].
+/// Routes with these prefixes operate on one store, and accept the [`RANGE`] header.
 #[rustfmt::skip]
-const OF_A_STORE: [&str; 11] = ["/v1/kv", "/v1/compact", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore", "/v1/sessions", "/v1/tokens"];
+const STORE_ROUTES: [&str; 11] = ["/v1/kv", "/v1/compact", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore", "/v1/sessions", "/v1/tokens"];
 
 #[rustfmt::skip]
 const GET: &[Parameter] = &[
@@ -315,7 +317,7 @@ const WATCH: &[Parameter] = &[
     ("prev", "query", Flag, "Include previous values"),
     ("only", "query", OneOf(&["put", "delete"]), "Send only this type of change"),
     ("follow", "query", Flag, "If false, the stream ends at the current revision"),
-    ("read", "query", OWN, "Consistency of the start revision. `stale` needs no leader"),
+    ("read", "query", LOCAL_READ_MODES, "Consistency of the start revision. `stale` needs no leader"),
 ];
 
 const COMPACT: &[Parameter] = &[(
@@ -348,15 +350,15 @@ const FIGURES: &[Parameter] = &[(
     "Number of recent samples, up to 600",
 )];
 
-/// Method, path, what it does, parameters, body; status and body of the answer.
+/// A route's method, path, summary, parameters, request body, success status and response body.
 type Operation = (
     &'static str,
     &'static str,
     &'static str,
     &'static [Parameter],
-    Option<Form>,
+    Option<ValueType>,
     u16,
-    Option<Form>,
+    Option<ValueType>,
 );
 
 #[rustfmt::skip]
@@ -388,7 +390,7 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/v1/cluster/members", "List the members", &[], None, 200, Some(Type("MemberList"))),
     ("post", "/v1/cluster/members", "Change the membership", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
     ("delete", "/v1/cluster/members/{id}", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
-    ("post", "/v1/cluster/transfer", "Transfer leadership", &[LED], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
+    ("post", "/v1/cluster/transfer", "Transfer leadership", &[TRANSFER_RANGE], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
     ("get", "/v1/ranges", "List ranges, their leaders and recent placement decisions", &[], None, 200, Some(Type("RangesView"))),
     ("post", "/v1/ranges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
     ("post", "/v1/ranges/plan", "Validate a range change without applying it", &[], Some(Type("RangeChange")), 200, Some(Type("RangePlan"))),
@@ -401,17 +403,17 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/readyz", "Check readiness", &[], None, 200, Some(Text)),
 ];
 
-/// Answers with the description.
-pub async fn get(State(front): State<Arc<HttpState>>) -> Response<Body> {
-    crate::json(StatusCode::OK, &document(front.lease_reads))
+/// `GET /v1/openapi.json`.
+pub async fn get(State(state): State<Arc<HttpState>>) -> Response<Body> {
+    crate::json(StatusCode::OK, &document(state.lease_reads))
 }
 
-/// The whole description; a node that serves no lease reads does not offer them.
+/// Builds the OpenAPI document. A node without `--lease-reads` omits that read mode.
 fn document(lease_reads: bool) -> Value {
     let mut document = json!(Types::openapi());
     let types = &mut document["components"]["schemas"];
-    for of_nodes in ["Chaos", "MemberChange", "RangeChange", "TransferTo"] {
-        name_nodes(&mut types[of_nodes]);
+    for type_name in ["Chaos", "MemberChange", "RangeChange", "TransferTo"] {
+        constrain_node_fields(&mut types[type_name]);
     }
     for change in types["MemberChange"]["oneOf"]
         .as_array_mut()
@@ -434,7 +436,7 @@ fn document(lease_reads: bool) -> Value {
         "token": {"type": "http", "scheme": "bearer"},
         "password": {"type": "http", "scheme": "basic"},
     });
-    // Neither is needed until users are enabled.
+    // Neither is needed until authentication is enabled.
     document["security"] = json!([{}, {"token": []}, {"password": []}]);
     document["info"] = json!({
         "title": "Raftwerk",
@@ -443,17 +445,17 @@ fn document(lease_reads: bool) -> Value {
     });
     for operation in OPERATIONS {
         let (method, path, ..) = operation;
-        document["paths"][path][method] = described(operation);
+        document["paths"][path][method] = describe(operation);
     }
     document
 }
 
-/// What a route takes.
+/// The parameters and body that a route accepts.
 #[derive(Clone, Copy)]
 pub struct Inputs(&'static Operation);
 
 impl Inputs {
-    /// Those of a request; `None`: no route is described for it.
+    /// The inputs of a request's route, or `None` if the route is not documented.
     pub fn of(method: &Method, path: &str) -> Option<Inputs> {
         let method = match method.as_str() {
             "HEAD" => "GET",
@@ -464,14 +466,16 @@ impl Inputs {
             None => path == route,
         };
         let mut all = OPERATIONS.iter();
-        all.find(|(verb, route, ..)| verb.eq_ignore_ascii_case(method) && matches(route))
-            .map(Inputs)
+        all.find(|(route_method, route, ..)| {
+            route_method.eq_ignore_ascii_case(method) && matches(route)
+        })
+        .map(Inputs)
     }
 
-    /// The names of its parameters in `query` or in `header`.
-    pub fn names(self, place: &'static str) -> impl Iterator<Item = &'static str> {
-        let there = self.parameters().filter(move |(_, at, ..)| *at == place);
-        there.map(|(name, ..)| *name)
+    /// The names of the route's parameters in a location: `query` or `header`.
+    pub fn names(self, location: &'static str) -> impl Iterator<Item = &'static str> {
+        let matching = self.parameters().filter(move |(_, at, ..)| *at == location);
+        matching.map(|(name, ..)| *name)
     }
 
     /// Whether it has a body.
@@ -482,34 +486,35 @@ impl Inputs {
 
     fn parameters(self) -> impl Iterator<Item = &'static Parameter> {
         let (_, path, _, parameters, ..) = self.0;
-        let of_a_store = OF_A_STORE.iter().any(|start| path.starts_with(start));
-        parameters.iter().chain(of_a_store.then_some(&RANGE))
+        let is_store_route = STORE_ROUTES.iter().any(|start| path.starts_with(start));
+        parameters.iter().chain(is_store_route.then_some(&RANGE))
     }
 }
 
-fn described(operation: &'static Operation) -> Value {
-    let (method, path, about, _, body, status, answer) = operation;
+/// The OpenAPI operation object for a route.
+fn describe(operation: &'static Operation) -> Value {
+    let (method, path, about, _, body, status, response_body) = operation;
     let parameters = Inputs(operation)
         .parameters()
-        .map(|(name, place, form, about)| {
+        .map(|(name, location, value_type, about)| {
             json!({
                 "name": name,
-                "in": place,
+                "in": location,
                 "description": about,
-                "required": *place == "path",
-                "schema": form.schema(),
+                "required": *location == "path",
+                "schema": value_type.schema(),
             })
         });
-    let mut answered = json!({"description": "Success"});
-    if let Some(form) = answer {
-        answered["content"] = form.body();
+    let mut success = json!({"description": "Success"});
+    if let Some(value_type) = response_body {
+        success["content"] = value_type.body();
     }
     let problem = Type("Problem").schema();
-    let mut described = json!({
+    let mut route = json!({
         "summary": about,
         "parameters": parameters.collect::<Vec<_>>(),
         "responses": {
-            status.to_string(): answered,
+            status.to_string(): success,
             "default": {
                 "description": "An error. After status 500 or 504, a write's outcome is unknown",
                 "content": {"application/problem+json": {"schema": problem}},
@@ -517,18 +522,18 @@ fn described(operation: &'static Operation) -> Value {
         },
     });
     if let Some(text) = descriptions::for_route(method, path) {
-        described["description"] = json!(text);
+        route["description"] = json!(text);
     }
-    if let Some(form) = body {
-        described["requestBody"] = json!({"required": true, "content": form.body()});
+    if let Some(value_type) = body {
+        route["requestBody"] = json!({"required": true, "content": value_type.body()});
     }
-    described
+    route
 }
 
-/// Adds the limits for ids and URLs of nodes, wherever a type has one.
-fn name_nodes(schema: &mut Value) {
+/// Adds the limits on node IDs and URLs to every such field of a schema.
+fn constrain_node_fields(schema: &mut Value) {
     match schema {
-        Value::Array(parts) => parts.iter_mut().for_each(name_nodes),
+        Value::Array(parts) => parts.iter_mut().for_each(constrain_node_fields),
         Value::Object(parts) => {
             for (name, part) in parts {
                 match name.as_str() {
@@ -537,7 +542,7 @@ fn name_nodes(schema: &mut Value) {
                         part["maximum"] = json!(MAX_NODE_ID);
                     }
                     "url" => part["pattern"] = json!(URL),
-                    _ => name_nodes(part),
+                    _ => constrain_node_fields(part),
                 }
             }
         }

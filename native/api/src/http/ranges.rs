@@ -166,8 +166,9 @@ pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
     let settings = node.settings();
     let reports = node.reports();
     let ranges = settings.ranges.ranges.iter();
-    let silent = ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
-    silent.map(|range| range.name.clone()).collect()
+    let leaderless =
+        ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
+    leaderless.map(|range| range.name.clone()).collect()
 }
 
 /// Remedies for the ranges that are unavailable.

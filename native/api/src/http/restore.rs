@@ -88,6 +88,7 @@ struct Import<'a> {
     id: u64,
     step: ImportStep,
     preamble: Preamble,
+    /// The key migration whose keys this restore includes.
     hand_over: Option<u64>,
 }
 
@@ -102,6 +103,7 @@ impl Operation for Import<'_> {
         let entry = entry(self.id, step.clone())?;
         group.check_alarms(&entry).await?;
         let mut origin = cx.origin;
+        // How far the restored revision is ahead of the revision clock.
         let lead = match *step {
             ImportStep::Finish { revision, .. } => {
                 let now = RevisionClock::covering(revision).now();
@@ -109,6 +111,8 @@ impl Operation for Import<'_> {
             }
             _ => 0,
         };
+        // The steps of `main` also drive the ranges and the users. Then the step itself is
+        // proposed.
         match (&group.range, step) {
             (None, ImportStep::Begin) => {
                 ranges::prepare(groups, self.map, &preamble.header.ranges).await?

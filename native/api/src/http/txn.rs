@@ -74,7 +74,7 @@ pub async fn txn(
             revision,
             answers,
         } => {
-            let mut left = page_bytes(bound(&answers).min(LIST_BYTES)).await;
+            let mut left = page_bytes(results_json_bound(&answers).min(LIST_BYTES)).await;
             let results = results(&answers, &mut left);
             let result = TxnResult {
                 succeeded,
@@ -171,7 +171,7 @@ fn transaction(txn: Txn) -> Result<Transaction, ApiError> {
 }
 
 /// The bytes of a text field or its base64 counterpart.
-fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
+fn field_bytes(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
     // The base64 field takes precedence, so an empty one would turn a prefix into all keys.
     if base64 == Some("") && !text.is_empty() {
         let message = "a base64 field is empty, but the corresponding text field is not. Nothing \
@@ -200,7 +200,7 @@ fn compare(condition: &Condition) -> Result<Compare, ApiError> {
     } = condition;
     let value = match (value, value_base64) {
         (None, None) => None,
-        (text, base64) => Some(exact(
+        (text, base64) => Some(field_bytes(
             text.as_deref().unwrap_or_default(),
             base64.as_deref(),
         )?),
@@ -218,7 +218,7 @@ fn compare(condition: &Condition) -> Result<Compare, ApiError> {
         return Err(ApiError::new(ErrorKind::BadTxn, message));
     };
     Ok(Compare {
-        keys: Keys::One(exact(key, key_base64.as_deref())?),
+        keys: Keys::One(field_bytes(key, key_base64.as_deref())?),
         relation: match is {
             wire::Relation::Equal => Relation::Equal,
             wire::Relation::NotEqual => Relation::NotEqual,
@@ -242,12 +242,14 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
             value_base64,
             lease,
         } => Operation::Put(Put {
-            key: exact(&key, key_base64.as_deref())?,
-            value: Some(exact(&value, value_base64.as_deref())?),
+            key: field_bytes(&key, key_base64.as_deref())?,
+            value: Some(field_bytes(&value, value_base64.as_deref())?),
             lease: Some(lease.unwrap_or(0)),
             previous: false,
         }),
-        Step::Delete { key, key_base64 } => delete(Keys::One(exact(&key, key_base64.as_deref())?)),
+        Step::Delete { key, key_base64 } => {
+            delete(Keys::One(field_bytes(&key, key_base64.as_deref())?))
+        }
         Step::DeletePrefix {
             prefix: None,
             prefix_base64: None,
@@ -260,11 +262,11 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
             prefix,
             prefix_base64,
         } => {
-            let prefix = exact(&prefix.unwrap_or_default(), prefix_base64.as_deref())?;
+            let prefix = field_bytes(&prefix.unwrap_or_default(), prefix_base64.as_deref())?;
             delete(Keys::prefix(&prefix))
         }
         Step::Get { key, key_base64 } => {
-            let key = exact(&key, key_base64.as_deref())?;
+            let key = field_bytes(&key, key_base64.as_deref())?;
             Operation::Range(Range::of(Keys::One(key)))
         }
         Step::List { limit: Some(0), .. } => {
@@ -276,7 +278,7 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
             prefix_base64,
             limit,
         } => {
-            let prefix = exact(&prefix, prefix_base64.as_deref())?;
+            let prefix = field_bytes(&prefix, prefix_base64.as_deref())?;
             let limit = limit.unwrap_or(LIST_DEFAULT as u64);
             Operation::Range(Range {
                 limit: limit.min(LIST_MAX as u64),
@@ -288,10 +290,10 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
 }
 
 /// An upper bound for the keys and values in JSON.
-fn bound(answers: &[OperationResult]) -> usize {
+fn results_json_bound(answers: &[OperationResult]) -> usize {
     let bound = |answer: &OperationResult| match answer {
         OperationResult::Range { found, .. } => json_bound(&found.items),
-        OperationResult::Transaction { answers, .. } => bound(answers),
+        OperationResult::Transaction { answers, .. } => results_json_bound(answers),
         OperationResult::Put { .. } | OperationResult::Deleted { .. } => 0,
     };
     answers.iter().map(bound).sum()

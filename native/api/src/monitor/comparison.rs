@@ -171,6 +171,7 @@ async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
                 .await
                 .unwrap_or_default();
             let host = |id| node.peers.groups.node_of(group.number(), NodeId(id));
+            // Prefer the most up-to-date connected voter that has not diverged.
             let successor = members
                 .iter()
                 .filter(|member| member.is_voter && !diverged_ids.contains(&member.id))

@@ -36,7 +36,8 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExp
     });
     let in_interval = |keys: &Keys| store.keys_read(&Range::of(keys.clone()));
     let compared = compared(transaction, &in_interval);
-    let (verb, keys, limit) = if read > WRITE_READ_KEYS {
+    // Report the first limit that is exceeded.
+    let (action, keys, limit) = if read > WRITE_READ_KEYS {
         ("read", read, WRITE_READ_KEYS)
     } else if compared > WRITE_COMPARED_KEYS {
         ("compare", compared, WRITE_COMPARED_KEYS)
@@ -44,8 +45,8 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExp
         return Ok(());
     };
     Err(TooExpensive(format!(
-        "a write transaction may {verb} at most {limit} keys, but this one would {verb} {keys}. \
-         Nothing was done; select fewer keys, or {verb} them in a read-only request"
+        "a write transaction may {action} at most {limit} keys, but this one would {action} {keys}. \
+         Nothing was done; select fewer keys, or {action} them in a read-only request"
     )))
 }
 
@@ -216,6 +217,7 @@ mod tests {
             let inner = in_both_branches(Operation::Range(range.clone()), times);
             check_work(&in_both_branches(Operation::Transaction(inner), 1), &store).is_ok()
         };
+        // The store has 1,024 keys, so 128 full scans are exactly the limit.
         assert!(passes(&first, 129));
         for range in [
             Range::of(Keys::all()),

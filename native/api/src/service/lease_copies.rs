@@ -191,8 +191,11 @@ impl GroupRouter {
             );
             (search, map) = Box::pin(renewal).await?;
         }
+        // A gap means that a group which should have a copy no longer has one.
         if !search.has_gap() {
             match self.log(LeaseStep::Renew, lease).await? {
+                // `Some` tells whether the lease was alive. `None` means that a member is too old
+                // for the lease log.
                 Some(true) => return Ok(true),
                 Some(false) => {}
                 None => {
@@ -273,6 +276,8 @@ impl GroupRouter {
         let lease = search.lease().ok_or_else(old_map)?;
         let entry = shared_entry(LeaseStep::Release, lease);
         group.check_alarms(&entry).await?;
+        // Log the revocation. For other users than root, a ticket orders it with concurrent
+        // attachments.
         let was_alive = if is_root {
             self.log(LeaseStep::Revoke, lease).await?
         } else {
@@ -289,6 +294,7 @@ impl GroupRouter {
             let revoked = self.delete_ended_copies(&search, &map, entry).await?;
             return Ok(was_alive.then_some(revoked));
         }
+        // A member is too old for the lease log, so delete every copy directly.
         (search, map) = find(SearchScope::All).await?;
         Box::pin(self.release_copies(&search, &map, caller, lease)).await
     }

@@ -19,6 +19,7 @@ impl Operation for RenewLease {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.groups.serving_lease(cx.group, self.0).await;
         let renew_copies = || Box::pin(cx.groups.renew_copies(&group, cx.origin.caller, self.0));
+        // `Some` if the copies in other groups were renewed first, with whether the lease is alive.
         let is_alive = match cx.groups.may_lack_copy(&group, self.0).await? {
             true => Some(renew_copies().await?),
             false => None,

@@ -158,6 +158,7 @@ impl Subscription {
         let mut bytes = 0;
         let mut complete = 0;
         while !batch.is_full {
+            // In the middle of a large revision, reserve memory for its remaining events first.
             if batch.fragment && !response::is_reserved() {
                 let mut rest = self.watcher.rest_of_revision();
                 if fragments {
@@ -173,6 +174,7 @@ impl Subscription {
                 Ok(Some(update)) => update,
                 Ok(None) => break,
                 Err(compacted) if complete == 0 => return Err(WatchError::Compacted(compacted)),
+                // Return the complete revisions, and drop the partial one.
                 Err(compacted) => {
                     batch.events.truncate(complete);
                     batch.fragment = false;

@@ -126,6 +126,7 @@ mod tests {
     async fn one_client_cannot_starve_another() {
         let guess = (1, "root");
         let other_name = (1, "ada");
+        // The other client's login arrives last (index 3), but is served second.
         assert_eq!(order(&[guess, guess, guess, other_name]).await[1], 3);
         let other_address = (2, "a");
         let logins = [(1, "a"), (1, "b"), (1, "c"), other_address];

@@ -159,13 +159,13 @@ fn feistel(
     let key = key(&access.secret);
     let mask = (1 << HALF_BITS) - 1;
     rounds.fold(number, |number, round| {
-        let kept = round % 2 * HALF_BITS;
-        let text = format!("session {round} {} {name}", (number >> kept) & mask);
+        let source_shift = round % 2 * HALF_BITS;
+        let text = format!("session {round} {} {name}", (number >> source_shift) & mask);
         let signature = hmac::sign(&key, text.as_bytes());
-        let noise = signature
+        let round_output = signature
             .as_ref()
             .iter()
             .fold(0, |acc, byte| (acc << 8) | u64::from(*byte));
-        number ^ ((noise & mask) << (HALF_BITS - kept))
+        number ^ ((round_output & mask) << (HALF_BITS - source_shift))
     })
 }

@@ -66,6 +66,7 @@ fn proxy_and_lease_tokens_survive_password_change_but_not_deletion() {
             .clone()
             .map(|token| logins.recognize(access, token).is_ok())
     };
+    // In order: proxy token, relayed certificate, relayed password, lease token.
     assert_eq!(accepted(&access), [true, true, true, false]);
     access
         .change(Change::SetPassword("ada".into(), secrets::decoy()))

@@ -232,6 +232,7 @@ pub fn versions(
     let mut revision = from.unwrap_or(u64::MAX).min(store.revision());
     let mut deleted = None;
     while !page.more {
+        // Step back one version at a time. If the key is absent, find the deletion that removed it.
         let (entry, written) = if let Some(item) = get_at_revision(store, key, revision) {
             (Entry::from_item(&item, max_bytes), item.mod_revision)
         } else {

@@ -6,48 +6,52 @@ use raftwerk_wire::client::health::{HealthProblem, PEER_UNREACHABLE};
 use raftwerk_wire::metrics::ClusterMetrics;
 use std::collections::BTreeSet;
 
-/// Sets the problems of the nodes and their links, and the fault tolerance. `known_leader` is the leader
-/// according to this node, which only counts if no part claims leadership.
+/// Sets the problems of the nodes and their links, and the fault tolerance. `known_leader` is the
+/// leader according to this node, and is used only if no node claims leadership.
 pub fn assess_nodes(
-    figures: &mut ClusterMetrics,
-    parts: &[NodeStats],
+    metrics: &mut ClusterMetrics,
+    all_stats: &[NodeStats],
     voters: &[u64],
     known_leader: Option<u64>,
 ) {
-    let (responding, silent): (Vec<&NodeStats>, Vec<&NodeStats>) =
-        parts.iter().partition(|part| !part.node.version.is_empty());
+    // An unresponsive node has an empty entry, without a version.
+    let (responding, unresponsive): (Vec<&NodeStats>, Vec<&NodeStats>) = all_stats
+        .iter()
+        .partition(|stats| !stats.node.version.is_empty());
     let broken = broken_links(&responding);
     let claims = responding
         .iter()
-        .filter_map(|part| Some((part.leader_term?, part.node.id)));
+        .filter_map(|stats| Some((stats.leader_term?, stats.node.id)));
     let leader = claims.max().map(|(_, node)| node).or(known_leader);
-    let responds = |node: &u64| responding.iter().any(|part| part.node.id == *node);
-    figures.spare_voters = leader.and_then(|leader| {
-        let follows =
-            |part: &&NodeStats| part.leader == Some(leader) && !part.unreachable.contains(&leader);
+    let responds = |node: &u64| responding.iter().any(|stats| stats.node.id == *node);
+    // The number of further voter failures that the cluster survives, or `None` without a quorum.
+    metrics.spare_voters = leader.and_then(|leader| {
+        let follows = |stats: &&NodeStats| {
+            stats.leader == Some(leader) && !stats.unreachable.contains(&leader)
+        };
         let is_connected = |node: &&u64| {
             if responds(&leader) {
                 return responds(node) && !broken.contains(&link(leader, **node));
             }
             // A busy leader can miss the deadline for its report. Its followers show whether it still leads.
             let mut followers = responding.iter().copied().filter(follows);
-            followers.any(|part| [leader, part.node.id].contains(*node))
+            followers.any(|stats| [leader, stats.node.id].contains(*node))
         };
         let connected = voters.iter().filter(is_connected).count();
         (connected as u64).checked_sub(voters.len() as u64 / 2 + 1)
     });
 
-    let problems = &mut figures.problems;
-    if figures.spare_voters.is_none() {
+    let problems = &mut metrics.problems;
+    if metrics.spare_voters.is_none() {
         let message = "No leader is connected to a majority of the voters, so writes fail";
         let remedy = "Check that the nodes are running and connected. If this node is the one that \
                       is cut off, open another node's console.";
         problems.push(Critical.problem("no_leader", message, remedy));
     }
-    for part in silent {
+    for stats in unresponsive {
         let remedy = "Restart or replace it.";
         let problem = Degraded.problem("node_unreachable", "it does not respond", remedy);
-        problems.push(problem.on(part.node.id));
+        problems.push(problem.on(stats.node.id));
     }
     if !broken.is_empty() {
         let pairs = Vec::from_iter(broken.iter().map(|(a, b)| format!("S{a}\u{2013}S{b}")));
@@ -56,12 +60,12 @@ pub fn assess_nodes(
         problems.push(Degraded.problem(PEER_UNREACHABLE, &message, remedy));
     }
     // Each node sees only its own links and its own leader, so the problems above replace those.
-    let reported = responding.iter().flat_map(|part| reported_problems(part));
+    let reported = responding.iter().flat_map(|stats| reported_problems(stats));
     problems.extend(
         reported.filter(|problem| ![PEER_UNREACHABLE, "no_leader"].contains(&&*problem.kind)),
     );
     // The node that raised an alarm may be gone.
-    for alarm in &figures.alarms {
+    for alarm in &metrics.alarms {
         let problem = match alarm.as_str() {
             "NOSPACE" => HealthProblem::nospace_alarm(None),
             _ => HealthProblem::corrupt_alarm(None),
@@ -72,12 +76,12 @@ pub fn assess_nodes(
 }
 
 /// Adds the advice for each range, and sorts the problems.
-pub fn assess_ranges(figures: &mut ClusterMetrics) {
-    let problems = &mut figures.problems;
+pub fn assess_ranges(metrics: &mut ClusterMetrics) {
+    let problems = &mut metrics.problems;
     // The advice covers these, one range at a time.
     problems.retain(|problem| !["range_no_leader", "range_unavailable"].contains(&&*problem.kind));
     // High load is not a health problem, so only the Ranges tab reports it.
-    let ranges = figures.ranges.iter();
+    let ranges = metrics.ranges.iter();
     for range in ranges.filter(|range| !range.trouble.is_empty() && !range.hot) {
         problems.push(if range.stopped {
             Critical.problem("range_unavailable", &range.trouble, &range.remedy)
@@ -97,15 +101,15 @@ fn link(a: u64, b: u64) -> (u64, u64) {
 fn broken_links(responding: &[&NodeStats]) -> BTreeSet<(u64, u64)> {
     let mut broken = BTreeSet::new();
     for from in responding {
-        let others = responding.iter().map(|part| part.node.id);
+        let others = responding.iter().map(|stats| stats.node.id);
         let unreachable = others.filter(|to| from.unreachable.contains(to));
         broken.extend(unreachable.map(|to| link(from.node.id, to)));
     }
     broken
 }
 
-fn reported_problems(part: &NodeStats) -> Vec<HealthProblem> {
-    let node = &part.node;
+fn reported_problems(stats: &NodeStats) -> Vec<HealthProblem> {
+    let node = &stats.node;
     if node.problems.is_empty() && !node.trouble.is_empty() {
         // Older releases report one problem, without a severity.
         return vec![Degraded.problem("node_trouble", &node.trouble, &node.remedy)];
@@ -117,25 +121,26 @@ fn reported_problems(part: &NodeStats) -> Vec<HealthProblem> {
 mod tests {
     use super::*;
 
-    /// Five voters, led by node 1. Each node in `isolated` has lost all its links.
+    /// Five voters, led by node 1. Each node in `isolated` has lost all its links. Returns the
+    /// tolerated failures and the kinds of problems.
     fn assess(dead: &[u64], isolated: &[u64]) -> (Option<u64>, Vec<String>) {
         let voters = [1, 2, 3, 4, 5];
-        let parts = voters.map(|id| {
-            let mut part = NodeStats::default();
-            part.node.id = id;
+        let all_stats = voters.map(|id| {
+            let mut stats = NodeStats::default();
+            stats.node.id = id;
             if !dead.contains(&id) {
-                part.node.version = "1".to_string();
-                part.leader_term = (id == 1).then_some(7);
-                part.unreachable = [dead, isolated].concat();
-                part.unreachable.retain(|other| *other != id);
+                stats.node.version = "1".to_string();
+                stats.leader_term = (id == 1).then_some(7);
+                stats.unreachable = [dead, isolated].concat();
+                stats.unreachable.retain(|other| *other != id);
             }
-            part
+            stats
         });
-        let mut figures = ClusterMetrics::default();
-        assess_nodes(&mut figures, &parts, &voters, Some(1));
-        assess_ranges(&mut figures);
-        let kinds = figures.problems.into_iter().map(|problem| problem.kind);
-        (figures.spare_voters, kinds.collect())
+        let mut metrics = ClusterMetrics::default();
+        assess_nodes(&mut metrics, &all_stats, &voters, Some(1));
+        assess_ranges(&mut metrics);
+        let kinds = metrics.problems.into_iter().map(|problem| problem.kind);
+        (metrics.spare_voters, kinds.collect())
     }
 
     #[test]
@@ -143,8 +148,8 @@ mod tests {
         assert_eq!(assess(&[], &[]), (Some(2), Vec::new()));
         assert_eq!(assess(&[5], &[4]).0, Some(0));
         for (dead, isolated) in [(&[3, 5][..], &[4][..]), (&[1], &[])] {
-            let (spare, kinds) = assess(dead, isolated);
-            assert_eq!((spare, kinds[0].as_str()), (None, "no_leader"));
+            let (tolerated, kinds) = assess(dead, isolated);
+            assert_eq!((tolerated, kinds[0].as_str()), (None, "no_leader"));
         }
     }
 
@@ -152,18 +157,18 @@ mod tests {
     fn a_slow_leader_is_not_critical_while_a_majority_follows_it() {
         for (followers, expected) in [(2, Some(0)), (1, None)] {
             let voters = [1, 2, 3, 4, 5];
-            let parts = voters.map(|id| {
-                let mut part = NodeStats::default();
-                part.node.id = id;
+            let all_stats = voters.map(|id| {
+                let mut stats = NodeStats::default();
+                stats.node.id = id;
                 if id != 1 {
-                    part.node.version = "1".to_string();
-                    part.leader = (id <= 1 + followers).then_some(1);
+                    stats.node.version = "1".to_string();
+                    stats.leader = (id <= 1 + followers).then_some(1);
                 }
-                part
+                stats
             });
-            let mut figures = ClusterMetrics::default();
-            assess_nodes(&mut figures, &parts, &voters, Some(1));
-            assert_eq!(figures.spare_voters, expected);
+            let mut metrics = ClusterMetrics::default();
+            assess_nodes(&mut metrics, &all_stats, &voters, Some(1));
+            assert_eq!(metrics.spare_voters, expected);
         }
     }
 

@@ -1,5 +1,5 @@
-//! What one node contributes to the figures of its cluster. The work has limits that do not depend on
-//! the data.
+//! One node's contribution to the cluster's metrics. The work is bounded regardless of the amount
+//! of data.
 
 use super::{permit, wanted_seconds};
 use crate::console::stats::Sampler;
@@ -22,19 +22,20 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// A smaller difference between two clocks may be the time that a message took (milliseconds).
-const SAME_TIME: u64 = 2_000;
-/// So many watchers of each store are looked at.
-const WATCHERS: usize = 1_000;
+/// A smaller clock difference may be only the message's transit time.
+const CLOCK_TOLERANCE_MS: u64 = 2_000;
+/// The maximum number of watches examined per store.
+const MAX_EXAMINED_WATCHES: usize = 1_000;
 
-/// Parts under way. They have permits of their own: two nodes that collect must not refuse each other.
+/// Limits requests from peers separately, so that two nodes that collect at once cannot reject each
+/// other.
 static PERMITS: Semaphore = Semaphore::const_new(STATS_PEER_REQUESTS);
 
-/// What a node sends to another.
+/// The statistics that a node sends to the node that collects them.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeStats {
-    /// When it was sent, in milliseconds since 1970 by the clock of the sender.
+    /// When it was sent, in milliseconds since the Unix epoch on the sender's clock.
     pub sent: u64,
     pub samples: Vec<Sample>,
     pub node: NodeMetrics,
@@ -53,8 +54,8 @@ pub struct NodeStats {
 impl NodeStats {
     /// Decodes a response that has just arrived.
     pub fn decode(body: &[u8]) -> Option<NodeStats> {
-        let mut part: NodeStats = serde_json::from_slice(body).ok()?;
-        part.set_to_own_clock();
+        let mut stats: NodeStats = serde_json::from_slice(body).ok()?;
+        stats.correct_clock_skew();
         Some(part)
     }
 
@@ -72,10 +73,11 @@ impl NodeStats {
         }
     }
 
-    /// Dates the samples by the clock of this node, if that of the sender is set differently.
-    fn set_to_own_clock(&mut self) {
+    /// Shifts the samples to this node's clock, if the sender's clock differs.
+    fn correct_clock_skew(&mut self) {
         let now = Timestamp::now().date;
-        if now.abs_diff(self.sent) > SAME_TIME {
+        if now.abs_diff(self.sent) > CLOCK_TOLERANCE_MS {
+            // Round the difference to whole seconds.
             let ahead = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;
             for sample in &mut self.samples {
                 sample.at = sample.at.saturating_add_signed(ahead);
@@ -93,40 +95,41 @@ pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -
     large_json(part).await
 }
 
-/// What the status of a node says about it.
-fn described(status: &Status) -> NodeMetrics {
+/// Converts a node's status to its entry in the console.
+fn node_metrics(status: &Status) -> NodeMetrics {
     let mut problems = status.all_problems();
     // The console attributes each problem to the node that reports it.
     problems.retain(|problem| problem.node.is_none_or(|node| node == status.node));
     let worst = problems
         .iter()
-        .find(|it| it.node.is_some() && !it.concerns_peer());
+        .find(|problem| problem.node.is_some() && !problem.concerns_peer());
     NodeMetrics {
         id: status.node,
         version: status.version.clone(),
-        trouble: worst.map_or(String::new(), |it| {
-            format!("S{}: {}.", status.node, it.message)
+        trouble: worst.map_or(String::new(), |problem| {
+            format!("S{}: {}.", status.node, problem.message)
         }),
-        remedy: worst.map_or(String::new(), |it| it.remedy.clone()),
+        remedy: worst.map_or(String::new(), |problem| problem.remedy.clone()),
         problems,
         ..NodeMetrics::default()
     }
 }
 
 impl Sampler {
-    /// The part of this node, with the samples of so many seconds.
+    /// This node's statistics, with the samples of the last `seconds`. `with_names` adds the leases
+    /// and watched keys.
     pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<NodeStats, ApiError> {
         let status = crate::monitor::health::status(&self.groups.main).await?;
         let usage = self.usage();
         let members = status.members.iter();
         let unreachable = members.filter(|member| !member.connected && member.last_error.is_some());
-        let mut part = NodeStats {
+        let mut stats = NodeStats {
             node: NodeMetrics {
                 disk_used: usage.disk_used,
                 disk_free: usage.disk_free,
                 memory: usage.memory,
                 quota: self.node.quota_bytes.unwrap_or(0),
-                ..described(&status)
+                ..node_metrics(&status)
             },
             leader_term: (status.leader == Some(status.node)).then_some(status.term),
             leader: status.leader,
@@ -135,39 +138,46 @@ impl Sampler {
         };
         let settings = self.node.settings();
         let ranges = settings.ranges.ranges.iter();
-        let replicas = Vec::from_iter(ranges.filter_map(|one| self.groups.with_replica(one.group)));
+        let replicas =
+            Vec::from_iter(ranges.filter_map(|range| self.groups.with_replica(range.group)));
         for group in [&self.groups.main].into_iter().chain(&replicas) {
-            part.node.watches += group.local().metrics.watches.get();
+            stats.node.watches += group.local().metrics.watches.get();
             if with_names {
-                add_watched(group, &mut part);
+                add_watched(group, &mut stats);
             }
             let leads = group.leader.borrow().leader == Some(self.node.id);
             if with_names && leads && group.range.is_some() {
-                add_leases(group, &mut part).await;
+                add_leases(group, &mut stats).await;
             }
         }
-        part.sent = Timestamp::now().date;
-        let first = (part.sent / 1_000).saturating_sub(seconds);
-        part.samples = self.history().since(first);
-        Ok(part)
+        stats.sent = Timestamp::now().date;
+        let first = (stats.sent / 1_000).saturating_sub(seconds);
+        stats.samples = self.history().since(first);
+        Ok(stats)
     }
 }
 
-/// Adds what is watched in this store.
-fn add_watched(group: &GroupHandle, part: &mut NodeStats) {
-    for keys in group.local().inbox.progress().watches().keys(WATCHERS) {
+/// Counts the watches of one store by their keys.
+fn add_watched(group: &GroupHandle, stats: &mut NodeStats) {
+    for keys in group
+        .local()
+        .inbox
+        .progress()
+        .watches()
+        .keys(MAX_EXAMINED_WATCHES)
+    {
         let label = label(&keys);
-        if part.watched.len() < MAX_LISTED || part.watched.contains_key(&label) {
-            *part.watched.entry(label).or_default() += 1;
+        if stats.watched.len() < MAX_LISTED || stats.watched.contains_key(&label) {
+            *stats.watched.entry(label).or_default() += 1;
         }
     }
 }
 
 /// Adds the leases of this store.
-pub async fn add_leases(group: &GroupHandle, part: &mut NodeStats) {
+pub async fn add_leases(group: &GroupHandle, stats: &mut NodeStats) {
     group.local().metrics.console_reads.inc();
     if let Ok(Ok(store)) = timeout(STATS_TIMEOUT / 2, group.store(false)).await {
-        part.add_leases(
+        stats.add_leases(
             &store,
             group.range.as_ref().map(|range| range.name.as_str()),
         );
@@ -192,18 +202,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_of_a_node_with_another_clock_are_dated_by_this_one() {
+    fn samples_are_shifted_to_the_local_clock() {
+        // The sender's clock is `ahead` by these milliseconds, and sample times are in seconds.
         for (ahead, expected) in [(0, 5_000), (3_600_000, 1_400), (-60_000, 5_060)] {
-            let mut part = NodeStats {
+            let mut stats = NodeStats {
                 sent: Timestamp::now().date.saturating_add_signed(ahead),
                 ..NodeStats::default()
             };
-            part.samples.push(Sample {
+            stats.samples.push(Sample {
                 at: 5_000,
                 ..Sample::default()
             });
-            part.set_to_own_clock();
-            assert!(part.samples[0].at.abs_diff(expected) <= 1, "{part:?}");
+            stats.correct_clock_skew();
+            assert!(stats.samples[0].at.abs_diff(expected) <= 1, "{stats:?}");
         }
     }
 }

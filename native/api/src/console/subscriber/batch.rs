@@ -84,6 +84,7 @@ fn hash_of(value: impl Hash) -> u64 {
 /// The items queued for one subscriber. Times are microseconds on this process's clock.
 #[derive(Default)]
 pub struct Batch {
+    /// Each item's creation time, class and JSON text.
     items: Vec<(u64, Class, Utf8Bytes)>,
     bytes: usize,
     /// When the batch became non-empty. The oldest item cannot tell, because it may have been
@@ -95,7 +96,7 @@ pub struct Batch {
     /// The number of the current sampling window.
     window: u64,
     /// Items seen per kind in this window, and the messages that were included.
-    taken: BTreeMap<u64, usize>,
+    seen: BTreeMap<u64, usize>,
 }
 
 impl Batch {
@@ -114,7 +115,7 @@ impl Batch {
     ) {
         if self.window != now / OBSERVE_SAMPLE_WINDOW {
             self.window = now / OBSERVE_SAMPLE_WINDOW;
-            self.taken.clear();
+            self.seen.clear();
         }
         if self.admits(class) {
             let text = text();
@@ -138,11 +139,11 @@ impl Batch {
                 self.sample(kind_key, OBSERVE_DETAILS, 4 * OBSERVE_QUEUED_ITEMS)
             }
             Class::Sent(kind_key, message) => {
-                let is_taken = self.sample(kind_key, 1, OBSERVE_QUEUED_ITEMS);
-                self.taken.extend(is_taken.then_some((message, 1)));
-                is_taken
+                let is_included = self.sample(kind_key, 1, OBSERVE_QUEUED_ITEMS);
+                self.seen.extend(is_included.then_some((message, 1)));
+                is_included
             }
-            Class::Dropped(message) => self.taken.remove(&message).is_some(),
+            Class::Dropped(message) => self.seen.remove(&message).is_some(),
         }
     }
 
@@ -152,7 +153,7 @@ impl Batch {
         if self.items.len() >= capacity {
             return false;
         }
-        let count = self.taken.entry(kind_key).or_default();
+        let count = self.seen.entry(kind_key).or_default();
         *count += 1;
         *count <= limit
     }
@@ -231,6 +232,7 @@ mod tests {
             batch.request(SECOND + 7);
             busy_second(&mut batch, SECOND, rounds);
             let last = 2 * SECOND - SECOND / rounds;
+            // Offsets are relative to the request, 7 microseconds after the first items.
             let since = last - SECOND - 7;
             let expected =
                 format!("-7 sent\n-7 dropped\n-7 routine\n{since} state{last}\n999992 leads\n");

@@ -113,6 +113,7 @@ mod tests {
         for length in 1..=text.len() {
             let mut messages = open(text, length);
             for id in [1, 2] {
+                // The protobuf encoding of field 1 is the tag 8, followed by the ID.
                 assert_eq!(messages.next().await.unwrap().unwrap()[..], [8, id]);
             }
             assert!(messages.next().await.unwrap().is_err());

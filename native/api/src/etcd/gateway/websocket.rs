@@ -248,6 +248,7 @@ mod tests {
             sent
         };
         let large = frame(GATEWAY_BODY_BYTES, Data::Text, true);
+        // Admission waits until it can tell whether the message is large.
         assert!(try_admit(&[]).is_none() && try_admit(&large[..GATEWAY_FRAME_BYTES]).is_none());
         let admitted: Vec<_> = (0..12)
             .filter_map(|_| try_admit(&large[..=GATEWAY_FRAME_BYTES])?.ok()?)

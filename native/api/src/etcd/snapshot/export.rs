@@ -121,6 +121,7 @@ fn keys(backup: &StoreBackup) -> Entries {
             .filter(|change| !matches!(change, Change::Put(_))),
     );
     changes.sort_by_key(Change::revision);
+    // etcd numbers the changes within one revision from 0.
     let mut revision = 0;
     let mut sub_revision = 0;
     let entries = changes.into_iter().map(|change| {

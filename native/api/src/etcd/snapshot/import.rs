@@ -83,7 +83,8 @@ fn verify_checksum(snapshot: &mut (impl Read + Seek)) -> Result<bool, BackupErro
         }
     }
     let mut left = length - CHECKSUM_BYTES;
-    let (mut sum, mut buffer) = (Context::new(&SHA256), vec![0; left.min(64 << 10) as usize]);
+    let mut sum = Context::new(&SHA256);
+    let mut buffer = vec![0; left.min(64 << 10) as usize];
     while left > 0 {
         buffer.truncate(left.min(64 << 10) as usize);
         snapshot.read_exact(&mut buffer)?;

@@ -84,6 +84,7 @@ fn snapshot_round_trips_and_detects_corruption() {
     assert_eq!(bytes.len() as u64, snapshot.length());
     assert!(converted(&bytes).unwrap() == (true, expected.clone()));
     assert!(bytes.windows(9).any(|name| name == b"confState"));
+    // Without its checksum the file still converts, but truncated or corrupt files do not.
     let database = bytes.len() - CHECKSUM_BYTES as usize;
     assert!(converted(&bytes[..database]).unwrap() == (false, expected));
     for length in [100, 4_096, database - 4_096, database + 1] {

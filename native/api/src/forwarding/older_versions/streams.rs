@@ -76,7 +76,7 @@ pub trait Handlers {
 }
 
 /// A step's payload, and the channel for its reply.
-type Step<T> = (T, oneshot::Sender<ForwardedResponse>);
+type PendingStep<T> = (T, oneshot::Sender<ForwardedResponse>);
 
 /// The streams of one connection. They end with it.
 #[derive(Default)]
@@ -91,8 +91,8 @@ struct Streams {
 /// The channels to a stream's task.
 struct OpenStream {
     /// Requests for the next chunk, each with its maximum size.
-    pulls: mpsc::Sender<Step<usize>>,
-    messages: Option<mpsc::Sender<Step<Bytes>>>,
+    pulls: mpsc::Sender<PendingStep<usize>>,
+    messages: Option<mpsc::Sender<PendingStep<Bytes>>>,
 }
 
 /// Serves the steps of one connection, until the peer times out, or this node is stopping and all
@@ -122,7 +122,7 @@ pub fn replies(
             };
             let id = request.id;
             let (waiter, reply) = oneshot::channel();
-            streams.take(handlers, request, waiter);
+            streams.handle_step(handlers, request, waiter);
             let reply = reply.map(move |reply| ForwardedResponse {
                 id,
                 ..reply.unwrap_or_else(|_| StreamError::Broken.into_reply())
@@ -137,7 +137,7 @@ pub fn replies(
 
 impl Streams {
     /// Handles a step. If it is unexpected or its stream has ended, the waiter is dropped.
-    fn take(
+    fn handle_step(
         &mut self,
         handlers: &impl Handlers,
         request: ForwardedRequest,
@@ -192,7 +192,7 @@ impl Streams {
         let (messages, sent) = mpsc::channel(1);
         let number = request.stream;
         let messages = Some(messages);
-        let opened = handlers.open(request, counted(sent));
+        let opened = handlers.open(request, reserved_messages(sent));
         let task = background::serve(share::inherit(respond(opened, pull_requests).map(drop)));
         self.tasks.spawn(task.map(move |()| number));
         self.open.insert(number, OpenStream { pulls, messages });
@@ -202,8 +202,8 @@ impl Streams {
 
 /// The client's messages. Each is acknowledged once its memory is reserved here, and the peer holds
 /// its own reservation until then.
-fn counted(sent: mpsc::Receiver<Step<Bytes>>) -> Messages {
-    let next = |mut sent: mpsc::Receiver<Step<Bytes>>| async move {
+fn reserved_messages(sent: mpsc::Receiver<PendingStep<Bytes>>) -> Messages {
+    let next = |mut sent: mpsc::Receiver<PendingStep<Bytes>>| async move {
         let (message, waiter) = sent.recv().await?;
         let reservation = INBOUND.wait_with_timeout(message.len()).await.ok_or(BUSY);
         let _ = waiter.send(ForwardedResponse::default());
@@ -216,7 +216,7 @@ fn counted(sent: mpsc::Receiver<Step<Bytes>>) -> Messages {
 }
 
 /// Sends a handler's responses in chunks on request, until they end or the stream is closed.
-async fn respond(opened: Opened, mut pulls: mpsc::Receiver<Step<usize>>) -> Option<()> {
+async fn respond(opened: Opened, mut pulls: mpsc::Receiver<PendingStep<usize>>) -> Option<()> {
     let Opened {
         mut source,
         has_events,
@@ -225,7 +225,7 @@ async fn respond(opened: Opened, mut pulls: mpsc::Receiver<Step<usize>>) -> Opti
     let mut pull = None;
     let mut last = None;
     loop {
-        let has_capacity = last.is_none() && unsent.has_room(pull.is_some());
+        let has_capacity = last.is_none() && unsent.has_capacity(pull.is_some());
         let has_output = !unsent.small.is_empty() || unsent.large.is_some() || last.is_some();
         let delivery = unsent.large.as_mut().map(|large| &large.delivery);
         tokio::select! {
@@ -271,7 +271,7 @@ struct Large {
 impl Unsent {
     /// Small responses are not charged to the budget, so buffer only a few unless a pull is
     /// pending.
-    fn has_room(&self, is_requested: bool) -> bool {
+    fn has_capacity(&self, is_requested: bool) -> bool {
         let max_bytes = if is_requested {
             STREAM_CHUNK_BYTES
         } else {

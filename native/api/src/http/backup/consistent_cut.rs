@@ -32,7 +32,7 @@ pub struct ConsistentCut {
     /// The revision of each group, starting with `main`.
     pub revisions: Vec<u64>,
     pins: Vec<Pin>,
-    backup: Backup,
+    coordinator: Coordinator,
     _keep_alive: oneshot::Sender<()>,
 }
 
@@ -44,9 +44,9 @@ struct Pin {
     revision: u64,
 }
 
-/// A client for the nodes that take part in one backup.
+/// Sends the steps of one backup to the nodes that take part in it.
 #[derive(Clone)]
-struct Backup {
+struct Coordinator {
     id: u64,
     main: Arc<GroupHandle>,
     /// Dedicated connections, so that a backup delays no client request.
@@ -59,7 +59,7 @@ impl ConsistentCut {
         let settings = groups.node.settings();
         let map = &settings.ranges;
         let ranges = &map.ranges;
-        let backup = Backup {
+        let coordinator = Coordinator {
             id: generate_id().map_err(|err| ApiError::new(ErrorKind::Internal, err.to_string()))?,
             main: Arc::clone(&groups.main),
             forwarder: Arc::new(Mutex::new(Forwarder::new(
@@ -68,21 +68,25 @@ impl ConsistentCut {
             ))),
         };
         let (_keep_alive, dropped) = oneshot::channel();
-        tokio::spawn(backup.clone().keep_until(dropped));
+        tokio::spawn(coordinator.clone().send_keep_alives(dropped));
         let mut all_groups = vec![Arc::clone(&groups.main)];
         all_groups.extend(ranges.iter().map(|range| groups.for_range(range, false)));
-        let hold = Span(MAX_WRITE_PAUSE.as_micros() as u64);
+        let max_write_pause = Span(MAX_WRITE_PAUSE.as_micros() as u64);
         let deadline = clock::now() + REQUEST_TIMEOUT;
-        let mut rounds = BackupRounds::new(map.clone(), hold, deadline);
-        let pins = backup.agree(&mut rounds, &all_groups).await?;
+        let mut rounds = BackupRounds::new(map.clone(), max_write_pause, deadline);
+        let pins = coordinator.find_cut(&mut rounds, &all_groups).await?;
+        // The cut is valid only if the ranges have not changed meanwhile.
         groups.main.refresh_settings(true).await?;
         if !rounds.is_valid_for(&groups.node.settings().ranges) {
             return Err(old_map());
         }
 
+        // Prepare the ranges first, because the header of `main` lists their revisions and key
+        // counts.
         let parts = pins.iter().zip(&all_groups).skip(1);
-        let parts =
-            parts.map(|(pin, group)| backup.measure(*pin, base_header(group), &rounds, map));
+        let parts = parts.map(|(pin, group)| {
+            coordinator.prepare_download(*pin, base_header(group), &rounds, map)
+        });
         let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
         let head = BackupHeader {
             ranges: ranges
@@ -92,12 +96,17 @@ impl ConsistentCut {
                 .collect(),
             ..base_header(&groups.main)
         };
-        sizes.insert(0, backup.measure(pins[0], head, &rounds, map).await?);
+        sizes.insert(
+            0,
+            coordinator
+                .prepare_download(pins[0], head, &rounds, map)
+                .await?,
+        );
         Ok(ConsistentCut {
             length: sizes.iter().map(|size| size.length).sum(),
             revisions: sizes.iter().map(|size| size.revision).collect(),
             pins,
-            backup,
+            coordinator,
             _keep_alive,
         })
     }
@@ -107,8 +116,10 @@ impl ConsistentCut {
         let runtime = Handle::current();
         for pin in &self.pins {
             loop {
-                let chunk =
-                    runtime.block_on(self.backup.ask(pin.node, BackupStep::Read(pin.group)));
+                let chunk = runtime.block_on(
+                    self.coordinator
+                        .send_step(pin.node, BackupStep::Read(pin.group)),
+                );
                 let chunk = chunk.map_err(|err| io::Error::other(err.problem().detail.clone()))?;
                 if chunk.is_empty() {
                     break;
@@ -120,9 +131,9 @@ impl ConsistentCut {
     }
 }
 
-impl Backup {
+impl Coordinator {
     /// Pins all groups repeatedly, until two consecutive rounds see the same revisions.
-    async fn agree(
+    async fn find_cut(
         &self,
         rounds: &mut BackupRounds,
         groups: &[Arc<GroupHandle>],
@@ -132,10 +143,12 @@ impl Backup {
         loop {
             match next {
                 RoundStep::Round { pause, hold } => {
+                    // `pause` is the delay before this round, and `hold` asks the leaders to pause
+                    // writes.
                     if pause > Span(0) {
                         sleep(Duration::from_micros(pause.0)).await;
                     }
-                    pins = self.round(groups, hold).await?;
+                    pins = self.pin_all(groups, hold).await?;
                     let revisions = pins.iter().map(|pin| pin.revision).collect();
                     next = rounds.after_round(clock::now(), revisions);
                 }
@@ -152,13 +165,18 @@ impl Backup {
         }
     }
 
-    async fn round(&self, groups: &[Arc<GroupHandle>], hold: bool) -> Result<Vec<Pin>, ApiError> {
-        let pins = groups.iter().map(|group| self.pin(group, hold));
+    /// Pins a copy of every group's store concurrently.
+    async fn pin_all(
+        &self,
+        groups: &[Arc<GroupHandle>],
+        pause_writes: bool,
+    ) -> Result<Vec<Pin>, ApiError> {
+        let pins = groups.iter().map(|group| self.pin(group, pause_writes));
         try_join_all(Vec::from_iter(pins)).await
     }
 
-    async fn pin(&self, group: &GroupHandle, hold: bool) -> Result<Pin, ApiError> {
-        let pinned = pin(group, RequestContext::NODE, self.id, hold).await?;
+    async fn pin(&self, group: &GroupHandle, pause_writes: bool) -> Result<Pin, ApiError> {
+        let pinned = pin(group, RequestContext::NODE, self.id, pause_writes).await?;
         Ok(Pin {
             group: group.number(),
             node: pinned.node,
@@ -166,7 +184,8 @@ impl Backup {
         })
     }
 
-    async fn measure(
+    /// Asks the node with a pinned copy to prepare it for download. Returns its size.
+    async fn prepare_download(
         &self,
         pin: Pin,
         mut head: BackupHeader,
@@ -177,13 +196,15 @@ impl Backup {
         let step = BackupStep::Measure {
             group: pin.group,
             head: head.into(),
+            // During a key migration, the moving keys must be in exactly one of the two groups.
             owns_staged: rounds.keeps_staged(pin.group),
             least_revision: min_revision(map, pin.group),
         };
-        read(&self.ask(pin.node, step).await?)
+        decode_reply(&self.send_step(pin.node, step).await?)
     }
 
-    async fn keep_until(self, mut dropped: oneshot::Receiver<()>) {
+    /// Keeps the pinned copies alive until the cut is dropped, and then releases them.
+    async fn send_keep_alives(self, mut dropped: oneshot::Receiver<()>) {
         while timeout(COORDINATOR_TIMEOUT / 4, &mut dropped)
             .await
             .is_err()
@@ -197,12 +218,12 @@ impl Backup {
     /// it releases its pins after a timeout.
     async fn broadcast(self, step: BackupStep) {
         let nodes = self.main.node.known_nodes().into_iter();
-        let requests = nodes.map(|(node, _)| self.ask(node, step.clone()));
+        let requests = nodes.map(|(node, _)| self.send_step(node, step.clone()));
         join_all(Vec::from_iter(requests)).await;
     }
 
     /// Executes a step on a node, even if that node no longer has the replica.
-    async fn ask(&self, node: u64, step: BackupStep) -> Result<Bytes, ApiError> {
+    async fn send_step(&self, node: u64, step: BackupStep) -> Result<Bytes, ApiError> {
         let response = async {
             if node == self.main.node.id {
                 return execute_step(&self.main, RequestContext::NODE, self.id, step).await;
@@ -220,6 +241,6 @@ impl Backup {
     }
 }
 
-fn read<T: DeserializeOwned>(reply: &[u8]) -> Result<T, ApiError> {
+fn decode_reply<T: DeserializeOwned>(reply: &[u8]) -> Result<T, ApiError> {
     serde_json::from_slice(reply).map_err(|_| ApiError::unexpected_result())
 }

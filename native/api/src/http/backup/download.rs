@@ -32,8 +32,8 @@ pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
     let query = call.parameters()?;
     let path = local_read_path(&query, "a backup")?;
     let uncommitted = query.strict_flag("uncommitted")?;
-    let hand_over = query.number("hand_over")?;
-    if (uncommitted || hand_over.is_some()) && path.is_some() {
+    let migration_id = query.number("hand_over")?;
+    if (uncommitted || migration_id.is_some()) && path.is_some() {
         let message = "uncommitted and hand_over require read=stale; other read modes already \
                    include all acknowledged writes";
         return Err(ApiError::new(ErrorKind::BadParameter, message));
@@ -44,7 +44,7 @@ pub async fn serve(groups: &GroupRouter, call: &HttpCall) -> HttpResult {
         path,
         prefix,
         uncommitted,
-        hand_over,
+        migration_id,
     };
     Ok(match groups.request(call, &download).await?.1 {
         Backup::Proxied(response) => response,
@@ -62,7 +62,7 @@ struct Download<'a> {
     path: Option<ReadPath>,
     prefix: Payload,
     uncommitted: bool,
-    hand_over: Option<u64>,
+    migration_id: Option<u64>,
 }
 
 enum Backup {
@@ -85,7 +85,7 @@ impl Operation for Download<'_> {
     type Reply = Backup;
 
     fn is_cluster_wide(&self) -> bool {
-        self.hand_over.is_some()
+        self.migration_id.is_some()
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
@@ -93,17 +93,18 @@ impl Operation for Download<'_> {
             call,
             path,
             uncommitted,
-            hand_over,
+            migration_id,
             ..
         } = *self;
         let groups = cx.groups;
         let prefix = self.prefix.clone();
+        // A full backup of a cluster with ranges needs a consistent cut across all groups.
         let is_whole_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
         let has_ranges = groups.node.settings().ranges.groups().next().is_some();
         if is_whole_cluster && has_ranges && accepts_leases_and_users(call) {
             return backup_all_groups(groups, call).await;
         }
-        let mut group = match hand_over {
+        let mut group = match migration_id {
             Some(id) => source_of(groups, id)?,
             None => cx.single(&Keys::prefix(&prefix))?,
         };
@@ -118,7 +119,7 @@ impl Operation for Download<'_> {
         let query = source_query(path.is_some());
         let (found, served) = group.read_checked(cx.origin, path, query).await?.split();
         let mut source = source_from(found)?;
-        match hand_over {
+        match migration_id {
             Some(id) => source.include_migration(id),
             None => group.check_map(cx.origin, || Some(Keys::prefix(&prefix)))?,
         }
@@ -173,16 +174,16 @@ fn source_of(groups: &GroupRouter, id: u64) -> Result<Arc<GroupHandle>, ApiError
 async fn backup_all_groups(groups: &GroupRouter, call: &HttpCall) -> Result<Backup, ApiError> {
     let node = &groups.node;
     let permit = permit()?;
-    let moment = ConsistentCut::take(groups).await?;
+    let cut = ConsistentCut::take(groups).await?;
     // Authorize again: only now has this node applied the permissions at the backup's revision.
     node.authorize(&call.caller, |permissions| permissions.root())?;
-    let length = moment.length;
-    let revision = moment.revisions[0];
+    let length = cut.length;
+    let revision = cut.revisions[0];
     let result = File {
         permit,
         length,
         omitted: 0,
-        write: Box::new(move |to| moment.write(to)),
+        write: Box::new(move |to| cut.write(to)),
     };
     let term = groups.main.leader.borrow().term;
     Ok(Backup::Local(Served {

@@ -42,7 +42,7 @@ pub enum BackupStep {
     /// At the leader: pin an up-to-date copy of the store, replacing any earlier copy. Returns its
     /// revision.
     Pin {
-        /// First pause the writes of all groups on this node.
+        /// Whether to first pause the writes of all groups on this node.
         hold: bool,
     },
     /// Resume writes.
@@ -107,6 +107,7 @@ impl Pins {
     /// Pauses writes, unless they are already paused.
     fn pause(&self, id: u64) {
         let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        // The tuple is the backup that holds the pause, and the pause's expiry.
         if pause.1 <= clock::now() {
             *pause = (id, clock::now() + Span(MAX_WRITE_PAUSE.as_micros() as u64));
             self.node.send(NodeInput::PauseWrites(pause.1));

@@ -341,9 +341,9 @@ async fn content(groups: &GroupRouter, store: Store) -> Result<(WriteBackup, u64
         let copy = copy_with(base_header(&groups.main), store, Default::default()).await?;
         return Ok((Box::new(move |output| copy.write(output)), revision));
     }
-    let moment = ConsistentCut::take(groups).await?;
-    let revision = moment.revisions.iter().copied().fold(0, u64::max);
-    Ok((Box::new(move |output| moment.write(output)), revision))
+    let cut = ConsistentCut::take(groups).await?;
+    let revision = cut.revisions.iter().copied().fold(0, u64::max);
+    Ok((Box::new(move |output| cut.write(output)), revision))
 }
 
 fn modified(path: &Path) -> Option<SystemTime> {
@@ -378,10 +378,13 @@ mod tests {
         let backups = Backups::new(schedule, "c", 1, temp_dir.path());
         let full: WriteBackup = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
         assert!(backups.save(full, later, 5, false).is_err());
+        // The oldest backup and the partial file go. The newest one and that of a later revision
+        // stay.
         assert_eq!(files.map(|file| file.exists()), [false, true, false, true]);
     }
 
-    fn after_a_loss(dir: &Path, cluster: &str) -> Backups {
+    /// A new node of `cluster`, whose backup directory holds revision 5 of the lost cluster `c`.
+    fn after_cluster_loss(dir: &Path, cluster: &str) -> Backups {
         std::fs::write(dir.join("c-node2-7-r5.backup"), "").unwrap();
         let schedule = BackupSchedule {
             dir: dir.into(),
@@ -394,7 +397,7 @@ mod tests {
     #[test]
     fn new_cluster_does_not_shadow_a_lost_clusters_backups() {
         let dir = tempfile::tempdir().unwrap();
-        let [same, other] = ["c", "d"].map(|cluster| after_a_loss(dir.path(), cluster));
+        let [same, other] = ["c", "d"].map(|cluster| after_cluster_loss(dir.path(), cluster));
         assert!(!same.would_shadow(5, false), "only a node was replaced");
         // The cluster was wiped, and starts again at revision 1.
         assert_eq!(
@@ -410,7 +413,7 @@ mod tests {
     #[test]
     fn partial_files_of_any_node_are_removed_once_abandoned() {
         let dir = tempfile::tempdir().unwrap();
-        let backups = after_a_loss(dir.path(), "d");
+        let backups = after_cluster_loss(dir.path(), "d");
         let partial = |name: &str, written| {
             let path = dir.path().join(format!("{name}.backup.partial"));
             let file = File::create(&path).unwrap();

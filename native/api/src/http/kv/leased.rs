@@ -38,9 +38,9 @@ pub fn command(put: Put, expect: Option<Expect>) -> Command {
 }
 
 /// Converts such a transaction's result to a plain put result. Other results are unchanged.
-pub fn to_put_result(answer: CommandResult) -> CommandResult {
-    let CommandResult::Transaction { answers, .. } = &answer else {
-        return answer;
+pub fn to_put_result(result: CommandResult) -> CommandResult {
+    let CommandResult::Transaction { answers, .. } = &result else {
+        return result;
     };
     match &answers[..] {
         [OperationResult::Put { revision, previous }] => CommandResult::Put {
@@ -52,6 +52,6 @@ pub fn to_put_result(answer: CommandResult) -> CommandResult {
             revision: *revision,
             current: found.items.first().cloned(),
         },
-        _ => answer,
+        _ => result,
     }
 }

@@ -45,6 +45,7 @@ impl Merger {
             self.bytes += json_length(&item);
             self.items.entry(key(&item)).or_insert(item);
         }
+        // Drop the largest keys until the page fits. It then ends at the last remaining key.
         while let Some((last, item)) = self.items.last_key_value()
             && self.items.len() > 1
             && (self.items.len() > limit || self.bytes > LIST_BYTES || self.is_beyond(last))

@@ -51,8 +51,8 @@ pub fn not_transferred(outcome: Outcome) -> ApiError {
 }
 
 /// The error for a rejected membership change.
-pub fn rejection_error(objection: MembershipError) -> ApiError {
-    let (kind, detail) = match objection {
+pub fn rejection_error(error: MembershipError) -> ApiError {
+    let (kind, detail) = match error {
         MembershipError::NotMember(id) => {
             (ErrorKind::UnknownMember, format!("there is no member {id}"))
         }
@@ -82,7 +82,7 @@ pub fn rejection_error(objection: MembershipError) -> ApiError {
         ),
         MembershipError::NoMajority {
             voters,
-            unreachable: silent,
+            unreachable,
         } => (
             ErrorKind::NoLivingMajority,
             format!(
@@ -90,7 +90,7 @@ pub fn rejection_error(objection: MembershipError) -> ApiError {
                  response from {}. Start those nodes first, or change another member. To proceed \
                  anyway, use --force (in JSON, \"force\": true)",
                 format_nodes(&voters),
-                format_nodes(&silent)
+                format_nodes(&unreachable)
             ),
         ),
         MembershipError::TooOld(id) => (

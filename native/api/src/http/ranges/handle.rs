@@ -50,13 +50,13 @@ impl Ranges {
 
     /// Applies an operator's range change.
     pub(crate) async fn change(&self, change: RangeChange) -> Result<(), ApiError> {
-        self.ask(|reply| NodeInput::ChangeRanges(Box::new(change), reply))
+        self.send_and_wait(|reply| NodeInput::ChangeRanges(Box::new(change), reply))
             .await
     }
 
     /// Proposes a new range map. Fails with [`old_map`] unless it is the next generation.
     pub(crate) async fn propose(&self, next: RangeMap) -> Result<(), ApiError> {
-        self.ask(|reply| NodeInput::ProposeMap(Box::new(next), reply))
+        self.send_and_wait(|reply| NodeInput::ProposeMap(Box::new(next), reply))
             .await
     }
 
@@ -67,7 +67,10 @@ impl Ranges {
         let _ = timeout(REQUEST_TIMEOUT / 2, ended).await;
     }
 
-    async fn ask(&self, input: impl FnOnce(ReplyChannel) -> NodeInput) -> Result<(), ApiError> {
+    async fn send_and_wait(
+        &self,
+        input: impl FnOnce(ReplyChannel) -> NodeInput,
+    ) -> Result<(), ApiError> {
         let outcome = self
             .node
             .handle

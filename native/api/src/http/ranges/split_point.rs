@@ -16,6 +16,7 @@ pub async fn split_key(groups: &GroupRouter, name: &str, new: &str) -> Result<St
     let map = &settings.ranges;
     let source = settings.ranges.named(name);
     // A retried request must get the same key.
+    // The range already exists if this split has been done, or is in progress.
     let is_result = |existing: &&KeyRange| {
         existing.name == new
             && (name == MAIN
@@ -54,6 +55,7 @@ fn middle_of(store: &Store, keys: Keys) -> Option<String> {
     let size = |item: &KeyValue| item.key.len() + item.value.len();
     let total = items.iter().map(size).sum::<usize>();
     let mut below = 0;
+    // Score each possible split key by how unequal the two halves would be.
     let bounds = items.windows(2).filter_map(|pair| {
         below += size(&pair[0]);
         // Range bounds must be short UTF-8 strings, so use a valid prefix of the key.

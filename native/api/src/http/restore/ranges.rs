@@ -67,7 +67,8 @@ impl Operation for AddRange<'_> {
     type Reply = ();
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let (groups, AddRange(map, saved)) = (cx.groups, self);
+        let groups = cx.groups;
+        let AddRange(map, saved) = self;
         let SavedRange { name, from, to, .. } = SavedRange::clone(saved);
         let change = RangeChange::Add { name, from, to };
         // A new cluster has no revisions to preserve, so it needs no migration.

@@ -27,7 +27,7 @@ use std::io;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
-/// The last revision that the client has received from each group.
+/// The last revision that the client has received from each group, by group name.
 type Covered = BTreeMap<String, u64>;
 
 /// The watch of one group.
@@ -217,6 +217,7 @@ impl GroupWatch {
                 Ok(start) => return Ok(start.map(|start| (start, self))),
                 // This node chose the range, not the client, so its range map is outdated.
                 Err(err) if err.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
+                // Give up on a permanent error, or once transient errors have lasted too long.
                 Err(err)
                     if (err.kind().status() < 503 && err.kind() != ErrorKind::NotLeader)
                         || err.kind() == ErrorKind::OldMap

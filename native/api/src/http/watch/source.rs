@@ -67,7 +67,7 @@ impl Source {
                 None => Ok(None),
             },
             // The groups that wait for this event may hold the memory that it needs.
-            Source::Remote(events) => timeout(SLOW_TIME, events.piece()).await?,
+            Source::Remote(events) => timeout(SLOW_TIME, events.next_chunk()).await?,
         }
     }
 }
@@ -93,6 +93,7 @@ impl Events {
         let unreadable = |message: String| ApiError::new(ErrorKind::UnreadableEvent, message);
         let mut text = Vec::new();
         while self.fill().await.map_err(|_| ApiError::no_leader())? {
+            // Read up to the `[` that opens the changes, or to the end of a line.
             let end = self.unread.iter().position(|byte| b"[\n".contains(byte));
             let length = end.map_or(self.unread.len(), |index| index + 1);
             text.extend_from_slice(&self.unread.split_to(length));
@@ -129,7 +130,7 @@ impl Events {
         Ok(None)
     }
 
-    async fn piece(&mut self) -> io::Result<Option<Bytes>> {
+    async fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
         if self.open_lines == 0 {
             return Ok(None);
         }
@@ -194,8 +195,8 @@ mod tests {
                         has_changes
                     })
                 );
-                while let Some(piece) = events.piece().await.unwrap() {
-                    rest.extend(piece);
+                while let Some(chunk) = events.next_chunk().await.unwrap() {
+                    rest.extend(chunk);
                 }
                 assert_eq!(rest, expected.as_bytes());
             }

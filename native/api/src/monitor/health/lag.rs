@@ -20,23 +20,24 @@ use tokio::time::sleep;
 /// How long progress may be overdue before it is reported.
 pub(super) const SECONDS: usize = 3;
 
-/// The recent values of a goal, such as the commit index, oldest first.
+/// The recent values of a target, such as the commit index, oldest first.
 #[derive(Default)]
-struct Goals([u64; SECONDS]);
+struct Targets([u64; SECONDS]);
 
-impl Goals {
+impl Targets {
     /// Adds a sample. Returns the value that should have been reached by now.
-    fn sample(&mut self, goal: u64) -> u64 {
-        let due = std::mem::replace(&mut self.0[0], goal);
+    fn sample(&mut self, target: u64) -> u64 {
+        let due = std::mem::replace(&mut self.0[0], target);
         self.0.rotate_left(1);
         due
     }
 }
 
+/// The WAL writes that a replica must sync, and the commit index that it must apply.
 #[derive(Default)]
-struct ReplicaGoals {
-    writes: Goals,
-    commit: Goals,
+struct ReplicaTargets {
+    writes: Targets,
+    commit: Targets,
     /// The term at the previous sample, if the replica was the leader.
     led_term: Option<u64>,
 }
@@ -52,7 +53,7 @@ struct Overdue {
 
 /// Samples all local replicas once per second, and publishes the problems. Never returns.
 pub async fn run(groups: &GroupRouter, data: &Path) {
-    let mut replicas = BTreeMap::<(u32, u64), ReplicaGoals>::new();
+    let mut replicas = BTreeMap::<(u32, u64), ReplicaTargets>::new();
     let mut probe = DiskProbe::default();
     loop {
         sleep(Duration::from_secs(1)).await;
@@ -60,11 +61,13 @@ pub async fn run(groups: &GroupRouter, data: &Path) {
         let mut overdue = Overdue::default();
         for group in local_groups(groups) {
             let key = (group.number(), group.local().id);
-            let mut goals = previous.remove(&key).unwrap_or_default();
-            goals.sample(&group, &mut overdue).await;
-            replicas.insert(key, goals);
+            let mut targets = previous.remove(&key).unwrap_or_default();
+            targets.sample(&group, &mut overdue).await;
+            replicas.insert(key, targets);
         }
-        let is_idle = |goals: &ReplicaGoals| goals.writes.0[0] == goals.writes.0[SECONDS - 1];
+        // The WAL is idle if no write was queued during the sampled period.
+        let is_idle =
+            |targets: &ReplicaTargets| targets.writes.0[0] == targets.writes.0[SECONDS - 1];
         let is_idle = replicas.values().all(is_idle);
         overdue.fsync |= probe.tick(data, is_idle).await;
         overdue.disk_error.clone_from(&probe.error);
@@ -72,7 +75,7 @@ pub async fn run(groups: &GroupRouter, data: &Path) {
     }
 }
 
-impl ReplicaGoals {
+impl ReplicaTargets {
     async fn sample(&mut self, group: &GroupHandle, overdue: &mut Overdue) {
         let peers = &group.node.peers;
         let progress = group.local().inbox.progress();
@@ -138,9 +141,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_goal_is_due_three_samples_later() {
-        let mut goals = Goals::default();
-        let due = [10, 20, 30, 40, 40, 40, 40].map(|goal| goals.sample(goal));
+    fn target_is_due_three_samples_later() {
+        let mut targets = Targets::default();
+        let due = [10, 20, 30, 40, 40, 40, 40].map(|target| targets.sample(target));
         assert_eq!(due, [0, 0, 0, 10, 20, 30, 40]);
     }
 }

@@ -19,6 +19,7 @@ impl GroupHandle {
     /// The node's routing and retry policy for a request.
     pub(super) fn prepare(&self, origin: RequestContext, request: Request) -> Call {
         let mut call = Call::new(self.number(), request, origin.retry_window);
+        // A forwarded request is never forwarded again, and a local read needs a local replica.
         call.policy.executor = match call.policy.executor {
             Executor::Local if self.has_store() => Executor::Local,
             _ if origin.forwarded => Executor::LocalLeader,
@@ -88,6 +89,7 @@ impl GroupHandle {
                     .map_err(|_| rejection_error(Refusal::Overloaded))?
                     .map_err(|_| ApiError::stopping())?;
             }
+            // `Stopped(true)`: the request was submitted, so it may have been executed.
             let stopped = |_| Err(RequestError::Failed(Box::new(AttemptError::Stopped(true))));
             result.await.unwrap_or_else(stopped).map_err(|end| {
                 let error = self.explain(kind, end);
@@ -155,8 +157,8 @@ impl GroupHandle {
                 age_ms: None,
                 result: describe(self, end)?,
             }),
-            Completion::Admin(AdminOutcome::Invalid(objection)) => {
-                Err(crate::http::members::rejection_error(objection))
+            Completion::Admin(AdminOutcome::Invalid(error)) => {
+                Err(crate::http::members::rejection_error(error))
             }
             Completion::Forwarded(node, reply) => {
                 Served::from_json(RequestKind::Change, node, &reply)

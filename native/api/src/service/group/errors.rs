@@ -160,8 +160,8 @@ fn read_error(err: ReadError) -> ApiError {
 }
 
 /// The API error for a rejection by the core.
-pub fn rejection_error(refusal: Refusal) -> ApiError {
-    match refusal {
+pub fn rejection_error(rejection: Refusal) -> ApiError {
+    match rejection {
         Refusal::NotLeader { .. } => ApiError::no_leader(),
         Refusal::Overloaded => ApiError::new(
             ErrorKind::Overloaded,
@@ -212,9 +212,9 @@ pub fn rejection_error(refusal: Refusal) -> ApiError {
                        Nothing was changed; try again shortly";
             ApiError::new(ErrorKind::NotReady, message)
         }
-        Refusal::BadMembers(refusal) => ApiError::new(
+        Refusal::BadMembers(rejection) => ApiError::new(
             ErrorKind::BadMembers,
-            match refusal {
+            match rejection {
                 BadMembers::NoVoters => "there would be no voter left. Nothing was changed",
                 BadMembers::TwoRoles(_) => {
                     "a node cannot be both a voter and a learner. Nothing was changed"

@@ -130,7 +130,7 @@ impl GroupHandle {
             return Ok(());
         }
         let confirm = async {
-            let _turn = range.confirming.lock().await;
+            let _guard = range.confirming.lock().await;
             if !is_confirmed() {
                 let newest = revision.max(self.local().inbox.progress().revision());
                 range.main.read_settings(RequestContext::NODE, path).await?;

@@ -128,9 +128,9 @@ impl<T> Served<T> {
     }
 
     /// The response that carries this encoded result to another node.
-    pub fn reply(&self, answer: Vec<u8>) -> ForwardedResponse {
+    pub fn reply(&self, result: Vec<u8>) -> ForwardedResponse {
         ForwardedResponse {
-            result: answer.into(),
+            result: result.into(),
             term: self.term,
             revision: self.revision,
             age_ms: self.age_ms,

@@ -37,7 +37,7 @@ impl GroupHandle {
 
     /// Rejects keys that belong to a sibling range, unless the request only touches ones already
     /// stored here.
-    async fn reject_sibling(&self, keys: &Keys, is_set: bool) -> Result<(), ApiError> {
+    async fn reject_sibling(&self, keys: &Keys, is_put: bool) -> Result<(), ApiError> {
         // A merge may have just given these keys to this range.
         self.main().refresh_settings(true).await?;
         let parts = self.sibling_parts(keys);
@@ -45,7 +45,7 @@ impl GroupHandle {
             return Ok(());
         };
         for part in &parts {
-            if !is_set && self.count_keys(part.clone()).await? > 0 {
+            if !is_put && self.count_keys(part.clone()).await? > 0 {
                 return Ok(());
             }
         }

@@ -88,6 +88,7 @@ impl GroupHandle {
             let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, lane));
             self.call(origin, call, ReadQuery::Barrier, envelope, memory)
         };
+        // Revision 1 in a recovered group means that its keys have not been restored yet.
         match result.await? {
             Completion::Written(applied) => match applied.result {
                 CommandResult::Deleted { revision: 1, .. }
