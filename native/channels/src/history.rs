@@ -1,11 +1,11 @@
-//! The last minutes, kept in memory for a page that is opened after something has happened.
+//! The last minutes of a node's events, kept in memory for a web UI that is opened afterwards.
 //!
-//! A node keeps its own; the supervisor of `raftwerk play` keeps those of all nodes, which may have
-//! ended. Record are events that matter and, now and then, the whole state. Keeping something takes
-//! constant time, and nothing is serialised before somebody asks. Each kind has a ring with a limit
-//! in bytes, so that what is frequent never pushes out an election, a leader, a start or a change of
-//! members: [`EVENT_HISTORY_BYTES`] for a node in all. Messages and routine events have their own limit (see
-//! `trace`).
+//! Each node records its own history. The supervisor of `raftwerk play` records that of every node,
+//! because a node may have exited. The history holds significant events and periodic node states.
+//! Recording takes constant time, and nothing is serialized until it is requested. Each kind of
+//! item has its own ring buffer and byte limit, so frequent items never evict an election, a start
+//! or a membership change. The rings share [`EVENT_HISTORY_BYTES`] per node. Messages and routine
+//! events have a separate limit (see `trace`).
 
 mod trace;
 
@@ -21,32 +21,34 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use trace::Trace;
 
-/// Time between two states of the last minute, if nothing of note happens (microseconds).
-const PAUSE: u64 = 2_000_000;
-/// After a turn of events the new state is kept soon.
-const SOON: u64 = 200_000;
-/// After this time only one state in [`MAX_STATE_INTERVAL`] is still kept.
-const FRESH: u64 = 60_000_000;
+/// The interval between recorded node states, in microseconds.
+const STATE_INTERVAL: u64 = 2_000_000;
+/// The shorter interval after a milestone, such as an election.
+const STATE_INTERVAL_AFTER_MILESTONE: u64 = 200_000;
+/// Older states are thinned out to one per [`MAX_STATE_INTERVAL`].
+const RECENT_STATE_AGE: u64 = 60_000_000;
 
-/// What was kept. Times are microseconds of the clock of this process.
+/// One node's recent events and states. Times are microseconds on this process's clock.
 #[derive(Default)]
 pub struct EventHistory {
-    /// Elections, leaders, members, starts and ends.
-    turns: Ring,
-    /// Other events that matter.
+    /// Elections, leader and membership changes, and process starts and exits.
+    milestones: Ring,
+    /// Other significant events.
     details: Ring,
-    /// States of the last minute, and a few of those before.
-    fresh: Ring,
-    old: Ring,
-    /// States from just before a process ended, began or stood still; only a supervisor knows when.
+    /// The node states of the last minute.
+    recent_states: Ring,
+    /// A sample of the earlier states.
+    older_states: Ring,
+    /// States from just before a process exited, started or froze. Only a supervisor records them.
     faults: Ring,
     trace: Trace,
-    /// When the last state was kept.
+    /// When the last state was recorded.
     last_state: Option<u64>,
-    /// There was a turn since.
-    turned: bool,
+    /// Whether a milestone has occurred since that state.
+    has_new_milestone: bool,
 }
 
+/// A queue of records, oldest first, with their total size.
 #[derive(Default)]
 struct Ring {
     items: VecDeque<Record>,
@@ -60,56 +62,61 @@ struct Record {
 }
 
 impl EventHistory {
-    /// Whether it is time to keep the state of the node again.
+    /// Whether the next node state is due to be recorded.
     #[must_use]
     pub fn wants_state(&self, now: u64) -> bool {
-        let pause = if self.turned { SOON } else { PAUSE };
-        self.last_state.is_none_or(|last| now >= last + pause)
+        let interval = if self.has_new_milestone {
+            STATE_INTERVAL_AFTER_MILESTONE
+        } else {
+            STATE_INTERVAL
+        };
+        self.last_state.is_none_or(|last| now >= last + interval)
     }
 
-    /// Keeps a report if it is worth it.
+    /// Records a report in the ring for its kind. A state that is not due yet is dropped.
     pub fn report(&mut self, now: u64, report: &Report) {
-        let keep = || Arc::new(SupervisorEvent::Node(Box::new(report.clone())));
+        let to_item = || Arc::new(SupervisorEvent::Node(Box::new(report.clone())));
         if matches!(&report.kind, ReportKind::Event(view) if is_election(&view.event.kind)) {
             // A replay needs the logs as they were. A node that campaigns forever must not flood the ring.
-            self.turned |= !self.trace.is_in_election();
+            self.has_new_milestone |= !self.trace.is_in_election();
             self.trace.note_election(now);
         }
         match &report.kind {
             ReportKind::View(view) if self.wants_state(now) => {
-                (self.last_state, self.turned) = (Some(now), false);
-                self.fresh.push(now, state_bytes(view), keep());
-                self.grow_old(now);
+                self.last_state = Some(now);
+                self.has_new_milestone = false;
+                self.recent_states.push(now, state_bytes(view), to_item());
+                self.thin_out_states(now);
             }
             ReportKind::Event(event) => match priority(&event.event.kind) {
                 EventPriority::Milestone => {
-                    self.turned = true;
-                    self.turns.push(now, EVENT_BYTES, keep());
-                    self.turns.forget(now, EVENT_HISTORY_BYTES / 2);
+                    self.has_new_milestone = true;
+                    self.milestones.push(now, EVENT_BYTES, to_item());
+                    self.milestones.forget(now, EVENT_HISTORY_BYTES / 2);
                 }
                 EventPriority::Detail => {
-                    self.details.push(now, EVENT_BYTES, keep());
+                    self.details.push(now, EVENT_BYTES, to_item());
                     self.details.forget(now, EVENT_HISTORY_BYTES / 8);
                 }
                 EventPriority::Routine => self.trace.record(now, report),
             },
             ReportKind::Sent { .. } | ReportKind::Received { .. } => self.trace.record(now, report),
             ReportKind::Cuts { .. } => {
-                self.turns.push(now, EVENT_BYTES, keep());
-                self.turns.forget(now, EVENT_HISTORY_BYTES / 2);
+                self.milestones.push(now, EVENT_BYTES, to_item());
+                self.milestones.forget(now, EVENT_HISTORY_BYTES / 2);
             }
             _ => {}
         }
     }
 
-    /// Keeps what a supervisor knows itself: a process, or its connection to a node.
+    /// Records an event that the supervisor observed: a change of a process or of its connection.
     pub fn record(&mut self, now: u64, item: SupervisorEvent) {
-        self.turns.push(now, EVENT_BYTES, Arc::new(item));
-        self.turns.forget(now, EVENT_HISTORY_BYTES / 2);
+        self.milestones.push(now, EVENT_BYTES, Arc::new(item));
+        self.milestones.forget(now, EVENT_HISTORY_BYTES / 2);
     }
 
-    /// Keeps the state that the node had reported last when a fault happened. The other states are
-    /// seconds apart, and logs of different seconds look as if entries were lost.
+    /// Records the node's last reported state when a fault occurs. Periodic states are seconds
+    /// apart, and comparing logs from different seconds would suggest that entries were lost.
     pub fn before_fault(&mut self, reported: u64, report: &Report) {
         if let ReportKind::View(view) = &report.kind {
             let item = SupervisorEvent::Node(Box::new(report.clone()));
@@ -119,18 +126,23 @@ impl EventHistory {
         }
     }
 
-    fn grow_old(&mut self, now: u64) {
-        let limit = now.saturating_sub(FRESH);
-        while self.fresh.items.front().is_some_and(|kept| kept.at < limit)
-            && let Some(kept) = self.fresh.pop()
+    /// Moves expired recent states to the older ring, keeping one per [`MAX_STATE_INTERVAL`].
+    fn thin_out_states(&mut self, now: u64) {
+        let limit = now.saturating_sub(RECENT_STATE_AGE);
+        while self
+            .recent_states
+            .items
+            .front()
+            .is_some_and(|record| record.at < limit)
+            && let Some(record) = self.recent_states.pop()
         {
-            let last = self.old.items.back().map(|last| last.at);
-            if last.is_none_or(|last| kept.at >= last + MAX_STATE_INTERVAL) {
-                self.old.push(kept.at, kept.bytes, kept.item);
+            let last = self.older_states.items.back().map(|last| last.at);
+            if last.is_none_or(|last| record.at >= last + MAX_STATE_INTERVAL) {
+                self.older_states.push(record.at, record.bytes, record.item);
             }
         }
-        self.fresh.forget(now, EVENT_HISTORY_BYTES / 8);
-        self.old.forget(now, EVENT_HISTORY_BYTES / 4);
+        self.recent_states.forget(now, EVENT_HISTORY_BYTES / 8);
+        self.older_states.forget(now, EVENT_HISTORY_BYTES / 4);
     }
 
     /// The items for a response, in no order, with their ages. Messages and routine events are only
@@ -146,10 +158,10 @@ impl EventHistory {
 
     fn items(&self, now: u64) -> Vec<(u64, Arc<SupervisorEvent>)> {
         let rings = [
-            &self.turns,
+            &self.milestones,
             &self.details,
-            &self.old,
-            &self.fresh,
+            &self.older_states,
+            &self.recent_states,
             &self.faults,
         ];
         let all = rings.into_iter().flat_map(|ring| &ring.items);
@@ -158,6 +170,7 @@ impl EventHistory {
 }
 
 impl Record {
+    /// The item with its age in microseconds.
     fn aged(&self, now: u64) -> (u64, Arc<SupervisorEvent>) {
         (now.saturating_sub(self.at), Arc::clone(&self.item))
     }
@@ -170,35 +183,37 @@ impl Ring {
     }
 
     fn pop(&mut self) -> Option<Record> {
-        let kept = self.items.pop_front()?;
-        self.bytes -= kept.bytes;
-        Some(kept)
+        let record = self.items.pop_front()?;
+        self.bytes -= record.bytes;
+        Some(record)
     }
 
-    /// Drops what is too old, and the oldest while there is more than these bytes. What was last
-    /// before the limit still held after it, and stays.
-    fn forget(&mut self, now: u64, most: usize) {
+    /// Evicts records that are older than the history window, and the oldest records while the ring
+    /// exceeds `max_bytes`. The last record before the window stays, because it describes the state
+    /// at the window's start.
+    fn forget(&mut self, now: u64, max_bytes: usize) {
         let limit = now.saturating_sub(HISTORY_WINDOW);
         while let Some(next) = self.items.get(1)
-            && (next.at <= limit || self.bytes > most)
+            && (next.at <= limit || self.bytes > max_bytes)
         {
             self.pop();
         }
     }
 }
 
-/// The moment from which the ages in an answer count, on both clocks. Links name moments by their
-/// date, so every answer must give an event the same one, however long it takes to collect.
+/// The instant from which the ages in a response count, on the monotonic and the wall clock. Shared
+/// URLs refer to events by wall-clock time, so every response must give an event the same time,
+/// however long it takes to collect.
 #[derive(Clone, Copy, Debug)]
 pub struct Timestamp {
-    /// Microseconds of the clock of this process.
+    /// Microseconds on this process's monotonic clock.
     pub clock: u64,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub date: u64,
 }
 
 impl Timestamp {
-    /// The end of the present millisecond.
+    /// The current time, rounded up to the next millisecond.
     #[must_use]
     pub fn now() -> Timestamp {
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -210,7 +225,7 @@ impl Timestamp {
     }
 }
 
-/// Puts items in order, the oldest first.
+/// Converts `(age, item)` pairs to recording items, oldest first.
 #[must_use]
 pub fn sort_by_time(items: Vec<(u64, Arc<SupervisorEvent>)>) -> Vec<RecordingItem> {
     let owned = |(age, item)| RecordingItem {
@@ -222,10 +237,10 @@ pub fn sort_by_time(items: Vec<(u64, Arc<SupervisorEvent>)>) -> Vec<RecordingIte
     items
 }
 
-/// Bytes of an event, about: the lists in it are as long as the cluster is large.
+/// The approximate size of an event. The constant allows for its lists of nodes.
 const EVENT_BYTES: usize = size_of::<Record>() + size_of::<Report>() + size_of::<EventView>() + 128;
 
-/// Bytes of a state, about.
+/// The approximate size of a node state.
 fn state_bytes(view: &NodeView) -> usize {
     let entries = view.log.entries.iter();
     let entries = entries.map(|entry| size_of_val(entry) + entry.kind.len() + entry.text.len());

@@ -174,7 +174,7 @@ pub struct Inbox {
 
 #[derive(Debug, Default)]
 struct Queues {
-    urgent: VecDeque<PriorityEvent>,
+    events: VecDeque<PriorityEvent>,
     messages: usize,
     message_bytes: u64,
     queries: usize,
@@ -222,7 +222,7 @@ impl Inbox {
         }
         queues.messages += 1;
         queues.message_bytes += bytes;
-        queues.urgent.push_back(PriorityEvent::Message(frame));
+        queues.events.push_back(PriorityEvent::Message(frame));
         drop(queues);
         self.wake_loop();
         Ok(())
@@ -238,7 +238,7 @@ impl Inbox {
             return;
         }
         queues.queries += usize::from(is_query);
-        queues.urgent.push_back(event);
+        queues.events.push_back(event);
         drop(queues);
         self.wake_loop();
     }
@@ -246,6 +246,7 @@ impl Inbox {
     /// Enqueues a request if that is possible without waiting. Otherwise returns it.
     pub fn try_request(&self, request: Submission) -> Option<Box<Submission>> {
         // A large request at the head of the queue must not hold up small ones.
+        // `waiting` becomes `None` once the request is in the queue.
         let is_small = request.bytes() <= raftwerk_net::limits::BUDGET_SMALL as u64;
         let mut waiting = Some(request);
         if is_small || self.queue_head.try_lock().is_ok() {
@@ -318,7 +319,7 @@ impl Inbox {
         queues.messages = 0;
         queues.message_bytes = 0;
         queues.queries = 0;
-        let urgent = std::mem::take(&mut queues.urgent);
+        let events = std::mem::take(&mut queues.events);
         let count = queues.requests.len().min(REQUESTS_PER_ITERATION);
         let requests: VecDeque<Submission> = queues.requests.drain(..count).collect();
         let bytes: u64 = requests.iter().map(Submission::bytes).sum();
@@ -326,10 +327,7 @@ impl Inbox {
         self.has_input.store(!queues.requests.is_empty(), SeqCst);
         drop(queues);
         self.drained.notify_one();
-        Batch {
-            events: urgent,
-            requests,
-        }
+        Batch { events, requests }
     }
 
     /// Drops queued input, and rejects all further input.
@@ -357,6 +355,7 @@ impl Inbox {
 #[must_use]
 pub fn message_bytes(message: &Message) -> u64 {
     match &message.body {
+        // 64 bytes approximate a message without its entries.
         Body::Append { entries, .. } => 64 + entries.iter().map(Entry::size).sum::<u64>(),
         _ => 64,
     }
@@ -378,6 +377,7 @@ mod tests {
         let write = |bytes| inbox.request_when_ready(submission(bytes));
         let large = INBOX_REQUEST_BYTES / 2;
         assert_eq!(write(large).await, Ok(()));
+        // The second large write does not fit until `take` dequeues the first.
         let taken = async { inbox.take().requests.len() };
         let results = tokio::join!(biased; write(large), write(20_000), taken);
         assert_eq!(

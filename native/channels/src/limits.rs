@@ -8,17 +8,17 @@ pub(crate) const INBOX_MESSAGES: usize = 4_096;
 /// Bytes of entries in those messages.
 pub(crate) const INBOX_MESSAGE_BYTES: u64 = 32 << 20;
 
-/// Client requests that are queued for the loop; further ones wait for room.
+/// Client requests that are queued for the loop. Further ones wait.
 pub(crate) const INBOX_REQUESTS: usize = 4_096;
 
 /// Bytes of commands in those requests.
 pub(crate) const INBOX_REQUEST_BYTES: u64 = 32 << 20;
 
-/// Questions of probes and pages (state, health) that wait for the loop; further ones get the same
-/// error as from a node that does not respond.
+/// Status and health queries that are queued for the loop. Further ones fail as if the node were
+/// unresponsive.
 pub(crate) const INBOX_QUERIES: usize = 1_024;
 
-/// Client requests per loop iteration, which bounds the delay for peer messages (trap C9).
+/// Client requests per loop iteration, which bounds the delay for peer messages.
 pub(crate) const REQUESTS_PER_ITERATION: usize = 512;
 
 /// Items of the observe stream that are kept for subscribers that reconnect.
@@ -34,10 +34,10 @@ pub(crate) const OBSERVE_BATCH: usize = 256;
 /// without a gap.
 pub(crate) const OBSERVE_LINGER: Duration = Duration::from_secs(10);
 
-/// A node keeps what happened for this long (microseconds), for pages that are opened later.
+/// How long a node retains its event history, in microseconds.
 pub const HISTORY_WINDOW: u64 = 600_000_000;
 
-/// Bytes of that in memory, about.
+/// The approximate memory limit for that history.
 pub const EVENT_HISTORY_BYTES: usize = 4 << 20;
 
 /// Memory for one node's messages and routine events, which replays need.
@@ -46,5 +46,5 @@ pub(crate) const TRACE_BYTES: usize = 2 << 20;
 /// Messages and routine events that are recorded without sampling after each step of an election.
 pub const ELECTION_ITEMS: usize = 300;
 
-/// Bytes of events that a watch takes from the store at a time, and one event more.
+/// Bytes of events that a watch reads from the store at a time. The last event may exceed it.
 pub(crate) const WATCH_UPDATE_BYTES: usize = 8 << 10;

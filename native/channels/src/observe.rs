@@ -1,13 +1,12 @@
-//! The observe stream of a node: a ring of numbered items, and the newest view.
+//! The observe stream of a node: a ring buffer of numbered items, and the latest view.
 //!
-//! A producer pushes an item and goes on. Subscribers read from the ring at their own pace, each
-//! from the number that it has reached. A subscriber that falls behind the ring is dropped by its
-//! own task (see `observe` in `raftwerk_api`). So no subscriber can slow the node down (trap D11), and none
-//! needs a queue of its own.
+//! Producers never wait. Each subscriber reads the ring at its own pace, from the last number that
+//! it has seen. One that falls behind the ring is disconnected by its own task (see `observe` in
+//! `raftwerk_api`). So no subscriber can slow the node down, and none needs a queue of its own.
 //!
-//! Items are made only while there are subscribers, and a little longer, so that one that
-//! reconnects has no gap. For those who come later, the node always keeps the little that matters
-//! (see `past`).
+//! Items are produced only while there are subscribers, and briefly afterwards, so that a
+//! reconnecting subscriber sees no gap. For later subscribers, the node always records significant
+//! events (see `history`).
 
 use crate::clock;
 use crate::history::EventHistory;
@@ -21,19 +20,19 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
-/// The ring and its subscribers.
+/// A replica's observe stream and event history.
 pub struct Observer {
     node: u64,
     boot: u64,
     ring: Mutex<Ring>,
-    past: Mutex<EventHistory>,
-    keeps_past: bool,
-    /// Number of the newest item, announced once per turn.
+    history: Mutex<EventHistory>,
+    records_history: bool,
+    /// The number of the newest item, announced once per loop iteration.
     head: watch::Sender<u64>,
     view: watch::Sender<Option<Arc<Report>>>,
     subscribers: AtomicU64,
-    /// When the last subscriber left, in microseconds of the node's clock; 0: never.
-    left: AtomicU64,
+    /// When the last subscriber left, in microseconds on the node's clock, or 0.
+    last_unsubscribe: AtomicU64,
     metrics: Arc<Metrics>,
 }
 
@@ -43,12 +42,12 @@ struct Ring {
     newest: u64,
 }
 
-/// The items that follow a number.
+/// The result of [`Observer::after`].
 #[derive(Debug, PartialEq)]
 pub enum ItemsAfter {
-    /// These follow directly; empty when there is nothing new.
+    /// The next items. Empty if there is nothing new.
     Items(Vec<Arc<Report>>),
-    /// The first of these is not the next one: those before it are no longer kept.
+    /// The next items have already been evicted.
     Gap {
         /// First number missing.
         from: u64,
@@ -67,7 +66,7 @@ pub struct Subscription {
 }
 
 impl Observer {
-    /// An empty ring. `boot` identifies this life of the node.
+    /// Creates an empty stream. `boot` identifies this run of the process.
     #[must_use]
     pub fn new(node: u64, boot: u64, metrics: Arc<Metrics>) -> Observer {
         Observer {
@@ -77,26 +76,26 @@ impl Observer {
                 items: VecDeque::new(),
                 newest: 0,
             }),
-            past: Mutex::default(),
-            keeps_past: true,
+            history: Mutex::default(),
+            records_history: true,
             head: watch::Sender::new(0),
             view: watch::Sender::new(None),
             subscribers: AtomicU64::new(0),
-            left: AtomicU64::new(0),
+            last_unsubscribe: AtomicU64::new(0),
             metrics,
         }
     }
 
-    /// Keeps nothing for those who come later: a node may have many ranges.
+    /// Disables the event history, which would use too much memory on a node with many ranges.
     #[must_use]
     pub fn without_history(self) -> Observer {
         Observer {
-            keeps_past: false,
+            records_history: false,
             ..self
         }
     }
 
-    /// The number of this life of the process.
+    /// The boot ID of this process.
     #[must_use]
     pub fn boot(&self) -> u64 {
         self.boot
@@ -108,14 +107,15 @@ impl Observer {
         if self.subscribers.load(SeqCst) > 0 {
             return true;
         }
-        let left = self.left.load(SeqCst);
-        let soon = u128::from(now.since(Time(left)).0) < OBSERVE_LINGER.as_micros();
-        if left > 0 && !soon {
-            // No subscriber came back for the items.
-            self.left.store(0, SeqCst);
+        let last_unsubscribe = self.last_unsubscribe.load(SeqCst);
+        let is_lingering =
+            u128::from(now.since(Time(last_unsubscribe)).0) < OBSERVE_LINGER.as_micros();
+        if last_unsubscribe > 0 && !is_lingering {
+            // No subscriber has reconnected, so free the items.
+            self.last_unsubscribe.store(0, SeqCst);
             self.ring().items = VecDeque::new();
         }
-        left > 0 && soon
+        last_unsubscribe > 0 && is_lingering
     }
 
     /// Adds an item; `kind` is given its number, which is returned. Call [`Observer::announce`]
@@ -126,7 +126,7 @@ impl Observer {
 
     /// Does both [`Observer::push`] and [`Observer::record`].
     pub fn push_and_keep(&self, kind: impl FnOnce(u64) -> ReportKind) {
-        self.keep_report(&self.append(kind));
+        self.add_to_history(&self.append(kind));
     }
 
     fn append(&self, kind: impl FnOnce(u64) -> ReportKind) -> Arc<Report> {
@@ -141,30 +141,30 @@ impl Observer {
         item
     }
 
-    /// Keeps a report for those who come later, if it is worth it.
+    /// Adds a report to the event history, if it is significant.
     pub fn record(&self, kind: ReportKind) {
-        self.keep_report(&self.report(0, kind));
+        self.add_to_history(&self.report(0, kind));
     }
 
-    fn keep_report(&self, report: &Report) {
-        if self.keeps_past {
-            self.past().report(report.clock, report);
+    fn add_to_history(&self, report: &Report) {
+        if self.records_history {
+            self.lock_history().report(report.clock, report);
         }
     }
 
-    /// Whether it is time to keep the state of the node again.
+    /// Whether the next node state is due for the event history.
     #[must_use]
     pub fn wants_state(&self, now: Time) -> bool {
-        self.keeps_past && self.past().wants_state(now.0)
+        self.records_history && self.lock_history().wants_state(now.0)
     }
 
-    /// What was kept in the last minutes, in no order, with its age in microseconds.
+    /// The unordered items of the event history, each with its age in microseconds.
     #[must_use]
     pub fn history(&self, now: u64, window: Option<Window>) -> Vec<(u64, Arc<SupervisorEvent>)> {
-        self.past().select(now, window)
+        self.lock_history().select(now, window)
     }
 
-    /// Adds an item and announces it, if anybody watches: for those outside the loop.
+    /// Adds and announces an item if there are subscribers. For callers outside the event loop.
     pub fn push_now(&self, kind: ReportKind) {
         if self.is_observed(clock::now()) {
             self.push(|_| kind);
@@ -184,7 +184,7 @@ impl Observer {
         self.view.send_replace(Some(Arc::new(self.report(0, view))));
     }
 
-    /// An item with the envelope of this node.
+    /// Wraps an item with this node's ID, boot ID and clock.
     #[must_use]
     pub fn report(&self, number: u64, kind: ReportKind) -> Report {
         Report {
@@ -206,8 +206,8 @@ impl Observer {
     #[must_use]
     pub fn after(&self, number: u64) -> ItemsAfter {
         let ring = self.ring();
-        let kept = ring.items.len() as u64;
-        let first = ring.newest - kept + 1;
+        let retained = ring.items.len() as u64;
+        let first = ring.newest - retained + 1;
         if number >= ring.newest {
             return ItemsAfter::Items(Vec::new());
         }
@@ -234,12 +234,14 @@ impl Observer {
         let count = self.subscribers.fetch_add(1, SeqCst) + 1;
         self.metrics.observers.set(count);
         let observer = Arc::clone(self);
-        let (head, view) = (self.head.subscribe(), self.view.subscribe());
+        let head = self.head.subscribe();
+        let view = self.view.subscribe();
         let subscription = Subscription {
             observer,
             head,
             view,
         };
+        // Above the limit, dropping the subscription undoes the increment.
         (count <= OBSERVE_SUBSCRIBERS as u64).then_some(subscription)
     }
 
@@ -247,15 +249,17 @@ impl Observer {
         self.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn past(&self) -> MutexGuard<'_, EventHistory> {
-        self.past.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_history(&self) -> MutexGuard<'_, EventHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
         let observer = &self.observer;
-        observer.left.store(clock::now().0.max(1), SeqCst);
+        observer
+            .last_unsubscribe
+            .store(clock::now().0.max(1), SeqCst);
         let before = observer.subscribers.fetch_sub(1, SeqCst);
         observer.metrics.observers.set(before - 1);
     }
@@ -270,35 +274,35 @@ mod tests {
     }
 
     #[test]
-    fn the_ring_is_bounded_and_gaps_are_told() {
+    fn ring_is_bounded_and_reports_gaps() {
         let observer = Arc::new(Observer::new(1, 9, Arc::default()));
         assert_eq!(observer.after(0), ItemsAfter::Items(Vec::new()));
-        let kept = OBSERVE_RETAINED_ITEMS as u64;
-        for n in 1..=kept + 10 {
+        let retained = OBSERVE_RETAINED_ITEMS as u64;
+        for n in 1..=retained + 10 {
             assert_eq!(observer.push(kind), n);
         }
         assert_eq!(observer.after(0), ItemsAfter::Gap { from: 1, to: 10 });
         let ItemsAfter::Items(items) = observer.after(10) else {
-            panic!("they are kept")
+            panic!("the items should be retained")
         };
         assert_eq!(
             (items.len(), items[0].number, items[0].boot),
             (OBSERVE_BATCH, 11, 9)
         );
-        let ItemsAfter::Items(items) = observer.after(kept + 9) else {
-            panic!("they are kept")
+        let ItemsAfter::Items(items) = observer.after(retained + 9) else {
+            panic!("the items should be retained")
         };
-        assert_eq!((items.len(), items[0].number), (1, kept + 10));
-        assert_eq!(observer.after(kept + 10), ItemsAfter::Items(Vec::new()));
+        assert_eq!((items.len(), items[0].number), (1, retained + 10));
+        assert_eq!(observer.after(retained + 10), ItemsAfter::Items(Vec::new()));
         assert_eq!(observer.after(u64::MAX), ItemsAfter::Items(Vec::new()));
     }
 
     #[test]
-    fn it_is_wanted_while_somebody_watches_and_a_little_longer() {
+    fn stays_observed_briefly_after_the_last_subscriber() {
         let observer = Arc::new(Observer::new(1, 9, Arc::default()));
         assert!(!observer.is_observed(clock::now()));
         let subscriptions: Vec<_> = (0..OBSERVE_SUBSCRIBERS)
-            .map(|_| observer.subscribe().expect("room"))
+            .map(|_| observer.subscribe().expect("below the subscriber limit"))
             .collect();
         assert!(observer.subscribe().is_none());
         assert!(observer.is_observed(clock::now()));
@@ -308,6 +312,7 @@ mod tests {
         observer.push(kind);
         assert!(observer.is_observed(now));
         assert!(matches!(observer.after(0), ItemsAfter::Items(items) if items.len() == 1));
+        // After the linger time, the items are freed.
         assert!(!observer.is_observed(now + raftwerk_core::Span(11_000_000)));
         assert_eq!(observer.after(0), ItemsAfter::Gap { from: 1, to: 1 });
     }

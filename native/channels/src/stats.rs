@@ -14,19 +14,19 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// What a node has done since its last [`Sample`], which resets it.
+/// A node's activity since its last [`Sample`]. Taking a sample resets it.
 #[derive(Debug, Default)]
 pub struct Activity {
-    /// Requests of clients that were answered.
+    /// Latencies of successful client requests.
     pub requests: Timer,
-    /// Those that failed.
+    /// The number of failed client requests.
     pub failed: AtomicU64,
-    /// Syncs of the log.
+    /// WAL fsync latencies.
     pub syncs: Timer,
 }
 
 impl Activity {
-    /// Counts one request of a client about keys or leases.
+    /// Records a client request for keys or leases.
     pub fn record_request(&self, took: Duration, failed: bool) {
         if failed {
             self.failed.fetch_add(1, Relaxed);
@@ -36,7 +36,7 @@ impl Activity {
     }
 }
 
-/// Counts and times something until it is taken.
+/// Accumulates durations between two samples.
 #[derive(Debug, Default)]
 pub struct Timer {
     count: AtomicU64,
@@ -45,10 +45,10 @@ pub struct Timer {
     histogram: Histogram,
 }
 
-/// What a [`Timer`] has counted; times are microseconds.
+/// The durations that a [`Timer`] has accumulated, in microseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
-    /// How many.
+    /// The number of durations.
     pub count: u64,
     /// Their sum.
     pub micros: u64,
@@ -60,7 +60,7 @@ pub struct Times {
 }
 
 impl Timer {
-    /// Counts one.
+    /// Records a duration.
     pub fn add(&self, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         self.count.fetch_add(1, Relaxed);
@@ -69,7 +69,7 @@ impl Timer {
         self.histogram.add(micros);
     }
 
-    /// What was counted since the last call.
+    /// Returns the accumulated durations, and resets the timer.
     pub fn take(&self) -> Times {
         Times {
             count: self.count.swap(0, Relaxed),
@@ -102,25 +102,25 @@ impl Times {
     }
 }
 
-/// One second of one node.
+/// One node's activity during one second.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Sample {
     /// The node.
     pub node: u64,
-    /// When it began, in seconds since 1970 by the clock of whoever keeps it.
+    /// The start of the second, as Unix time on the clock of the node that holds the sample.
     pub at: u64,
-    /// Requests of clients that were answered.
+    /// Latencies of successful client requests.
     pub requests: Times,
-    /// Those that failed.
+    /// The number of failed client requests.
     pub failed: u64,
-    /// Syncs of the log.
+    /// WAL fsync latencies.
     pub syncs: Times,
     /// `main`, and the replicas on the node.
     pub groups: Vec<GroupSample>,
 }
 
-/// One second of one replica.
+/// One replica's activity during one second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupSample {
@@ -141,18 +141,19 @@ pub struct GroupSample {
 pub struct History(VecDeque<Sample>);
 
 impl History {
-    /// Keeps a sample. It replaces those that are not older: a clock may have been set back.
+    /// Adds a sample. It replaces any that are not older, because the clock may have been set back.
     pub fn push(&mut self, sample: Sample) {
-        let (kept, oldest) = (&mut self.0, sample.at.saturating_sub(HISTORY_SECONDS));
-        while kept.pop_back_if(|last| last.at >= sample.at).is_some() {}
-        while kept.pop_front_if(|first| first.at < oldest).is_some() {}
-        kept.push_back(sample);
+        let samples = &mut self.0;
+        let oldest = sample.at.saturating_sub(HISTORY_SECONDS);
+        while samples.pop_back_if(|last| last.at >= sample.at).is_some() {}
+        while samples.pop_front_if(|first| first.at < oldest).is_some() {}
+        samples.push_back(sample);
     }
 
     /// The samples from this second on.
     #[must_use]
     pub fn since(&self, first: u64) -> Vec<Sample> {
-        let newer = self.0.iter().rev().take_while(|one| one.at >= first);
+        let newer = self.0.iter().rev().take_while(|sample| sample.at >= first);
         newer.cloned().collect()
     }
 }
@@ -170,38 +171,42 @@ pub fn by_second(samples: Vec<Sample>) -> BTreeMap<u64, Vec<Sample>> {
     all
 }
 
-/// One second of each group, from that of its replicas. The median leaves out a replica that is catching up.
+/// Combines the replicas' samples for one second into one sample per group. Writes use the median,
+/// which ignores a replica that is catching up.
 #[must_use]
 pub fn groups(second: &[Sample]) -> Vec<GroupSample> {
-    let mut all: Vec<&GroupSample> = second.iter().flat_map(|one| &one.groups).collect();
+    let mut all: Vec<&GroupSample> = second.iter().flat_map(|sample| &sample.groups).collect();
     all.sort_by_key(|replica| replica.group);
     let group = |replicas: &[&GroupSample]| {
-        let numbers = |of: fn(&GroupSample) -> u64| replicas.iter().map(move |one| of(one));
-        let mut writes: Vec<u64> = numbers(|one| one.writes).collect();
+        let numbers =
+            |field: fn(&GroupSample) -> u64| replicas.iter().map(move |sample| field(sample));
+        let mut writes: Vec<u64> = numbers(|sample| sample.writes).collect();
         writes.sort_unstable();
         GroupSample {
             group: replicas[0].group,
-            keys: numbers(|one| one.keys).max().unwrap_or(0),
-            bytes: numbers(|one| one.bytes).max().unwrap_or(0),
+            keys: numbers(|sample| sample.keys).max().unwrap_or(0),
+            bytes: numbers(|sample| sample.bytes).max().unwrap_or(0),
             writes: writes[(writes.len() - 1) / 2],
-            reads: total(numbers(|one| one.reads)),
+            reads: total(numbers(|sample| sample.reads)),
         }
     };
     all.chunk_by(|a, b| a.group == b.group).map(group).collect()
 }
 
-/// The seconds of the whole cluster.
+/// Sums the samples of all nodes into one cluster-wide sample per second.
 #[must_use]
 pub fn seconds(samples: &BTreeMap<u64, Vec<Sample>>) -> Vec<MetricsSample> {
     let second = |(at, all): (&u64, &Vec<Sample>)| {
-        let times =
-            |of: fn(&Sample) -> &Times| all.iter().map(of).fold(Times::default(), Times::plus);
-        let (requests, syncs) = (times(|one| &one.requests), times(|one| &one.syncs));
+        let times = |field: fn(&Sample) -> &Times| {
+            all.iter().map(field).fold(Times::default(), Times::plus)
+        };
+        let requests = times(|sample| &sample.requests);
+        let syncs = times(|sample| &sample.syncs);
         let groups = groups(all);
         MetricsSample {
             at: *at,
             requests: requests.count,
-            failed: total(all.iter().map(|one| one.failed)),
+            failed: total(all.iter().map(|sample| sample.failed)),
             latency: requests.mean_and_longest(),
             sync: syncs.mean_and_longest(),
             latency_percentiles: requests.percentiles(),
@@ -212,7 +217,7 @@ pub fn seconds(samples: &BTreeMap<u64, Vec<Sample>>) -> Vec<MetricsSample> {
     samples.iter().map(second).collect()
 }
 
-/// A sum of numbers that other nodes have sent.
+/// A saturating sum, because the numbers come from other nodes.
 pub fn total(numbers: impl Iterator<Item = u64>) -> u64 {
     numbers.fold(0, u64::saturating_add)
 }
@@ -242,7 +247,8 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_counts_once_and_means_are_weighted() {
+    fn duplicates_count_once_and_means_are_weighted() {
+        // The arguments are the node, the second, (requests, total microseconds) and the writes.
         let leader = sample(1, 7, (30, 3_000), 50);
         let catching_up = sample(3, 7, (0, 0), 9_000);
         let all = vec![
@@ -275,7 +281,7 @@ mod tests {
         for at in [5, 6, 7, 6] {
             history.push(sample(1, at, (0, 0), 0));
         }
-        let kept: Vec<u64> = history.since(0).iter().map(|one| one.at).collect();
-        assert_eq!(kept, [6, 5]);
+        let samples: Vec<u64> = history.since(0).iter().map(|sample| sample.at).collect();
+        assert_eq!(samples, [6, 5]);
     }
 }

@@ -81,6 +81,7 @@ impl Watcher {
             let store = self.registry.lock().source(self.id, &mut self.watch);
             let update = self.watch.read(&store, WATCH_UPDATE_BYTES)?;
             drop(store);
+            // If the store has changed since the read, the registry refuses to wait, so read again.
             if update.is_some() || self.registry.lock().wait(self.id, &self.watch) {
                 return Ok(update);
             }

@@ -47,8 +47,8 @@ fn state(now: u64) -> Report {
 }
 
 /// The terms in which the node became leader, according to the retained history.
-fn leader_terms(past: &EventHistory, now: u64) -> Vec<u64> {
-    let items = sort_by_time(past.items(now));
+fn leader_terms(history: &EventHistory, now: u64) -> Vec<u64> {
+    let items = sort_by_time(history.items(now));
     let event = |item: &RecordingItem| match &item.item {
         SupervisorEvent::Node(report) => match &report.kind {
             ReportKind::Event(event) => Some(event.event.clone()),
@@ -64,59 +64,71 @@ fn leader_terms(past: &EventHistory, now: u64) -> Vec<u64> {
 
 #[test]
 fn busy_node_stays_in_budget_and_keeps_recent_elections() {
-    let mut past = EventHistory::default();
+    let mut history = EventHistory::default();
+    // Simulate one hour at 20 ticks per second.
     for tick in 0..20 * 3_600 {
         let now = tick * SECOND / 20;
-        past.report(now, &state(now));
+        history.report(now, &state(now));
         // A partitioned node's election timer fires constantly.
-        let last = Kind::ElectionTimedOut {
+        let timed_out = Kind::ElectionTimedOut {
             waited: Span(1),
             leader: None,
         };
-        past.report(now, &event(1, last));
+        history.report(now, &event(1, timed_out));
         // The node wins an election every 30 seconds.
         if tick % 600 == 0 {
             let votes = Vec::new();
-            past.report(now, &event(tick / 600, Kind::BecameLeader { votes }));
+            history.report(now, &event(tick / 600, Kind::BecameLeader { votes }));
         }
     }
     let now = 3_600 * SECOND;
-    assert_eq!(leader_terms(&past, now), (99..120).collect::<Vec<u64>>());
-    let rings = [&past.turns, &past.details, &past.fresh, &past.old];
+    // The ten-minute window holds 20 elections, and the last one before it is retained too.
+    assert_eq!(leader_terms(&history, now), (99..120).collect::<Vec<u64>>());
+    let rings = [
+        &history.milestones,
+        &history.details,
+        &history.recent_states,
+        &history.older_states,
+    ];
     let bytes: usize = rings.iter().map(|ring| ring.bytes).sum();
     assert!(bytes <= EVENT_HISTORY_BYTES, "{bytes}");
     for ring in rings {
-        let counted: usize = ring.items.iter().map(|kept| kept.bytes).sum();
+        let counted: usize = ring.items.iter().map(|record| record.bytes).sum();
         assert_eq!(counted, ring.bytes);
     }
     // State samples cover the whole window without large gaps.
-    let mut states: Vec<u64> = past.old.items.iter().map(|kept| kept.at).collect();
-    states.extend(past.fresh.items.iter().map(|kept| kept.at));
+    let mut states: Vec<u64> = history
+        .older_states
+        .items
+        .iter()
+        .map(|record| record.at)
+        .collect();
+    states.extend(history.recent_states.items.iter().map(|record| record.at));
     assert!(states[0] <= now - HISTORY_WINDOW + 2 * MAX_STATE_INTERVAL);
-    let far = |pair: &[u64]| pair[1] - pair[0] > MAX_STATE_INTERVAL + PAUSE;
-    assert!(!states.windows(2).any(far), "{states:?}");
+    let has_gap = |pair: &[u64]| pair[1] - pair[0] > MAX_STATE_INTERVAL + STATE_INTERVAL;
+    assert!(!states.windows(2).any(has_gap), "{states:?}");
 }
 
 #[test]
 fn state_is_sampled_sooner_after_a_change() {
-    let mut past = EventHistory::default();
-    past.report(0, &state(0));
-    assert!(!past.wants_state(SECOND));
-    past.report(SECOND, &event(1, Kind::BecameLeader { votes: Vec::new() }));
-    assert!(past.wants_state(SECOND));
-    past.report(SECOND, &state(1));
-    assert!(!past.wants_state(2 * SECOND) && past.wants_state(3 * SECOND));
+    let mut history = EventHistory::default();
+    history.report(0, &state(0));
+    assert!(!history.wants_state(SECOND));
+    history.report(SECOND, &event(1, Kind::BecameLeader { votes: Vec::new() }));
+    assert!(history.wants_state(SECOND));
+    history.report(SECOND, &state(1));
+    assert!(!history.wants_state(2 * SECOND) && history.wants_state(3 * SECOND));
 }
 
 #[test]
 fn keeps_last_item_before_the_window() {
-    let mut past = EventHistory::default();
+    let mut history = EventHistory::default();
     let stream = |connected| SupervisorEvent::Stream { node: 1, connected };
-    past.record(0, stream(true));
-    past.record(SECOND, stream(false));
-    past.record(HISTORY_WINDOW + 9 * SECOND, stream(true));
-    let kept = sort_by_time(past.items(HISTORY_WINDOW + 9 * SECOND));
-    let ages: Vec<u64> = kept.iter().map(|item| item.age).collect();
+    history.record(0, stream(true));
+    history.record(SECOND, stream(false));
+    history.record(HISTORY_WINDOW + 9 * SECOND, stream(true));
+    let items = sort_by_time(history.items(HISTORY_WINDOW + 9 * SECOND));
+    let ages: Vec<u64> = items.iter().map(|item| item.age).collect();
     assert_eq!(ages, [HISTORY_WINDOW + 8 * SECOND, 0]);
-    assert_eq!(kept[0].item, stream(false));
+    assert_eq!(items[0].item, stream(false));
 }

@@ -1,14 +1,14 @@
 //! Messages and routine events, for replays.
 //!
-//! They are far more frequent than anything else, so they pass through a ring that lasts for seconds.
-//! Those around an election go to a second ring, which other traffic cannot overwrite.
+//! They are far more frequent than other events, so they pass through a ring that holds only a few
+//! seconds. Those around an election go to a second ring, which other traffic cannot overwrite.
 
 use super::{EVENT_BYTES, Record, Ring};
 use crate::limits::{ELECTION_ITEMS, TRACE_BYTES};
 use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use std::sync::Arc;
 
-/// How much of the time before an election is kept with it, in microseconds.
+/// How much traffic from before an election is retained with it, in microseconds.
 const LEAD_IN: u64 = 1_500_000;
 
 #[derive(Default)]
@@ -24,7 +24,8 @@ impl Trace {
         self.election_items > 0
     }
 
-    /// Keeps the latest items, and the next [`ELECTION_ITEMS`], with the elections.
+    /// Moves the latest items to the election ring, and sends the next [`ELECTION_ITEMS`] there
+    /// too.
     pub fn note_election(&mut self, now: u64) {
         self.election_items = ELECTION_ITEMS;
         let recent = &mut self.recent;
@@ -78,7 +79,8 @@ mod tests {
                 boot: 1,
             },
         };
-        let (mut trace, election) = (Trace::default(), 50_000);
+        let mut trace = Trace::default();
+        let election = 50_000;
         for now in 0..100_000 {
             if now == election {
                 trace.note_election(now);

@@ -82,8 +82,8 @@ fn labels(path: &str) -> Labels {
 
 impl Metrics {
     /// Counts the puts and deletes of an entry that created a revision.
-    pub fn count_changes(&self, answer: &CommandResult) {
-        let counter = match answer {
+    pub fn count_changes(&self, result: &CommandResult) {
+        let counter = match result {
             CommandResult::Put { .. }
             | CommandResult::Compared {
                 current: Some(_), ..
@@ -96,8 +96,8 @@ impl Metrics {
     }
 
     fn count_operations(&self, answers: &[OperationResult]) {
-        for answer in answers {
-            match answer {
+        for result in answers {
+            match result {
                 OperationResult::Put { .. } => _ = self.puts.inc(),
                 OperationResult::Deleted { count: 1.., .. } => _ = self.deletes.inc(),
                 OperationResult::Transaction { answers, .. } => self.count_operations(answers),

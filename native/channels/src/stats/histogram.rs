@@ -22,6 +22,7 @@ impl Default for Histogram {
 impl Histogram {
     pub fn add(&self, micros: u64) {
         let micros = micros.clamp(4, u32::MAX.into());
+        // The highest set bit selects the power of two, and the next two bits its quarter.
         let power = micros.ilog2();
         let quarter = (micros >> (power - 2)) & 3;
         self.0[4 * power as usize + quarter as usize].fetch_add(1, Relaxed);
@@ -53,6 +54,8 @@ impl Buckets {
         let mut remaining = total.saturating_mul(percent).div_ceil(100);
         for (bucket, count) in self.0.range(..BUCKETS) {
             if *count >= remaining {
+                // The middles of the four quarters are 9/8, 11/8, 13/8 and 15/8 of the power of
+                // two.
                 let eighths = 9 + 2 * u64::from(bucket % 4);
                 return (eighths << (bucket / 4)) / 8;
             }
@@ -68,7 +71,8 @@ mod tests {
 
     #[test]
     fn percentiles_cover_all_nodes() {
-        let (fast, slow) = (Histogram::default(), Histogram::default());
+        let fast = Histogram::default();
+        let slow = Histogram::default();
         (0..98).for_each(|_| fast.add(1_000));
         (0..2).for_each(|_| slow.add(80_000));
         let sum = fast.take().plus(&slow.take());
