@@ -69,6 +69,7 @@ impl Disk {
         let (mut identity, mut wal, torn) = open_log(options, stored, expected, &dir)?;
         let others = OtherNodes {
             me: NodeId(options.id),
+            // Decides whether another node could repair a corrupt log.
             recorded_membership: dir.members(),
             has_peer_addresses: urls.len() > 1,
         };
@@ -159,16 +160,16 @@ fn open_log(
 ) -> Result<(Identity, Wal<DirFiles>, Option<TornTail>), NodeError> {
     let path = dir.log_path();
     let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
-    let opening = FileIdentity {
+    let file_identity = FileIdentity {
         format: FORMAT,
         cluster: options.cluster,
         node: NodeId(options.id),
     };
     let open = || -> Result<_, WalError> {
-        if stored.is_some() && older_versions::ranges::convert(&options.data, opening)? {
+        if stored.is_some() && older_versions::ranges::convert(&options.data, file_identity)? {
             info!("converted the range log; older versions can no longer open this directory");
         }
-        Wal::open(files.clone(), opening, Sizes::default())
+        Wal::open(files.clone(), file_identity, Sizes::default())
     };
     let opened = match open() {
         Err(error) if error.is_full() && free_reserve(&files) => open(),

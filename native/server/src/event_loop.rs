@@ -79,7 +79,7 @@ pub struct EventLoop {
     groups: Vec<GroupDriver>,
     forwarder: Forwarder,
     /// The node's own writes that are being forwarded.
-    own_attempts: BTreeSet<AttemptId>,
+    internal_attempts: BTreeSet<AttemptId>,
     channels: Channels,
 }
 
@@ -104,7 +104,7 @@ impl EventLoop {
             node,
             groups,
             forwarder: Forwarder::new(&channels.peers, &channels.node.inbox),
-            own_attempts: BTreeSet::new(),
+            internal_attempts: BTreeSet::new(),
             channels,
         }
     }
@@ -157,6 +157,7 @@ impl EventLoop {
 
     /// Runs `main` and every range replica that is due. Returns `Some` if the node must stop.
     async fn run_once(&mut self) -> Option<Result<(), NodeError>> {
+        // Position 0 is `main`.
         let mut position = 1;
         let mut last_yield = clock::now();
         self.serve_main(last_yield);

@@ -200,7 +200,8 @@ pub async fn join_cluster(
             }
         }
         for seed in seeds {
-            let (client, body) = (client.clone(), body.clone());
+            let client = client.clone();
+            let body = body.clone();
             requests.spawn(async move {
                 let added = async {
                     // A new node has just verified the cluster ID. A restarted node must verify it
@@ -318,14 +319,14 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
 async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), NodeError> {
     let warn_at = Instant::now() + LEADER_CONTACT_WARNING;
     let mut warned = false;
-    let disks = &peers.records;
+    let records = &peers.records;
     while peers.roster.members().is_none() {
         if !warned && Instant::now() >= warn_at {
             let url = options.advertise.as_deref().unwrap_or_default();
             warn!("no leader has reached this node yet. Peers connect to {url}; check --advertise");
             warned = true;
         }
-        if let Some(reason) = disks.not_admitted().filter(|_| disks.has_lost_data()) {
+        if let Some(reason) = records.not_admitted().filter(|_| records.has_lost_data()) {
             return Err(NodeError::Data(reason.to_string()));
         }
         sleep(JOIN_RETRY_DELAY).await;

@@ -1,16 +1,15 @@
 //! Publishes what the event loop does: events with their causes, messages, views.
 //!
-//! While nobody is watching, only what matters is kept for those who come later (see `past`), and
-//! the rest of the trace is dropped at once. Causes are linked as far as this node knows them:
-//! events of one input follow each other, and a report of the disk or the state machine is linked to
-//! the last event before the write or the apply. The cause of a message is on another node: serial
-//! and boot in `Received` name it. The first observer gets the start event, too, with its
-//! original time and state.
+//! Without subscribers, only significant events are recorded (see `raftwerk_channels::history`).
+//! Causes are linked as far as this node knows them: the events of one input form a chain, and a
+//! report from the disk or the state machine is linked to the last event before that write or
+//! apply. A message's cause is on another node, and is identified by the serial and boot ID in
+//! `Received`. The first subscriber also gets the boot event, with its original time and state.
 //!
-//! A busy node reports only samples of its routine (`sampler`), and everything else. A message
-//! that its sender leaves out has the number 0, so that its receiver leaves it out, too. Events that are
-//! left out still use up an ID, which reveals the gap. Around an election nothing is left out, whether or
-//! not the node is watched, so that it can be replayed.
+//! A busy node samples its routine events and messages (`sampler`), and reports all others. A
+//! message that its sender omits has serial 0, so that its receiver omits it too. An omitted event
+//! still uses up an ID, which reveals the gap. Nothing is omitted around an election, even without
+//! subscribers, so that it can be replayed.
 
 mod sampler;
 
@@ -27,28 +26,32 @@ use sampler::Sampler;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Links kept for reports that have not come yet; more are forgotten, oldest first.
-const LINKS: usize = 64;
+/// The maximum number of pending writes or applies whose cause is remembered.
+const MAX_PENDING_CAUSES: usize = 64;
 
-/// See the module.
+/// Publishes one replica's events, messages and views to its [`Observer`].
 pub struct Publisher {
     observer: Arc<Observer>,
-    on: bool,
+    /// Whether the node had subscribers at the start of this iteration.
+    is_observed: bool,
     sampler: Sampler,
-    /// The start event and its ID, until it is published.
+    /// The boot event and its ID, until the first subscriber gets it.
     start: Option<(u64, Event)>,
-    /// Number of the last message sent, watched or not.
+    /// The serial number of the last message sent.
     serial: u64,
     /// ID of the last event, published or not.
     event: u64,
     /// Cause of the last published event, so that events of one input are chained.
     last_cause: Option<Cause>,
+    /// Writes that are not yet durable, each with the ID of the event that caused it.
     writes: VecDeque<(WriteSeq, u64)>,
+    /// The same for entries that are being applied.
     applies: VecDeque<(Index, u64)>,
+    /// Whether the state may have changed since the last published view.
     changed: bool,
     last_view: Time,
-    /// Why this node takes no part in the cluster, in words.
-    outside: Option<String>,
+    /// Why this node is not admitted to the cluster, if it is not.
+    admission_error: Option<String>,
 }
 
 impl Publisher {
@@ -57,7 +60,7 @@ impl Publisher {
     pub fn new(observer: Arc<Observer>) -> Publisher {
         Publisher {
             observer,
-            on: false,
+            is_observed: false,
             sampler: Sampler::default(),
             start: None,
             serial: 0,
@@ -67,11 +70,11 @@ impl Publisher {
             applies: VecDeque::new(),
             changed: false,
             last_view: Time(0),
-            outside: None,
+            admission_error: None,
         }
     }
 
-    /// Records the start event before the first turn, since term and log change later.
+    /// Records the boot event before the first loop iteration changes the term and log.
     pub fn booted(&mut self, raft: &mut Raft) {
         raft.listen(true);
         while let Some(event) = raft.poll_event() {
@@ -81,27 +84,27 @@ impl Publisher {
         }
     }
 
-    /// Begins to publish when somebody watches, and stops when nobody does.
+    /// Starts or stops publishing, depending on whether there are subscribers.
     pub fn start_iteration(&mut self, now: Time) {
         self.sampler.advance(now);
-        let on = self.observer.is_observed(now);
-        if on != self.on {
-            self.on = on;
+        let is_observed = self.observer.is_observed(now);
+        if is_observed != self.is_observed {
+            self.is_observed = is_observed;
             self.writes.clear();
             self.applies.clear();
-            if on && let Some((id, start)) = self.start.take() {
+            if is_observed && let Some((id, start)) = self.start.take() {
                 self.observer.push(event_report(id, None, start));
             }
         }
     }
 
-    /// Keeps and publishes a view if it is time, and wakes subscribers.
+    /// Records and publishes a view if one is due, and wakes subscribers.
     pub fn end_iteration(&mut self, raft: &Raft, store: &Store, now: Time) {
         if self.observer.wants_state(now) {
             let view = Box::new(self.view(raft, store, now));
             self.observer.record(ReportKind::View(view));
         }
-        if !self.on {
+        if !self.is_observed {
             return;
         }
         self.changed = true;
@@ -117,25 +120,31 @@ impl Publisher {
     /// When the next view is to be published.
     #[must_use]
     pub fn view_due(&self) -> Time {
-        if !self.on || !self.changed {
+        if !self.is_observed || !self.changed {
             return Time::NEVER;
         }
-        let pause = u64::try_from(OBSERVE_VIEW_INTERVAL.as_micros()).unwrap_or(u64::MAX);
-        self.last_view + Span(if self.sampler.busy { 4 * pause } else { pause })
+        let interval = u64::try_from(OBSERVE_VIEW_INTERVAL.as_micros()).unwrap_or(u64::MAX);
+        // A busy node publishes views less often.
+        self.last_view
+            + Span(if self.sampler.busy {
+                4 * interval
+            } else {
+                interval
+            })
     }
 
     /// The whole state of the node.
     #[must_use]
     pub fn view(&self, raft: &Raft, store: &Store, now: Time) -> NodeView {
         NodeView {
-            outside: self.outside.clone(),
+            outside: self.admission_error.clone(),
             ..NodeView::of(raft, store, now.0, SHOWN_ENTRIES)
         }
     }
 
-    /// Records why the node takes no part in the cluster; `None`: it does.
-    pub fn set_admission_error(&mut self, why: Option<String>) {
-        self.outside = why;
+    /// Records why the node is not admitted to the cluster. `None` if it is.
+    pub fn set_admission_error(&mut self, reason: Option<String>) {
+        self.admission_error = reason;
     }
 
     /// Call this before each input: its events are not caused by those of the previous one.
@@ -155,30 +164,31 @@ impl Publisher {
             self.sampler.note_election();
         }
         self.event += 1;
-        if priority(&event.kind) == EventPriority::Routine && !self.sampler.take(self.on) {
+        if priority(&event.kind) == EventPriority::Routine && !self.sampler.take(self.is_observed) {
             self.last_cause = None;
             return;
         }
+        // Events with the same cause come from one input, so each is linked to its predecessor.
         let cause = if self.last_cause == Some(event.cause) {
             Some(self.event - 1)
         } else {
-            self.linked(event.cause)
+            self.causing_event(event.cause)
         };
         self.last_cause = Some(event.cause);
         self.record(event_report(self.event, cause, event));
     }
 
-    /// Keeps a report, and publishes it if the node is watched.
+    /// Adds a report to the event history, and publishes it if there are subscribers.
     fn record(&self, report: impl FnOnce(u64) -> ReportKind) {
-        if self.on {
+        if self.is_observed {
             self.observer.push_and_keep(report);
         } else {
             self.observer.record(report(0));
         }
     }
 
-    /// The event that led to a report.
-    fn linked(&self, cause: Cause) -> Option<u64> {
+    /// The ID of the event that started the write or apply that has now completed.
+    fn causing_event(&self, cause: Cause) -> Option<u64> {
         match cause {
             Cause::Disk(seq) => self
                 .writes
@@ -196,28 +206,30 @@ impl Publisher {
 
     /// A write was passed to the disk.
     pub fn wrote(&mut self, seq: WriteSeq) {
-        if self.on && self.sampler.is_open() && self.event > 0 {
-            bounded(&mut self.writes, (seq, self.event));
+        if self.is_observed && self.sampler.is_open() && self.event > 0 {
+            push_bounded(&mut self.writes, (seq, self.event));
         }
     }
 
     /// Entries were passed to the state machine.
     pub fn applying(&mut self, to: Index) {
-        if self.on && self.sampler.is_open() && self.event > 0 {
-            bounded(&mut self.applies, (to, self.event));
+        if self.is_observed && self.sampler.is_open() && self.event > 0 {
+            push_bounded(&mut self.applies, (to, self.event));
         }
     }
 
-    /// A message leaves; returns its number.
+    /// Records an outgoing message. Returns its serial number, or 0 if sampling omits it.
     pub fn sent(&mut self, message: &Message) -> u64 {
-        let is_recorded = self.sampler.take(self.on) || self.on && !is_routine(&message.body);
-        if self.on && !is_recorded {
+        let is_recorded =
+            self.sampler.take(self.is_observed) || self.is_observed && !is_routine(&message.body);
+        if self.is_observed && !is_recorded {
             return 0;
         }
         self.serial += 1;
-        let (serial, to) = (self.serial, message.to.0);
+        let serial = self.serial;
+        let to = message.to.0;
         if is_recorded {
-            let content = if self.on {
+            let content = if self.is_observed {
                 MessageView::from(message)
             } else {
                 MessageView::outline(message)
@@ -231,14 +243,16 @@ impl Publisher {
         serial
     }
 
-    /// A message arrived.
+    /// Records an incoming message, unless its sender omitted it.
     pub fn received(&mut self, frame: &Frame) {
-        // The events of the election only follow its first message.
+        // This node's election events come after the first vote request, so start recording now.
         if matches!(frame.message.body, Body::PreVote { .. } | Body::Vote { .. }) {
             self.sampler.note_election();
         }
-        if frame.serial > 0 && (self.on || self.sampler.take(false)) {
-            let (serial, from, boot) = (frame.serial, frame.message.from.0, frame.boot);
+        if frame.serial > 0 && (self.is_observed || self.sampler.take(false)) {
+            let serial = frame.serial;
+            let from = frame.message.from.0;
+            let boot = frame.boot;
             self.record(|_| ReportKind::Received { serial, from, boot });
         }
     }
@@ -269,8 +283,8 @@ fn is_routine(body: &Body) -> bool {
     )
 }
 
-fn bounded<T>(links: &mut VecDeque<T>, link: T) {
-    if links.len() >= LINKS {
+fn push_bounded<T>(links: &mut VecDeque<T>, link: T) {
+    if links.len() >= MAX_PENDING_CAUSES {
         links.pop_front();
     }
     links.push_back(link);

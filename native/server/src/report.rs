@@ -27,6 +27,7 @@ pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) 
     Status {
         disk,
         suspect,
+        // The API spells roles with underscores, such as `pre_candidate`.
         role: role_name(view.role()).replace('-', "_"),
         term: view.term().0,
         leader: view.leader().map(|node| node.0),

@@ -50,7 +50,8 @@ use tracing::{Instrument, Span, info, warn};
 pub struct RunningNode {
     listen_urls: Vec<ListenUrl>,
     inbox: Arc<Inbox>,
-    end: End,
+    /// The event loop's result.
+    end: LoopResult,
     event_loop: JoinHandle<()>,
     peers: Arc<Peers>,
     handle: Arc<NodeHandle>,
@@ -81,6 +82,7 @@ impl RunningNode {
     ) -> Result<RunningNode, NodeError> {
         let span = logging::node(options.id);
         let _span_guard = span.clone().entered();
+        // Validate and bind first, so that a mistake in the flags changes nothing on disk.
         let checked = options.check().map_err(NodeError::Options)?;
         options.check_data()?;
         let tls = options.certificates(&checked)?;
@@ -91,6 +93,7 @@ impl RunningNode {
             .dns
             .map(raftwerk_api::dns::Sockets::bind)
             .transpose()?;
+        // Recover the log, and restore what this node knows about its peers.
         let disk = Disk::open(&options, &checked)?;
         let boot = generate_id()?;
         let seed = generate_id()?;
@@ -99,40 +102,42 @@ impl RunningNode {
             tls.watch_files();
         }
         let ranges = replicas_in_log(&options, &disk)?;
-        let common = Common::new(&options, boot, Client::for_node(tls));
+        let state = SharedState::new(&options, boot, Client::for_node(tls));
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
         let removed = disk.removed;
         // A removed node accepts connections but opens none.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
-        let disks = PeerRecords::new(disk.dir)?;
-        let mut admission = disks.admission().clone();
+        let records = PeerRecords::new(disk.dir)?;
+        let mut admission = records.admission().clone();
         admission.start(clock::now(), &disk.start);
-        disks.publish(&admission);
-        let peers = common.peers(&checked, hello, urls, disk.moved, disks);
+        records.publish(&admission);
+        let peers = state.peers(&checked, hello, urls, disk.moved, records);
         // The previous process may have crashed after syncing these entries, before acting on them.
         let entries = &disk.main.loaded.durable.entries;
-        common.settings.on_entries_written(entries);
-        let noted = peers.levels.on_entries_written(entries);
-        noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
+        state.settings.on_entries_written(entries);
+        let recorded = peers.levels.on_entries_written(entries);
+        recorded
+            .map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
+        // Start the disk threads, and boot the Raft core of `main`.
         let mut config = checked.config.clone();
         config.seed = seed;
-        let metrics = Arc::clone(&common.metrics);
-        let activity = Arc::clone(&common.activity);
+        let metrics = Arc::clone(&state.metrics);
+        let activity = Arc::clone(&state.activity);
         let writers = Writers::start(&options, disk.wal, metrics, activity);
         let main = disk
             .main
-            .boot(config, &writers, &common.inbox, &peers, &common.settings)?;
+            .boot(config, &writers, &state.inbox, &peers, &state.settings)?;
         let joins = join_request(&main.raft, removed).filter(|_| !options.join.is_empty());
         let (helper_sender, helper_receiver) = mpsc::unbounded_channel();
         let (send_booted, booted) = mpsc::unbounded_channel();
-        let replicas = common.replicas(&options, boot, &peers, writers, send_booted);
+        let replicas = state.replicas(&options, boot, &peers, writers, send_booted);
         let (leader, leaderships) = watch::channel(Leadership::default());
-        let parts = common.parts(main, &peers, status);
+        let parts = state.main_replica(main, &peers, status);
         let channels = Channels {
-            node: Arc::clone(&common.node),
+            node: Arc::clone(&state.node),
             peers: Arc::clone(&peers),
-            settings: Arc::clone(&common.settings),
+            settings: Arc::clone(&state.settings),
             leader,
             helper: helper_sender,
             booted,
@@ -140,25 +145,26 @@ impl RunningNode {
         // Dial before the loop runs, because the loop's first writes to the data directory need the
         // runtime.
         peers.dial_all(options.seeds());
-        let machine = options.node_options(&checked, admission);
-        let (event_loop, end) = start_loop(EventLoop::new(machine, parts, ranges, channels));
+        let node_config = options.node_options(&checked, admission);
+        let (event_loop, end) = start_loop(EventLoop::new(node_config, parts, ranges, channels));
+        // Serve clients, and ask to join the cluster if necessary.
         let (phase, phases) = watch::channel(ShutdownPhase::default());
-        let shared = common.shared(&peers, leaderships, phases);
+        let shared = state.api_channels(&peers, leaderships, phases);
         let api = Arc::new(Api::new(&options.api, options.node_info(&checked), shared));
-        let helper = helper::run(helper_receiver, replicas, Arc::clone(&common.node));
+        let helper = helper::run(helper_receiver, replicas, Arc::clone(&state.node));
         let helper = tokio::spawn(helper.in_current_span());
-        let server = serve(api, listeners, dns, Arc::clone(&common.inbox));
+        let server = serve(api, listeners, dns, Arc::clone(&state.inbox));
         let server = tokio::spawn(server.in_current_span());
-        let inbox = Arc::clone(&common.inbox);
-        tokio::spawn(warning::warn(options.clone(), inbox, common.settings).in_current_span());
-        let (join_error_sender, refused) = oneshot::channel();
+        let inbox = Arc::clone(&state.inbox);
+        tokio::spawn(warning::warn(options.clone(), inbox, state.settings).in_current_span());
+        let (join_error_sender, join_error) = oneshot::channel();
         let join_peers = Arc::clone(&peers);
-        let enter = |joining| async move {
+        let run_join = |joining| async move {
             if let Err(err) = join::join_cluster(options, &join_peers, joining).await {
                 let _ = join_error_sender.send(err);
             }
         };
-        let joining = joins.map(|joining| tokio::spawn(enter(joining).in_current_span()));
+        let joining = joins.map(|joining| tokio::spawn(run_join(joining).in_current_span()));
         for url in &listens {
             info!("listening on {url}");
         }
@@ -167,13 +173,13 @@ impl RunningNode {
         }
         Ok(RunningNode {
             listen_urls: listens,
-            inbox: common.inbox,
+            inbox: state.inbox,
             end,
             event_loop,
             peers,
-            handle: common.node,
+            handle: state.node,
             joining,
-            join_error: refused,
+            join_error,
             server,
             helper,
             phase,
@@ -201,7 +207,7 @@ impl RunningNode {
 }
 
 /// The state that all components of a node share.
-struct Common {
+struct SharedState {
     client: Client,
     settings: Arc<LocalSettings>,
     node: Arc<NodeHandle>,
@@ -212,11 +218,11 @@ struct Common {
     retention: Retention,
 }
 
-impl Common {
-    fn new(options: &NodeOptions, boot: u64, client: Client) -> Common {
+impl SharedState {
+    fn new(options: &NodeOptions, boot: u64, client: Client) -> SharedState {
         let metrics = Arc::new(Metrics::default());
         let node = NodeHandle::default();
-        Common {
+        SharedState {
             client,
             settings: Arc::default(),
             inbox: Arc::clone(&node.inbox),
@@ -235,7 +241,7 @@ impl Common {
         hello: PeerHello,
         urls: BTreeMap<u64, PeerUrl>,
         moved: BTreeMap<u64, PeerUrl>,
-        disks: PeerRecords,
+        records: PeerRecords,
     ) -> Arc<Peers> {
         Arc::new(Peers::new(raftwerk_peers::PeersConfig {
             settings: Arc::clone(&self.settings),
@@ -244,7 +250,7 @@ impl Common {
             urls,
             moved,
             flags: raftwerk_peers::flags(&checked.config),
-            records: disks,
+            records,
             client: self.client.clone(),
             inbox: Arc::clone(&self.inbox),
             observer: Arc::clone(&self.observer),
@@ -253,7 +259,7 @@ impl Common {
     }
 
     /// The replica of `main`, ready to run.
-    fn parts(&self, main: Booted, peers: &Peers, status: Status) -> ReplicaParts {
+    fn main_replica(&self, main: Booted, peers: &Peers, status: Status) -> ReplicaParts {
         peers.groups.set_main_chunk_queue(main.snapshots.chunks());
         ReplicaParts {
             group: MAIN,
@@ -289,7 +295,7 @@ impl Common {
     }
 
     /// The dependencies of the HTTP server.
-    fn shared(
+    fn api_channels(
         &self,
         peers: &Arc<Peers>,
         leader: watch::Receiver<Leadership>,
@@ -334,10 +340,10 @@ async fn serve(
     api.finish().await;
 }
 
-type End = oneshot::Receiver<Result<(), NodeError>>;
+type LoopResult = oneshot::Receiver<Result<(), NodeError>>;
 
 /// Spawns the event loop in the current span. The receiver also completes if the loop panics.
-fn start_loop(mut event_loop: EventLoop) -> (JoinHandle<()>, End) {
+fn start_loop(mut event_loop: EventLoop) -> (JoinHandle<()>, LoopResult) {
     let (report_end, end) = oneshot::channel();
     let span = Span::current();
     let task = tokio::spawn(async move {

@@ -10,15 +10,15 @@ use raftwerk_node::admission::initial_log;
 
 /// The identity that the options describe.
 pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Identity, NodeError> {
-    let founders = match (&options.cluster_info, found) {
+    let initial_members = match (&options.cluster_info, found) {
         (Some(cluster_info), _) => cluster_info.initial_members.clone(),
         // The node joined in an earlier run, and stored the initial members then.
         (None, Some(found)) if !options.join.is_empty() => found.initial_members.clone(),
         (None, _) => options.initial_cluster.iter().map(|(id, _)| *id).collect(),
     };
-    let mut founders: Vec<u64> = founders;
-    founders.sort_unstable();
-    if founders.is_empty() {
+    let mut initial_members: Vec<u64> = initial_members;
+    initial_members.sort_unstable();
+    if initial_members.is_empty() {
         let message =
             "the cluster did not report its initial members; it may run a different version";
         return Err(NodeError::Options(vec![message.to_string()]));
@@ -28,7 +28,7 @@ pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Ident
         cluster: options.cluster.to_string(),
         node: options.id,
         disk: format!("{:016x}", generate_id()?),
-        initial_members: founders,
+        initial_members,
     })
 }
 

@@ -90,10 +90,15 @@ impl GroupDisk {
     ) -> Result<GroupDisk, NodeError> {
         let path = options.data.join(snapshot_dir_name(group));
         let files = DirFiles::new(&path).map_err(|error| data_error(&path, &error))?;
-        let folder = SnapshotDir::new(files, group_cluster_id(options.cluster, group));
+        let snapshot_dir = SnapshotDir::new(files, group_cluster_id(options.cluster, group));
         let cut_at = log.last_index().next();
         let loading = progress::logged("loading the snapshot", 0, "bytes");
-        let loaded = boot::load(log, &folder.clone().with_progress(loading), others, repair);
+        let loaded = boot::load(
+            log,
+            &snapshot_dir.clone().with_progress(loading),
+            others,
+            repair,
+        );
         let mut loaded = loaded.map_err(|err| data_error(&options.data, &err))?;
         if torn.is_some() && loaded.durable.condition == Condition::Clean {
             loaded.durable.condition = Condition::TornTail { cut_at };
@@ -103,7 +108,7 @@ impl GroupDisk {
             data: options.data.clone(),
             condition: describe(loaded.durable.condition, torn),
             snapshots: SnapshotDisk {
-                dir: folder,
+                dir: snapshot_dir,
                 path,
                 reserve: reserve(options),
             },
@@ -130,7 +135,7 @@ impl GroupDisk {
             }
             warn!("not voting until the lost log entries are recovered");
         }
-        let folder = self.snapshots.dir.clone();
+        let snapshot_dir = self.snapshots.dir.clone();
         let levels = Arc::clone(&peers.levels);
         let settings = Arc::clone(settings);
         // Runs on the WAL thread for each write.
@@ -142,7 +147,7 @@ impl GroupDisk {
                 settings.on_range_snapshot();
             }
             let installed = write.install.as_ref();
-            installed.map_or(Ok(()), |meta| folder.install(meta.last))
+            installed.map_or(Ok(()), |meta| snapshot_dir.install(meta.last))
         };
         let report_inbox = Arc::clone(inbox);
         let report = move |report| report_inbox.push_event(PriorityEvent::Disk(report));
@@ -173,8 +178,8 @@ impl SnapshotObserver for SnapshotListener {
         self.inbox.push_event(PriorityEvent::Snapshot(report));
     }
 
-    fn acknowledge(&self, to: u64, got: ChunkAck) {
-        self.links.send_bulk(to, got.encode());
+    fn acknowledge(&self, to: u64, ack: ChunkAck) {
+        self.links.send_bulk(to, ack.encode());
     }
 
     fn store(&self) -> Store {

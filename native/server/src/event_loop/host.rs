@@ -170,14 +170,14 @@ impl Host for ServerHost {
         tokio::task::spawn_blocking(move || drop(stores));
     }
 
-    fn applied(&mut self, store: &Store, command: &[u8], answer: &CommandResult) {
+    fn applied(&mut self, store: &Store, command: &[u8], result: &CommandResult) {
         // A follower may apply an entry before it is durable in its own log.
         if self.group != 0 {
             self.peers.levels.on_applied(command);
         }
         if store.revision() > self.revision {
             self.revision = store.revision();
-            self.metrics.count_changes(answer);
+            self.metrics.count_changes(result);
         }
     }
 }

@@ -57,10 +57,10 @@ impl Iteration<'_> {
         let commit = replica.raft().view().commit();
         self.driver.snapshots.set_commit_index(commit.0);
         if self.is_main() {
-            let outside = self.peers.records.not_admitted();
+            let exclusion = self.peers.records.not_admitted();
             self.driver
                 .publisher
-                .set_admission_error(outside.map(|reason| reason.to_string()));
+                .set_admission_error(exclusion.map(|reason| reason.to_string()));
         }
         self.warn_about_data_loss();
         self.publish(now);
@@ -129,9 +129,9 @@ impl Iteration<'_> {
                 to,
                 lane,
                 outcome,
-                corrupt: damaged,
+                corrupt,
             } => {
-                if damaged {
+                if corrupt {
                     self.input(now, Input::SnapshotCorrupt);
                 }
                 self.input(now, Input::Streamed(to, lane, outcome));
@@ -198,6 +198,7 @@ impl Iteration<'_> {
                     self.track_membership(&output);
                     self.output(output);
                 }
+                // Raft has no more output, so apply committed entries, which may produce more.
                 ReplicaOutput::Drained => {
                     self.driver.publisher.input();
                     if let Some(halt) = self.node[self.group].halted() {

@@ -32,8 +32,8 @@ impl LargeCommand {
         let earlier = std::mem::replace(self, LargeCommand::Running);
         let executing = spawn_blocking(move || {
             drop(earlier);
-            let answer = store.apply(index, 0, &command);
-            Box::new((store, answer))
+            let result = store.apply(index, 0, &command);
+            Box::new((store, result))
         });
         tokio::spawn(async move {
             let executed = executing.await;
@@ -54,9 +54,9 @@ impl LargeCommand {
         if self.is_done(index)
             && let LargeCommand::Done(done) = std::mem::take(self)
         {
-            let (clone, answer) = *done;
+            let (clone, result) = *done;
             *self = LargeCommand::Replaced(Box::new(std::mem::replace(store, clone)));
-            return Some(answer);
+            return Some(result);
         }
         None
     }

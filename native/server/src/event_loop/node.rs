@@ -65,7 +65,7 @@ impl EventLoop {
                 return;
             }
             // Only the node's own writes are decoded here. A late response to a client may be large.
-            Ok(_) if !self.own_attempts.contains(&attempt) => return,
+            Ok(_) if !self.internal_attempts.contains(&attempt) => return,
             Ok(reply) => match forwarding::applied_write(peer, &reply) {
                 Ok(write) => {
                     written = Reply::Write(WriteOutcome::Applied(write));
@@ -77,6 +77,7 @@ impl EventLoop {
             },
             Err(failure) => match self.node.caller(attempt) {
                 Some(ReplyChannel::Call(pending))
+                    // The peer rejected a large response on the connection for small messages.
                     if failure.1.error_kind() == ErrorKind::AnswerTooLarge
                         && pending.use_large_lane() =>
                 {
@@ -85,7 +86,7 @@ impl EventLoop {
                 _ => AttemptResult::Failed(failure.0, failure.1),
             },
         };
-        self.own_attempts.remove(&attempt);
+        self.internal_attempts.remove(&attempt);
         self.node.complete(attempt, result);
     }
 
@@ -163,7 +164,7 @@ impl EventLoop {
         let envelope = match self.node.caller(attempt.id) {
             Some(ReplyChannel::Call(pending)) => Some(pending.envelope.clone()),
             _ if attempt.is_internal => {
-                self.own_attempts.insert(attempt.id);
+                self.internal_attempts.insert(attempt.id);
                 None
             }
             _ => return,

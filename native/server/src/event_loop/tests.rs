@@ -18,39 +18,41 @@ use tokio::sync::oneshot;
 
 #[test]
 fn writes_reads_and_stops() {
-    let rig = start();
+    let harness = start();
     assert!(matches!(
-        rig.put("1"),
+        harness.put("1"),
         WriteOutcome::Applied(AppliedWrite {
             result: CommandResult::Put { revision: 2, .. },
             term: 1,
             ..
         })
     ));
-    let found = rig.get();
+    let found = harness.get();
+    // Revision 1 is the empty store, and a leader read has no age.
     assert_eq!((found.revision, found.term, found.age_ms), (2, 1, None));
     assert!(
         matches!(found.result, QueryResult::Range(Ok(found)) if *found.items[0].value == *b"1")
     );
-    rig.inbox.push_event(PriorityEvent::Stop);
-    assert!(rig.end().is_ok());
+    harness.inbox.push_event(PriorityEvent::Stop);
+    assert!(harness.end().is_ok());
 }
 
 #[test]
 fn observed_events_link_to_their_causes() {
-    let rig = start();
-    rig.put("1");
-    let subscription = rig
+    let harness = start();
+    harness.put("1");
+    let subscription = harness
         .observer
         .subscribe()
         .expect("below the subscriber limit");
     let (reply, view) = oneshot::channel();
-    rig.inbox.push_event(PriorityEvent::View(reply));
+    harness.inbox.push_event(PriorityEvent::View(reply));
+    // The log holds the initial membership, the leader's no-op and the put.
     assert_eq!(view.blocking_recv().expect("a view").commit, 3);
-    rig.put("2");
-    rig.inbox.push_event(PriorityEvent::Stop);
-    let observer = Arc::clone(&rig.observer);
-    rig.end().expect("a clean shutdown");
+    harness.put("2");
+    harness.inbox.push_event(PriorityEvent::Stop);
+    let observer = Arc::clone(&harness.observer);
+    harness.end().expect("a clean shutdown");
     let ItemsAfter::Items(items) = observer.after(0) else {
         panic!("no events should have been evicted")
     };
@@ -69,6 +71,7 @@ fn observed_events_link_to_their_causes() {
     );
     assert_eq!((booted.cause, booted.term), (Cause::Boot, Term(0)));
     assert!(booted.at < events[1].event.at);
+    // A write forms one causal chain: appended, persisted, committed, applied.
     let find = |predicate: &dyn Fn(&Kind) -> bool| {
         events
             .iter()

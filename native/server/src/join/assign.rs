@@ -90,12 +90,12 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         expect: options.placement.expect,
         cluster: (!options.names.any_cluster).then_some(options.cluster),
     };
-    let (shown, state) = watch::channel(search.published_state());
+    let (published, state) = watch::channel(search.published_state());
     let driver = Driver {
         options,
         client: Client::for_node(tls.clone()),
         search,
-        shown,
+        published,
     };
     discovery::serve(socket, tls, probes, state, driver.run())
         .await
@@ -107,7 +107,7 @@ struct Driver<'a> {
     options: &'a NodeOptions,
     client: Client,
     search: Discovery,
-    shown: watch::Sender<UnassignedNode>,
+    published: watch::Sender<UnassignedNode>,
 }
 
 /// The result of a round. `Err` is not a failure: it is the log line that says what the node awaits.
@@ -164,7 +164,7 @@ impl Driver<'_> {
             JoinDecision::Plan(plan, line) => {
                 self.search.record.plan = plan;
                 record::write(&self.search.record, &self.options.data)?;
-                self.shown.send_replace(self.search.published_state());
+                self.published.send_replace(self.search.published_state());
                 Err(line.to_string())
             }
             JoinDecision::RequestId(members) => {

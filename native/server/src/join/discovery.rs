@@ -79,9 +79,9 @@ pub async fn serve<T>(
 /// Queries all `--join` addresses concurrently. Also returns the addresses at which members
 /// responded.
 pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, Vec<Seed>) {
-    let (seeds, silent) = seeds::resolve(&options.seeds(), options.listen_tls).await;
+    let (seeds, unreachable) = seeds::resolve(&options.seeds(), options.listen_tls).await;
     let mut survey = DiscoveryRound {
-        unreachable: silent,
+        unreachable,
         ..DiscoveryRound::default()
     };
     let mut members = Vec::new();
@@ -94,9 +94,10 @@ pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, 
             .as_ref()
             .ok()
             .and_then(|response| response.headers.get(HEADER));
-        if let Some(newcomer) = header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
+        if let Some(unassigned) =
+            header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
         {
-            survey.newcomers.push(newcomer);
+            survey.newcomers.push(unassigned);
             continue;
         }
         // A name may list each node with IPv4 and IPv6, although nodes listen on only one.

@@ -22,6 +22,7 @@ pub async fn wait(options: &NodeOptions, client: &Client) {
     loop {
         sleep(POLL_INTERVAL).await;
         let mut known = statuses(options, client, own_url).await;
+        // A node that follows a leader and knows of no removal is still a member.
         if known
             .iter()
             .any(|(_, local)| local.leader.is_some() && !local.removed)

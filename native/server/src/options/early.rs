@@ -26,6 +26,7 @@ impl NodeOptions {
     pub fn check_explicit_flags(mut self) -> Result<(), NodeError> {
         let mut errors = Vec::new();
         if !self.join.is_empty() || !self.initial_cluster.is_empty() {
+            // Without --id, check the flags as the first initial member.
             if let (0, Some((first, _))) = (self.id, self.initial_cluster.first()) {
                 self.id = *first;
                 self.advertise = None;

@@ -98,6 +98,7 @@ impl NodeOptions {
             .exposed_urls()
             .filter(|url| !requires_peer_cert(url.address));
         let url = exposed.min_by_key(|url| url.tls)?;
+        // Describe the least protected listener.
         let full_access = "read and change everything";
         let (missing, danger) = match (url.tls, has_auth) {
             (false, false) => ("TLS and authentication", full_access),

@@ -1,5 +1,5 @@
-//! Decides which routine events and messages a node records: all around an election, and otherwise
-//! those of a watched node, unless it is busy.
+//! Decides which routine events and messages a node records: all of them around an election, and
+//! otherwise a limited number per period while the node has subscribers.
 
 use crate::limits::{OBSERVE_ROUTINE, OBSERVE_SAMPLE};
 use raftwerk_channels::limits::ELECTION_ITEMS;
@@ -10,23 +10,25 @@ const PERIOD: Span = Span::millis(500);
 /// Counts the items of a period.
 #[derive(Default)]
 pub(super) struct Sampler {
-    began: Time,
+    period_start: Time,
     count: u64,
     /// How many more items are exempt from sampling because of an election.
     election_items: usize,
-    /// The period before had too many.
+    /// Whether the previous period exceeded the limit, which reduces this period's sample.
     pub busy: bool,
 }
 
 impl Sampler {
     pub fn advance(&mut self, now: Time) {
-        if now.since(self.began) >= PERIOD {
+        if now.since(self.period_start) >= PERIOD {
             self.busy = self.count > OBSERVE_ROUTINE;
-            (self.began, self.count) = (now, 0);
+            self.period_start = now;
+            self.count = 0;
         }
     }
 
-    /// A sample is the beginning of a period: only a stretch without a gap shows causes.
+    /// Whether this period still records items. The sample is the start of the period, because only
+    /// consecutive items show their causes.
     pub fn is_open(&self) -> bool {
         self.count
             < if self.busy {
@@ -41,11 +43,11 @@ impl Sampler {
     }
 
     /// Counts an item. Returns whether to record it.
-    pub fn take(&mut self, is_watched: bool) -> bool {
-        let is_taken = self.election_items > 0 || is_watched && self.is_open();
+    pub fn take(&mut self, is_observed: bool) -> bool {
+        let is_recorded = self.election_items > 0 || is_observed && self.is_open();
         self.election_items = self.election_items.saturating_sub(1);
-        self.count += u64::from(is_watched);
-        is_taken
+        self.count += u64::from(is_observed);
+        is_recorded
     }
 }
 
@@ -54,8 +56,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_node_reports_samples_and_everything_again_when_it_is_calm() {
-        let (mut sampler, mut now) = (Sampler::default(), Time(0));
+    fn busy_node_samples_until_its_load_drops() {
+        let mut sampler = Sampler::default();
+        let mut now = Time(0);
         let reported = [900, 9_000, 9_000, 900, 900].map(|items| {
             now = now + PERIOD;
             sampler.advance(now);
@@ -66,10 +69,10 @@ mod tests {
 
     #[test]
     fn an_election_is_recorded_in_full_for_a_bounded_number_of_items() {
-        for is_watched in [false, true] {
+        for is_observed in [false, true] {
             let mut sampler = Sampler::default();
             let taken =
-                |sampler: &mut Sampler| (0..9_000).filter(|_| sampler.take(is_watched)).count();
+                |sampler: &mut Sampler| (0..9_000).filter(|_| sampler.take(is_observed)).count();
             taken(&mut sampler);
             assert_eq!(taken(&mut sampler), 0);
             sampler.note_election();

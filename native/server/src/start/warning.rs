@@ -17,8 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Logs the warnings, if there are any.
 pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, settings: Arc<LocalSettings>) {
-    for gap in options.tls_warnings() {
-        warn!("{gap}");
+    for warning in options.tls_warnings() {
+        warn!("{warning}");
     }
     if options.exposure_warning(false).is_none() {
         return;

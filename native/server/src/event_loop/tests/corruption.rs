@@ -15,15 +15,15 @@ fn corrupt_command() -> Payload {
 
 #[test]
 fn corrupt_write_is_rejected() {
-    let rig = start();
-    rig.put("1");
-    assert_eq!(rig.propose(corrupt_command())(), WriteOutcome::Corrupt);
+    let harness = start();
+    harness.put("1");
+    assert_eq!(harness.propose(corrupt_command())(), WriteOutcome::Corrupt);
     // The write never reached the log, and the node keeps working.
-    assert!(matches!(rig.put("3"), WriteOutcome::Applied { .. }));
-    let after = view(&rig);
+    assert!(matches!(harness.put("3"), WriteOutcome::Applied { .. }));
+    let after = view(&harness);
     assert_eq!((after.commit, after.store.revision), (4, 3));
-    rig.inbox.push_event(PriorityEvent::Stop);
-    rig.end().expect("a clean shutdown");
+    harness.inbox.push_event(PriorityEvent::Stop);
+    harness.end().expect("a clean shutdown");
 }
 
 #[test]

@@ -12,35 +12,37 @@ use raftwerk_wire::record::{FORMAT, FileIdentity};
 /// writes again once there is space.
 #[test]
 fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
-    let rig = start();
-    rig.put("1");
-    rig.inbox
+    let harness = start();
+    harness.put("1");
+    harness
+        .inbox
         .push_event(PriorityEvent::Disk(DiskReport::LowSpace(true)));
-    assert!(matches!(rig.put("2"), WriteOutcome::NoSpace));
-    assert_eq!(rig.get().revision, 2);
+    assert!(matches!(harness.put("2"), WriteOutcome::NoSpace));
+    assert_eq!(harness.get().revision, 2);
     let deadline = std::time::Instant::now() + Duration::from_secs(20);
-    while view(&rig).snapshot.is_none() {
+    while view(&harness).snapshot.is_none() {
         assert!(std::time::Instant::now() < deadline, "no snapshot");
         std::thread::sleep(Duration::from_millis(5));
     }
-    rig.inbox
+    harness
+        .inbox
         .push_event(PriorityEvent::Disk(DiskReport::LowSpace(false)));
-    assert!(matches!(rig.put("3"), WriteOutcome::Applied { .. }));
-    rig.inbox.push_event(PriorityEvent::Stop);
-    rig.end().expect("a clean shutdown");
+    assert!(matches!(harness.put("3"), WriteOutcome::Applied { .. }));
+    harness.inbox.push_event(PriorityEvent::Stop);
+    harness.end().expect("a clean shutdown");
 }
 
 /// After a failed write, the disk state is unknown: the node acknowledges nothing more and stops.
 #[test]
 fn disk_failure_stops_the_node() {
-    let rig = start();
-    rig.put("1");
-    let progress = rig.inbox.progress();
+    let harness = start();
+    harness.put("1");
+    let progress = harness.inbox.progress();
     assert_eq!(progress.written(), progress.synced());
-    rig.files.fail_after(0);
-    assert!(matches!(rig.put("2"), WriteOutcome::Unknown));
+    harness.files.fail_after(0);
+    assert!(matches!(harness.put("2"), WriteOutcome::Unknown));
     assert!(progress.written() > progress.synced());
-    let end = rig.end();
+    let end = harness.end();
     assert!(
         matches!(&end, Err(NodeError::Disk(reason)) if reason.contains("wants this call")),
         "{end:?}"
@@ -50,35 +52,37 @@ fn disk_failure_stops_the_node() {
 /// Loading the snapshot and replaying the rest of the log reproduces the store.
 #[test]
 fn restart_from_snapshot_restores_the_store() {
-    let rig = start();
+    let harness = start();
     for value in 0..200 {
         assert!(matches!(
-            rig.put(&value.to_string()),
+            harness.put(&value.to_string()),
             WriteOutcome::Applied { .. }
         ));
     }
-    let before = view(&rig);
+    let before = view(&harness);
     // The snapshot is written in the background.
     let deadline = std::time::Instant::now() + Duration::from_secs(20);
-    while view(&rig).snapshot.is_none() {
+    while view(&harness).snapshot.is_none() {
         assert!(std::time::Instant::now() < deadline, "no snapshot");
         std::thread::sleep(Duration::from_millis(5));
     }
-    let files = rig.files.clone();
-    let folder = rig.folder.clone();
-    rig.inbox.push_event(PriorityEvent::Stop);
-    rig.end().expect("a clean shutdown");
-    let opening = FileIdentity {
+    let files = harness.files.clone();
+    let snapshot_dir = harness.snapshot_dir.clone();
+    harness.inbox.push_event(PriorityEvent::Stop);
+    harness.end().expect("a clean shutdown");
+    // Recover as a restart would: open the WAL, load the snapshot, and apply the later entries.
+    let file_identity = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(1),
         node: NodeId(1),
     };
-    let (log, _) = Wal::open(files, opening, Sizes::default()).expect("the WAL opens");
-    let (found, damaged) = boot::find(&folder, log.group(MAIN)).expect("the snapshot is readable");
+    let (log, _) = Wal::open(files, file_identity, Sizes::default()).expect("the WAL opens");
+    let (found, corrupt_snapshots) =
+        boot::find(&snapshot_dir, log.group(MAIN)).expect("the snapshot is readable");
     let Lookup::Snapshot(meta, mut store) = found else {
         panic!("{found:?}");
     };
-    assert!(damaged.is_empty() && meta.last.index >= Index(50));
+    assert!(corrupt_snapshots.is_empty() && meta.last.index >= Index(50));
     for entry in &log.group(MAIN).entries {
         if entry.id.index > meta.last.index
             && let EntryBody::Command(bytes) = &entry.body

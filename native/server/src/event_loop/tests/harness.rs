@@ -61,7 +61,7 @@ pub struct Harness {
     pub inbox: Arc<Inbox>,
     pub observer: Arc<Observer>,
     pub files: MemFiles,
-    pub folder: SnapshotDir<MemFiles>,
+    pub snapshot_dir: SnapshotDir<MemFiles>,
     end: Join,
     path: std::path::PathBuf,
 }
@@ -88,13 +88,15 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     let dir = DataDir::lock(&path).expect("the directory is unlocked");
     let node = NodeId(1);
     let cluster = ClusterId(1);
+    // A single-voter log, in memory.
     let files = MemFiles::default();
-    let opening = FileIdentity {
+    let file_identity = FileIdentity {
         format: FORMAT,
         cluster,
         node,
     };
-    let (mut wal, _) = Wal::open(files.clone(), opening, Sizes::default()).expect("a new log");
+    let (mut wal, _) =
+        Wal::open(files.clone(), file_identity, Sizes::default()).expect("a new log");
     let mut durable = Durable::bootstrap(&Members::of_voters([node]));
     if let Some(command) = command {
         durable.hard_state.term = Term(1);
@@ -110,6 +112,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     let handle = Arc::new(NodeHandle::default());
     let inbox = Arc::clone(&handle.inbox);
     let observer = Arc::new(Observer::new(1, 7, Arc::clone(&metrics)));
+    // The node has no peers, so nothing dials this placeholder URL.
     let hello = PeerHello {
         cluster,
         node,
@@ -135,12 +138,13 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         observer: Arc::clone(&observer),
         metrics: Arc::clone(&metrics),
     }));
+    // Connect the WAL and snapshot threads to the inbox.
     let report_to = Arc::clone(&inbox);
     let report = move |report| report_to.push_event(PriorityEvent::Disk(report));
-    let folder = SnapshotDir::new(MemFiles::default(), cluster);
-    let install_in = folder.clone();
-    let snapshot_dir = folder.clone();
-    let complete = move |write: &Write| {
+    let snapshot_dir = SnapshotDir::new(MemFiles::default(), cluster);
+    let install_in = snapshot_dir.clone();
+    let harness_snapshot_dir = snapshot_dir.clone();
+    let on_write = move |write: &Write| {
         let installed = write.install.as_ref();
         installed.map_or(Ok(()), |meta| install_in.install(meta.last))
     };
@@ -149,7 +153,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
     applied.can_catch_up = true;
     let reporter = SnapshotReporter(Arc::clone(&inbox));
     let snapshots = SnapshotDisk {
-        dir: folder,
+        dir: snapshot_dir,
         path: path.clone(),
         reserve: 0,
     };
@@ -158,7 +162,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         booted: crate::disk::Booted {
             raft: Raft::boot(config, durable, clock::now()).expect("a valid initial state"),
             store: Store::new(),
-            log: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, complete, report)),
+            log: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, on_write, report)),
             snapshots: Snapshots::start(snapshots, reporter),
             applied,
         },
@@ -184,7 +188,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         inbox,
         observer,
         files,
-        folder: snapshot_dir,
+        snapshot_dir: harness_snapshot_dir,
         end: std::thread::spawn(move || block_on(event_loop.run())),
         path,
     }
@@ -245,8 +249,8 @@ impl Harness {
     }
 }
 
-pub fn view(rig: &Harness) -> raftwerk_wire::view::NodeView {
+pub fn view(harness: &Harness) -> raftwerk_wire::view::NodeView {
     let (reply, view) = oneshot::channel();
-    rig.inbox.push_event(PriorityEvent::View(reply));
+    harness.inbox.push_event(PriorityEvent::View(reply));
     *view.blocking_recv().expect("a view")
 }

@@ -14,7 +14,7 @@ fn transaction(success: Vec<Operation>) -> Command {
 }
 
 /// Writes batches of 128 keys.
-fn fill(rig: &Harness, batches: u64) {
+fn fill(harness: &Harness, batches: u64) {
     let put = |key: u64| {
         Operation::Put(Put {
             key: key.to_be_bytes().into(),
@@ -24,19 +24,19 @@ fn fill(rig: &Harness, batches: u64) {
         })
     };
     for batch in 0..batches {
-        rig.write(transaction(
+        harness.write(transaction(
             (128 * batch..128 * (batch + 1)).map(put).collect(),
         ));
     }
 }
 
 /// Sends the commands together, and waits for their results.
-fn execute<const N: usize>(rig: &Harness, commands: [Command; N]) -> [CommandResult; N] {
-    let answers = commands.map(|command| {
+fn execute<const N: usize>(harness: &Harness, commands: [Command; N]) -> [CommandResult; N] {
+    let results = commands.map(|command| {
         let command = raftwerk_kv::Request::from(command).encode().into();
-        rig.propose(command)
+        harness.propose(command)
     });
-    answers.map(|answer| match answer() {
+    results.map(|wait| match wait() {
         WriteOutcome::Applied(write) => write.result,
         other => panic!("{other:?}"),
     })
@@ -44,25 +44,29 @@ fn execute<const N: usize>(rig: &Harness, commands: [Command; N]) -> [CommandRes
 
 #[test]
 fn commands_near_the_iteration_budget_all_execute() {
-    let rig = start();
+    let harness = start();
     let batches = KEYS_PER_ITERATION / 128 - 1;
-    fill(&rig, batches);
+    fill(&harness, batches);
     let read = || transaction(vec![Operation::Range(Range::of(Keys::all()))]);
-    let [.., last] = execute(&rig, [read(), read(), read(), Command::put("x", "after")]);
+    let [.., last] = execute(
+        &harness,
+        [read(), read(), read(), Command::put("x", "after")],
+    );
     let revision = batches + 2;
     let previous = None;
     assert_eq!(last, CommandResult::Put { revision, previous });
-    rig.inbox.push_event(PriorityEvent::Stop);
-    rig.end().expect("a clean shutdown");
+    harness.inbox.push_event(PriorityEvent::Stop);
+    harness.end().expect("a clean shutdown");
 }
 
 #[test]
 fn large_commands_execute_once_and_in_order() {
-    let rig = start();
+    let harness = start();
     let batches = KEYS_PER_ITERATION / 128 + 1;
-    fill(&rig, batches);
+    fill(&harness, batches);
     let keys = Keys::all();
     let previous = false;
+    // The store starts at revision 1, and each batch adds one.
     let filled = batches + 1;
     let commands = [
         Command::put("x", "before"),
@@ -72,24 +76,24 @@ fn large_commands_execute_once_and_in_order() {
         },
         Command::put("x", "after"),
     ];
-    let answers = execute(&rig, commands);
+    let results = execute(&harness, commands);
     let deleted = raftwerk_kv::OperationResult::Deleted {
         revision: filled + 2,
         count: 128 * batches + 1,
         previous: Vec::new(),
     };
     assert!(
-        matches!(&answers[1], CommandResult::Transaction { answers, .. } if *answers == [deleted])
+        matches!(&results[1], CommandResult::Transaction { answers, .. } if *answers == [deleted])
     );
     assert_eq!(
-        answers[2],
+        results[2],
         CommandResult::Compacted {
             revision: filled + 2
         }
     );
     let revision = filled + 3;
     let previous = None;
-    assert_eq!(answers[3], CommandResult::Put { revision, previous });
-    rig.inbox.push_event(PriorityEvent::Stop);
-    rig.end().expect("a clean shutdown");
+    assert_eq!(results[3], CommandResult::Put { revision, previous });
+    harness.inbox.push_event(PriorityEvent::Stop);
+    harness.end().expect("a clean shutdown");
 }
