@@ -87,6 +87,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     if let Err(reason) = accepted {
         log_rejection(peers, node, &reason);
         if peer_hello.founders != peers.hello.founders {
+            // Different initial members may mean that this node has lost its data.
             await_rejection(peers, &peer_hello, &headers, &mut socket).await;
         }
         return close(&mut socket, close_code(&reason), &reason.to_string()).await;
@@ -181,7 +182,7 @@ async fn receive_frames(
                 Ok(_) if !peers.records.is_open() => {}
                 Ok(PeerFrame::Leaders(reports)) => peers.groups.deliver_reports(node, reports),
                 Ok(PeerFrame::Chunk(chunk)) => peers.groups.deliver_chunk(node, *chunk),
-                Ok(PeerFrame::Got(got)) => peers.transfers.on_ack(node, got),
+                Ok(PeerFrame::ChunkAck(ack)) => peers.transfers.on_ack(node, ack),
                 Err(err) => break err.to_string(),
             },
             // The WebSocket library replies to pings.
@@ -201,7 +202,7 @@ async fn receive_frames(
 enum PeerFrame {
     Message(Box<Frame>),
     Chunk(Box<Chunk>),
-    Got(ChunkAck),
+    ChunkAck(ChunkAck),
     Leaders(Vec<LeaderReport>),
 }
 
@@ -210,7 +211,8 @@ fn read_frame(bytes: &[u8], peer_hello: &PeerHello) -> Result<PeerFrame, Protoco
     let (group, received) = match frame::decode(bytes) {
         Ok(Incoming::Message(frame)) => (frame.group, PeerFrame::Message(frame)),
         Ok(Incoming::Chunk(chunk)) => (chunk.group, PeerFrame::Chunk(chunk)),
-        Ok(Incoming::ChunkAck(got)) => (got.group, PeerFrame::Got(got)),
+        // The checks below need each frame's group, or the highest group in a batch of reports.
+        Ok(Incoming::ChunkAck(ack)) => (ack.group, PeerFrame::ChunkAck(ack)),
         Ok(Incoming::Leaders(mut reports)) => {
             reports.retain(|report| report.group != 0);
             let highest = reports.iter().map(|report| report.group).max();

@@ -335,6 +335,7 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
     let max_age = duration(peers.timing.election_min);
     let batch: Vec<Outgoing> = link.queue().take(PEER_WRITE_BATCH);
     let more = batch.len() == PEER_WRITE_BATCH;
+    // Snapshot chunks have the lowest priority, so they wait while Raft messages are queued.
     let (bulk, more) = if more { (None, true) } else { link.next_bulk() };
     // The log's feature level may have risen since the handshake.
     let readable = lock(&peers.levels.known).check(link.id);
@@ -407,14 +408,12 @@ mod tests {
         let role = tokio_tungstenite::tungstenite::protocol::Role::Client;
         let mut socket = Socket::from_raw_socket(stream.unwrap(), role, None).await;
         let link = peers.links.find(2).unwrap();
+        // Node 2 supports feature level 6, and the log then requires level 7.
         lock(&peers.levels.known).record_peer(2, 6);
         assert!(send_queued(peers, &link, &mut socket).await.is_ok());
         lock(&peers.levels.known).require(7);
-        let classify_close = send_queued(peers, &link, &mut socket).await;
-        assert!(
-            classify_close
-                .is_err_and(|disconnect| disconnect.reason().starts_with("upgrade node 2"))
-        );
+        let result = send_queued(peers, &link, &mut socket).await;
+        assert!(result.is_err_and(|disconnect| disconnect.reason().starts_with("upgrade node 2")));
     }
 
     /// The backoff stays bounded however often the connection has failed.

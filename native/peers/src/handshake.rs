@@ -103,8 +103,8 @@ async fn record_disk_id(peers: Arc<Peers>, peer_hello: PeerHello) -> Result<(), 
         return Ok(());
     };
     // The write may be slow, and must not block other network tasks.
-    let disks = Arc::clone(&peers.records);
-    let saved = spawn_blocking(move || disks.save_disk_ids(&disk_ids).map(|()| disk_ids)).await;
+    let records = Arc::clone(&peers.records);
+    let saved = spawn_blocking(move || records.save_disk_ids(&disk_ids).map(|()| disk_ids)).await;
     let saved = saved.map_err(|err| HandshakeError::Failed(err.to_string()))?;
     let saved = saved.map_err(|err| HandshakeError::Failed(err.to_string()))?;
     let (reply, recorded) = oneshot::channel();
@@ -228,11 +228,11 @@ mod tests {
         assert!(!handshake.is_finished());
         drop(unblock);
         while !handshake.is_finished() {
-            for urgent in harness.inbox.take().events {
+            for event in harness.inbox.take().events {
                 if let PriorityEvent::Node(NodeInput::PeerDisksPersisted(
                     _,
                     ReplyChannel::Done(reply),
-                )) = urgent
+                )) = event
                 {
                     reply.send(()).expect("the handshake should be waiting");
                 }

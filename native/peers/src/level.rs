@@ -41,7 +41,7 @@ pub struct PeerLevels {
     links: Arc<Links>,
     /// Provides the authentication state for handshakes.
     settings: Arc<LocalSettings>,
-    disks: Arc<PeerRecords>,
+    records: Arc<PeerRecords>,
     tasks: Arc<Tasks>,
     span: Span,
 }
@@ -52,18 +52,18 @@ impl PeerLevels {
         me: u64,
         links: Arc<Links>,
         settings: Arc<LocalSettings>,
-        disks: Arc<PeerRecords>,
+        records: Arc<PeerRecords>,
         tasks: Arc<Tasks>,
     ) -> PeerLevels {
-        let mut known = disks.levels();
+        let mut known = records.levels();
         known.retain(|id, _| links.find(*id).is_some());
         // A directory's layout version is the feature level of its log entries.
-        let log_level = u8::try_from(disks.layout()).unwrap_or(LEVEL);
+        let log_level = u8::try_from(records.layout()).unwrap_or(LEVEL);
         PeerLevels {
             known: Mutex::new(Levels::new(me, LEVEL, known, log_level.max(MIN_PEER_LEVEL))),
             links,
             settings,
-            disks,
+            records,
             tasks,
             span: Span::current(),
         }
@@ -98,7 +98,7 @@ impl PeerLevels {
         if levels.record_peer(id, announced_level(headers)) {
             let this = Arc::clone(self);
             let all = move || lock(&this.known).peers().clone();
-            self.tasks.record(|disks| disks.save_levels(all));
+            self.tasks.record(|records| records.save_levels(all));
         }
         levels.check(id)
     }
@@ -153,7 +153,7 @@ impl PeerLevels {
     /// The file cannot be written.
     pub fn on_entries_written(&self, entries: &[Entry]) -> std::io::Result<()> {
         let level = level_of(entries);
-        if level <= FIRST_LEVEL || !self.disks.raise_layout(level.into())? {
+        if level <= FIRST_LEVEL || !self.records.raise_layout(level.into())? {
             return Ok(());
         }
         lock(&self.known).require(level);

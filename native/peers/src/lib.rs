@@ -153,48 +153,49 @@ impl Peers {
         }
     }
 
-    /// Creates the components without connecting. They all log in the caller's span.
+    /// Builds the peer state without opening any connection. All parts log in the caller's span.
     #[must_use]
-    pub fn new(parts: PeersConfig) -> Peers {
-        let me = parts.hello.node.0;
-        let flags = parts.flags;
-        let mut moved = parts.moved;
-        let settings = parts.settings;
-        let metrics = parts.metrics;
-        let disks = Arc::new(parts.records);
-        let others = parts.urls.into_iter().filter(|(id, _)| *id != me);
+    pub fn new(config: PeersConfig) -> Peers {
+        let me = config.hello.node.0;
+        let flags = config.flags;
+        let mut moved = config.moved;
+        let settings = config.settings;
+        let metrics = config.metrics;
+        let records = Arc::new(config.records);
+        let others = config.urls.into_iter().filter(|(id, _)| *id != me);
         let addresses = others.map(|(id, url)| (id, PeerAddress::new(url, moved.remove(&id))));
-        let tasks = Arc::new(Tasks::new(disks.clone()));
-        let groups = Arc::new(Groups::new(parts.inbox));
-        let links = Links::new(addresses, groups.clone(), parts.observer, metrics.clone());
+        let tasks = Arc::new(Tasks::new(records.clone()));
+        let groups = Arc::new(Groups::new(config.inbox));
+        let links = Links::new(addresses, groups.clone(), config.observer, metrics.clone());
         let links = Arc::new(links);
         let levels = PeerLevels::new(
             me,
             links.clone(),
             settings.clone(),
-            disks.clone(),
+            records.clone(),
             tasks.clone(),
         );
-        let streams = SnapshotTransfers::new(
+        let transfers = SnapshotTransfers::new(
             links.clone(),
             groups.clone(),
             settings.clone(),
             tasks.clone(),
         );
         Peers {
-            client: parts.client,
-            roster: Arc::new(Roster::new(me, disks.used(), settings, tasks.clone())),
-            records: disks,
+            client: config.client,
+            // The roster starts from the node IDs that earlier runs recorded as used.
+            roster: Arc::new(Roster::new(me, records.used(), settings, tasks.clone())),
+            records,
             groups,
             links,
             levels: Arc::new(levels),
-            transfers: Arc::new(streams),
+            transfers: Arc::new(transfers),
             tasks,
             contacts: contacts::Contacts::default(),
             flags: cluster_flags::ClusterFlags { me, flags },
             acceptor: accept::Acceptor::default(),
-            hello: parts.hello,
-            timing: parts.timing,
+            hello: config.hello,
+            timing: config.timing,
             metrics,
             span: Span::current(),
         }
@@ -277,7 +278,7 @@ impl Peers {
     fn persist_addresses(self: &Arc<Self>) {
         let peers = Arc::clone(self);
         self.tasks
-            .record(move |disks| disks.save_addresses(|| peers.addresses()));
+            .record(move |records| records.save_addresses(|| peers.addresses()));
     }
 
     /// The addresses of served peers. Others are omitted, because nothing would remove them from

@@ -153,6 +153,7 @@ mod tests {
                 .map(|outgoing| outgoing.serial)
                 .collect()
         };
+        // Serials 1 and 3 are the votes, and 0 and 2 the appends.
         assert_eq!(serials(1), [1]);
         assert_eq!(serials(2), [3, 0]);
         assert_eq!(serials(9), [2]);

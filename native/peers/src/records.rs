@@ -28,7 +28,7 @@ pub struct PeerRecords {
     /// that loop.
     admission: Mutex<Admission>,
     /// A copy of [`Admission::is_participating`], so that messages and requests usually need no lock.
-    takes_part: AtomicBool,
+    is_participating: AtomicBool,
     identity: Mutex<Option<Identity>>,
 }
 
@@ -45,26 +45,26 @@ impl PeerRecords {
             dir,
             writing: Mutex::default(),
             admission_lock: tokio::sync::Mutex::default(),
-            takes_part: AtomicBool::new(admission.is_participating()),
+            is_participating: AtomicBool::new(admission.is_participating()),
             admission: Mutex::new(admission),
             identity: Mutex::new(identity),
         })
     }
 
     /// Whether this node is admitted to its cluster, and has not been removed.
-    fn takes_part(&self) -> bool {
-        self.takes_part.load(SeqCst)
+    fn is_participating(&self) -> bool {
+        self.is_participating.load(SeqCst)
     }
 
     /// Whether this node accepts Raft messages.
     pub(crate) fn is_open(&self) -> bool {
-        self.takes_part() || self.admission().is_open()
+        self.is_participating() || self.admission().is_open()
     }
 
     /// Why this node does not participate in its cluster, or `None` if it does.
     #[must_use]
     pub fn not_admitted(&self) -> Option<Exclusion> {
-        if self.takes_part() {
+        if self.is_participating() {
             return None;
         }
         self.admission().exclusion(|| {
@@ -77,7 +77,7 @@ impl PeerRecords {
     /// Whether this node is excluded because it has lost its data.
     #[must_use]
     pub fn has_lost_data(&self) -> bool {
-        !self.takes_part() && self.admission().has_lost_data()
+        !self.is_participating() && self.admission().has_lost_data()
     }
 
     /// This node's admission state: initially from disk, and later as published by the event loop.
@@ -89,7 +89,8 @@ impl PeerRecords {
     pub fn publish(&self, admission: &Admission) {
         let mut published = lock(&self.admission);
         published.clone_from(admission);
-        self.takes_part.store(admission.is_participating(), SeqCst);
+        self.is_participating
+            .store(admission.is_participating(), SeqCst);
     }
 
     /// Releases the lock of the data directory.
@@ -168,8 +169,8 @@ impl PeerRecords {
     /// Records the peers that report that this node has lost its data.
     pub(crate) fn save_data_loss_reports(&self) -> Result<(), DataError> {
         self.write_locked(|dir| {
-            let forgot = self.admission().data_loss_reporters();
-            dir.write_data_loss_reports(&forgot)
+            let reporters = self.admission().data_loss_reporters();
+            dir.write_data_loss_reports(&reporters)
         })
     }
 
@@ -207,33 +208,33 @@ mod tests {
             .map(|id| (id, format!("{id:016x}")));
         let mut used = UsedIds::default();
         used.add(ids.map(|id| [id, id]));
-        let disks = open();
-        disks
+        let records = open();
+        records
             .dir
             .write("peers.json", &disk_ids.collect::<PeerDiskIds>())
             .unwrap();
-        disks.save_used_ids(|| used.clone()).unwrap();
-        disks.save_levels(|| Levels::from([(2, 3)])).unwrap();
+        records.save_used_ids(|| used.clone()).unwrap();
+        records.save_levels(|| Levels::from([(2, 3)])).unwrap();
         let oversized = Addresses::from([(1, "x".repeat(MAX_FILE_BYTES as usize))]);
         assert!(
-            disks
+            records
                 .save_addresses(|| oversized)
                 .unwrap_err()
                 .to_string()
                 .contains("size limit")
         );
-        drop(disks);
-        let disks = open();
-        assert_eq!(disks.admission().known_peers().count(), MAX_KNOWN_PEERS);
-        assert_eq!((disks.used(), disks.levels()), (used, [(2, 3)].into()));
-        assert!(disks.dir.addresses().unwrap().is_empty());
+        drop(records);
+        let records = open();
+        assert_eq!(records.admission().known_peers().count(), MAX_KNOWN_PEERS);
+        assert_eq!((records.used(), records.levels()), (used, [(2, 3)].into()));
+        assert!(records.dir.addresses().unwrap().is_empty());
     }
 
     #[test]
     fn newest_membership_is_kept_unless_corrupt() {
         let temp = tempfile::tempdir().unwrap();
-        let disks = PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
-        assert_eq!(disks.dir.members(), None);
+        let records = PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        assert_eq!(records.dir.members(), None);
         let members = |index, voters: &[u64]| Membership {
             id: LogId::new(1, index),
             members: Members::of_voters(voters.iter().copied().map(NodeId)),
@@ -241,23 +242,23 @@ mod tests {
         let older = members(4, &[1]);
         let newer = members(9, &[1, 2, 3]);
         for recorded in [&older, &newer, &older] {
-            disks.save_membership(recorded).unwrap();
+            records.save_membership(recorded).unwrap();
         }
-        assert_eq!(disks.dir.members(), Some(newer.clone()));
+        assert_eq!(records.dir.members(), Some(newer.clone()));
         std::fs::write(temp.path().join("members.json"), "{").unwrap();
-        assert_eq!(disks.dir.members(), None);
-        disks.save_membership(&older).unwrap();
-        assert_eq!(disks.dir.members(), Some(older));
+        assert_eq!(records.dir.members(), None);
+        records.save_membership(&older).unwrap();
+        assert_eq!(records.dir.members(), Some(older));
     }
 
     #[test]
     fn removal_flag_round_trips() {
         let temp = tempfile::tempdir().unwrap();
-        let disks = PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
-        assert_eq!(disks.dir.removed().ok(), Some(false));
+        let records = PeerRecords::new(DataDir::lock(temp.path()).unwrap()).unwrap();
+        assert_eq!(records.dir.removed().ok(), Some(false));
         for removed in [true, false] {
-            disks.save_removed(removed).unwrap();
-            assert_eq!(disks.dir.removed().ok(), Some(removed));
+            records.save_removed(removed).unwrap();
+            assert_eq!(records.dir.removed().ok(), Some(removed));
         }
     }
 }

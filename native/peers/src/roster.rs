@@ -62,12 +62,13 @@ impl Roster {
         let ids = membership.members.all().into_iter().map(|node| node.0);
         lock(&self.known).members = Some(ids.collect());
         self.tasks
-            .record(move |disks| disks.save_membership(&membership));
+            .record(move |records| records.save_membership(&membership));
     }
 
     /// Persists whether this node was removed from the cluster.
     pub fn set_removed(&self, removed: bool) {
-        self.tasks.record(move |disks| disks.save_removed(removed));
+        self.tasks
+            .record(move |records| records.save_removed(removed));
     }
 
     /// All node IDs that were ever used.
@@ -96,7 +97,7 @@ impl Roster {
         if lock(&self.known).used.add(ranges) {
             let this = Arc::clone(self);
             self.tasks
-                .record(move |disks| disks.save_used_ids(|| this.used_ids()));
+                .record(move |records| records.save_used_ids(|| this.used_ids()));
         }
     }
 

@@ -139,8 +139,8 @@ impl SnapshotTransfers {
             meta,
         };
         let task = runtime.spawn(async move { this.send_all(transfer, paths, ack_receiver).await });
-        let stream = RunningTransfer { lane, acks, task };
-        lock(&self.transfers).insert((group, to), stream);
+        let running = RunningTransfer { lane, acks, task };
+        lock(&self.transfers).insert((group, to), running);
     }
 
     /// Aborts the transfers of a group that this node no longer leads.
@@ -154,11 +154,11 @@ impl SnapshotTransfers {
 
     /// Passes a peer's acknowledgment to its transfer.
     pub(crate) fn on_ack(&self, from: u64, ack: ChunkAck) {
-        if let Some(stream) = lock(&self.transfers).get(&(ack.group, from))
-            && stream.lane == ack.lane
+        if let Some(running) = lock(&self.transfers).get(&(ack.group, from))
+            && running.lane == ack.lane
         {
             // If the queue is full, a later acknowledgment replaces this one.
-            let _ = stream.acks.try_send(ack);
+            let _ = running.acks.try_send(ack);
         }
     }
 
@@ -185,7 +185,7 @@ impl SnapshotTransfers {
         };
         let opened = spawn_blocking(move || SnapshotFile::open(&paths, &meta)).await;
         let opened = opened.unwrap_or_else(|error| Err(TransferError::Corrupt(error.to_string())));
-        let damaged = matches!(opened, Err(TransferError::Corrupt(_)));
+        let is_corrupt = matches!(opened, Err(TransferError::Corrupt(_)));
         let result = match opened {
             Ok(source) => {
                 info!(parent: &self.span, "sending node {to} the snapshot{range_suffix} up to {last}");
@@ -205,7 +205,7 @@ impl SnapshotTransfers {
             to: member,
             lane,
             outcome,
-            corrupt: damaged,
+            corrupt: is_corrupt,
         };
         self.groups.report(group, report);
     }

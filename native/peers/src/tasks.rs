@@ -12,7 +12,7 @@ use tracing::{Span, warn};
 /// Starts and ends the tasks.
 pub(crate) struct Tasks {
     running: Mutex<Running>,
-    disks: Arc<PeerRecords>,
+    records: Arc<PeerRecords>,
     span: Span,
 }
 
@@ -26,10 +26,10 @@ struct Running {
 }
 
 impl Tasks {
-    pub fn new(disks: Arc<PeerRecords>) -> Tasks {
+    pub fn new(records: Arc<PeerRecords>) -> Tasks {
         Tasks {
             running: Mutex::default(),
-            disks,
+            records,
             span: Span::current(),
         }
     }
@@ -77,10 +77,10 @@ impl Tasks {
         let Some(runtime) = self.runtime() else {
             return;
         };
-        let disks = Arc::clone(&self.disks);
+        let records = Arc::clone(&self.records);
         let span = self.span.clone();
         runtime.spawn_blocking(move || {
-            if let Err(err) = write(&disks) {
+            if let Err(err) = write(&records) {
                 warn!(parent: &span, "{err}");
             }
         });

@@ -114,15 +114,15 @@ impl Harness {
             }
         });
         filled.await.expect("the transfer should end");
-        let mut urgent = self.inbox.take().events;
-        assert_eq!(urgent.len(), 1);
-        match urgent.pop_front() {
+        let mut events = self.inbox.take().events;
+        assert_eq!(events.len(), 1);
+        match events.pop_front() {
             Some(PriorityEvent::Streamed {
                 to: NodeId(2),
                 outcome,
-                corrupt: damaged,
+                corrupt,
                 ..
-            }) => (outcome, damaged),
+            }) => (outcome, corrupt),
             other => panic!("{other:?}"),
         }
     }
