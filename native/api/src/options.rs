@@ -11,7 +11,7 @@ use axum::response::Response;
 use raftwerk_core::{ClusterId, Span};
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::ranges::check_name;
+use raftwerk_wire::ranges::{InvalidName, check_name};
 use std::path::PathBuf;
 
 /// Serves a file of the embedded web UI, given the URL path (such as `/app.js`) and the request
@@ -108,12 +108,22 @@ fn version(text: &str) -> Result<String, &'static str> {
     }
 }
 
-fn port(text: &str) -> Result<(u16, String), String> {
+/// Why a value of `--etcd-range` is invalid.
+#[derive(Debug, thiserror::Error)]
+enum RangePortError {
+    #[error("expected the form PORT=NAME")]
+    Syntax,
+    #[error(transparent)]
+    Name(#[from] InvalidName),
+}
+
+/// Parses `PORT=NAME`.
+fn port(text: &str) -> Result<(u16, String), RangePortError> {
     let pair = text
         .trim()
         .split_once('=')
         .and_then(|(port, range)| Some((port.parse().ok()?, range)));
-    let (port, range) = pair.ok_or("expected the form PORT=NAME")?;
-    check_name(range).map_err(|err| err.to_string())?;
+    let (port, range) = pair.ok_or(RangePortError::Syntax)?;
+    check_name(range)?;
     Ok((port, range.to_string()))
 }

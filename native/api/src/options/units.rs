@@ -3,11 +3,25 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+/// Why a flag's value is not a valid duration or size.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnitError {
+    /// The text is not a whole number of the named unit.
+    #[error("expected a whole number of {0}, or a duration such as 30s or 1h30m")]
+    InvalidDuration(&'static str),
+    /// The text is not a size.
+    #[error("expected a number of bytes, or a size such as 64MiB or 2GB")]
+    InvalidSize,
+    /// The value is outside the flag's bounds.
+    #[error("{0} is not in {1:?}")]
+    OutOfRange(u64, RangeInclusive<u64>),
+}
+
 /// Milliseconds, such as `250` or `5s`.
 ///
 /// # Errors
 /// Describes the expected format.
-pub fn millis(text: &str) -> Result<u64, String> {
+pub fn millis(text: &str) -> Result<u64, UnitError> {
     count(text, Duration::from_millis(1), "milliseconds")
 }
 
@@ -15,7 +29,7 @@ pub fn millis(text: &str) -> Result<u64, String> {
 ///
 /// # Errors
 /// Describes the expected format.
-pub fn seconds(text: &str) -> Result<u64, String> {
+pub fn seconds(text: &str) -> Result<u64, UnitError> {
     count(text, Duration::from_secs(1), "seconds")
 }
 
@@ -23,30 +37,30 @@ pub fn seconds(text: &str) -> Result<u64, String> {
 ///
 /// # Errors
 /// Describes the expected format.
-pub fn bytes(text: &str) -> Result<u64, String> {
+pub fn bytes(text: &str) -> Result<u64, UnitError> {
     // The library would round a fraction of a byte.
     let has_unit = text.ends_with(char::is_alphabetic);
     let size = text.parse().ok();
     size.or_else(|| parse_size::parse_size(text).ok().filter(|_| has_unit))
-        .ok_or_else(|| "expected a number of bytes, or a size such as 64MiB or 2GB".to_string())
+        .ok_or(UnitError::InvalidSize)
 }
 
 /// Wraps one of these parsers with a range check.
 pub fn within<T: TryFrom<u64>>(
-    parse: fn(&str) -> Result<u64, String>,
+    parse: fn(&str) -> Result<u64, UnitError>,
     bounds: RangeInclusive<u64>,
-) -> impl Fn(&str) -> Result<T, String> + Clone {
+) -> impl Fn(&str) -> Result<T, UnitError> + Clone {
     move |text| {
         let number = parse(text)?;
         let fitting = T::try_from(number)
             .ok()
             .filter(|_| bounds.contains(&number));
-        fitting.ok_or_else(|| format!("{number} is not in {bounds:?}"))
+        fitting.ok_or_else(|| UnitError::OutOfRange(number, bounds.clone()))
     }
 }
 
 /// Parses a duration as a whole number of `unit`. A bare number is already in that unit.
-fn count(text: &str, unit: Duration, name: &str) -> Result<u64, String> {
+fn count(text: &str, unit: Duration, name: &'static str) -> Result<u64, UnitError> {
     let with_unit = || {
         let nanos = humantime::parse_duration(text).ok()?.as_nanos();
         let unit_nanos = unit.as_nanos();
@@ -54,9 +68,10 @@ fn count(text: &str, unit: Duration, name: &str) -> Result<u64, String> {
             .ok()
             .filter(|_| nanos % unit_nanos == 0)
     };
-    text.parse().ok().or_else(with_unit).ok_or_else(|| {
-        format!("expected a whole number of {name}, or a duration such as 30s or 1h30m")
-    })
+    text.parse()
+        .ok()
+        .or_else(with_unit)
+        .ok_or(UnitError::InvalidDuration(name))
 }
 
 #[cfg(test)]
@@ -76,7 +91,10 @@ mod tests {
         );
         for invalid in ["", "-1", "1.5", "500ms", "2GB", "99999999999999999999"] {
             assert!(
-                seconds(invalid).unwrap_err().contains("seconds"),
+                seconds(invalid)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("seconds"),
                 "{invalid}"
             );
         }

@@ -110,8 +110,13 @@ struct Driver<'a> {
     published: watch::Sender<UnassignedNode>,
 }
 
-/// The result of a round. `Err` is not a failure: it is the log line that says what the node awaits.
-type Round = Result<Assignment, String>;
+/// The node has no ID yet. This is not a failure: the text is a log line that says what it awaits.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Waiting(String);
+
+/// The result of a discovery round.
+type Round = Result<Assignment, Waiting>;
 
 /// Why a member did not reserve a node ID.
 #[derive(Debug, thiserror::Error)]
@@ -146,7 +151,7 @@ impl Driver<'_> {
                         "cannot join: this node {waiting_for}"
                     )]));
                 }
-                Err(waiting_for) if waiting_for != logged => {
+                Err(Waiting(waiting_for)) if waiting_for != logged => {
                     info!(parent: &logging::node(0), "{waiting_for}");
                     logged = waiting_for;
                 }
@@ -160,12 +165,12 @@ impl Driver<'_> {
         let (survey, seeds) = discovery::survey(self.options, &self.client).await;
         let random_id = ClusterId(generate_id()?.into());
         Ok(match self.search.decide(&survey, random_id) {
-            JoinDecision::Wait(waiting_for) => Err(waiting_for),
+            JoinDecision::Wait(waiting_for) => Err(Waiting(waiting_for)),
             JoinDecision::Plan(plan, line) => {
                 self.search.record.plan = plan;
                 record::write(&self.search.record, &self.options.data)?;
                 self.published.send_replace(self.search.published_state());
-                Err(line.to_string())
+                Err(Waiting(line.to_string()))
             }
             JoinDecision::RequestId(members) => {
                 let members = members.into_iter();
@@ -235,7 +240,7 @@ impl Driver<'_> {
                 }
             }
         }
-        Err(last_failure)
+        Err(Waiting(last_failure))
     }
 
     async fn reserve_id(&self, seed: &Seed) -> Result<u64, ReserveError> {

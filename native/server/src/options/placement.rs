@@ -11,7 +11,7 @@ use raftwerk_core::Span;
 use raftwerk_node::admission::Admission;
 use raftwerk_node::node;
 use raftwerk_node::placement::{PlacementConfig, Timing};
-use raftwerk_wire::ranges::{REPLICAS, RangeChange, check_name};
+use raftwerk_wire::ranges::{InvalidName, REPLICAS, RangeChange, check_name};
 use std::time::Duration;
 
 /// Scaling and replica placement flags.
@@ -84,12 +84,28 @@ impl NodeOptions {
     }
 }
 
+/// Key bounds that are malformed or out of order.
+#[derive(Debug, thiserror::Error)]
+#[error("expected bounds such as a..n, ..n or n.., with the lower bound first")]
+pub struct InvalidBounds;
+
+/// Why a value of `--ranges` is invalid.
+#[derive(Debug, thiserror::Error)]
+enum RangeError {
+    #[error("expected the form NAME=FROM..TO")]
+    Syntax,
+    #[error(transparent)]
+    Name(#[from] InvalidName),
+    #[error(transparent)]
+    Bounds(#[from] InvalidBounds),
+}
+
 /// The name of a range or a zone.
 ///
 /// # Errors
 /// A message that describes the expected form.
-pub fn name(text: &str) -> Result<String, String> {
-    check_name(text).map_err(|err| err.to_string())?;
+pub fn name(text: &str) -> Result<String, InvalidName> {
+    check_name(text)?;
     Ok(text.to_string())
 }
 
@@ -97,22 +113,21 @@ pub fn name(text: &str) -> Result<String, String> {
 ///
 /// # Errors
 /// A message that describes the expected form.
-pub fn bounds(text: &str) -> Result<(String, String), String> {
+pub fn bounds(text: &str) -> Result<(String, String), InvalidBounds> {
     let ends = text
         .split_once("..")
         .filter(|(from, to)| to.is_empty() || from < to);
-    let (from, to) = ends.ok_or(
-        "expected bounds such as a..n, ..n or n.., with the lower bound \
-                                 first",
-    )?;
+    let (from, to) = ends.ok_or(InvalidBounds)?;
     Ok((from.to_string(), to.to_string()))
 }
 
-fn range(text: &str) -> Result<RangeChange, String> {
+/// Parses `NAME=FROM..TO`.
+fn range(text: &str) -> Result<RangeChange, RangeError> {
     let (range, keys) = text
         .trim_start()
         .split_once('=')
-        .ok_or("expected the form NAME=FROM..TO")?;
-    let (name, (from, to)) = (name(range)?, bounds(keys)?);
+        .ok_or(RangeError::Syntax)?;
+    let name = name(range)?;
+    let (from, to) = bounds(keys)?;
     Ok(RangeChange::Add { name, from, to })
 }

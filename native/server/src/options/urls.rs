@@ -22,12 +22,17 @@ pub fn url(text: &str) -> Result<String, Infallible> {
     Ok(complete(text))
 }
 
+/// A member that is not of the form `ID=URL`.
+#[derive(Debug, thiserror::Error)]
+#[error("a member must look like 1=http://host:port")]
+pub struct InvalidMember;
+
 /// Parses `ID=URL`.
 ///
 /// # Errors
 /// Describes the expected format.
-pub fn member(text: &str) -> Result<(u64, String), String> {
+pub fn member(text: &str) -> Result<(u64, String), InvalidMember> {
     let member = text.split_once('=');
     let member = member.and_then(|(id, url)| Some((id.trim().parse().ok()?, complete(url))));
-    member.ok_or_else(|| "a member must look like 1=http://host:port".to_string())
+    member.ok_or(InvalidMember)
 }
