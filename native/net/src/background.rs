@@ -96,7 +96,8 @@ pub fn report_message_size(bytes: usize) {
     }
 }
 
-/// Serves a connection, moving it to the background threads while it has [large messages](note).
+/// Serves a connection, moving it to the background threads while it has [large
+/// messages](report_message_size).
 pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Future<Output = ()> {
     let connection: Connection = Box::pin(connection);
     async move {

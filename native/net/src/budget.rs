@@ -321,17 +321,17 @@ impl Reservation {
     /// Releases memory beyond `bytes`. Does nothing if the reservation has been cloned.
     pub fn shrink(&mut self, bytes: usize) {
         if let Some(permits) = self.permits.as_mut().and_then(Arc::get_mut)
-            && let Some(spare) = permits
+            && let Some(excess_units) = permits
                 .units
                 .num_permits()
                 .checked_sub(bytes.saturating_sub(permits.base.bytes()).div_ceil(UNIT))
         {
-            drop(permits.units.split(spare));
+            drop(permits.units.split(excess_units));
             drop(
                 permits
                     .connection_units
                     .as_mut()
-                    .and_then(|connection_units| connection_units.split(spare)),
+                    .and_then(|connection_units| connection_units.split(excess_units)),
             );
             permits.excess = None;
         }
@@ -348,7 +348,8 @@ impl Reservation {
         })
     }
 
-    /// Like [`Reservation::attach_to`], but also applies the [slow-reader timeout](delivery::whole).
+    /// Like [`Reservation::attach_to`], but also applies the [slow-reader
+    /// timeout](delivery::track_buffered).
     #[must_use]
     fn hold_response(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let is_write = self.is_write;
@@ -381,6 +382,7 @@ mod tests {
 
     #[tokio::test]
     async fn holders_of_full_pool_grow_one_at_a_time() {
+        // The large pool has 6 MiB, which three reservations fill.
         let budget = Budget::new(8 * MIB);
         let first = budget.grow(budget.wait(MIB).await, 2 * MIB).await;
         assert_eq!(first.bytes(), 2 * MIB);
@@ -448,8 +450,8 @@ mod tests {
         let budget = Budget::with_shares(8 * MIB, |share| &share.inbound);
         for (bytes, expected_count) in [(BUDGET_MEDIUM, 4), (MIB, 3), (100 * MIB, 1)] {
             let greedy_connection = async {
-                let semaphore = std::iter::from_fn(|| budget.wait(bytes).now_or_never());
-                let mut reservations: Vec<Reservation> = semaphore.collect();
+                let granted = std::iter::from_fn(|| budget.wait(bytes).now_or_never());
+                let mut reservations: Vec<Reservation> = granted.collect();
                 assert_eq!(reservations.len(), expected_count);
                 let mut next = pin!(budget.wait(bytes));
                 assert!(next.as_mut().now_or_never().is_none());

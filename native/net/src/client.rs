@@ -158,7 +158,7 @@ pub async fn request(
 }
 
 impl Client {
-    /// Sends one request to `http://host:port/path?query` and reads the whole answer.
+    /// Sends one request to `http://host:port/path?query` and reads the whole response.
     ///
     /// # Errors
     /// See [`ClientError`].

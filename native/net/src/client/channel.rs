@@ -239,6 +239,7 @@ impl Responses {
         let is_large = length > BUDGET_SMALL;
         self.input
             .reserve(if is_large { length + FRAME_BYTES } else { 0 });
+        // Each message has a five-byte prefix: a compression flag and its length.
         if !self.fill(5 + length).await? {
             return Ok(None);
         }

@@ -26,7 +26,7 @@ pub type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 pub(super) enum Trust {
     #[default]
     NoTls,
-    Command(Arc<ClientConfig>),
+    Cli(Arc<ClientConfig>),
     Node(Arc<Tls>),
 }
 
@@ -46,13 +46,13 @@ impl Client {
     pub fn certificates(&self) -> Option<&Tls> {
         match &self.trust {
             Trust::Node(tls) => Some(tls),
-            Trust::NoTls | Trust::Command(_) => None,
+            Trust::NoTls | Trust::Cli(_) => None,
         }
     }
 
     /// Creates the client for a CLI command from its TLS flags.
     pub fn for_cli(options: &ClientTlsOptions) -> Result<Client, TlsError> {
-        let trust = client_config(options)?.map_or(Trust::NoTls, Trust::Command);
+        let trust = client_config(options)?.map_or(Trust::NoTls, Trust::Cli);
         Ok(Client {
             trust,
             ..Client::default()
@@ -136,7 +136,7 @@ impl Client {
     fn config(&self, url: &PeerUrl) -> Result<Option<Arc<ClientConfig>>, ClientError> {
         let config = match &self.trust {
             Trust::NoTls => None,
-            Trust::Command(config) => url.tls.then(|| Arc::clone(config)),
+            Trust::Cli(config) => url.tls.then(|| Arc::clone(config)),
             // Ignore the URL's scheme, so that a typo cannot make a node send its log unencrypted.
             Trust::Node(tls) => tls
                 .current()

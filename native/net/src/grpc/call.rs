@@ -48,6 +48,7 @@ async fn receive(
     id: u32,
     max_bytes: usize,
 ) -> Result<Option<Bytes>, Status> {
+    // The prefix is a compression flag, followed by the length in four bytes.
     let length = match streams.take(id, 5, 5).await.ok_or(BUSY)?[..] {
         [] => return Ok(None),
         [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
@@ -148,6 +149,7 @@ pub async fn respond(
 async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let bytes = message.length();
     let length = (bytes as u64).to_be_bytes();
+    // The low five bytes form the prefix: a zero compression flag and the length.
     let mut prefix = &length[3..];
     let is_small = bytes <= BUDGET_SMALL;
     let is_counted = message.reservation.is_counted();

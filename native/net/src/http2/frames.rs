@@ -102,6 +102,7 @@ impl Reader {
             match (kind, self.unfinished) {
                 (HEADERS, None) => {
                     self.unfinished = Some((id, flags));
+                    // Priority information takes five bytes, and is ignored.
                     let skipped = if flags & HAS_PRIORITY == 0 { 0 } else { 5 };
                     let fragment = unpadded(payload, flags)?.get(skipped..);
                     request = self.headers(streams, flags, fragment.ok_or(FRAME_SIZE_ERROR)?)?;
@@ -225,6 +226,7 @@ fn settings(streams: &mut Streams, payload: &[u8]) -> Result<(), u32> {
         match (setting.get_u16(), setting.get_u32()) {
             (INITIAL_WINDOW_SIZE, size @ ..=MAX_U31) => streams.stream_window = size.into(),
             (INITIAL_WINDOW_SIZE, _) => return Err(FLOW_CONTROL_ERROR),
+            // MAX_FRAME_SIZE must be from 2^14 to 2^24 - 1.
             (ENABLE_PUSH, 2..) | (MAX_FRAME_SIZE, ..0x4000 | 0x100_0000..) => {
                 return Err(PROTOCOL_ERROR);
             }

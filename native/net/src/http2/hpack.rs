@@ -140,6 +140,7 @@ fn string(block: &mut &[u8]) -> Option<Bytes> {
 pub fn encode(block: &mut Vec<u8>, name: &str, value: impl AsRef<[u8]>) {
     block.push(0);
     for text in [name.as_bytes(), value.as_ref()] {
+        // The length is an integer with a 7-bit prefix.
         block.push(text.len().min(127) as u8);
         if let Some(rest) = text.len().checked_sub(127) {
             prost::encode_length_delimiter(rest, block).expect("writing to a vector cannot fail");

@@ -53,6 +53,7 @@ impl Raw {
         tokio::spawn(serve(server_io, BytesMut::new(), echo, pending()));
         let mut raw = Raw(client_io);
         raw.send(PREFACE).await;
+        // Raise the stream window (setting 4) and the connection window to 1 GiB.
         raw.send(&frame(SETTINGS, 0, 0, &[0, 4, 64, 0, 0, 0])).await;
         raw.send(&frame(WINDOW_UPDATE, 0, 0, &[64, 0, 0, 0])).await;
         raw
@@ -318,6 +319,7 @@ fn malformed_frame_closes_connection() {
     // An HPACK bomb: one large table entry, followed by many references to it.
     let mut bomb = Vec::new();
     hpack::encode(&mut bomb, "a", "b".repeat(4_000));
+    // 0x40 adds the field to the dynamic table, and 0xbe refers to that entry.
     bomb[0] = 0x40;
     bomb.extend([0xbe; 20]);
     for (frames, code) in [
