@@ -43,11 +43,13 @@ pub enum BackupStep {
     /// revision.
     Pin {
         /// Whether to first pause the writes of all groups on this node.
+        #[serde(rename = "hold")]
         hold: bool,
     },
     /// Resume writes.
     Resume,
     /// Prepare a pinned copy for download. Returns its [`Size`].
+    #[serde(rename = "Measure")]
     Measure {
         /// The group whose copy to prepare.
         group: u32,
@@ -61,6 +63,7 @@ pub enum BackupStep {
     /// Returns the next chunk of a group's backup, or an empty chunk at the end.
     Read(u32),
     /// A keep-alive: the copies are still needed.
+    #[serde(rename = "Keep")]
     Keep,
     /// Drop the copies.
     Release,
