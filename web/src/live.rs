@@ -1,21 +1,21 @@
-//! The live source: real processes, seen through their own reports (`wire::observe`).
+//! The live data source: a real cluster, observed through its nodes' reports (`wire::observe`).
 //!
-//! [`Live`] keeps a WebSocket to the server of the page, folds what arrives into the same
-//! [`ClusterView`] the playground makes, and turns the same interventions into HTTP requests.
-//! A lost connection keeps the last picture, growing old, and is tried again with back-off.
+//! [`Live`] keeps a WebSocket to the server that serves the UI, aggregates the reports into the same
+//! [`ClusterView`] that the playground produces, and turns user actions into HTTP requests. If the
+//! connection is lost, the last view stays on screen while it reconnects with exponential backoff.
 //!
-//! | file | is |
+//! | Module | Role |
 //! |---|---|
-//! | `socket`, `http` | the wires |
-//! | `reader` | when each item of a stream happened, however late it is read |
-//! | `peer_streams` | the streams of the other nodes, where a single node serves the page |
-//! | `aggregator` | from reports to the picture of any moment, with `node`, `shared_view`, `flights` |
-//! | `history` | what was received in the last minutes |
-//! | `backfill` | what the nodes kept themselves, from before the page was opened |
-//! | `recorded` | the same from a file, without a cluster |
-//! | `cursor`, `overview`, `timeline_data` | looking back: the moment shown, and the data of the timeline |
-//! | `replay` | an election, a write or a fault in slow motion |
-//! | `clients`, `requests` | what the page itself asks |
+//! | `socket`, `http` | Transports |
+//! | `reader` | Timestamps stream items, compensating for delivery delays |
+//! | `peer_streams` | Streams from the other nodes, when a single node serves the UI |
+//! | `aggregator` | Builds the view of any time from reports, with `node`, `shared_view` and `flights` |
+//! | `history` | The reports of the last few minutes |
+//! | `backfill` | The history that the nodes recorded before the UI connected |
+//! | `recorded` | History loaded from a file, without a cluster |
+//! | `cursor`, `overview`, `timeline_data` | The time being viewed, and the timeline's data |
+//! | `replay` | An election, a write or a fault in slow motion |
+//! | `clients`, `requests` | Client operations and faults that the UI sends |
 
 mod aggregator;
 mod backfill;
@@ -58,58 +58,58 @@ use std::rc::{Rc, Weak};
 use timeline_data::LiveTimeline;
 use yew::Callback;
 
-/// Changes are reported at most this often (milliseconds).
+/// The minimum time between change notifications.
 const BEAT: u32 = 50;
-/// Ages grow on screen at least this often (in beats).
-const AGE_BEATS: u32 = 8;
-/// A picture that is older than this is not called live (microseconds).
+/// The UI redraws after this many ticks even without changes, so that displayed ages advance.
+const MAX_IDLE_TICKS: u32 = 8;
+/// A view older than this is not labeled live (microseconds).
 pub const STALE_AFTER: u64 = 1_000_000;
-/// Of a picture that is older than this, nothing is said in the present tense (microseconds).
-const NO_NEWS: u64 = 2_000_000;
-/// First and longest pause before another attempt to connect (milliseconds).
+/// The cluster counts as silent when its newest report is older than this (microseconds).
+const SILENT_AFTER: u64 = 2_000_000;
+/// The bounds of the reconnection backoff.
 const FIRST_PAUSE: u32 = 500;
 const LONGEST_PAUSE: u32 = 8_000;
-/// How long a refusal stays in the top bar (microseconds).
-const REFUSAL_SHOWN: u64 = 6_000_000;
+/// How long a rejected action's error stays in the status bar (microseconds).
+const REJECTION_DISPLAY_TIME: u64 = 6_000_000;
 /// Maximum faults in one action, and maximum queued actions.
-const MOST_FAULTS: usize = 64;
-/// The page's clock when the page begins (microseconds): more than a year, so that what nodes did
-/// long before has its place on it, and little enough to be exact in a float.
+const MAX_FAULTS: usize = 64;
+/// The timeline clock's value at page load (microseconds). It is over a year, so that earlier events
+/// have positive times, and small enough to be exact in an `f64`.
 const BEGUN: u64 = 1 << 45;
 
-/// What the top bar says about the live source.
+/// The connection status shown in the top bar.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LiveStatus {
-    /// Nodes that are heard.
+    /// The number of nodes that are reporting.
     pub connected_nodes: usize,
-    /// Nodes known of.
+    /// The number of known nodes.
     pub total: usize,
-    /// Whether faults may be asked for.
+    /// Whether the server accepts fault injection requests.
     pub chaos_allowed: bool,
     /// Whether the stream comes from a supervisor and not from a single node.
     pub supervisor: bool,
-    /// The node that serves the page, if it is one.
+    /// The node that serves the UI, or `None` for a supervisor.
     pub serving_node: Option<u64>,
-    /// What is wrong, or empty.
+    /// An error or notice. Empty if there is none.
     pub message: String,
 }
 
-/// A connection to a live cluster. Clones share it; it ends with the last of them.
+/// A connection to a live cluster. Clones share it, and it closes when the last clone is dropped.
 #[derive(Clone)]
 pub struct Live(Rc<Inner>);
 
 struct Inner {
     aggregator: RefCell<Aggregator>,
-    /// What is shown is a recording.
+    /// Set when showing a recording instead of a cluster.
     recorded: Option<Recorded>,
-    /// The range that is observed; `None`: `main`.
+    /// The observed range, or `None` for `main`.
     range: Option<String>,
     cursor: Cell<Cursor>,
     clients: RefCell<ClientTable>,
     /// The faults of each unfinished action. The first is being sent.
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
     socket: RefCell<Option<Socket>>,
-    /// The node that serves the page, if it is one.
+    /// The node that serves the UI, or `None` for a supervisor.
     own: Cell<Option<u64>>,
     others: PeerStreams,
     retry: RefCell<Option<Timeout>>,
@@ -117,20 +117,20 @@ struct Inner {
     retry_delay: Cell<u32>,
     open: Cell<bool>,
     ever_open: Cell<bool>,
-    /// While the connection is lost: the last moment at which the state was known.
+    /// While disconnected, the time of the last report.
     lost_at: Cell<Option<u64>>,
     dirty: Cell<bool>,
     message: RefCell<String>,
-    /// From when on the page has missed something, until it has asked for what the nodes kept.
+    /// The start of a gap in the stream, until its backfill is requested. 0 means before page load.
     missed: Cell<Option<u64>>,
-    /// Whether what they kept from before the page has come, or will not.
+    /// Whether the initial backfill has finished or failed.
     is_backfilled: Cell<bool>,
-    /// When the page began, in microseconds since 1970. It goes by the cluster's clock as soon as
-    /// that is known, so that a link means the same moment in every browser.
+    /// The page load time in Unix microseconds. It is corrected to the cluster's clock once that is
+    /// known, so that a link refers to the same time in every browser.
     began: Cell<u64>,
-    /// The moment of a link, until the past has come.
+    /// A link's Unix time in milliseconds, to seek to once the backfill has finished.
     pending_seek: Cell<Option<u64>>,
-    /// The last thing asked for that was refused later, and when.
+    /// The time and message of the last fault that the server rejected.
     last_rejection: RefCell<Option<(u64, String)>>,
     changed: Callback<()>,
     notice: Callback<String>,
@@ -155,14 +155,15 @@ impl Live {
             range,
             ..Inner::of(Aggregator::new(browser_now()), on_change, notice)
         });
-        let (weak, beats) = (Rc::downgrade(&inner), Cell::new(0));
+        let weak = Rc::downgrade(&inner);
+        let idle_ticks = Cell::new(0);
         *inner.ticker.borrow_mut() = Some(Interval::new(BEAT, move || {
             let Some(inner) = weak.upgrade() else { return };
-            beats.set(beats.get() + 1);
-            // A moment of the past changes no more; only how long ago it was.
+            idle_ticks.set(idle_ticks.get() + 1);
+            // New reports do not change a view of the past. Only its age needs redrawing.
             let paused = inner.cursor.get().0.is_some();
-            if (inner.dirty.replace(false) && !paused) || beats.get() >= AGE_BEATS {
-                beats.set(0);
+            if (inner.dirty.replace(false) && !paused) || idle_ticks.get() >= MAX_IDLE_TICKS {
+                idle_ticks.set(0);
                 if inner.open.get() && inner.missed.get().is_none() {
                     peer_streams::follow(&inner);
                 }
@@ -173,13 +174,13 @@ impl Live {
         Live(inner)
     }
 
-    /// The range that is observed; `None`: `main`.
+    /// The observed range, or `None` for `main`.
     #[must_use]
     pub fn range(&self) -> Option<String> {
         self.0.range.clone()
     }
 
-    /// The moment shown on the page's clock, microseconds.
+    /// The time being viewed, in microseconds on the timeline clock.
     #[must_use]
     pub fn now(&self) -> u64 {
         let recorded = self.0.recorded.as_ref().and_then(Recorded::now);
@@ -199,13 +200,13 @@ impl Live {
         self.0.recorded.as_ref().map_or_else(browser_now, |_| BEGUN)
     }
 
-    /// Whether the picture follows the cluster.
+    /// Whether the view tracks the present, as opposed to being paused at an earlier time.
     #[must_use]
     pub fn is_following(&self) -> bool {
         self.0.cursor.get().0.is_none()
     }
 
-    /// How old the newest state of any node is, if it is too old to be called live.
+    /// The age of the newest report from any node, if it exceeds [`STALE_AFTER`].
     #[must_use]
     pub fn age(&self) -> Option<u64> {
         let newest = self.0.aggregator.borrow().latest_report_time()?;
@@ -215,75 +216,76 @@ impl Live {
     /// Whether the nodes have stopped reporting.
     #[must_use]
     pub fn is_silent(&self) -> bool {
-        self.age().is_some_and(|age| age > NO_NEWS)
+        self.age().is_some_and(|age| age > SILENT_AFTER)
     }
 
-    /// Goes to another moment of the last minutes, or back to now.
+    /// Moves the view to another time in the history, or back to the present.
     #[must_use]
     pub fn seek(&self, action: &Action) -> SeekOutcome {
         let mut cursor = self.0.cursor.get();
-        let arrival = match &self.0.recorded {
+        let outcome = match &self.0.recorded {
             Some(recorded) => recorded.seek(&mut cursor, action, &self.0.aggregator.borrow()),
             None => cursor.seek(action, &self.0.aggregator.borrow(), browser_now()),
         };
         self.0.cursor.set(cursor);
-        arrival
+        outcome
     }
 
-    /// The moment shown, in milliseconds since 1970; `None`: now.
+    /// The time being viewed in Unix milliseconds, or `None` for the present.
     #[must_use]
     pub fn wall_clock_ms(&self) -> Option<u64> {
-        if let Some(date) = self.0.pending_seek.get() {
-            return Some(date);
+        if let Some(unix_time) = self.0.pending_seek.get() {
+            return Some(unix_time);
         }
         let moment = self.0.cursor.get().0?;
-        let date = moment.saturating_add(self.0.began.get());
+        let unix_time = moment.saturating_add(self.0.began.get());
         // Rounded up: a link to an event must not lead to the moment before it.
-        Some(date.saturating_sub(BEGUN).div_ceil(1_000))
+        Some(unix_time.saturating_sub(BEGUN).div_ceil(1_000))
     }
 
-    /// Goes to the moment of a link, as soon as it is known what the nodes kept.
+    /// Seeks to a link's time in Unix milliseconds. The seek is deferred until the backfill finishes.
     #[must_use]
-    pub fn seek_wall_clock(&self, date: u64) -> SeekOutcome {
+    pub fn seek_wall_clock(&self, unix_time: u64) -> SeekOutcome {
         if !self.0.is_backfilled.get() {
-            self.0.pending_seek.set(Some(date));
+            self.0.pending_seek.set(Some(unix_time));
             return SeekOutcome::Moved;
         }
-        let moment = date.saturating_mul(1_000).saturating_add(BEGUN);
+        let moment = unix_time.saturating_mul(1_000).saturating_add(BEGUN);
         let moment = moment.saturating_sub(self.0.began.get());
-        // A link has whole milliseconds.
+        // Links have millisecond precision, so allow for 1 ms of rounding.
         let from = self.0.aggregator.borrow().history().complete_from();
-        let kept = from > 0 && moment + 1_000 > from;
-        if !kept || moment > browser_now() {
+        let is_in_history = from > 0 && moment + 1_000 > from;
+        if !is_in_history || moment > browser_now() {
             return SeekOutcome::Failed(t!("live.link_expired"));
         }
         self.seek(&Action::SeekTime(moment))
     }
 
-    /// What the stage shows of the moment shown: no logs, no keys.
+    /// The cluster at the time being viewed, without logs and keys, which the stage does not draw.
     #[must_use]
     pub fn stage_snapshot(&self) -> ClusterView {
-        self.picture(false)
+        self.build_view(false)
     }
 
-    /// The whole picture of the moment shown.
+    /// The cluster at the time being viewed, including logs and keys.
     #[must_use]
     pub fn complete_view(&self) -> ClusterView {
-        self.picture(true)
+        self.build_view(true)
     }
 
-    /// The clients now, even while the past is shown.
+    /// The clients' current state, even while an earlier time is being viewed.
     #[must_use]
     pub fn clients(&self) -> Vec<ClientView> {
         self.0.clients.borrow().view(browser_now())
     }
 
-    fn picture(&self, whole: bool) -> ClusterView {
-        let (now, book) = (self.now(), self.0.clients.borrow());
+    fn build_view(&self, with_logs_and_keys: bool) -> ClusterView {
+        let now = self.now();
+        let clients = self.0.clients.borrow();
         ClusterView {
-            clients: book.view(now),
-            client_flights: book.flights(now),
-            ..self.0.aggregator.borrow().view(now, whole)
+            clients: clients.view(now),
+            client_flights: clients.flights(now),
+            ..self.0.aggregator.borrow().view(now, with_logs_and_keys)
         }
     }
 
@@ -295,104 +297,107 @@ impl Live {
 
     /// The last faults up to the moment shown, newest last.
     #[must_use]
-    pub fn faults(&self, most: usize) -> Vec<Landmark> {
-        overview::last_faults(self.0.aggregator.borrow().history(), self.now(), most)
+    pub fn faults(&self, limit: usize) -> Vec<Landmark> {
+        overview::last_faults(self.0.aggregator.borrow().history(), self.now(), limit)
     }
 
-    /// More events.
+    /// Up to `limit` events that precede the time being viewed, newest last.
     #[must_use]
-    pub fn last_events(&self, most: usize) -> Vec<EventView> {
+    pub fn last_events(&self, limit: usize) -> Vec<EventView> {
         self.0
             .aggregator
             .borrow()
             .history()
-            .events(self.now(), most)
+            .events(self.now(), limit)
     }
 
-    /// An event by its number.
+    /// Looks up an event by ID.
     #[must_use]
     pub fn event(&self, id: u64) -> Option<EventView> {
-        let fold = self.0.aggregator.borrow();
-        fold.history()
+        let aggregator = self.0.aggregator.borrow();
+        aggregator
+            .history()
             .find_event(id)
             .map(|record| (*record.event).clone())
     }
 
-    /// The last minutes, for the bar below the stage.
+    /// The data for the timeline below the stage.
     #[must_use]
     pub fn timeline_data(&self) -> LiveTimeline {
-        let fold = self.0.aggregator.borrow();
+        let aggregator = self.0.aggregator.borrow();
         let cursor = self.0.cursor.get().0;
         LiveTimeline {
             age: self.age(),
-            overview: overview::overview(fold.history(), self.latest_time()),
+            overview: overview::overview(aggregator.history(), self.latest_time()),
             cursor: cursor.map(|_| self.now()),
             recorded_at: self.recorded_at(),
-            events_from: fold.history().events_from(),
-            messages_from: fold.flights_from(),
+            events_from: aggregator.history().events_from(),
+            messages_from: aggregator.flights_from(),
         }
     }
 
-    /// What the top bar says.
+    /// The connection status for the top bar.
     #[must_use]
     pub fn status(&self) -> LiveStatus {
-        let fold = self.0.aggregator.borrow();
-        let (connected_nodes, total) = fold.connected(self.latest_time());
-        let refused = self.0.last_rejection.borrow().clone();
-        let message = match refused {
+        let aggregator = self.0.aggregator.borrow();
+        let (connected_nodes, total) = aggregator.connected(self.latest_time());
+        let rejection = self.0.last_rejection.borrow().clone();
+        let message = match rejection {
             _ if self.recorded_at().is_some() => {
                 let recorded = self.0.recorded.as_ref();
                 recorded.map_or_else(String::new, Recorded::description)
             }
-            Some((at, why)) if browser_now().saturating_sub(at) < REFUSAL_SHOWN => why,
+            Some((at, err)) if browser_now().saturating_sub(at) < REJECTION_DISPLAY_TIME => err,
             _ if self.0.message.borrow().is_empty() => match &self.0.range {
                 Some(name) => t!("live.range_shown", name),
-                None => fold.security_warning.clone(),
+                None => aggregator.security_warning.clone(),
             },
             _ => self.0.message.borrow().clone(),
         };
         LiveStatus {
             connected_nodes,
             total,
-            chaos_allowed: fold.chaos(),
-            supervisor: fold.supervisor(),
+            chaos_allowed: aggregator.chaos(),
+            supervisor: aggregator.supervisor(),
             serving_node: self.0.own.get(),
             message,
         }
     }
 
-    /// Begins to carry something out. Later failures are reported through `notice`.
+    /// Starts a client operation or queues a fault. Later failures are reported through `notice`.
     ///
     /// # Errors
-    /// Why it cannot even begin, in one sentence.
-    pub fn act(&self, what: &SimAction) -> Result<(), String> {
+    /// A message for the user if the action cannot be started.
+    pub fn act(&self, action: &SimAction) -> Result<(), String> {
         if !self.is_following() {
             return Err(t!("live.read_only").to_string());
         }
         if self.0.range.is_some() {
             return Err(t!("live.only_main").to_string());
         }
-        if let SimAction::Request { client, node, op } = what {
-            return self.ask(*client, *node, op);
+        if let SimAction::Request { client, node, op } = action {
+            return self.start_operation(*client, *node, op);
         }
         if !self.0.open.get() {
             return Err(t!("live.not_connected").to_string());
         }
-        let faults = requests::faults_for_action(what, &self.0.aggregator.borrow().members())?;
+        let faults = requests::faults_for_action(action, &self.0.aggregator.borrow().members())?;
         let mut pending = self.0.pending_faults.borrow_mut();
-        if faults.len() > MOST_FAULTS || pending.len() >= MOST_FAULTS {
+        if faults.len() > MAX_FAULTS || pending.len() >= MAX_FAULTS {
             return Err(t!("live.too_many_faults").to_string());
         }
         pending.push_back(faults);
+        // With a longer queue, the sender task is already running.
         if pending.len() == 1 {
             wasm_bindgen_futures::spawn_local(send_faults(self.0.clone()));
         }
         Ok(())
     }
 
-    fn ask(&self, client: u64, node: u64, op: &Op) -> Result<(), String> {
+    /// Sends a client operation in the background and records its outcome in the client table.
+    fn start_operation(&self, client: u64, node: u64, op: &Op) -> Result<(), String> {
         op.validate()?;
-        let ticket = self
+        let request_id = self
             .0
             .clients
             .borrow_mut()
@@ -400,11 +405,14 @@ impl Live {
         self.0.dirty.set(true);
         let (inner, op) = (self.0.clone(), op.clone());
         wasm_bindgen_futures::spawn_local(async move {
-            let (answer, outcome) = http::execute(&op, node).await;
-            inner
-                .clients
-                .borrow_mut()
-                .complete(browser_now(), client, ticket, answer, outcome);
+            let (response, outcome) = http::execute(&op, node).await;
+            inner.clients.borrow_mut().complete(
+                browser_now(),
+                client,
+                request_id,
+                response,
+                outcome,
+            );
             inner.dirty.set(true);
         });
         Ok(())
@@ -412,9 +420,9 @@ impl Live {
 }
 
 impl Inner {
-    fn of(fold: Aggregator, changed: Callback<()>, notice: Callback<String>) -> Inner {
+    fn of(aggregator: Aggregator, changed: Callback<()>, notice: Callback<String>) -> Inner {
         Inner {
-            aggregator: RefCell::new(fold),
+            aggregator: RefCell::new(aggregator),
             recorded: None,
             range: None,
             cursor: Cell::default(),
@@ -465,9 +473,9 @@ async fn send_faults(inner: Rc<Inner>) {
     };
     while let Some(faults) = next() {
         for fault in &faults {
-            if let Err(why) = http::fault(fault).await {
-                inner.notice.emit(why.clone());
-                *inner.last_rejection.borrow_mut() = Some((browser_now(), why));
+            if let Err(err) = http::fault(fault).await {
+                inner.notice.emit(err.clone());
+                *inner.last_rejection.borrow_mut() = Some((browser_now(), err));
                 break;
             }
         }
@@ -476,46 +484,49 @@ async fn send_faults(inner: Rc<Inner>) {
     }
 }
 
+/// Opens the WebSocket, resuming after the last report received if possible.
 fn open(inner: &Rc<Inner>) {
     let weak = Rc::downgrade(inner);
-    // For a range, another replica may answer this time.
+    // A different replica may serve a range's stream this time, so it cannot be resumed.
     let own = inner.own.get().filter(|_| inner.range.is_none());
     inner.own.set(own);
     let resume = own.and_then(|own| inner.aggregator.borrow().resume_position(own));
     let socket = Socket::open(inner.range.as_deref(), None, resume, move |report| {
         if let Some(inner) = weak.upgrade() {
-            take(&inner, report);
+            on_socket_event(&inner, report);
         }
     });
     match socket {
         Ok(socket) => *inner.socket.borrow_mut() = Some(socket),
-        Err(why) => *inner.message.borrow_mut() = why,
+        Err(err) => *inner.message.borrow_mut() = err,
     }
 }
 
-fn take(inner: &Rc<Inner>, event: SocketEvent) {
+/// Aggregates incoming reports, and reconnects if the stream ends.
+fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
+    // Remember where the gap starts, so that it can be backfilled after reconnecting.
     if !matches!(event, SocketEvent::Message(_)) && inner.missed.get().is_none() {
         inner
             .missed
             .set(inner.aggregator.borrow().latest_report_time());
     }
     match event {
-        SocketEvent::Message(news) => {
+        SocketEvent::Message(batch) => {
             if !inner.open.replace(true) {
                 inner.ever_open.set(true);
                 inner.lost_at.set(None);
                 inner.retry_delay.set(FIRST_PAUSE);
                 inner.message.borrow_mut().clear();
             }
-            // Nodes keep no past of ranges.
+            // Nodes record history only for `main`.
             if let Some(since) = inner.missed.take().filter(|_| inner.range.is_none()) {
-                ask_past(inner, since);
+                start_backfill(inner, since);
             }
-            fold(inner, news);
+            apply_batch(inner, batch);
         }
         SocketEvent::Interrupted => {
             inner.others.clear();
-            again(inner, 0);
+            schedule_reconnect(inner, 0);
         }
         SocketEvent::Failed => {
             inner.open.set(false);
@@ -531,63 +542,70 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
             } else {
                 t!("live.no_cluster").to_string()
             };
-            let pause = inner.retry_delay.get();
-            inner.retry_delay.set((pause * 2).min(LONGEST_PAUSE));
-            again(inner, pause);
+            let delay_ms = inner.retry_delay.get();
+            inner.retry_delay.set((delay_ms * 2).min(LONGEST_PAUSE));
+            schedule_reconnect(inner, delay_ms);
         }
     }
     inner.dirty.set(true);
 }
 
-/// Asks for what the nodes kept of the time since a moment, which the page has missed; 0: before it
-/// was opened.
-fn ask_past(inner: &Rc<Inner>, since: u64) {
-    let (weak, back) = (Rc::downgrade(inner), browser_now());
+/// Fetches the nodes' history and fills the gap that starts at `since`. 0 means before page load.
+fn start_backfill(inner: &Rc<Inner>, since: u64) {
+    let weak = Rc::downgrade(inner);
+    let reconnected_at = browser_now();
     wasm_bindgen_futures::spawn_local(async move {
-        // The nodes answer at once, and what they kept takes a while to arrive.
-        let taken = browser_now();
-        let past = http::fetch_history(None).await;
+        // The nodes capture their history on receipt, but the download takes a while.
+        let requested_at = browser_now();
+        let recording = http::fetch_history(None).await;
         let Some(inner) = weak.upgrade() else { return };
-        if let Some(mut past) = past {
+        if let Some(mut recording) = recording {
+            // The first response aligns the timeline clock with the cluster's wall clock.
             if since == 0 {
-                let date = past.taken.saturating_mul(1_000);
-                inner.began.set(date.saturating_sub(taken - BEGUN));
+                let date = recording.taken.saturating_mul(1_000);
+                inner.began.set(date.saturating_sub(requested_at - BEGUN));
             }
-            let mut fold = inner.aggregator.borrow_mut();
-            past.items.retain(|item| !fold.has_event(&item.item));
-            fold.backfill(backfill::rebuild(past, taken), since, back);
+            let mut aggregator = inner.aggregator.borrow_mut();
+            recording
+                .items
+                .retain(|item| !aggregator.has_event(&item.item));
+            aggregator.backfill(
+                backfill::rebuild(recording, requested_at),
+                since,
+                reconnected_at,
+            );
         }
         inner.is_backfilled.set(true);
         let live = Live(inner);
         if let Some(date) = live.0.pending_seek.take()
-            && let SeekOutcome::Failed(why) = live.seek_wall_clock(date)
+            && let SeekOutcome::Failed(err) = live.seek_wall_clock(date)
         {
-            live.0.notice.emit(why.to_string());
+            live.0.notice.emit(err.to_string());
         }
         live.0.changed.emit(());
     });
 }
 
-fn fold(inner: &Inner, news: Batch) {
-    let mut fold = inner.aggregator.borrow_mut();
-    fold.on_batch(browser_now(), news.is_batch);
-    for (at, item) in news.items {
+fn apply_batch(inner: &Inner, batch: Batch) {
+    let mut aggregator = inner.aggregator.borrow_mut();
+    aggregator.on_batch(browser_now(), batch.is_batch);
+    for (at, item) in batch.items {
         match item {
-            Item::Supervisor(item) => fold.on_item(at, item),
+            Item::Supervisor(item) => aggregator.on_item(at, item),
             Item::Node(report) => {
                 inner.own.set(Some(report.node));
-                fold.on_report(at, report);
+                aggregator.on_report(at, report);
             }
         }
     }
-    if news.has_unknown_items {
+    if batch.has_unknown_items {
         *inner.message.borrow_mut() = t!("live.other_version").to_string();
     }
 }
 
-fn again(inner: &Rc<Inner>, pause: u32) {
+fn schedule_reconnect(inner: &Rc<Inner>, delay_ms: u32) {
     let weak: Weak<Inner> = Rc::downgrade(inner);
-    *inner.retry.borrow_mut() = Some(Timeout::new(pause, move || {
+    *inner.retry.borrow_mut() = Some(Timeout::new(delay_ms, move || {
         if let Some(inner) = weak.upgrade() {
             open(&inner);
         }

@@ -43,7 +43,7 @@ pub struct Aggregator {
     /// Maps (node, boot, the node's event ID) to the UI's event ID, for resolving causes.
     event_ids: BTreeMap<(u64, u64, u64), u64>,
     /// The keys of `event_ids` in insertion order, for eviction.
-    keys: VecDeque<(u64, u64, u64)>,
+    event_keys_in_order: VecDeque<(u64, u64, u64)>,
     next_event: u64,
     /// The time of the newest item.
     last: u64,
@@ -128,7 +128,8 @@ impl Aggregator {
         // Nodes store only a few of their reports, so skipped numbers are not a gap.
         report.number = 0;
         self.connect(report.node, true);
-        let (id, event) = (report.node, backfill::event(&report));
+        let id = report.node;
+        let event = backfill::event(&report);
         self.apply_report(at, created_at, alive_until, report);
         // The oldest events may have outlived every state before them.
         if let Some(event) = event.filter(|_| !self.has_state(id)) {
@@ -156,33 +157,33 @@ impl Aggregator {
     }
 
     /// Merges the nodes' stored history for a period that the browser missed.
-    pub fn backfill(&mut self, kept: Aggregator, from: u64, to: u64) {
+    pub fn backfill(&mut self, stored: Aggregator, from: u64, to: u64) {
         self.history
-            .backfill(kept.history, Gap { from, to }, self.next_event);
+            .backfill(stored.history, Gap { from, to }, self.next_event);
         // A stream that opens later replays some of these events.
-        let listed = self
+        let retained_ids = self
             .history
             .nodes()
-            .flat_map(|(_, track)| track.events().notable());
-        let listed = BTreeSet::from_iter(listed.map(|record| record.event.id));
-        for (key, number) in kept.event_ids {
-            let number = number + self.next_event;
-            if listed.contains(&number) {
-                self.remember(key, number);
+            .flat_map(|(_, node_history)| node_history.events().notable());
+        let retained_ids = BTreeSet::from_iter(retained_ids.map(|record| record.event.id));
+        for (key, ui_id) in stored.event_ids {
+            let ui_id = ui_id + self.next_event;
+            if retained_ids.contains(&ui_id) {
+                self.map_event_id(key, ui_id);
             }
         }
-        self.next_event += kept.next_event;
+        self.next_event += stored.next_event;
     }
 
     /// Maps an event's (node, boot, id) to its number in the UI.
-    fn remember(&mut self, key: (u64, u64, u64), number: u64) {
-        if self.keys.len() >= MAX_EVENT_IDS
-            && let Some(old) = self.keys.pop_front()
+    fn map_event_id(&mut self, key: (u64, u64, u64), ui_id: u64) {
+        if self.event_keys_in_order.len() >= MAX_EVENT_IDS
+            && let Some(old) = self.event_keys_in_order.pop_front()
         {
             self.event_ids.remove(&old);
         }
-        self.event_ids.insert(key, number);
-        self.keys.push_back(key);
+        self.event_ids.insert(key, ui_id);
+        self.event_keys_in_order.push_back(key);
     }
 
     /// Whether the item is an event that was already received.
@@ -237,27 +238,32 @@ impl Aggregator {
         let boot = report.boot;
         let clock = report.clock;
         let Some(node) = self.node(id) else { return };
-        let before = node.last_seen;
+        let previously_seen = node.last_seen;
         if node.boot != boot {
             node.boot = boot;
             node.offset = None;
             node.cuts.clear();
         }
-        node.last_seen = Some(before.map_or(alive_until, |before| before.max(alive_until)));
-        let sample = signed(reported_at) - signed(clock);
-        let mut offset = node.offset.map_or(sample, |known| known.min(sample));
+        node.last_seen = Some(previously_seen.map_or(alive_until, |seen| seen.max(alive_until)));
+        // The smallest observed difference between the clocks includes the least network delay.
+        let observed_offset = signed(reported_at) - signed(clock);
+        let mut offset = node
+            .offset
+            .map_or(observed_offset, |known| known.min(observed_offset));
         // States are never replayed, so a late one means that the clocks drifted or one was suspended.
         if matches!(report.kind, ReportKind::View(_))
-            && sample - offset > signed(MAX_MESSAGE_DELAY / 4)
+            && observed_offset - offset > signed(MAX_MESSAGE_DELAY / 4)
         {
-            offset = sample;
+            offset = observed_offset;
         }
         node.offset = Some(offset);
         // Animate a message from its arrival in the browser, or only the end of its flight would be visible.
-        let shown = at.max(self.arrived);
-        let is_recent = sample - offset + signed(shown - at) < signed(MAX_MESSAGE_DELAY);
+        let animated_at = at.max(self.arrived);
+        let is_recent =
+            observed_offset - offset + signed(animated_at - at) < signed(MAX_MESSAGE_DELAY);
         let link = |from, boot, to| Link { from, boot, to };
-        self.detect_gap(at, before, &report);
+        self.detect_gap(at, previously_seen, &report);
+        // Reports that change the node's state are recorded at the end. The others return early.
         match report.kind {
             ReportKind::Hello {
                 members,
@@ -281,15 +287,17 @@ impl Aggregator {
                 content,
             } if is_recent => {
                 self.flights
-                    .sent(shown, link(id, boot, to), serial, content);
+                    .sent(animated_at, link(id, boot, to), serial, content);
                 return self.record_contact(at, id);
             }
             ReportKind::Received { serial, from, boot } if is_recent => {
-                self.flights.received(shown, link(from, boot, id), serial);
+                self.flights
+                    .received(animated_at, link(from, boot, id), serial);
                 return self.record_contact(at, id);
             }
             ReportKind::Dropped { serial, to, .. } => {
-                self.flights.dropped(shown, link(id, boot, to), serial);
+                self.flights
+                    .dropped(animated_at, link(id, boot, to), serial);
                 return self.record_contact(at, id);
             }
             ReportKind::Cuts { to } => {
@@ -305,7 +313,7 @@ impl Aggregator {
     }
 
     /// Records a gap since the node's last report if report numbers were skipped.
-    fn detect_gap(&mut self, at: u64, before: Option<u64>, report: &Report) {
+    fn detect_gap(&mut self, at: u64, previously_seen: Option<u64>, report: &Report) {
         let missing = match &report.kind {
             ReportKind::Gap { .. } => true,
             _ if report.number == 0 || self.is_sample => false,
@@ -323,7 +331,7 @@ impl Aggregator {
             self.last_reports.insert(report.node, (report.boot, last));
         }
         // For an item that was read late, the last contact may be later than `at`.
-        if let (true, Some(from)) = (missing, before.map(|before| before.min(at))) {
+        if let (true, Some(from)) = (missing, previously_seen.map(|seen| seen.min(at))) {
             self.history.record_gap(report.node, Gap { from, to: at });
         }
     }
@@ -507,7 +515,7 @@ impl Aggregator {
             .and_then(|cause| self.event_ids.get(&(id, boot, cause)).copied());
         let offset = self.nodes.get(&id).and_then(|node| node.offset);
         event.event.at.0 = shifted(event.event.at.0, offset.unwrap_or(0));
-        self.remember(key, event.id);
+        self.map_event_id(key, event.id);
         self.history.record_event(at, id, event);
         if self.has_state(id) && priority(&original.event.kind) != EventPriority::Routine {
             self.apply_event(at, id, &original.event);

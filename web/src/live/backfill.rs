@@ -17,13 +17,13 @@ const START_TOLERANCE: u64 = 1_000_000;
 
 /// Replays a cluster's retained history. `captured_at` is its end, on the browser's clock.
 #[must_use]
-pub fn rebuild(past: ClusterRecording, captured_at: u64) -> Aggregator {
-    let mut fold = Aggregator::default();
+pub fn rebuild(recording: ClusterRecording, captured_at: u64) -> Aggregator {
+    let mut aggregator = Aggregator::default();
     let time_of = |age: u64| captured_at.saturating_sub(age);
     // A node counts as running between two reports of the same incarnation.
     let mut next_report = BTreeMap::new();
-    let mut running_until = vec![0; past.items.len()];
-    for (index, item) in past.items.iter().enumerate().rev() {
+    let mut running_until = vec![0; recording.items.len()];
+    for (index, item) in recording.items.iter().enumerate().rev() {
         if let SupervisorEvent::Node(report) = &item.item {
             let at = time_of(item.age);
             let later = next_report.insert((report.node, report.boot), at);
@@ -32,30 +32,32 @@ pub fn rebuild(past: ClusterRecording, captured_at: u64) -> Aggregator {
                 .min(at + MAX_STATE_INTERVAL + STALL_MARGIN);
         }
     }
-    for (item, running_until) in past.items.into_iter().zip(running_until) {
+    for (item, running_until) in recording.items.into_iter().zip(running_until) {
         // Older items describe the state at the start of the retained window.
         let at = time_of(item.age.min(RETENTION));
         match item.item {
             SupervisorEvent::Node(report) => {
-                fold.on_backfilled(at, time_of(item.age), running_until, *report)
+                aggregator.on_backfilled(at, time_of(item.age), running_until, *report)
             }
-            other => fold.on_item(at, other),
+            other => aggregator.on_item(at, other),
         }
     }
-    mark_missing_starts(&mut fold, captured_at);
-    fold
+    mark_missing_starts(&mut aggregator, captured_at);
+    aggregator
 }
 
 /// Records a gap for each node whose history starts later than the cluster's.
-fn mark_missing_starts(fold: &mut Aggregator, captured_at: u64) {
-    let from = fold.history().complete_from();
-    for id in fold.members() {
-        let tracks = fold.history().nodes();
-        let first = tracks.filter(|(other, _)| *other == id);
-        let first = first.filter_map(|(_, track)| track.known_from()).min();
+fn mark_missing_starts(aggregator: &mut Aggregator, captured_at: u64) {
+    let from = aggregator.history().complete_from();
+    for id in aggregator.members() {
+        let nodes = aggregator.history().nodes();
+        let first = nodes.filter(|(other, _)| *other == id);
+        let first = first
+            .filter_map(|(_, node_history)| node_history.known_from())
+            .min();
         let to = first.unwrap_or(captured_at);
         if to > from + START_TOLERANCE {
-            fold.record_gap(id, Gap { from, to });
+            aggregator.record_gap(id, Gap { from, to });
         }
     }
 }
@@ -64,7 +66,7 @@ fn mark_missing_starts(fold: &mut Aggregator, captured_at: u64) {
 /// newer.
 #[must_use]
 pub fn apply_event(view: Option<&SharedView>, event: &Event) -> Option<SharedView> {
-    let mut rest = match view {
+    let mut state = match view {
         Some(view) if view.rest().clock > event.at.0 => return None,
         Some(view) if view.rest().term > event.term.0 => return None,
         Some(view) => view.outline(),
@@ -73,12 +75,12 @@ pub fn apply_event(view: Option<&SharedView>, event: &Event) -> Option<SharedVie
             ..NodeView::default()
         },
     };
-    if !update(&mut rest, event) {
+    if !update(&mut state, event) {
         return None;
     }
     Some(match view {
-        Some(view) => view.with(rest),
-        None => SharedView::new(rest, None),
+        Some(view) => view.with(state),
+        None => SharedView::new(state, None),
     })
 }
 

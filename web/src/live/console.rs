@@ -1,14 +1,15 @@
 //! The Metrics tab of a live cluster.
 //!
-//! | file      | is                                                          |
-//! |-----------|-------------------------------------------------------------|
-//! | `stats` | what the nodes have measured, asked for once a second       |
-//! | `health`  | the server's health problems and their remedies             |
-//! | `charts`  | the last minutes as curves                                  |
-//! | `tables`  | nodes, alarms, ranges, leases, watchers and users           |
-//! | `failover_test`   | a little load, the death of the leader, and what came of it |
+//! | Module | Role |
+//! |---|---|
+//! | `stats` | Polls the cluster's metrics once a second |
+//! | `health` | The health problems that the server reports, and their remedies |
+//! | `identity` | The cluster's name, user and health in the header |
+//! | `charts` | Charts of the last few minutes |
+//! | `tables` | Nodes, alarms, ranges, leases, watchers and users |
+//! | `failover_test` | Writes keys, kills the leader and verifies the writes |
 //!
-//! All of it is drawn from answers of a limited size, at most twice a second.
+//! All responses have a bounded size, and the tab redraws at most twice a second.
 
 mod charts;
 pub mod failover_test;
@@ -27,19 +28,18 @@ use stats::CachedStats;
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// Shortest time between two draws that nobody has asked for (milliseconds).
-const PAUSE: f64 = 500.0;
+/// The minimum time between redraws that are not caused by user input.
+const MIN_REDRAW_INTERVAL_MS: f64 = 500.0;
 
 /// Props of [`Console`].
 #[derive(Properties)]
 pub struct ConsoleProps {
-    /// The moment shown.
+    /// The cluster at the time being viewed.
     pub view: Rc<ClusterView>,
-    /// The last minutes.
+    /// The timeline, whose span and marks the charts share.
     pub live_timeline: Rc<LiveTimeline>,
-    /// What the nodes have measured.
+    /// The most recently polled metrics.
     pub stats: Rc<CachedStats>,
-    /// What to do.
     pub dispatch: Callback<Action>,
 }
 
@@ -50,11 +50,11 @@ impl PartialEq for ConsoleProps {
     }
 }
 
-/// Curves and tables.
+/// The Metrics tab's charts and tables.
 #[derive(Default)]
 pub struct Console {
-    drawn: f64,
-    /// The moment under the pointer, as a part of the width of a curve.
+    last_drawn_ms: f64,
+    /// The pointer's position, as a fraction of a chart's width.
     pointer: Option<f64>,
     /// The time span of the charts (microseconds). `None` is the whole timeline.
     span: Option<u64>,
@@ -82,43 +82,45 @@ impl Component for Console {
     }
 
     fn changed(&mut self, ctx: &Context<Console>, old: &ConsoleProps) -> bool {
-        let (new, old) = (&ctx.props().live_timeline, &old.live_timeline);
+        let new = &ctx.props().live_timeline;
+        let old = &old.live_timeline;
+        // Redraw at once after a seek, and throttle otherwise.
         (new.cursor, new.recorded_at) != (old.cursor, old.recorded_at)
-            || real_now() - self.drawn >= PAUSE
+            || real_now() - self.last_drawn_ms >= MIN_REDRAW_INTERVAL_MS
     }
 
     fn rendered(&mut self, _: &Context<Console>, _: bool) {
-        self.drawn = real_now();
+        self.last_drawn_ms = real_now();
     }
 
     fn view(&self, ctx: &Context<Console>) -> Html {
         let props = ctx.props();
-        let figures = props.stats.stats.as_ref();
+        let metrics = props.stats.stats.as_ref();
         html! { <>
-            if figures.is_some() {
+            if metrics.is_some() {
                 { charts::charts_view(props, self, &ctx.link().callback(|msg: Msg| msg)) }
             }
             if let Some(note) = note(props) { <p id="figures-note" class="soft">{ note }</p> }
             { tables::nodes(props) }
-            if let Some(figures) = figures { { tables::lists(props, figures) } }
+            if let Some(metrics) = metrics { { tables::lists(props, metrics) } }
         </> }
     }
 }
 
-/// What is missing, or is not of the moment shown.
+/// A notice if the metrics are missing, stale, or not from the time being viewed.
 fn note(props: &ConsoleProps) -> Option<String> {
-    let known = &props.stats;
-    let Some(figures) = &known.stats else {
-        return known.error.clone();
+    let cached = &props.stats;
+    let Some(metrics) = &cached.stats else {
+        return cached.error.clone();
     };
-    if let Some(age) = known.too_old() {
-        let reason = known.error.as_deref().unwrap_or_default();
+    if let Some(age) = cached.too_old() {
+        let reason = cached.error.as_deref().unwrap_or_default();
         return Some(t!("console.metrics_old", age, reason));
     }
     if props.live_timeline.cursor.is_some() {
         return Some(t!("console.metrics_current").to_string());
     }
-    let older = figures.nodes.iter().any(|node| node.older);
+    let older = metrics.nodes.iter().any(|node| node.older);
     older.then(|| t!("console.metrics_older").to_string())
 }
 
@@ -131,8 +133,8 @@ fn console_url(node: &NodeMetrics) -> Option<String> {
 /// Links to the consoles of all nodes except `lost`.
 ///
 /// The console cannot switch by itself: each node is another origin, with its own login.
-pub fn other_consoles(known: &CachedStats, lost: u64) -> Option<Html> {
-    let others = known
+pub fn other_consoles(cached: &CachedStats, lost: u64) -> Option<Html> {
+    let others = cached
         .stats
         .as_ref()?
         .nodes

@@ -87,7 +87,8 @@ impl Flights {
             now
         };
         let mut arrived = self.arrived.iter();
-        let has_arrived = arrived.any(|last| last.0 == link && last.1 >= serial);
+        let has_arrived =
+            arrived.any(|(other, last_serial)| *other == link && *last_serial >= serial);
         let flight = InFlightMessage {
             id: flight_id(link.from, link.boot, serial),
             from: link.from,
@@ -112,7 +113,7 @@ impl Flights {
 
     /// Records an arrival, which also confirms the link's earlier messages.
     pub fn received(&mut self, now: u64, link: Link, serial: u64) {
-        self.arrived.retain(|last| last.0 != link);
+        self.arrived.retain(|(other, _)| *other != link);
         if self.arrived.len() >= MAX_LINKS {
             self.arrived.remove(0);
         }

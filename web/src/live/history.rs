@@ -22,8 +22,9 @@ const MAX_STATE_BYTES: usize = 8 << 20;
 const MAX_GAPS: usize = 256;
 /// Thinning tiers as (age, interval) in microseconds. Similar states older than the age are merged if they
 /// are closer together than the interval.
-const MERGE_INTERVALS: [(u64, u64); 2] = [(15_000_000, ROUTINE), (60_000_000, 2_000_000)];
-const ROUTINE: u64 = 250_000;
+const MERGE_INTERVALS: [(u64, u64); 2] = [(15_000_000, ROUTINE_INTERVAL), (60_000_000, 2_000_000)];
+/// The interval within which routine updates are merged into one state (microseconds).
+const ROUTINE_INTERVAL: u64 = 250_000;
 
 /// A node's state, which holds until the next one.
 #[derive(Clone, Debug)]
@@ -75,30 +76,32 @@ impl LiveHistory {
     /// Appends a node's state, unless it is unchanged.
     pub fn record_state(&mut self, at: u64, id: u64, node: &Node) {
         self.first.get_or_insert(at);
-        let track = self.nodes.entry(id).or_default();
-        if track.states.back().is_some_and(|last| last.node == *node) {
+        let history = self.nodes.entry(id).or_default();
+        if history.states.back().is_some_and(|last| last.node == *node) {
             return;
         }
-        track.state_bytes += node.estimated_size();
+        history.state_bytes += node.estimated_size();
         let node = node.clone();
-        let at = track.states.back().map_or(at, |last| at.max(last.at));
-        track.states.push_back(State { at, node });
-        track.merge_states(at);
-        track.evict(at);
+        let at = history.states.back().map_or(at, |last| at.max(last.at));
+        history.states.push_back(State { at, node });
+        history.merge_states(at);
+        history.evict(at);
         if self.begun.is_none() && self.nodes.values().all(NodeHistory::is_known) {
             self.begun = Some(at);
         }
     }
 
-    /// Records a report that changes nothing but when the node was last heard.
+    /// Records a report that only updates the node's `last_seen` time.
     pub fn record_contact(&mut self, at: u64, id: u64, node: &Node) {
         let newest = self
             .nodes
             .get_mut(&id)
-            .and_then(|track| track.states.back_mut());
+            .and_then(|history| history.states.back_mut());
         match newest {
-            // A report after a silence must not hide the silence.
-            Some(last) if at.saturating_sub(last.node.last_seen.unwrap_or(0)) < ROUTINE => {
+            // Update in place only after a short interval, so that a silent period stays visible.
+            Some(last)
+                if at.saturating_sub(last.node.last_seen.unwrap_or(0)) < ROUTINE_INTERVAL =>
+            {
                 last.node.last_seen = node.last_seen;
             }
             _ => self.record_state(at, id, node),
@@ -107,55 +110,61 @@ impl LiveHistory {
 
     /// Records an event of a node.
     pub fn record_event(&mut self, at: u64, id: u64, event: EventView) {
-        let track = self.nodes.entry(id).or_default();
-        track.events.push(at, event);
-        track.evict(at);
+        let history = self.nodes.entry(id).or_default();
+        history.events.push(at, event);
+        history.evict(at);
     }
 
     /// Merges the nodes' stored history for a missed period, and adds `shift` to its event IDs. The period
     /// before the web UI was opened starts at 0.
-    pub fn backfill(&mut self, kept: LiveHistory, missed: Gap, shift: u64) {
+    pub fn backfill(&mut self, stored: LiveHistory, missed: Gap, shift: u64) {
         let is_first = missed.from == 0;
-        for (id, old) in kept.nodes {
-            let track = self.nodes.entry(id).or_default();
+        for (id, stored_node) in stored.nodes {
+            let history = self.nodes.entry(id).or_default();
             // A stream's first items only say that the node is up, so the stored states replace them.
-            let mut states = track.states.iter();
+            let mut states = history.states.iter();
             let unknown = states.position(|state| state.node.reported_state().is_some());
-            if let Some(unknown) = unknown.filter(|_| is_first && old.is_known()) {
-                for removed in track.states.drain(..unknown) {
-                    track.state_bytes -= removed.node.estimated_size();
+            if let Some(unknown) = unknown.filter(|_| is_first && stored_node.is_known()) {
+                for removed in history.states.drain(..unknown) {
+                    history.state_bytes -= removed.node.estimated_size();
                 }
             }
-            let mut times = track.states.iter().map(|state| state.at);
+            // Insert the stored states that precede the first one received after the gap.
+            let mut times = history.states.iter().map(|state| state.at);
             let resumed_at = times.find(|at| is_first || *at >= missed.to);
             let from = missed.from;
             let to = resumed_at.unwrap_or(u64::MAX);
             let missed = Gap { from, to };
-            for state in old
+            for state in stored_node
                 .states
                 .into_iter()
                 .filter(|state| missed.holds(state.at))
             {
-                let index = track
+                let index = history
                     .states
                     .partition_point(|existing| existing.at <= state.at);
-                track.merged = track.merged.map(|done| done + usize::from(index <= done));
-                track.state_bytes += state.node.estimated_size();
-                track.states.insert(index, state);
+                history.merged = history.merged.map(|done| done + usize::from(index <= done));
+                history.state_bytes += state.node.estimated_size();
+                history.states.insert(index, state);
             }
-            track.events.backfill(old.events, missed, shift);
+            history.events.backfill(stored_node.events, missed, shift);
             if !is_first {
                 continue;
             }
-            track.states_from = old.states_from;
-            for gap in old.gaps.into_iter().rev().filter(|gap| gap.from < to) {
+            history.states_from = stored_node.states_from;
+            for gap in stored_node
+                .gaps
+                .into_iter()
+                .rev()
+                .filter(|gap| gap.from < to)
+            {
                 let to = gap.to.min(to);
-                track.gaps.push_front(Gap { to, ..gap });
+                history.gaps.push_front(Gap { to, ..gap });
             }
         }
         if is_first {
-            self.first = kept.first.or(self.first);
-            self.begun = kept.begun.or(self.begun);
+            self.first = stored.first.or(self.first);
+            self.begun = stored.begun.or(self.begun);
         }
     }
 
@@ -182,7 +191,7 @@ impl LiveHistory {
         let inside = |gap: &Gap| gap.holds(moment);
         self.nodes
             .get(&id)
-            .is_some_and(|track| track.gaps.iter().rev().any(inside))
+            .is_some_and(|history| history.gaps.iter().rev().any(inside))
     }
 
     /// The last event of a node up to a moment.
@@ -200,21 +209,21 @@ impl LiveHistory {
     pub fn events(&self, moment: u64, limit: usize) -> Vec<EventView> {
         let mut all: Vec<&EventRecord> = Vec::new();
         for priority in 0..LEVELS {
-            let tracks = self.nodes.values();
-            let last = tracks.flat_map(|track| track.events.last(priority, moment, limit));
+            let histories = self.nodes.values();
+            let last = histories.flat_map(|history| history.events.last(priority, moment, limit));
             let mut last = Vec::from_iter(last);
             last.sort_by_key(|record| record.at);
             all.extend(&last[last.len().saturating_sub(limit)..]);
         }
         // A new stream replays old events. They belong where they happened, not where they arrived.
-        let placed = |record: &&EventRecord| {
+        let at_original_time = |record: &&EventRecord| {
             let mut view = EventView::clone(&record.event);
             if record.at.saturating_sub(view.event.at.0) > super::STALE_AFTER {
                 view.step = view.event.at.0;
             }
             view
         };
-        let mut events = Vec::from_iter(all.iter().map(placed));
+        let mut events = Vec::from_iter(all.iter().map(at_original_time));
         events.sort_by_key(|view| view.step);
         events
     }
@@ -222,41 +231,43 @@ impl LiveHistory {
     /// Finds an event by its UI-wide ID.
     #[must_use]
     pub fn find_event(&self, id: u64) -> Option<&EventRecord> {
-        self.nodes.values().find_map(|track| track.events.find(id))
+        self.nodes
+            .values()
+            .find_map(|history| history.events.find(id))
     }
 
     /// The moment of the nearest event before or after another.
     #[must_use]
-    pub fn adjacent_event_time(&self, moment: u64, back: bool) -> Option<u64> {
-        let tracks = self.nodes.values();
+    pub fn adjacent_event_time(&self, moment: u64, backward: bool) -> Option<u64> {
+        let histories = self.nodes.values();
         closest(
-            tracks.filter_map(|track| track.events.step(moment, back)),
-            back,
+            histories.filter_map(|history| history.events.step(moment, backward)),
+            backward,
         )
     }
 
     /// The earliest complete moment: every node had reported, and nothing since was dropped.
     #[must_use]
     pub fn complete_from(&self) -> u64 {
-        let dropped = self.nodes.values().map(|track| track.states_from).max();
+        let dropped = self.nodes.values().map(|history| history.states_from).max();
         let begun = self.begun.or(self.first).unwrap_or(0);
         begun.max(dropped.unwrap_or(0))
     }
 
-    /// The earliest moment from which on every event is kept.
+    /// The earliest time from which all events are retained.
     #[must_use]
     pub fn events_from(&self) -> u64 {
         let dropped = self
             .nodes
             .values()
-            .map(|track| track.events.complete_from())
+            .map(|history| history.events.complete_from())
             .max();
         self.complete_from().max(dropped.unwrap_or(0))
     }
 
-    /// Everything kept, node by node.
+    /// Each node's ID and history.
     pub fn nodes(&self) -> impl Iterator<Item = (u64, &NodeHistory)> {
-        self.nodes.iter().map(|(id, track)| (*id, track))
+        self.nodes.iter().map(|(id, history)| (*id, history))
     }
 }
 
@@ -298,9 +309,9 @@ impl NodeHistory {
     /// Thins old states by removing each one that resembles its predecessor and has close neighbors.
     fn merge_states(&mut self, now: u64) {
         for (tier, (age, interval)) in MERGE_INTERVALS.into_iter().enumerate() {
-            let old = now.saturating_sub(age);
+            let cutoff = now.saturating_sub(age);
             while let Some(next) = self.states.get(self.merged[tier] + 2)
-                && next.at <= old
+                && next.at <= cutoff
             {
                 let index = self.merged[tier] + 1;
                 let before = &self.states[index - 1];

@@ -1,4 +1,4 @@
-//! HTTP from the page: one request, one answer, and a time limit.
+//! An HTTP client on top of `fetch`, with a timeout.
 
 use super::requests::{
     Outcome, Reply, Request, check_expected_value, conditional_write, describe_problem, initial,
@@ -16,11 +16,10 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{AbortController, Headers, RequestInit, Response};
 
-/// How long the page waits for an answer (milliseconds): a little more than the supervisor takes
-/// to say that it took too long.
+/// The request timeout. It is slightly longer than the supervisor's, whose error is more specific.
 pub const TIMEOUT_MS: u32 = 7_000;
 
-/// Why a request has no answer.
+/// The reason why a request got no response.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum HttpError {
     Timeout,
@@ -40,22 +39,23 @@ impl fmt::Display for HttpError {
 }
 
 impl From<HttpError> for String {
-    fn from(why: HttpError) -> String {
-        why.to_string()
+    fn from(err: HttpError) -> String {
+        err.to_string()
     }
 }
 
-/// Where faults are asked for.
+/// The fault injection endpoint.
 const CHAOS: &str = "v1/chaos?everywhere=true";
-/// Where the ranges are read and changed.
+/// The endpoint that lists and changes ranges.
 pub const RANGES: &str = "v1/ranges";
 
-/// Carries out an operation of a client and says how it ended.
+/// Executes a client operation through `node` and returns its outcome.
 pub async fn execute(op: &Op, node: u64) -> Outcome {
     let reply = match send(&initial(op, node)).await {
         Ok(reply) => reply,
-        Err(why) => return no_response_outcome(op, &why.to_string()),
+        Err(err) => return no_response_outcome(op, &err.to_string()),
     };
+    // The HTTP API compares revisions, so comparing a value takes a read and then a conditional write.
     let Op::CompareAndSet {
         key,
         expect: Some(expect),
@@ -65,25 +65,25 @@ pub async fn execute(op: &Op, node: u64) -> Outcome {
         return parse_outcome(op, &reply);
     };
     match check_expected_value(expect, &reply) {
-        Err(end) => end,
+        Err(outcome) => outcome,
         Ok(revision) => match send(&conditional_write(key, value, &revision, node)).await {
             Ok(reply) => parse_outcome(op, &reply),
-            Err(why) => no_response_outcome(op, &why.to_string()),
+            Err(err) => no_response_outcome(op, &err.to_string()),
         },
     }
 }
 
-/// All of a value as a node has it, which may be old; or why it cannot be read.
+/// Reads a key's full value from `node` with a stale read. Returns an error message if that fails.
 pub async fn value(key: String, node: u64) -> String {
     let mode = ReadMode::Stale;
     match send(&initial(&Op::Get { key, mode }, node)).await {
         Ok(reply) if reply.status == 200 => reply.body,
         Ok(reply) => describe_problem(&reply),
-        Err(why) => why.to_string(),
+        Err(err) => err.to_string(),
     }
 }
 
-/// What the nodes kept of the last minutes; `None`: this server has no such route, or no time.
+/// Fetches the nodes' recent history. Returns `None` if the request fails or the server lacks the route.
 pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
     let query = window.map_or(String::new(), |Window { max_age, min_age }| {
         format!(
@@ -101,15 +101,15 @@ pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
     serde_json::from_str(&reply.body).ok()
 }
 
-/// Asks for a fault.
+/// Injects a fault.
 ///
 /// # Errors
-/// Why it was not carried out, in words.
+/// A message for the user if the request failed or was rejected.
 pub async fn fault(fault: &Chaos) -> Result<(), String> {
     let body = serde_json::to_string(fault).map_err(|error| error.to_string())?;
     let request = Request {
         method: "POST",
-        // A node that serves the page passes it on; a supervisor does so anyway.
+        // With `everywhere`, a node forwards the fault to its peers, as a supervisor always does.
         path: CHAOS.to_string(),
         body: Some(body),
     };
@@ -121,17 +121,17 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
     }
 }
 
-/// Sends a request; the answer with whatever status it has.
+/// Sends a request. An HTTP error status is returned as `Ok`.
 pub async fn send(request: &Request) -> Result<Reply, HttpError> {
     send_to_range(request, None).await
 }
 
-/// The same for a request that names its range, if there are ranges.
+/// Like [`send`], but addressed to `range` if one is given.
 pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Reply, HttpError> {
     send_bytes(request, range, request.body.as_deref().map(str::as_bytes)).await
 }
 
-/// The same with this body, which need not be text.
+/// Like [`send_to_range`], but with a binary body.
 pub async fn send_bytes(
     request: &Request,
     range: Option<&str>,
@@ -141,20 +141,20 @@ pub async fn send_bytes(
     send_with(request, range.as_slice(), body).await
 }
 
-/// The same with any headers.
+/// Sends a request with the given headers and body, and aborts it after [`TIMEOUT_MS`].
 pub async fn send_with(
     request: &Request,
     headers: &[(&str, &str)],
     body: Option<&[u8]>,
 ) -> Result<Reply, HttpError> {
-    if let Some(refusal) = request.local_rejection() {
-        return Ok(refusal);
+    if let Some(rejection) = request.local_rejection() {
+        return Ok(rejection);
     }
     let abort = AbortController::new().ok();
     let timer = abort
         .clone()
         .map(|abort| gloo_timers::callback::Timeout::new(TIMEOUT_MS, move || abort.abort()));
-    let result = transfer(request, headers, body, abort.as_ref()).await;
+    let result = fetch(request, headers, body, abort.as_ref()).await;
     drop(timer);
     result.map_err(|error| {
         if abort.is_some_and(|abort| abort.signal().aborted()) {
@@ -167,9 +167,9 @@ pub async fn send_with(
     })
 }
 
-async fn transfer(
+async fn fetch(
     request: &Request,
-    given: &[(&str, &str)],
+    extra_headers: &[(&str, &str)],
     body: Option<&[u8]>,
     abort: Option<&AbortController>,
 ) -> Result<Reply, JsValue> {
@@ -183,25 +183,25 @@ async fn transfer(
     if Host::is_node() {
         headers.set("x-requested-with", "XMLHttpRequest")?;
     }
-    for (name, value) in given {
+    for (name, value) in extra_headers {
         headers.set(name, value)?;
     }
     if let Some(body) = body {
-        let kind = if request.path == CHAOS || request.path == RANGES {
+        let content_type = if request.path == CHAOS || request.path == RANGES {
             "application/json"
         } else {
             "application/octet-stream"
         };
-        headers.set("content-type", kind)?;
+        headers.set("content-type", content_type)?;
         init.set_body(&js_sys::Uint8Array::from(body));
     }
     init.set_headers(&headers);
     let window = web_sys::window().ok_or(JsValue::NULL)?;
-    let answer = JsFuture::from(window.fetch_with_str_and_init(&request.path, &init)).await?;
-    let answer: Response = answer.dyn_into()?;
-    let header = |name: &str| answer.headers().get(name).ok().flatten();
+    let response = JsFuture::from(window.fetch_with_str_and_init(&request.path, &init)).await?;
+    let response: Response = response.dyn_into()?;
+    let header = |name: &str| response.headers().get(name).ok().flatten();
     let mut reply = Reply {
-        status: answer.status(),
+        status: response.status(),
         body: String::new(),
         revision: header(HEADER_REVISION),
         node: header(HEADER_NODE),
@@ -209,7 +209,7 @@ async fn transfer(
         age: header(HEADER_AGE),
     };
     // `text()` would drop a byte order mark, and a comparison would then hold for another value.
-    let body = JsFuture::from(answer.array_buffer()?).await?;
+    let body = JsFuture::from(response.array_buffer()?).await?;
     let body = js_sys::Uint8Array::new(&body).to_vec();
     reply.body = String::from_utf8_lossy(&body).into_owned();
     Ok(reply)

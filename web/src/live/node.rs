@@ -33,11 +33,15 @@ impl Node {
     /// The node's condition at `now`.
     #[must_use]
     pub fn condition(&self, now: u64) -> NodeCondition {
-        let silent = |heard| now.saturating_sub(heard) >= SILENCE_TIMEOUT;
+        let is_silent = |last_seen| now.saturating_sub(last_seen) >= SILENCE_TIMEOUT;
         match self.process {
             Some(NodeCondition::Crashed) => NodeCondition::Crashed,
             Some(NodeCondition::Frozen) => NodeCondition::Frozen,
-            _ if self.connected && self.last_seen.is_some_and(|heard| !silent(heard)) => {
+            _ if self.connected
+                && self
+                    .last_seen
+                    .is_some_and(|last_seen| !is_silent(last_seen)) =>
+            {
                 NodeCondition::Up
             }
             _ => NodeCondition::Unknown,
@@ -85,21 +89,21 @@ pub struct CardOptions {
 pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> NodeCard {
     let CardOptions {
         now,
-        started_at: begun,
-        with_details: whole,
+        started_at,
+        with_details,
     } = options;
     let Some(node) = node else {
         return NodeCard {
             id,
             condition: NodeCondition::Unknown,
             view: None,
-            age: now.saturating_sub(begun),
+            age: now.saturating_sub(started_at),
             last_event: None,
         };
     };
     // The age refers to the displayed state. A node that never reported has been silent since the
     // UI started.
-    let heard = node.reported_at.or(node.last_seen).unwrap_or(begun);
+    let last_seen = node.reported_at.or(node.last_seen).unwrap_or(started_at);
     let condition = match node.condition(now) {
         NodeCondition::Up if gap => NodeCondition::Unknown,
         condition => condition,
@@ -110,10 +114,14 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> No
         id,
         condition,
         view: view.map(|view| {
-            let view = if whole { view.view() } else { view.outline() };
+            let view = if with_details {
+                view.view()
+            } else {
+                view.outline()
+            };
             to_browser_clock(view, offset)
         }),
-        age: now.saturating_sub(heard),
+        age: now.saturating_sub(last_seen),
         last_event: None,
     }
 }

@@ -1,5 +1,5 @@
-//! The last minutes at a glance: the role of each node, the gaps, and the moments worth a mark.
-//! Only what was received; a gap stays a gap.
+//! Summarizes the history for the timeline: each node's role over time, gaps in its reports, and marks
+//! for elections and faults. Gaps are never interpolated.
 
 use super::history::{LiveHistory, NodeHistory, RETENTION, State};
 use super::node::SILENCE_TIMEOUT;
@@ -12,16 +12,16 @@ use raftwerk_sim::LandmarkKind;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
 
-/// Shortest stretch of time shown (microseconds).
-const SHORTEST: u64 = 60_000_000;
-/// Stretches shorter than this part of the whole join the one before, unless the node led.
-const FINEST: u64 = 1_500;
-/// Most marks shown; the newest stay.
-const MOST_MARKS: usize = 300;
+/// The minimum time span shown (microseconds).
+const MIN_SPAN: u64 = 60_000_000;
+/// Spans shorter than the timeline divided by this are merged into their predecessor, except a leader's.
+const RESOLUTION: u64 = 1_500;
+/// The maximum number of marks. The newest are kept.
+const MAX_MARKS: usize = 300;
 /// Links are cut one by one. Changes that are closer than this belong to one partition (microseconds).
 pub const PARTITION_MERGE_WINDOW: u64 = 300_000;
 
-/// The last minutes.
+/// The timeline's lanes and marks. Times are microseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overview {
     /// The moment at its left edge.
@@ -36,51 +36,45 @@ pub struct Overview {
     pub marks: Vec<Landmark>,
 }
 
-/// One node.
+/// One node's row in the timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lane {
-    /// Which.
+    /// The node's ID.
     pub node: u64,
-    /// In order of time; where there is none, nothing was known of it yet.
+    /// In time order. There are no spans before the node's state was first known.
     pub spans: Vec<Span>,
-    /// Where something of it was not received.
+    /// The `(from, to)` intervals in which reports were missed.
     pub gaps: Vec<(u64, u64)>,
 }
 
-/// A stretch in which a node stayed what it was.
+/// An interval in which a node's term and state did not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// Start.
     pub from: u64,
-    /// End.
     pub to: u64,
-    /// Its term.
     pub term: u64,
-    /// What it was.
     pub state: SpanState,
 }
 
 impl Span {
-    /// Whether the node was the same in both.
-    fn is_like(&self, other: &Span) -> bool {
+    /// Whether both spans have the same term and state.
+    fn has_same_state(&self, other: &Span) -> bool {
         (self.term, self.state) == (other.term, other.state)
     }
 }
 
-/// How a stretch is drawn.
+/// A node's reported role, or the reason why it has none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpanState {
-    /// It said that it leads.
     Leader,
-    /// It asked for votes.
+    /// A candidate or pre-candidate.
     Candidate,
-    /// It followed.
     Follower,
-    /// Its process did not run.
+    /// The process was not running.
     Crashed,
-    /// Its process stood still.
+    /// The process was suspended.
     Frozen,
-    /// There was no contact with it.
+    /// The node was not reporting.
     Unknown,
 }
 
@@ -95,42 +89,46 @@ pub enum MarkKind {
     Recovery,
 }
 
-/// A moment worth a mark.
+/// An election, fault or recovery that the timeline marks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Landmark {
     /// When it happened.
     pub at: u64,
-    /// What kind of thing it was.
     pub kind: MarkKind,
-    /// What, in a few words.
+    /// A short description for the user.
     pub text: String,
     /// Whether links were cut or restored.
     is_link_change: bool,
 }
 
-/// Makes the strip as of now.
+/// Builds the overview of the history up to `now`.
 #[must_use]
-pub fn overview(past: &LiveHistory, now: u64) -> Overview {
-    let oldest = past.complete_from().max(now.saturating_sub(RETENTION));
-    let length = (now - oldest.min(now)).clamp(SHORTEST, RETENTION);
+pub fn overview(history: &LiveHistory, now: u64) -> Overview {
+    let oldest = history.complete_from().max(now.saturating_sub(RETENTION));
+    let length = (now - oldest.min(now)).clamp(MIN_SPAN, RETENTION);
     let from = now.saturating_sub(length);
-    let lane = |(node, track): (u64, &NodeHistory)| {
-        let mut all = hearsay(past, node, from, track.known_from().unwrap_or(now));
-        all.extend(spans(track, from, now));
+    let lane = |(node, node_history): (u64, &NodeHistory)| {
+        let mut all = inferred_leader_spans(
+            history,
+            node,
+            from,
+            node_history.known_from().unwrap_or(now),
+        );
+        all.extend(spans(node_history, from, now));
         Lane {
             node,
             spans: all,
-            gaps: gaps(track, from),
+            gaps: gaps(node_history, from),
         }
     };
-    let marks = marks(past).filter(|mark| mark.at >= from);
+    let marks = marks(history).filter(|mark| mark.at >= from);
     let mut marks = merge_link_changes(marks.collect());
-    marks.drain(..marks.len().saturating_sub(MOST_MARKS));
+    marks.drain(..marks.len().saturating_sub(MAX_MARKS));
     Overview {
         from,
         to: now,
         oldest,
-        lanes: past.nodes().map(lane).collect(),
+        lanes: history.nodes().map(lane).collect(),
         marks,
     }
 }
@@ -152,19 +150,25 @@ fn merge_link_changes(mut marks: Vec<Landmark>) -> Vec<Landmark> {
     marks
 }
 
-/// Every moment worth a mark, node by node.
-fn marks(past: &LiveHistory) -> impl Iterator<Item = Landmark> + '_ {
-    let tracks = past.nodes();
-    let own = tracks.flat_map(|(node, track)| faults(node, track).chain(crowns(node, track)));
-    own.chain(silences(past))
+/// All marks, grouped by node and not sorted by time.
+fn marks(history: &LiveHistory) -> impl Iterator<Item = Landmark> + '_ {
+    let nodes = history.nodes();
+    let reported = nodes.flat_map(|(node, node_history)| {
+        faults(node, node_history).chain(election_marks(node, node_history))
+    });
+    reported.chain(inferred_leader_failures(history))
 }
 
-/// The last faults and recoveries up to a moment, newest last, as the panels take them.
+/// The last `limit` faults and recoveries up to `moment`, newest last, in the panels' format.
 #[must_use]
-pub fn last_faults(past: &LiveHistory, moment: u64, most: usize) -> Vec<raftwerk_sim::Landmark> {
-    let faults = marks(past).filter(|mark| mark.kind != MarkKind::Election && mark.at <= moment);
+pub fn last_faults(
+    history: &LiveHistory,
+    moment: u64,
+    limit: usize,
+) -> Vec<raftwerk_sim::Landmark> {
+    let faults = marks(history).filter(|mark| mark.kind != MarkKind::Election && mark.at <= moment);
     let faults = merge_link_changes(faults.collect());
-    let older = faults.len().saturating_sub(most);
+    let older = faults.len().saturating_sub(limit);
     let landmark = |mark: Landmark| raftwerk_sim::Landmark {
         time: mark.at,
         position: mark.at,
@@ -175,11 +179,14 @@ pub fn last_faults(past: &LiveHistory, moment: u64, most: usize) -> Vec<raftwerk
     faults.into_iter().skip(older).map(landmark).collect()
 }
 
-/// Without a supervisor, nobody reports the end of a process, and its past ends with it. What is left
-/// of a leader's crash is the first follower of each term that missed it.
-fn silences(past: &LiveHistory) -> Vec<Landmark> {
+/// Infers leader failures from the followers' events. Without a supervisor, a crash is not reported, so
+/// the only evidence is the first follower in each term that lost contact with the leader.
+fn inferred_leader_failures(history: &LiveHistory) -> Vec<Landmark> {
     let mut first: Vec<(u64, Landmark)> = Vec::new();
-    for record in past.nodes().flat_map(|(_, track)| track.events().notable()) {
+    for record in history
+        .nodes()
+        .flat_map(|(_, node_history)| node_history.events().notable())
+    {
         let (at, event) = (record.at, &record.event.event);
         // If the leader's connection closes, followers start a pre-vote without a timeout.
         let ((
@@ -193,18 +200,22 @@ fn silences(past: &LiveHistory) -> Vec<Landmark> {
         else {
             continue;
         };
-        let then = past.state_at(leader.0, at);
-        let is_known = then.is_some_and(|node| node.process.is_some() || node.is_unreachable);
+        // Skip failures that were reported, and keep only the earliest mark of each term.
+        let leader_state = history.state_at(leader.0, at);
+        let is_reported =
+            leader_state.is_some_and(|node| node.process.is_some() || node.is_unreachable);
         let term = event.term.0;
-        if is_known || first.iter().any(|one| one.0 == term && one.1.at <= at) {
+        let has_earlier =
+            |(marked_term, mark): &(u64, Landmark)| *marked_term == term && mark.at <= at;
+        if is_reported || first.iter().any(has_earlier) {
             continue;
         }
-        first.retain(|one| one.0 != term);
-        let named = |replica: NodeId| NodeId(replicas::current_replicas().node(replica.0));
+        first.retain(|(marked_term, _)| *marked_term != term);
+        let node_of = |replica: NodeId| NodeId(replicas::current_replicas().node(replica.0));
         let text = t!(
             "live.leader_unreachable",
-            leader = named(leader),
-            node = named(event.node)
+            leader = node_of(leader),
+            node = node_of(event.node)
         );
         first.push((
             term,
@@ -216,31 +227,34 @@ fn silences(past: &LiveHistory) -> Vec<Landmark> {
             },
         ));
     }
-    first.into_iter().map(|one| one.1).collect()
+    first.into_iter().map(|(_, mark)| mark).collect()
 }
 
-/// The nearest mark before or after a moment. A real cluster has many events that matter in a
-/// simulated run and mean little among so many, such as single pre-votes; these are left out.
+/// The time of the nearest mark before or after `moment`. Unlike in a simulated run, minor events such as
+/// single pre-votes are skipped, because a real cluster has too many of them.
 #[must_use]
-pub fn nearest_mark(past: &LiveHistory, moment: u64, back: bool) -> Option<u64> {
-    let all = marks(past).map(|mark| mark.at);
-    if back {
+pub fn nearest_mark(history: &LiveHistory, moment: u64, backward: bool) -> Option<u64> {
+    let all = marks(history).map(|mark| mark.at);
+    if backward {
         all.filter(|at| *at < moment).max()
     } else {
         all.filter(|at| *at > moment).min()
     }
 }
 
-/// Where a node led before anything of it is known: the others said so.
-fn hearsay(past: &LiveHistory, node: u64, from: u64, until: u64) -> Vec<Span> {
+/// The terms in which `node` led before its own first report, according to the other nodes' reports.
+fn inferred_leader_spans(history: &LiveHistory, node: u64, from: u64, until: u64) -> Vec<Span> {
     if until <= from {
         return Vec::new();
     }
-    let mut led: BTreeMap<u64, Span> = BTreeMap::default();
-    for (_, track) in past.nodes().filter(|(other, _)| *other != node) {
-        let states = track.states();
-        for (at, state) in states.iter().enumerate() {
-            let to = states.get(at + 1).map_or(until, |next| next.at).min(until);
+    let mut spans_by_term: BTreeMap<u64, Span> = BTreeMap::default();
+    for (_, node_history) in history.nodes().filter(|(other, _)| *other != node) {
+        let states = node_history.states();
+        for (index, state) in states.iter().enumerate() {
+            let to = states
+                .get(index + 1)
+                .map_or(until, |next| next.at)
+                .min(until);
             let begin = state.at.max(from);
             let view = state
                 .node
@@ -249,9 +263,12 @@ fn hearsay(past: &LiveHistory, node: u64, from: u64, until: u64) -> Vec<Span> {
             let Some(view) = view.filter(|_| begin < to) else {
                 continue;
             };
-            let known = led.get(&view.term).map(|span| (span.from, span.to));
+            // Widen the term's span to cover this report.
+            let known = spans_by_term
+                .get(&view.term)
+                .map(|span| (span.from, span.to));
             let (first, last) = known.unwrap_or((begin, to));
-            led.insert(
+            spans_by_term.insert(
                 view.term,
                 Span {
                     from: first.min(begin),
@@ -262,37 +279,36 @@ fn hearsay(past: &LiveHistory, node: u64, from: u64, until: u64) -> Vec<Span> {
             );
         }
     }
-    led.values().copied().collect()
+    spans_by_term.values().copied().collect()
 }
 
-/// The stretches of a lane: first what is equal is joined, then what is too short to be seen. A
-/// leadership stays, however short.
-fn spans(track: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
-    let finest = (now - from) / FINEST;
+/// A lane's spans, with those too short to see merged into their predecessor. A leader's span is always kept.
+fn spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
+    let min_length = (now - from) / RESOLUTION;
     let mut spans: Vec<Span> = Vec::new();
-    for piece in pieces(track, from, now) {
-        let short = piece.to - piece.from < finest && piece.state != SpanState::Leader;
+    for span in exact_spans(node_history, from, now) {
+        let short = span.to - span.from < min_length && span.state != SpanState::Leader;
         match spans.last_mut() {
-            Some(last) if last.to == piece.from && (short || last.is_like(&piece)) => {
-                last.to = piece.to;
+            Some(last) if last.to == span.from && (short || last.has_same_state(&span)) => {
+                last.to = span.to;
             }
-            _ => spans.push(piece),
+            _ => spans.push(span),
         }
     }
     spans
 }
 
-/// The stretches in which a node stayed what it was.
-fn pieces(track: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
-    let mut pieces: Vec<Span> = Vec::new();
-    let mut add = |one: Span| match pieces.last_mut() {
-        _ if one.to <= one.from => {}
-        Some(last) if last.to == one.from && last.is_like(&one) => last.to = one.to,
-        _ => pieces.push(one),
+/// A node's spans at full resolution.
+fn exact_spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
+    let mut exact_spans: Vec<Span> = Vec::new();
+    let mut add = |span: Span| match exact_spans.last_mut() {
+        _ if span.to <= span.from => {}
+        Some(last) if last.to == span.from && last.has_same_state(&span) => last.to = span.to,
+        _ => exact_spans.push(span),
     };
-    let states = track.states();
-    for (at, state) in states.iter().enumerate() {
-        let until = states.get(at + 1).map_or(now, |next| next.at);
+    let states = node_history.states();
+    for (index, state) in states.iter().enumerate() {
+        let until = states.get(index + 1).map_or(now, |next| next.at);
         let begin = state.at.max(from);
         if until <= begin {
             continue;
@@ -305,18 +321,18 @@ fn pieces(track: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
             state,
         };
         // The state of a silent node becomes unknown after a while, although no report says so.
-        let silent = state
+        let silent_from = state
             .node
             .last_seen
-            .map_or(begin, |heard| heard + SILENCE_TIMEOUT);
-        let turn = silent.clamp(begin, until);
-        add(span(begin, turn, shape(state, begin)));
-        add(span(turn, until, shape(state, turn)));
+            .map_or(begin, |last_seen| last_seen + SILENCE_TIMEOUT);
+        let unknown_from = silent_from.clamp(begin, until);
+        add(span(begin, unknown_from, span_state(state, begin)));
+        add(span(unknown_from, until, span_state(state, unknown_from)));
     }
-    pieces
+    exact_spans
 }
 
-fn shape(state: &State, moment: u64) -> SpanState {
+fn span_state(state: &State, moment: u64) -> SpanState {
     match state.node.condition(moment) {
         NodeCondition::Crashed => SpanState::Crashed,
         NodeCondition::Frozen => SpanState::Frozen,
@@ -330,60 +346,62 @@ fn shape(state: &State, moment: u64) -> SpanState {
     }
 }
 
-fn gaps(track: &NodeHistory, from: u64) -> Vec<(u64, u64)> {
-    let gaps = track.gaps().iter().filter(|gap| gap.to > from);
+fn gaps(node_history: &NodeHistory, from: u64) -> Vec<(u64, u64)> {
+    let gaps = node_history.gaps().iter().filter(|gap| gap.to > from);
     gaps.map(|gap| (gap.from.max(from), gap.to)).collect()
 }
 
-/// What happened to the process of a node and to its links.
-fn faults(node: u64, track: &NodeHistory) -> impl Iterator<Item = Landmark> + '_ {
-    // While the page itself had no connection, it knew nothing.
-    let states = track.states().iter().filter(|State { node, .. }| {
+/// Marks for changes to a node's process and links.
+fn faults(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Landmark> + '_ {
+    // Skip states from while the UI was disconnected, which say nothing about the node.
+    let states = node_history.states().iter().filter(|State { node, .. }| {
         node.connected || node.process.is_some() || node.is_unreachable
     });
     states
         .clone()
         .zip(states.skip(1))
         .filter_map(move |(before, after)| {
-            let (turn, text) = change(node, before, after)?;
+            let (kind, text) = change(node, before, after)?;
             Some(Landmark {
                 at: after.at,
-                kind: turn,
+                kind,
                 text,
                 is_link_change: before.node.cuts != after.node.cuts,
             })
         })
 }
 
+/// Describes the fault or recovery between two consecutive states of a node, if there is one.
 fn change(node: u64, before: &State, after: &State) -> Option<(MarkKind, String)> {
     use MarkKind::{Fault, Recovery};
     use NodeCondition::{Crashed, Frozen, Up};
     let replicas = replicas::current_replicas();
     let node = replicas.node(node);
-    let (was, is) = (&before.node, &after.node);
-    Some(match (was.process, is.process) {
+    let old = &before.node;
+    let new = &after.node;
+    Some(match (old.process, new.process) {
         (Some(Crashed), Some(Up)) => (Recovery, t!("live.started", node)),
         (Some(Up | Frozen), Some(Crashed)) => (Fault, t!("live.crashed", node)),
         (Some(Up), Some(Frozen)) => (Fault, t!("live.frozen", node)),
         (Some(Frozen), Some(Up)) => (Recovery, t!("live.resumed", node)),
-        _ if is.is_unreachable && !was.is_unreachable => (Fault, t!("live.unresponsive", node)),
-        _ if was.is_unreachable && !is.is_unreachable => (Recovery, t!("live.responsive", node)),
+        _ if new.is_unreachable && !old.is_unreachable => (Fault, t!("live.unresponsive", node)),
+        _ if old.is_unreachable && !new.is_unreachable => (Recovery, t!("live.responsive", node)),
         // A new process starts without cuts.
-        _ if was.cuts == is.cuts || was.boot != is.boot => return None,
-        _ if is.cuts.is_empty() => (Recovery, t!("live.links_restored", node)),
+        _ if old.cuts == new.cuts || old.boot != new.boot => return None,
+        _ if new.cuts.is_empty() => (Recovery, t!("live.links_restored", node)),
         _ => {
-            let has_new = is.cuts.iter().any(|cut| !was.cuts.contains(cut));
-            let peers = Vec::from_iter(is.cuts.iter().map(|peer| replicas.node(*peer)));
+            let has_new = new.cuts.iter().any(|cut| !old.cuts.contains(cut));
+            let peers = Vec::from_iter(new.cuts.iter().map(|peer| replicas.node(*peer)));
             let text = t!("live.links_cut", node, peers = node_list(&peers));
             (if has_new { Fault } else { Recovery }, text)
         }
     })
 }
 
-/// When a node reported that it won.
-fn crowns(node: u64, track: &NodeHistory) -> impl Iterator<Item = Landmark> + '_ {
+/// Marks for the elections that a node won.
+fn election_marks(node: u64, node_history: &NodeHistory) -> impl Iterator<Item = Landmark> + '_ {
     let node = replicas::current_replicas().node(node);
-    track.events().notable().filter_map(move |record| {
+    node_history.events().notable().filter_map(move |record| {
         let event = &record.event.event;
         matches!(event.kind, Kind::BecameLeader { .. }).then(|| Landmark {
             at: record.at,

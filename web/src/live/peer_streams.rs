@@ -20,7 +20,8 @@ struct PeerStream {
     /// Dropping these closes the socket and cancels the retry.
     _socket: Option<Socket>,
     _retry: Option<Timeout>,
-    pause: u32,
+    /// The delay before the next reconnection attempt.
+    retry_delay_ms: u32,
 }
 
 impl PeerStreams {
@@ -45,7 +46,7 @@ pub fn follow(inner: &Rc<Inner>) {
     }
 }
 
-fn open(inner: &Rc<Inner>, node: u64, pause: u32) {
+fn open(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
     let weak = Rc::downgrade(inner);
     let resume = inner.aggregator.borrow().resume_position(node);
     let socket = Socket::open(inner.range.as_deref(), Some(node), resume, move |report| {
@@ -57,11 +58,11 @@ fn open(inner: &Rc<Inner>, node: u64, pause: u32) {
     let stream = PeerStream {
         _socket: socket.ok(),
         _retry: None,
-        pause,
+        retry_delay_ms,
     };
     inner.others.0.borrow_mut().insert(node, stream);
     if failed {
-        schedule_retry(inner, node, pause);
+        schedule_retry(inner, node, retry_delay_ms);
     }
 }
 
@@ -87,26 +88,26 @@ fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
                 .aggregator
                 .borrow_mut()
                 .on_stream_closed(browser_now(), node);
-            let pause = inner
+            let retry_delay_ms = inner
                 .others
                 .0
                 .borrow()
                 .get(&node)
-                .map(|stream| stream.pause);
-            schedule_retry(inner, node, pause.unwrap_or(FIRST_PAUSE));
+                .map(|stream| stream.retry_delay_ms);
+            schedule_retry(inner, node, retry_delay_ms.unwrap_or(FIRST_PAUSE));
         }
     }
     inner.dirty.set(true);
 }
 
-fn schedule_retry(inner: &Rc<Inner>, node: u64, pause: u32) {
+fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
     let mut others = inner.others.0.borrow_mut();
     let Some(stream) = others.get_mut(&node) else {
         return;
     };
-    let next = (pause * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE);
+    let next = (retry_delay_ms * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE);
     let weak: Weak<Inner> = Rc::downgrade(inner);
-    stream._retry = Some(Timeout::new(pause, move || {
+    stream._retry = Some(Timeout::new(retry_delay_ms, move || {
         if let Some(inner) = weak.upgrade() {
             open(&inner, node, next);
         }

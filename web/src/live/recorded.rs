@@ -24,7 +24,7 @@ const END: u64 = super::BEGUN;
 pub struct Recorded {
     /// When it was taken, in milliseconds since 1970.
     recorded_at: u64,
-    /// Which nodes are in it.
+    /// The recorded nodes' names, separated by commas.
     nodes: String,
     /// The failure, if `raftwerk check` made the recording.
     check: Option<FailedCheck>,
@@ -36,7 +36,7 @@ pub struct Recorded {
 /// A span of the recording that is being played.
 #[derive(Clone, Copy)]
 struct Playback {
-    /// When playback began, on the page's clock.
+    /// When playback began, on the timeline clock.
     since: u64,
     from: u64,
     until: u64,
@@ -93,6 +93,7 @@ impl Live {
             ..Inner::of(aggregator, on_change, Callback::noop())
         });
         inner.cursor.set(Cursor(Some(END)));
+        // The timer redraws during playback, and pauses at the end of the span.
         let weak = Rc::downgrade(&inner);
         *inner.ticker.borrow_mut() = Some(Interval::new(BEAT, move || {
             if let Some(inner) = weak.upgrade()
@@ -179,6 +180,7 @@ impl Recorded {
         if outcome == SeekOutcome::NotHandled {
             self.playback.set(playback);
         }
+        // A recording has no present to follow, so "now" means its end.
         cursor.0.get_or_insert(END);
         outcome
     }
@@ -208,8 +210,8 @@ mod tests {
         for bytes in [text.as_bytes(), with_bom.as_bytes(), &utf16] {
             assert_eq!(read(bytes).unwrap().unwrap().taken, 7);
         }
-        let remarks = br#"{"remarks": [{"text": "past"}, {"text": "\"past\": 1"}]}"#;
-        assert!(read(remarks).is_none());
+        let run_with_notes = br#"{"remarks": [{"text": "past"}, {"text": "\"past\": 1"}]}"#;
+        assert!(read(run_with_notes).is_none());
     }
 
     #[test]

@@ -172,7 +172,8 @@ impl Replay {
         let mut events = Vec::new();
         let mut ids = BTreeMap::new();
         // For each node, its last event, and the event that sent the last message it received.
-        let (mut last_event, mut last_sender) = (BTreeMap::new(), BTreeMap::new());
+        let mut last_event = BTreeMap::new();
+        let mut last_sender = BTreeMap::new();
         // The event that sent a message, by the index of its arrival.
         let mut senders = BTreeMap::new();
         for (index, step) in self.steps.iter().enumerate() {
@@ -209,7 +210,7 @@ impl Replay {
         events
     }
 
-    /// A message without a recorded arrival is only shown as lost if a fault explains that.
+    /// Builds the animated messages. One without a recorded arrival is only shown as lost if a link was cut.
     fn build_flights(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<InFlightMessage> {
         let mut state = self.initial.clone();
         let mut flights = Vec::new();
@@ -223,12 +224,14 @@ impl Replay {
             else {
                 continue;
             };
-            let (sent, arrival) = (self.positions[index], arrivals.get(&index));
+            let sent = self.positions[index];
+            let arrival = arrivals.get(&index);
             let lost = arrival.is_none() && state.is_cut(step.node, *to);
             // The stage stops a message at a crashed node by itself.
-            let ends = lost || state.condition(*to) == NodeCondition::Crashed;
+            let is_undeliverable = lost || state.condition(*to) == NodeCondition::Crashed;
             let due = arrival.map(|arrival| self.positions[*arrival]);
             let mut content = content.clone();
+            // Recordings omit a message's entries, so look up the last one that the receiver appended.
             let appended = arrival.and_then(|arrival| {
                 let mut effects = order::effects(&self.steps, *arrival);
                 effects.find_map(|event| match event.kind {
@@ -247,7 +250,7 @@ impl Replay {
                 from: step.node,
                 to: *to,
                 sent,
-                due: due.or(ends.then_some(sent + FLIGHT)),
+                due: due.or(is_undeliverable.then_some(sent + FLIGHT)),
                 held: false,
                 lost,
                 content,

@@ -1,43 +1,46 @@
-//! What a click means on real processes: which faults to ask for, which HTTP request to send,
-//! and what an HTTP answer says about the outcome. Pure, so that it is tested natively.
+//! Translates user actions into faults and HTTP requests, and HTTP responses into outcomes.
+//! It does no I/O, so it can be tested without a browser.
 
 use crate::text::t;
 use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
 
-/// The faults to ask for, in order.
+/// The faults that implement an action on a real cluster, in order.
 ///
 /// # Errors
-/// Why this cannot be done to real processes.
-pub fn faults_for_action(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
-    let both = |node: u64, make: fn(u64, u64) -> Chaos| {
+/// A message for the user if a real cluster does not support the action.
+pub fn faults_for_action(action: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
+    let both_directions = |node: u64, make: fn(u64, u64) -> Chaos| {
         let others = members.iter().filter(move |other| **other != node);
         others
             .flat_map(|other| [make(node, *other), make(*other, node)])
             .collect()
     };
-    let one = |fault| Ok(vec![fault]);
-    match what {
-        SimAction::Crash(node) => one(Chaos::Crash { node: *node }),
-        SimAction::Restart(node) => one(Chaos::Restart { node: *node }),
-        SimAction::Freeze(node) => one(Chaos::Freeze { node: *node }),
-        SimAction::Thaw(node) => one(Chaos::Thaw { node: *node }),
-        SimAction::TimeOut(node) => one(Chaos::TimeOut { node: *node }),
-        SimAction::Isolate(node) => Ok(both(*node, |from, to| Chaos::Cut { from, to })),
-        SimAction::Reconnect(node) => Ok(both(*node, |from, to| Chaos::Restore { from, to })),
-        SimAction::Cut { from, to } => one(Chaos::Cut {
+    let single = |fault| Ok(vec![fault]);
+    match action {
+        SimAction::Crash(node) => single(Chaos::Crash { node: *node }),
+        SimAction::Restart(node) => single(Chaos::Restart { node: *node }),
+        SimAction::Freeze(node) => single(Chaos::Freeze { node: *node }),
+        SimAction::Thaw(node) => single(Chaos::Thaw { node: *node }),
+        SimAction::TimeOut(node) => single(Chaos::TimeOut { node: *node }),
+        SimAction::Isolate(node) => Ok(both_directions(*node, |from, to| Chaos::Cut { from, to })),
+        SimAction::Reconnect(node) => Ok(both_directions(*node, |from, to| Chaos::Restore {
+            from,
+            to,
+        })),
+        SimAction::Cut { from, to } => single(Chaos::Cut {
             from: *from,
             to: *to,
         }),
-        SimAction::Restore { from, to } => one(Chaos::Restore {
+        SimAction::Restore { from, to } => single(Chaos::Restore {
             from: *from,
             to: *to,
         }),
-        SimAction::Partition(groups) => one(Chaos::Partition {
+        SimAction::Partition(groups) => single(Chaos::Partition {
             groups: groups.clone(),
         }),
-        SimAction::Heal => one(Chaos::Heal {}),
+        SimAction::Heal => single(Chaos::Heal {}),
         SimAction::Drop(_)
         | SimAction::Deliver(_)
         | SimAction::Duplicate(_)
@@ -59,15 +62,15 @@ pub fn faults_for_action(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>
             let across = across.filter(|(a, b)| inside(a) != inside(b));
             Ok(across.map(|(from, to)| Chaos::Cut { from, to }).collect())
         }
-        // The rest exists only in the simulator; `executor` lists it.
+        // The remaining actions exist only in the simulator. `executor_description` lists them.
         _ => Err(t!("effect.playground_only").into()),
     }
 }
 
-/// Who carries it out, in a sentence for the tooltip.
+/// Describes how a real cluster performs the action, for tooltips and confirmations.
 #[must_use]
-pub fn executor_description(what: &SimAction) -> String {
-    match what {
+pub fn executor_description(action: &SimAction) -> String {
+    match action {
         SimAction::Crash(node) => t!("effect.crash", node),
         SimAction::Restart(node) => {
             t!("effect.restart", node)
@@ -120,17 +123,15 @@ pub fn executor_description(what: &SimAction) -> String {
 /// An HTTP request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// Method.
     pub method: &'static str,
     /// Path and query, relative to the page.
     pub path: String,
-    /// Body.
     pub body: Option<String>,
 }
 
 impl Request {
-    /// The answer to a request that must not be sent. A browser takes the keys `.` and `..` for steps in
-    /// the path, however they are encoded, and would ask another route.
+    /// The error response for a request that must not be sent. Browsers treat the keys `.` and `..` as
+    /// path segments, however they are encoded, so the request would reach a different route.
     #[must_use]
     pub fn local_rejection(&self) -> Option<Reply> {
         let route = self.path.split('?').next().unwrap_or_default();
@@ -146,7 +147,7 @@ impl Request {
     }
 }
 
-/// What an operation sends first.
+/// An operation's first request. Only a compare-and-set with an expected value needs a second.
 #[must_use]
 pub fn initial(op: &Op, node: u64) -> Request {
     let path = |key: &str, query: &str| format!("v1/kv/{}?{query}node={node}", encode(key));
@@ -167,7 +168,7 @@ pub fn initial(op: &Op, node: u64) -> Request {
     }
 }
 
-/// What a compare-and-set sends after its read: over HTTP the comparison is by revision.
+/// The write that follows a compare-and-set's read. The HTTP API compares revisions, not values.
 #[must_use]
 pub fn conditional_write(key: &str, value: &str, revision: &str, node: u64) -> Request {
     let key = encode(key);
@@ -193,10 +194,10 @@ fn get(path: String) -> Request {
     }
 }
 
-/// Most characters kept of a value: the page keeps the last answers of every client.
-const LONGEST: usize = 32_768;
+/// Values are truncated to this length, since every client's recent results stay in memory.
+const MAX_VALUE_CHARS: usize = 32_768;
 
-/// What came back.
+/// An HTTP response, with the headers that the UI uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reply {
     /// HTTP status.
@@ -213,10 +214,10 @@ pub struct Reply {
     pub range: Option<String>,
 }
 
-/// How an operation ended: the answer in words, and `ok`, `failed` or `unknown`.
+/// An operation's result text, and its status: `ok`, `failed` or `unknown`.
 pub type Outcome = (String, &'static str);
 
-/// Reads an answer.
+/// Converts an operation's response into its outcome.
 #[must_use]
 pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
     let from = reply.node.as_ref().map_or(String::new(), |node| {
@@ -232,7 +233,10 @@ pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
                 (ReadMode::Stale, None) => format!(", {}", t!("outcome.age_unknown")),
                 _ => String::new(),
             };
-            (format!("{}{revision}{age}", kept(&reply.body)), "ok")
+            (
+                format!("{}{revision}{age}", truncate_value(&reply.body)),
+                "ok",
+            )
         }
         (Op::Get { .. }, 404) => (t!("outcome.absent").to_string(), "ok"),
         (Op::Delete { .. }, 404) => (t!("outcome.was_absent", from), "ok"),
@@ -244,16 +248,17 @@ pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
             };
             (text, "failed")
         }
+        // A write that timed out may still be applied, whereas a read has no effect.
         (Op::Get { .. }, 504) => (describe_problem(reply), "failed"),
         (_, 504) => (describe_problem(reply), "unknown"),
         _ => (describe_problem(reply), "failed"),
     }
 }
 
-/// What a compare-and-set that expects a value finds: the revision to write on, or its end.
+/// Checks a compare-and-set's read against the expected value, and returns the revision to write at.
 ///
 /// # Errors
-/// How the operation ended, when the value differs or could not be read.
+/// The operation's final outcome, if the value differs or could not be read.
 pub fn check_expected_value(expect: &str, reply: &Reply) -> Result<String, Outcome> {
     match (reply.status, &reply.revision) {
         (200, Some(revision)) if reply.body == expect => Ok(revision.clone()),
@@ -267,7 +272,7 @@ pub fn check_expected_value(expect: &str, reply: &Reply) -> Result<String, Outco
     }
 }
 
-/// When nothing came back in time, or the connection broke.
+/// The outcome after a timeout or a broken connection. A write may still have been applied.
 #[must_use]
 pub fn no_response_outcome(op: &Op, reason: &str) -> Outcome {
     match op {
@@ -276,7 +281,7 @@ pub fn no_response_outcome(op: &Op, reason: &str) -> Outcome {
     }
 }
 
-/// A problem in words.
+/// The most specific error message that a response offers.
 #[must_use]
 pub fn describe_problem(reply: &Reply) -> String {
     let problem = problem(reply);
@@ -287,15 +292,15 @@ pub fn describe_problem(reply: &Reply) -> String {
     }
 }
 
-/// The problem in a reply; an empty one if its body is something else.
+/// Parses the problem details in a response. Returns an empty problem if the body has another format.
 #[must_use]
 pub fn problem(reply: &Reply) -> Problem {
     serde_json::from_str(&reply.body).unwrap_or_default()
 }
 
-/// A value that was read: all of it, unless it is enormous.
-fn kept(text: &str) -> String {
-    match text.char_indices().nth(LONGEST) {
+/// Truncates a value to [`MAX_VALUE_CHARS`] characters, with a note of its full size.
+fn truncate_value(text: &str) -> String {
+    match text.char_indices().nth(MAX_VALUE_CHARS) {
         None => text.to_string(),
         Some((end, _)) => t!(
             "outcome.truncated",
@@ -315,7 +320,7 @@ pub fn encode(text: &str) -> String {
     encode_bytes(text.as_bytes())
 }
 
-/// The same for bytes that may be no text.
+/// Like [`encode`], for arbitrary bytes.
 #[must_use]
 pub fn encode_bytes(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len());
@@ -369,22 +374,22 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_the_browser_would_take_for_a_path_is_not_sent() {
-        let refusal = |key: &str| initial(&Op::Delete { key: key.into() }, 1).local_rejection();
+    fn dot_segment_keys_are_not_sent() {
+        let rejection = |key: &str| initial(&Op::Delete { key: key.into() }, 1).local_rejection();
         for key in [".", ".."] {
-            let refusal = refusal(key).expect("it is refused");
-            assert!(describe_problem(&refusal).contains("Nothing was done"));
+            let rejection = rejection(key).expect("the key is rejected");
+            assert!(describe_problem(&rejection).contains("Nothing was done"));
         }
         assert!(
             ["...", "../a", "a/.."]
-                .map(refusal)
+                .map(rejection)
                 .iter()
                 .all(Option::is_none)
         );
     }
 
     #[test]
-    fn a_stale_read_reports_its_age_or_that_it_is_not_known() {
+    fn stale_read_reports_its_age() {
         let get = |mode| {
             let key = "x".into();
             Op::Get { key, mode }
@@ -393,14 +398,14 @@ mod tests {
             age: Some("40".into()),
             ..reply(200, "1")
         };
-        let words = |mode, reply: &Reply| parse_outcome(&get(mode), reply).0;
-        assert!(words(ReadMode::Stale, &known).ends_with(", at most 40 ms old"));
-        assert!(words(ReadMode::Stale, &reply(200, "1")).ends_with(", age unknown"));
-        assert!(words(ReadMode::Leader, &reply(200, "1")).ends_with("revision 7"));
+        let result_text = |mode, reply: &Reply| parse_outcome(&get(mode), reply).0;
+        assert!(result_text(ReadMode::Stale, &known).ends_with(", at most 40 ms old"));
+        assert!(result_text(ReadMode::Stale, &reply(200, "1")).ends_with(", age unknown"));
+        assert!(result_text(ReadMode::Leader, &reply(200, "1")).ends_with("revision 7"));
     }
 
     #[test]
-    fn a_timeout_of_a_write_is_unknown_and_of_a_read_is_not() {
+    fn only_writes_have_unknown_outcomes() {
         assert_eq!(
             no_response_outcome(&write(), "no answer in 6 s").1,
             "unknown"
@@ -416,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comparison_reads_the_revision_to_write_on() {
+    fn matching_value_yields_its_revision() {
         assert_eq!(
             check_expected_value("1", &reply(200, "1")),
             Ok("7".to_string())
@@ -440,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn a_problem_says_what_it_says() {
+    fn error_message_falls_back_to_the_status() {
         let body = r#"{"status":503,"kind":"no_leader","detail":"No leader is known."}"#;
         assert_eq!(describe_problem(&reply(503, body)), "No leader is known.");
         assert_eq!(describe_problem(&reply(500, "oops")), "HTTP status 500");

@@ -26,11 +26,11 @@ impl SharedView {
     pub fn new(mut view: NodeView, previous: Option<&SharedView>) -> SharedView {
         let entries = std::mem::take(&mut view.log.entries);
         let items = std::mem::take(&mut view.store.items);
-        let mut weight = size_of::<NodeView>() + heap_size(&view);
+        let mut size = size_of::<NodeView>() + heap_size(&view);
         let unchanged = previous.filter(|previous| *previous.entries == entries);
         let entries = unchanged.map_or_else(
             || {
-                weight += entries.iter().map(entry_size).sum::<usize>();
+                size += entries.iter().map(entry_size).sum::<usize>();
                 Rc::new(entries)
             },
             |previous| previous.entries.clone(),
@@ -38,7 +38,7 @@ impl SharedView {
         let unchanged = previous.filter(|previous| *previous.items == items);
         let items = unchanged.map_or_else(
             || {
-                weight += items.iter().map(item_size).sum::<usize>();
+                size += items.iter().map(item_size).sum::<usize>();
                 Rc::new(items)
             },
             |previous| previous.items.clone(),
@@ -48,17 +48,17 @@ impl SharedView {
             rest,
             entries,
             items,
-            estimated_size: weight,
+            estimated_size: size,
         }
     }
 
     /// A copy with the same log and keys, but with all other fields from `rest`.
     #[must_use]
     pub fn with(&self, rest: NodeView) -> SharedView {
-        let weight = size_of::<NodeView>() + heap_size(&rest);
+        let size = size_of::<NodeView>() + heap_size(&rest);
         SharedView {
             rest: Rc::new(rest),
-            estimated_size: weight,
+            estimated_size: size,
             ..self.clone()
         }
     }

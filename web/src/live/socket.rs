@@ -65,7 +65,8 @@ impl Socket {
         let socket = WebSocket::new(&url).map_err(|_| t!("live.socket_blocked"))?;
         let reader = Rc::new(RefCell::new(Reader::default()));
         let request_batch = {
-            let (socket, reader) = (socket.clone(), reader.clone());
+            let socket = socket.clone();
+            let reader = reader.clone();
             move || {
                 reader.borrow_mut().requested_at = browser_now();
                 // A failed send is followed by a close event.
@@ -86,9 +87,9 @@ impl Socket {
             on_message(SocketEvent::Message(batch));
         });
         let closed = Closure::<dyn FnMut()>::new(move || {
-            let began = reader.borrow().first_message_at;
-            report(match began {
-                Some(began) if browser_now() >= began + MIN_WORKING_TIME => {
+            let first_message_at = reader.borrow().first_message_at;
+            report(match first_message_at {
+                Some(first_message_at) if browser_now() >= first_message_at + MIN_WORKING_TIME => {
                     SocketEvent::Interrupted
                 }
                 _ => SocketEvent::Failed,

@@ -16,31 +16,33 @@ pub struct LiveTimeline {
     pub age: Option<u64>,
     /// When a recording was taken, in Unix milliseconds. `None` for a running cluster.
     pub recorded_at: Option<u64>,
-    /// From when on every event is kept.
+    /// The earliest time from which all events are retained.
     pub events_from: u64,
-    /// From when on every message is kept.
+    /// The earliest time from which all messages are retained.
     pub messages_from: u64,
 }
 
 impl LiveTimeline {
-    /// Its times count from `strip.from`. Its positions are moments on the UI's clock.
+    /// Converts to the timeline widget's format. Times count from `overview.from`, and positions are
+    /// absolute times on the timeline clock.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
-        let strip = &self.overview;
+        let overview = &self.overview;
         let mark = |at: u64, kind, text| Landmark {
-            time: at.saturating_sub(strip.from),
+            time: at.saturating_sub(overview.from),
             position: at,
             kind,
             text,
             action: None,
         };
-        let (mut lanes, mut marks) = (Vec::new(), Vec::new());
-        for lane in &strip.lanes {
+        let mut lanes = Vec::new();
+        let mut marks = Vec::new();
+        for lane in &overview.lanes {
             let node = lane.node;
             let spans = lane
                 .spans
                 .iter()
-                .map(|period| span(period, strip.from))
+                .map(|period| span(period, overview.from))
                 .collect();
             lanes.push(Lane { node, spans });
             for (from, to) in &lane.gaps {
@@ -52,7 +54,7 @@ impl LiveTimeline {
                 marks.push(mark(*from, LandmarkKind::Fault, text));
             }
         }
-        for landmark in &strip.marks {
+        for landmark in &overview.marks {
             let kind = match landmark.kind {
                 MarkKind::Election => LandmarkKind::Leader,
                 MarkKind::Fault | MarkKind::Recovery => LandmarkKind::Fault,
@@ -61,13 +63,13 @@ impl LiveTimeline {
         }
         marks.sort_by_key(|mark| mark.position);
         Timeline {
-            end_time: strip.to - strip.from,
+            end_time: overview.to - overview.from,
             lanes,
             marks,
         }
     }
 
-    /// Says which moment is shown.
+    /// A label for the time being viewed, such as how long ago it was.
     #[must_use]
     pub fn time_label(&self) -> String {
         let since = |cursor: u64| format_coarse(self.overview.to.saturating_sub(cursor));
@@ -81,7 +83,7 @@ impl LiveTimeline {
         }
     }
 
-    /// Says what is missing at the moment shown.
+    /// A warning if some events or messages of the time being viewed have been evicted.
     #[must_use]
     pub fn caveat(&self) -> Option<&'static str> {
         match self.cursor? {

@@ -486,22 +486,22 @@ fn delayed_processing_does_not_mark_a_node_silent() {
     aggregator.on_report(2 * second, numbered(9, event(1, None)));
     let card = &aggregator.view(20 * second, false).nodes[0];
     assert_eq!((card.condition, card.age), (NodeCondition::Up, 19 * second));
-    let (_, track) = aggregator.history().nodes().next().unwrap();
-    assert!(track.gaps().iter().all(|gap| gap.from <= gap.to));
+    let (_, history) = aggregator.history().nodes().next().unwrap();
+    assert!(history.gaps().iter().all(|gap| gap.from <= gap.to));
 }
 
 #[test]
 fn replayed_events_are_deduplicated_and_ordered() {
     const SECOND: u64 = 1_000_000;
-    let mut kept = Aggregator::default();
-    kept.on_backfilled(
+    let mut stored = Aggregator::default();
+    stored.on_backfilled(
         50 * SECOND,
         50 * SECOND,
         50 * SECOND,
         report(1, 7, 900, event(1, None)),
     );
     let mut aggregator = Aggregator::default();
-    aggregator.backfill(kept, 0, 60 * SECOND);
+    aggregator.backfill(stored, 0, 60 * SECOND);
     for (node, uptime) in [(1, 10), (2, 40)] {
         let state = state_report(node, 1, Role::Follower);
         aggregator.on_report(60 * SECOND, report(node, 7, uptime * SECOND, state));

@@ -1,4 +1,4 @@
-//! A page that is opened late shows what was before.
+//! Tests that a UI that connects late, or reconnects, shows the history that it missed.
 
 use super::*;
 use crate::live::overview::{Lane, Overview, SpanState, overview};
@@ -9,10 +9,10 @@ use raftwerk_wire::recording::RecordingItem;
 use raftwerk_wire::view::{EventView, NodeCondition};
 
 const SECOND: u64 = 1_000_000;
-/// When it was taken, and when the page was opened.
+/// The time at which the UI is opened and the nodes' history is captured.
 const NOW: u64 = 1_000 * SECOND;
 
-fn past(items: Vec<RecordingItem>) -> ClusterRecording {
+fn recording(items: Vec<RecordingItem>) -> ClusterRecording {
     ClusterRecording {
         past: 1,
         cluster: "c".into(),
@@ -23,8 +23,8 @@ fn past(items: Vec<RecordingItem>) -> ClusterRecording {
     }
 }
 
-/// What a node said so many seconds ago, by its own clock.
-fn said(age: u64, node: u64, boot: u64, kind: ReportKind) -> RecordingItem {
+/// A report that a node made `age` seconds ago. Its own clock reads 5,000 s at `NOW`.
+fn report_item(age: u64, node: u64, boot: u64, kind: ReportKind) -> RecordingItem {
     let report = Report {
         node,
         boot,
@@ -38,7 +38,7 @@ fn said(age: u64, node: u64, boot: u64, kind: ReportKind) -> RecordingItem {
     }
 }
 
-fn state(age: u64, node: u64, role: Role, term: u64, leader: Option<u64>) -> RecordingItem {
+fn state_item(age: u64, node: u64, role: Role, term: u64, leader: Option<u64>) -> RecordingItem {
     let view = NodeView {
         id: node,
         role,
@@ -47,14 +47,20 @@ fn state(age: u64, node: u64, role: Role, term: u64, leader: Option<u64>) -> Rec
         clock: 5_000 * SECOND - age * SECOND,
         ..NodeView::default()
     };
-    said(age, node, 7, ReportKind::View(Box::new(view)))
+    report_item(age, node, 7, ReportKind::View(Box::new(view)))
 }
 
-fn happened(age: u64, node: u64, term: u64, kind: Kind) -> RecordingItem {
-    caused(age, node, term, Cause::Boot, kind)
+fn event_item(age: u64, node: u64, term: u64, kind: Kind) -> RecordingItem {
+    event_item_with_cause(age, node, term, Cause::Boot, kind)
 }
 
-fn caused(age: u64, node: u64, term: u64, cause: Cause, kind: Kind) -> RecordingItem {
+fn event_item_with_cause(
+    age: u64,
+    node: u64,
+    term: u64,
+    cause: Cause,
+    kind: Kind,
+) -> RecordingItem {
     let event = Event {
         node: NodeId(node),
         at: Time(5_000 * SECOND - age * SECOND),
@@ -68,14 +74,15 @@ fn caused(age: u64, node: u64, term: u64, cause: Cause, kind: Kind) -> Recording
         cause: None,
         event,
     };
-    said(age, node, 7, ReportKind::Event(Box::new(event)))
+    report_item(age, node, 7, ReportKind::Event(Box::new(event)))
 }
 
-fn won() -> Kind {
+fn became_leader() -> Kind {
     Kind::BecameLeader { votes: Vec::new() }
 }
 
-fn led(lane: &Lane) -> Vec<(u64, u64, u64)> {
+/// A lane's leader spans as `(term, start, end)`, with the times in seconds before `NOW`.
+fn leader_spans(lane: &Lane) -> Vec<(u64, u64, u64)> {
     let spans = lane
         .spans
         .iter()
@@ -87,27 +94,28 @@ fn led(lane: &Lane) -> Vec<(u64, u64, u64)> {
 }
 
 #[test]
-fn a_page_that_is_opened_late_shows_who_led_and_what_was_said_since() {
-    // It keeps a state every ten seconds, and events when they happen.
+fn late_ui_shows_earlier_leaders_and_events() {
+    // A node records its state every ten seconds, and events as they happen.
     let states = |ages: std::ops::RangeInclusive<u64>, role, term| {
         let ages = ages.rev().step_by(10);
-        ages.map(move |age| state(age, 1, role, term, None))
+        ages.map(move |age| state_item(age, 1, role, term, None))
     };
-    let lost = Kind::BecameFollower {
+    let stepped_down = Kind::BecameFollower {
         was: Role::Leader,
         reason: FollowerReason::VoteLost,
     };
     let leader = NodeId(2);
     let mut items: Vec<RecordingItem> = states(255..=300, Role::Follower, 1).collect();
-    items.push(happened(250, 1, 2, won()));
+    items.push(event_item(250, 1, 2, became_leader()));
     items.extend(states(205..=245, Role::Leader, 2));
-    // It led for a second, and kept no state meanwhile.
-    items.push(happened(200, 1, 3, won()));
-    items.push(happened(199, 1, 4, lost));
-    items.push(happened(198, 1, 4, Kind::FoundLeader { leader }));
+    // S1 leads term 3 for only a second, so no recorded state shows it.
+    items.push(event_item(200, 1, 3, became_leader()));
+    items.push(event_item(199, 1, 4, stepped_down));
+    items.push(event_item(198, 1, 4, Kind::FoundLeader { leader }));
     items.extend(states(0..=190, Role::Follower, 4));
-    let older = past(items);
-    let mut fold = Aggregator::new(NOW);
+    let recorded = recording(items);
+    // The UI connects, receives one live report, and then backfills the recorded history.
+    let mut aggregator = Aggregator::new(NOW);
     let view = |clock| {
         let view = NodeView {
             id: 1,
@@ -124,41 +132,42 @@ fn a_page_that_is_opened_late_shows_who_led_and_what_was_said_since() {
         clock: 5_000 * SECOND,
         kind,
     };
-    fold.on_report(NOW, report(0, view(5_000 * SECOND)));
-    fold.backfill(rebuild(older, NOW + SECOND), 0, NOW);
-    assert_eq!(fold.history().complete_from(), NOW - 299 * SECOND);
-    let strip: Overview = overview(fold.history(), NOW + SECOND);
-    assert_eq!(led(&strip.lanes[0])[0].0, 2);
-    assert_eq!(led(&strip.lanes[0])[1].0, 3);
-    assert_eq!(strip.marks.len(), 2, "who won");
-    // It ran all the time, although it kept little.
-    assert_eq!(strip.lanes[0].gaps, []);
+    aggregator.on_report(NOW, report(0, view(5_000 * SECOND)));
+    aggregator.backfill(rebuild(recorded, NOW + SECOND), 0, NOW);
+    assert_eq!(aggregator.history().complete_from(), NOW - 299 * SECOND);
+    let timeline: Overview = overview(aggregator.history(), NOW + SECOND);
+    assert_eq!(leader_spans(&timeline.lanes[0])[0].0, 2);
+    assert_eq!(leader_spans(&timeline.lanes[0])[1].0, 3);
+    assert_eq!(timeline.marks.len(), 2, "one mark per election");
+    // Sparse states must not be mistaken for gaps: the node was running throughout.
+    assert_eq!(timeline.lanes[0].gaps, []);
     let unknown = |span: &&crate::live::overview::Span| span.state == SpanState::Unknown;
-    assert_eq!(strip.lanes[0].spans.iter().find(unknown), None);
-    let then = fold.view(NOW - 220 * SECOND, true);
+    assert_eq!(timeline.lanes[0].spans.iter().find(unknown), None);
+    let then = aggregator.view(NOW - 220 * SECOND, true);
     assert_eq!(then.nodes[0].condition, NodeCondition::Up);
-    assert_eq!(fold.events(NOW).len(), 4);
+    assert_eq!(aggregator.events(NOW).len(), 4);
 }
 
 #[test]
-fn a_restarted_node_has_a_hole_and_the_others_say_when_it_led() {
-    let older = past(vec![
-        state(300, 2, Role::Follower, 5, Some(1)),
-        state(100, 2, Role::Leader, 6, Some(2)),
-        said(50, 1, 8, ReportKind::View(Box::default())),
-        state(0, 2, Role::Leader, 6, Some(2)),
-        said(0, 1, 8, ReportKind::View(Box::default())),
+fn peers_reveal_leadership_before_a_restart() {
+    // S1 restarted 50 s ago and lost its history. Only S2's reports show that S1 led term 5.
+    let recorded = recording(vec![
+        state_item(300, 2, Role::Follower, 5, Some(1)),
+        state_item(100, 2, Role::Leader, 6, Some(2)),
+        report_item(50, 1, 8, ReportKind::View(Box::default())),
+        state_item(0, 2, Role::Leader, 6, Some(2)),
+        report_item(0, 1, 8, ReportKind::View(Box::default())),
     ]);
-    let fold = rebuild(older, NOW);
-    let strip = overview(fold.history(), NOW);
-    assert_eq!(led(&strip.lanes[0]), [(5, 300, 100)]);
-    let gap = strip.lanes[0].gaps[0];
+    let aggregator = rebuild(recorded, NOW);
+    let timeline = overview(aggregator.history(), NOW);
+    assert_eq!(leader_spans(&timeline.lanes[0]), [(5, 300, 100)]);
+    let gap = timeline.lanes[0].gaps[0];
     assert_eq!((NOW - gap.0) / SECOND, 300);
     assert_eq!((NOW - gap.1) / SECOND, 50);
 }
 
 #[test]
-fn what_a_supervisor_saw_of_a_process_is_there() {
+fn supervisor_process_states_are_backfilled() {
     let process = |age: u64, condition| RecordingItem {
         age: age * SECOND,
         item: SupervisorEvent::Processes {
@@ -171,60 +180,61 @@ fn what_a_supervisor_saw_of_a_process_is_there() {
             chaos: true,
         },
     };
-    let fold = rebuild(
-        past(vec![
+    let aggregator = rebuild(
+        recording(vec![
             process(9_000, NodeCondition::Up),
-            state(200, 1, Role::Leader, 5, Some(1)),
+            state_item(200, 1, Role::Leader, 5, Some(1)),
             process(199, NodeCondition::Crashed),
             process(100, NodeCondition::Up),
-            said(99, 1, 8, ReportKind::View(Box::default())),
+            report_item(99, 1, 8, ReportKind::View(Box::default())),
         ]),
         NOW,
     );
-    let at = |ago: u64| fold.view(NOW - ago * SECOND, false).nodes[0].condition;
+    let at = |ago: u64| aggregator.view(NOW - ago * SECOND, false).nodes[0].condition;
     assert_eq!(
         (at(150), at(98)),
         (NodeCondition::Crashed, NodeCondition::Up)
     );
-    let marks = overview(fold.history(), NOW).marks;
+    let marks = overview(aggregator.history(), NOW).marks;
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
     assert_eq!(marks, ["S1 crashed", "S1 was started"]);
 }
 
 #[test]
-fn what_is_older_than_ten_minutes_keeps_its_date_and_a_state_its_age() {
+fn old_items_keep_their_timestamps() {
     let items = vec![
-        happened(900, 1, 1, won()),
-        state(100, 1, Role::Leader, 1, Some(1)),
-        state(90, 1, Role::Leader, 1, Some(1)),
+        event_item(900, 1, 1, became_leader()),
+        state_item(100, 1, Role::Leader, 1, Some(1)),
+        state_item(90, 1, Role::Leader, 1, Some(1)),
     ];
-    let fold = rebuild(past(items), NOW);
-    assert_eq!(NOW - fold.events(NOW)[0].event.at.0, 900 * SECOND);
-    let card = &fold.view(NOW - 94 * SECOND, false).nodes[0];
+    let aggregator = rebuild(recording(items), NOW);
+    assert_eq!(NOW - aggregator.events(NOW)[0].event.at.0, 900 * SECOND);
+    let card = &aggregator.view(NOW - 94 * SECOND, false).nodes[0];
     assert_eq!((card.condition, card.age), (NodeCondition::Up, 6 * SECOND));
 }
 
 #[test]
-fn an_election_that_the_page_has_missed_is_filled_in() {
-    let mut fold = Aggregator::new(NOW - 60 * SECOND);
-    let before = || state(50, 1, Role::Follower, 1, Some(2));
-    fold.on_item(NOW - 50 * SECOND, before().item);
-    fold.on_disconnect(NOW - 45 * SECOND);
-    fold.on_item(NOW, state(0, 1, Role::Leader, 2, Some(1)).item);
-    let missed = Kind::ElectionTimedOut {
+fn election_during_disconnect_is_backfilled() {
+    // The UI is disconnected from 45 s ago until now, and S1 wins an election in between.
+    let mut aggregator = Aggregator::new(NOW - 60 * SECOND);
+    let before = || state_item(50, 1, Role::Follower, 1, Some(2));
+    aggregator.on_item(NOW - 50 * SECOND, before().item);
+    aggregator.on_disconnect(NOW - 45 * SECOND);
+    aggregator.on_item(NOW, state_item(0, 1, Role::Leader, 2, Some(1)).item);
+    let timeout = Kind::ElectionTimedOut {
         waited: raftwerk_core::Span(1),
         leader: Some(NodeId(2)),
     };
-    let kept = vec![
+    let items = vec![
         before(),
-        happened(31, 1, 1, missed),
-        happened(30, 1, 2, won()),
+        event_item(31, 1, 1, timeout),
+        event_item(30, 1, 2, became_leader()),
     ];
-    fold.backfill(rebuild(past(kept), NOW), NOW - 50 * SECOND, NOW);
-    let marks = overview(fold.history(), NOW).marks;
+    aggregator.backfill(rebuild(recording(items), NOW), NOW - 50 * SECOND, NOW);
+    let marks = overview(aggregator.history(), NOW).marks;
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
-    let silence = "S2, the leader, is unreachable from S1";
-    assert_eq!(marks, [silence, "S1 leads in term 2"]);
+    let leader_lost = "S2, the leader, is unreachable from S1";
+    assert_eq!(marks, [leader_lost, "S1 leads in term 2"]);
 }
 
 #[test]
@@ -233,11 +243,11 @@ fn a_failover_without_a_timeout_marks_the_lost_leader() {
         proposed: Term(2),
         last: raftwerk_core::LogId::default(),
     };
-    let early = caused(31, 1, 1, Cause::Link(NodeId(2)), pre_vote);
-    let fold = rebuild(
-        past(vec![state(50, 1, Role::Follower, 1, Some(2)), early]),
+    let early = event_item_with_cause(31, 1, 1, Cause::Link(NodeId(2)), pre_vote);
+    let aggregator = rebuild(
+        recording(vec![state_item(50, 1, Role::Follower, 1, Some(2)), early]),
         NOW,
     );
-    let marks = overview(fold.history(), NOW).marks;
+    let marks = overview(aggregator.history(), NOW).marks;
     assert_eq!(marks[0].text, "S2, the leader, is unreachable from S1");
 }

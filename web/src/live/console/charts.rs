@@ -1,4 +1,4 @@
-//! Four curves over the minutes of the timeline, with its marks.
+//! Charts of request rate, latency, fsync latency and store size, with the timeline's marks.
 
 use super::{Console, ConsoleProps, Msg};
 use crate::app::action::{Action, ReplayAction};
@@ -12,45 +12,47 @@ use std::fmt::Write;
 use web_sys::Element;
 use yew::prelude::*;
 
-/// Width and height of a drawing, in its own units.
-const SIDE: f64 = 1_000.0;
-/// The newest second that the nodes have recorded is at most this old (microseconds).
-const NEWEST: u64 = 4_000_000;
+/// The width and height of a chart's SVG `viewBox`.
+const VIEW_BOX_SIZE: f64 = 1_000.0;
+/// A sample's values are printed for at most this long after it was taken (microseconds).
+const MAX_SAMPLE_AGE: u64 = 4_000_000;
 
-/// How numbers become heights.
+/// Maps values to the vertical axis.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Scale {
     /// From 0 to this number.
     Linear(u64),
-    /// Between two powers of ten, since one slow request may take a thousand times longer than the rest.
-    /// 0 has no place on it, and means that nothing was timed.
+    /// From `10^low` to `10^top`, since one slow request may take a thousand times longer than the rest.
+    /// A value of 0 means that nothing was measured, and is not plotted.
     Logarithmic(u32, u32),
 }
 
 impl Scale {
-    /// From 0 to a round number.
-    fn up_to(most: u64) -> Scale {
-        let unit = 10_u64.pow(most.max(10).ilog10());
+    /// A linear scale from 0 to the next 1, 2 or 5 times a power of ten.
+    fn up_to(max: u64) -> Scale {
+        let unit = 10_u64.pow(max.max(10).ilog10());
         let mut round = [1, 2, 5]
             .into_iter()
             .map(|times| unit.saturating_mul(times));
         Scale::Linear(
             round
-                .find(|top| *top >= most)
+                .find(|top| *top >= max)
                 .unwrap_or(unit.saturating_mul(10)),
         )
     }
 
-    fn of_times(least: u64, most: u64) -> Scale {
-        let top = (most.max(1_000) - 1).ilog10().min(9) + 1;
-        Scale::Logarithmic(least.max(1).ilog10().min(top - 1), top)
+    /// A logarithmic scale for durations in microseconds, whose top is at least 1 ms.
+    fn for_durations(min: u64, max: u64) -> Scale {
+        let top = (max.max(1_000) - 1).ilog10().min(9) + 1;
+        Scale::Logarithmic(min.max(1).ilog10().min(top - 1), top)
     }
 
-    fn of_bytes(_: u64, most: u64) -> Scale {
-        Scale::Linear(most.clamp(1 << 10, 1 << 62).next_power_of_two())
+    /// A linear scale from 0 to the next power of two, and at least 1 KiB.
+    fn for_bytes(_: u64, max: u64) -> Scale {
+        Scale::Linear(max.clamp(1 << 10, 1 << 62).next_power_of_two())
     }
 
-    /// As a part of the whole height.
+    /// A value's position as a fraction of the chart's height, or `None` if it is not plotted.
     fn height(self, value: u64) -> Option<f64> {
         match self {
             Scale::Linear(top) => Some(value as f64 / top as f64),
@@ -62,8 +64,8 @@ impl Scale {
         }
     }
 
-    /// Its two ends.
-    fn ends(self) -> (u64, u64) {
+    /// The values at the bottom and top of the axis.
+    fn bounds(self) -> (u64, u64) {
         match self {
             Scale::Linear(top) => (0, top),
             Scale::Logarithmic(low, top) => (10_u64.pow(low), 10_u64.pow(top)),
@@ -71,12 +73,18 @@ impl Scale {
     }
 }
 
-/// A line through points, given as parts of width and height, and the area below it. `None` is a gap.
+/// Draws a line and the area below it. Coordinates are fractions of the chart; `None` is a gap.
 pub fn line(class: &'static str, points: &mut dyn Iterator<Item = Option<(f64, f64)>>) -> Html {
-    let (mut line, mut area, mut is_open) = (String::new(), String::new(), false);
+    let mut line = String::new();
+    let mut area = String::new();
+    let mut is_open = false;
+    // The final `None` closes the last segment's area.
     for point in points.chain([None]) {
         if let Some((x, y)) = point {
-            let (x, y) = ((x * SIDE) as i32, ((1.0 - y) * SIDE) as i32);
+            let (x, y) = (
+                (x * VIEW_BOX_SIZE) as i32,
+                ((1.0 - y) * VIEW_BOX_SIZE) as i32,
+            );
             if !is_open {
                 // With round ends, this is a dot if no other point follows.
                 let _ = write!(line, "M{x} {y}");
@@ -99,7 +107,7 @@ pub fn line(class: &'static str, points: &mut dyn Iterator<Item = Option<(f64, f
 /// One line of a chart.
 struct Series {
     class: &'static str,
-    /// Its name beside the value. May be empty.
+    /// The label shown next to the value. May be empty.
     name: &'static str,
     value: fn(&MetricsSample) -> u64,
 }
@@ -120,7 +128,7 @@ fn charts() -> [Chart; 4] {
         id,
         title,
         series: vec![series("p99", "p99", p99), series("p50", "p50", p50)],
-        scale: Scale::of_times,
+        scale: Scale::for_durations,
         format: time,
     };
     [
@@ -128,8 +136,10 @@ fn charts() -> [Chart; 4] {
             id: "curve-requests",
             title: t!("chart.requests"),
             series: vec![
-                series("failed", t!("chart.failed"), |it: &MetricsSample| it.failed),
-                series("filled", "", |it| it.requests),
+                series("failed", t!("chart.failed"), |sample: &MetricsSample| {
+                    sample.failed
+                }),
+                series("filled", "", |sample| sample.requests),
             ],
             scale: |_, max| Scale::up_to(max),
             format: grouped,
@@ -137,20 +147,20 @@ fn charts() -> [Chart; 4] {
         latency(
             "curve-latency",
             t!("chart.latency"),
-            |it| it.latency_percentiles.0,
-            |it| it.latency_percentiles.1,
+            |sample| sample.latency_percentiles.0,
+            |sample| sample.latency_percentiles.1,
         ),
         latency(
             "curve-sync",
             t!("chart.fsync"),
-            |it| it.sync_percentiles.0,
-            |it| it.sync_percentiles.1,
+            |sample| sample.sync_percentiles.0,
+            |sample| sample.sync_percentiles.1,
         ),
         Chart {
             id: "curve-store",
             title: t!("chart.store"),
-            series: vec![series("filled", "", |it| it.bytes)],
-            scale: Scale::of_bytes,
+            series: vec![series("filled", "", |sample| sample.bytes)],
+            scale: Scale::for_bytes,
             format: format_size,
         },
     ]
@@ -168,10 +178,10 @@ fn time(micros: u64) -> String {
 struct Plot<'a> {
     props: &'a ConsoleProps,
     /// The time span and its marks.
-    strip: Overview,
+    overview: Overview,
     /// The samples in that span.
     seconds: &'a [MetricsSample],
-    /// The moment under the pointer, or else the moment in the past that is shown.
+    /// The time under the pointer, or else the past time being viewed.
     selected: Option<u64>,
     on_point: Callback<Option<f64>>,
 }
@@ -217,62 +227,81 @@ impl<'a> Plot<'a> {
         console: &Console,
         on_point: Callback<Option<f64>>,
     ) -> Plot<'a> {
-        let (known, mut strip) = (&props.stats, props.live_timeline.overview.clone());
+        let cached = &props.stats;
+        let mut overview = props.live_timeline.overview.clone();
         if let Some(span) = console.span {
             // In the past, the span is centered on the moment shown.
             let centered = props.live_timeline.cursor.map(|at| at + span / 2);
-            strip.to = strip.to.min(centered.unwrap_or(u64::MAX));
-            strip.from = strip.to.saturating_sub(span);
-            strip
+            overview.to = overview.to.min(centered.unwrap_or(u64::MAX));
+            overview.from = overview.to.saturating_sub(span);
+            overview
                 .marks
-                .retain(|mark| (strip.from..=strip.to).contains(&mark.at));
+                .retain(|mark| (overview.from..=overview.to).contains(&mark.at));
         }
-        let all = known.stats.as_ref().map_or(&[][..], |it| &it.seconds);
-        let first = all.partition_point(|it| known.timeline_time(it) + 1_000_000 < strip.from);
-        let end = all.partition_point(|it| known.timeline_time(it) <= strip.to + 1_000_000);
-        let pointed = console.pointer.map(|x| moment_at(strip.from, strip.to, x));
+        // Include an extra second on each side, so that lines reach the edges.
+        let all = cached
+            .stats
+            .as_ref()
+            .map_or(&[][..], |stats| &stats.seconds);
+        let first =
+            all.partition_point(|sample| cached.timeline_time(sample) + 1_000_000 < overview.from);
+        let end =
+            all.partition_point(|sample| cached.timeline_time(sample) <= overview.to + 1_000_000);
+        let pointed = console
+            .pointer
+            .map(|x| moment_at(overview.from, overview.to, x));
         Plot {
             props,
             seconds: &all[first..end.max(first)],
             selected: pointed.or(props.live_timeline.cursor),
-            strip,
+            overview,
             on_point,
         }
     }
 
     /// The position of a moment, as a fraction of the width.
     fn x(&self, moment: u64) -> f64 {
-        (moment as f64 - self.strip.from as f64) / (self.strip.to - self.strip.from).max(1) as f64
+        (moment as f64 - self.overview.from as f64)
+            / (self.overview.to - self.overview.from).max(1) as f64
     }
 
-    /// The sample whose values are printed.
+    /// The sample whose values are printed: the closest to the selected time, if it is recent enough.
     fn sample(&self) -> Option<&MetricsSample> {
-        let (known, here) = (&self.props.stats, self.selected.unwrap_or(self.strip.to));
+        let cached = &self.props.stats;
+        let shown_time = self.selected.unwrap_or(self.overview.to);
         let sample = self
             .seconds
             .iter()
-            .rfind(|it| known.timeline_time(it) <= here + 500_000);
-        sample.filter(|it| known.timeline_time(it) + NEWEST > here)
+            .rfind(|sample| cached.timeline_time(sample) <= shown_time + 500_000);
+        sample.filter(|sample| cached.timeline_time(sample) + MAX_SAMPLE_AGE > shown_time)
     }
 
+    /// Renders one chart with its legend, axes and marks. Clicking on it seeks to that time.
     fn figure(&self, chart: &Chart) -> Html {
         let values = chart
             .series
             .iter()
-            .flat_map(|it| self.seconds.iter().map(it.value));
+            .flat_map(|series| self.seconds.iter().map(series.value));
         let min = values.clone().filter(|value| *value > 0).min();
         let scale = (chart.scale)(min.unwrap_or(100), values.max().unwrap_or(0));
-        let (bottom, top) = scale.ends();
+        let (bottom, top) = scale.bounds();
+        // The legend lists failures only if there are any.
         let value = |series: &Series| {
             let value = self.sample().map(series.value);
             (series.class != "failed" || value > Some(0)).then(|| html! {
                 <span class={series.class}>{ series.name }{ " " }<b>{ value.map_or(DASH.to_string(), chart.format) }</b></span>
             })
         };
-        let (from, to) = (self.strip.from, self.strip.to);
+        let from = self.overview.from;
+        let to = self.overview.to;
         let onclick = self.props.dispatch.filter_reform(move |event: MouseEvent| {
-            Some(Action::SeekTime(moment_at(from, to, place(&event)?)))
+            Some(Action::SeekTime(moment_at(
+                from,
+                to,
+                pointer_fraction(&event)?,
+            )))
         });
+        // Axis labels give the time before the present, rounded to seconds.
         let tick = |at: u64| match (self.props.live_timeline.overview.to - at + 500_000) / 1_000_000
         {
             0 => t!("chart.now").to_string(),
@@ -282,7 +311,7 @@ impl<'a> Plot<'a> {
             <figure id={chart.id}>
                 <figcaption><h2>{ chart.title }</h2>{ for chart.series.iter().rev().filter_map(value) }</figcaption>
                 <p class="scale"><span>{ (chart.format)(top) }</span><span>{ (chart.format)(bottom) }</span></p>
-                <div class="plot" onpointermove={self.on_point.reform(|event: PointerEvent| place(&event))}
+                <div class="plot" onpointermove={self.on_point.reform(|event: PointerEvent| pointer_fraction(&event))}
                     onpointerleave={self.on_point.reform(|_| None)} onclick={move |event| _ = onclick.emit(event)}>
                     { for chart.series.iter().map(|series| self.line(series, scale)) }
                     <div class="marks">{ for self.marks() }</div>
@@ -297,15 +326,13 @@ impl<'a> Plot<'a> {
 
     fn line(&self, series: &Series, scale: Scale) -> Html {
         let mut points = Vec::new();
-        for (index, second) in self.seconds.iter().enumerate() {
-            // One second is missed when a node is merely busy.
-            if index > 0 && second.at > self.seconds[index - 1].at + 2 {
+        for (index, sample) in self.seconds.iter().enumerate() {
+            // Break the line at gaps. A busy node may skip a single sample, which is not a gap.
+            if index > 0 && sample.at > self.seconds[index - 1].at + 2 {
                 points.push(None);
             }
-            let (x, value) = (
-                self.x(self.props.stats.timeline_time(second)),
-                (series.value)(second),
-            );
+            let x = self.x(self.props.stats.timeline_time(sample));
+            let value = (series.value)(sample);
             match scale.height(value) {
                 Some(_) if series.class == "failed" && value == 0 => points.push(None),
                 Some(y) => points.push(Some((x, y))),
@@ -318,8 +345,9 @@ impl<'a> Plot<'a> {
 
     /// An election's mark opens its replay. Other marks go to their moment.
     fn marks(&self) -> Vec<Html> {
-        let (mut row, mut marks) = (lanes::MarkerRow::default(), Vec::new());
-        for mark in &self.strip.marks {
+        let mut row = lanes::MarkerRow::default();
+        let mut marks = Vec::new();
+        for mark in &self.overview.marks {
             let (class, action) = match mark.kind {
                 MarkKind::Election => ("leads", Action::Replay(ReplayAction::Election(mark.at))),
                 MarkKind::Fault => ("fault", Action::SeekTime(mark.at)),
@@ -344,16 +372,16 @@ fn moment_at(from: u64, to: u64, x: f64) -> u64 {
     from + (x * (to - from) as f64) as u64
 }
 
-/// Where on a curve the pointer is, as a part of its width.
-fn place(event: &MouseEvent) -> Option<f64> {
+/// The pointer's position as a fraction of the plot's width.
+fn pointer_fraction(event: &MouseEvent) -> Option<f64> {
     let plot = event.target_dyn_into::<Element>()?;
-    // A mark leads to its own moment.
+    // Ignore events on a mark, which seeks to its own time.
     let rect = plot
         .class_list()
         .contains("plot")
         .then(|| plot.get_bounding_client_rect())?;
-    let part = (f64::from(event.client_x()) - rect.left()) / rect.width().max(1.0);
-    Some(part.clamp(0.0, 1.0))
+    let fraction = (f64::from(event.client_x()) - rect.left()) / rect.width().max(1.0);
+    Some(fraction.clamp(0.0, 1.0))
 }
 
 #[cfg(test)]
@@ -362,11 +390,14 @@ mod tests {
 
     #[test]
     fn scales_end_at_round_numbers_beyond_their_data() {
-        let tops = [0, 10, 11, 4_999, 5_001].map(|most| Scale::up_to(most).ends().1);
+        let tops = [0, 10, 11, 4_999, 5_001].map(|max| Scale::up_to(max).bounds().1);
         assert_eq!(tops, [10, 10, 20, 5_000, 10_000]);
-        assert_eq!(Scale::of_times(420, 380_000).ends(), (100, 1_000_000));
-        assert_eq!(Scale::of_times(1_000, 1_000).ends(), (100, 1_000));
-        assert_eq!(Scale::of_bytes(0, 3 << 20).ends(), (0, 4 << 20));
+        assert_eq!(
+            Scale::for_durations(420, 380_000).bounds(),
+            (100, 1_000_000)
+        );
+        assert_eq!(Scale::for_durations(1_000, 1_000).bounds(), (100, 1_000));
+        assert_eq!(Scale::for_bytes(0, 3 << 20).bounds(), (0, 4 << 20));
         assert!(Scale::up_to(u64::MAX).height(u64::MAX) <= Some(1.0));
     }
 }

@@ -1,5 +1,5 @@
-//! The real kill on one screen: a little load, the death of the leader, how long writes paused, and
-//! whether every acknowledged write is still there.
+//! The failover test: writes keys, kills the leader, measures how long writes were unavailable, and
+//! verifies that no acknowledged write was lost.
 
 mod load;
 
@@ -15,41 +15,42 @@ use load::{LEASE_MINUTES, LoadRun, PREFIX, Phase, RUN};
 use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
-/// One step of the curve, which is also the time between two draws (milliseconds).
-const STEP: u32 = 100;
-/// The curve shows at least this time, and so much before a pause (milliseconds).
-const SHOWN: (f64, f64) = (10_000.0, 2_000.0);
-/// So many missing keys are named.
-const NAMED: usize = 10;
+/// The width of one chart bucket, which is also the redraw interval.
+const BUCKET_MS: u32 = 100;
+/// The minimum time span of the chart.
+const MIN_CHART_SPAN_MS: f64 = 10_000.0;
+/// How much time the chart shows before an outage.
+const OUTAGE_LEAD_IN_MS: f64 = 2_000.0;
+/// The maximum number of missing writes that the result lists.
+const MAX_LISTED_MISSING: usize = 10;
 
 /// Props of [`FailoverTest`].
 #[derive(Properties, PartialEq)]
 pub struct FailoverTestProps {
-    /// Whether the server of the page kills processes.
+    /// Whether the server can kill node processes.
     pub can_kill: bool,
-    /// The node that serves the page, if it is one.
+    /// The node that serves the UI, or `None` for a supervisor.
     pub serving_node: Option<u64>,
-    /// Whether a moment of the past is shown.
+    /// Whether an earlier time is being viewed, which disables the controls.
     pub past: bool,
-    /// Whether a majority is left without the leader.
+    /// Whether the cluster still has a quorum without its leader.
     pub has_spare: bool,
     /// Whether the cluster has users, and the viewer has not signed in.
     pub signed_out: bool,
-    /// What to do.
     pub dispatch: Callback<Action>,
 }
 
-/// What happens to the drill.
+/// Inputs to [`FailoverTest`].
 pub enum Msg {
-    /// Time has passed.
+    /// The redraw timer fired.
     Tick,
-    /// The load is to begin, or to end.
+    /// Starts or stops the write load.
     Load,
-    /// The leader is to die.
+    /// Kills the current leader.
     Kill,
 }
 
-/// Its buttons, its curve and its result.
+/// The failover test's buttons, throughput chart and result.
 pub struct FailoverTest {
     was_busy: bool,
     _clock: Interval,
@@ -63,7 +64,7 @@ impl Component for FailoverTest {
         let link = ctx.link().clone();
         FailoverTest {
             was_busy: true,
-            _clock: Interval::new(STEP, move || link.send_message(Msg::Tick)),
+            _clock: Interval::new(BUCKET_MS, move || link.send_message(Msg::Tick)),
         }
     }
 
@@ -71,6 +72,7 @@ impl Component for FailoverTest {
         let (phase, leader) = RUN.with_borrow(|run| (run.phase.clone(), run.leader));
         let is_busy = matches!(phase, Phase::Writing | Phase::Checking);
         match (msg, leader) {
+            // Redraw while the test runs, and once more after it ends.
             (Msg::Tick, _) => return std::mem::replace(&mut self.was_busy, is_busy) || is_busy,
             (Msg::Load, _) if is_busy => stop_load(),
             (Msg::Load, _) => ctx.props().dispatch.emit(Action::StartLoad),
@@ -89,11 +91,11 @@ impl Component for FailoverTest {
     fn view(&self, ctx: &Context<FailoverTest>) -> Html {
         RUN.with_borrow(|run| {
             let props = ctx.props();
-            let writes = run.phase == Phase::Writing;
-            let is_ready = writes && run.leader.is_some() && run.killed.is_none() && run.outage.is_none();
+            let is_writing = run.phase == Phase::Writing;
+            let is_ready = is_writing && run.leader.is_some() && run.killed.is_none() && run.outage.is_none();
             let may_kill = is_ready && props.has_spare && !props.past;
-            let may_load = writes || run.phase != Phase::Checking && !props.past && !props.signed_out;
-            let (result, remark) = words(run, props);
+            let may_load = is_writing || run.phase != Phase::Checking && !props.past && !props.signed_out;
+            let (result, hint) = status_text(run, props);
             let state = match &run.phase {
                 Phase::Checked(missing, _) if missing.is_empty() => "kept",
                 Phase::Checked(..) => "lost",
@@ -107,16 +109,16 @@ impl Component for FailoverTest {
                             if props.signed_out { { sign_in(&props.dispatch) } }
                             <button id="load" disabled={!may_load}
                                 onclick={ctx.link().callback(|_| Msg::Load)}>
-                                { if writes { t!("drill.stop") } else { t!("drill.start") } }</button>
+                                { if is_writing { t!("drill.stop") } else { t!("drill.start") } }</button>
                             if props.can_kill {
                                 <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
                                     { t!("drill.kill") }</button>
                             }
                             <a id="to-poll" href="poll" target="_blank" rel="noopener" title={t!("drill.poll_about")}>{ t!("drill.poll") }</a>
                         </div>
-                        <p id="drill-result" role="status"><strong>{ result }</strong>{ " " }<span>{ remark }</span></p>
+                        <p id="drill-result" role="status"><strong>{ result }</strong>{ " " }<span>{ hint }</span></p>
                     </div>
-                    if !run.acknowledged.is_empty() { { curve(run) } }
+                    if !run.acknowledged.is_empty() { { throughput_chart(run) } }
                 </section>
             }
         })
@@ -139,10 +141,10 @@ pub fn stop_load() {
     });
 }
 
-/// The range that has the keys of the load; `None`: `main`.
+/// The range that owns the test keys, or `None` for `main`.
 fn range_of_load() -> Option<String> {
-    let known = stats::cached_stats();
-    let mut ranges = known.stats.as_ref()?.ranges.iter().skip(1);
+    let cached = stats::cached_stats();
+    let mut ranges = cached.stats.as_ref()?.ranges.iter().skip(1);
     let found = ranges.find(|range| {
         let (from, to) = &range.interval;
         from.as_str() <= PREFIX && (to.is_empty() || PREFIX < to.as_str())
@@ -150,31 +152,31 @@ fn range_of_load() -> Option<String> {
     found.map(|range| range.name.clone())
 }
 
-/// What came of it, and what else there is to say or to do.
-fn words(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
-    let paused = run.outage.map_or_else(String::new, |pause| {
-        let (old, new) = pause.leaders;
-        let time = format_duration(((pause.to - pause.from) * 1_000.0) as u64);
+/// Returns the result so far, and a hint about the current phase or the user's next step.
+fn status_text(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
+    let outage_text = run.outage.map_or_else(String::new, |outage| {
+        let (old, new) = outage.leaders;
+        let time = format_duration(((outage.to - outage.from) * 1_000.0) as u64);
         match run.killed == Some(old) {
             true => t!("drill.killed", old, new, time) + " ",
             false => t!("drill.replaced", old, new, time) + " ",
         }
     });
-    let refused = run
+    let error_text = run
         .last_error
         .as_ref()
-        .map(|why| t!("drill.last_failed", why) + " ");
-    let refused = refused.unwrap_or_default();
-    let remark = match (&run.phase, run.killed) {
-        (Phase::Failed(why), _) => return (paused + why, refused),
+        .map(|err| t!("drill.last_failed", why = err) + " ");
+    let error_text = error_text.unwrap_or_default();
+    let hint = match (&run.phase, run.killed) {
+        (Phase::Failed(err), _) => return (outage_text + err, error_text),
         (Phase::Checked(missing, deleted), _) => {
-            let remark = match deleted {
+            let hint = match deleted {
                 true => t!("drill.deleted").to_string(),
                 false => t!("drill.expire", minutes = LEASE_MINUTES),
             };
             return (
-                paused + &verdict(run.acknowledged.len(), missing),
-                refused + &remark,
+                outage_text + &verdict(run.acknowledged.len(), missing),
+                error_text + &hint,
             );
         }
         (Phase::Checking, _) => t!("drill.verifying").to_string(),
@@ -196,7 +198,7 @@ fn words(run: &LoadRun, props: &FailoverTestProps) -> (String, String) {
             Some(id) => t!("drill.kill_now", id),
         },
     };
-    (paused, remark)
+    (outage_text, hint)
 }
 
 fn verdict(count: usize, missing: &[usize]) -> String {
@@ -204,17 +206,22 @@ fn verdict(count: usize, missing: &[usize]) -> String {
     if missing.is_empty() {
         return t!("drill.verified", count);
     }
-    let mut named = Vec::from_iter(missing.iter().take(NAMED).map(usize::to_string));
-    if missing.len() > NAMED {
-        named.push("\u{2026}".to_string());
+    let mut listed = Vec::from_iter(
+        missing
+            .iter()
+            .take(MAX_LISTED_MISSING)
+            .map(usize::to_string),
+    );
+    if missing.len() > MAX_LISTED_MISSING {
+        listed.push("\u{2026}".to_string());
     }
     let lost = grouped(missing.len() as u64);
-    t!("drill.missing", lost, count, numbers = named.join(", "))
+    t!("drill.missing", lost, count, numbers = listed.join(", "))
 }
 
-/// How many writes were acknowledged by a moment. Each counts little by little during its wait, so that
-/// an even load makes an even curve, however its writes fall into steps.
-fn done_by(acknowledged: &[f64], moment: f64) -> f64 {
+/// The number of writes acknowledged by `moment`, interpolated between acknowledgments. A steady load
+/// then plots as a flat line, however its writes fall into buckets.
+fn acknowledged_by(acknowledged: &[f64], moment: f64) -> f64 {
     let done = acknowledged.partition_point(|at| *at <= moment);
     match (acknowledged[..done].last(), acknowledged.get(done)) {
         (Some(last), Some(next)) => done as f64 + (moment - last) / (next - last),
@@ -222,26 +229,28 @@ fn done_by(acknowledged: &[f64], moment: f64) -> f64 {
     }
 }
 
-/// Acknowledged writes a second, in steps that are fine enough to show an election.
-fn curve(run: &LoadRun) -> Html {
-    let step = f64::from(STEP);
-    // The steps stay where they are while the curve moves on.
+/// Charts acknowledged writes per second, in buckets that are small enough to show an election.
+fn throughput_chart(run: &LoadRun) -> Html {
+    let step = f64::from(BUCKET_MS);
+    // Align buckets to multiples of `step`, so that they do not shift as the chart scrolls.
     let to = (run.ended.unwrap_or_else(real_now) / step - 0.5).floor() * step;
     let from = run
         .outage
-        .map_or(to, |pause| pause.from - SHOWN.1)
-        .min(to - SHOWN.0);
-    let rate = |back: u32| {
-        let end = to - f64::from(back) * step;
-        let done = done_by(&run.acknowledged, end) - done_by(&run.acknowledged, end - step);
-        let part = (end - step / 2.0 - from) / (to - from);
-        (end - step >= run.acknowledged[0]).then_some((part, done * 1_000.0 / step))
+        .map_or(to, |outage| outage.from - OUTAGE_LEAD_IN_MS)
+        .min(to - MIN_CHART_SPAN_MS);
+    // The horizontal position and write rate of a bucket, counted back from the right edge.
+    let rate = |buckets_ago: u32| {
+        let end = to - f64::from(buckets_ago) * step;
+        let done = acknowledged_by(&run.acknowledged, end)
+            - acknowledged_by(&run.acknowledged, end - step);
+        let x = (end - step / 2.0 - from) / (to - from);
+        (end - step >= run.acknowledged[0]).then_some((x, done * 1_000.0 / step))
     };
     let rates = || (0..=((to - from) / step) as u32).filter_map(rate);
-    let most = rates().map(|(_, rate)| rate as u64).max().unwrap_or(0);
-    // In steps of ten, since a slow machine writes less.
-    let top = (most + 5).next_multiple_of(10);
-    let mut points = rates().map(|(part, rate)| Some((part, rate / top as f64)));
+    let max_rate = rates().map(|(_, rate)| rate as u64).max().unwrap_or(0);
+    // Scale the axis to the measured rate, in steps of ten, since a slow machine writes less.
+    let top = (max_rate + 5).next_multiple_of(10);
+    let mut points = rates().map(|(x, rate)| Some((x, rate / top as f64)));
     let percent = |time: f64| 100.0 * time / (to - from);
     html! {
         <figure id="drill-curve">
@@ -252,9 +261,9 @@ fn curve(run: &LoadRun) -> Html {
             <p class="scale"><span>{ grouped(top) }</span><span>{ "0" }</span></p>
             <div class="plot">
                 { line("filled", &mut points) }
-                if let Some(pause) = run.outage {
+                if let Some(outage) = run.outage {
                     <i class="pause" style={format!("left:{:.2}%;width:{:.2}%",
-                        percent(pause.from - from), percent(pause.to - pause.from))} />
+                        percent(outage.from - from), percent(outage.to - outage.from))} />
                 }
             </div>
         </figure>
@@ -266,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_verdict_names_what_is_missing() {
+    fn verdict_lists_missing_writes() {
         assert_eq!(
             verdict(1_200, &[]),
             "Verified 1,200 of 1,200 acknowledged writes. None were lost."
@@ -278,9 +287,10 @@ mod tests {
     }
 
     #[test]
-    fn the_curve_dips_while_a_write_waits() {
+    fn rate_dips_while_a_write_waits() {
         let acknowledged = [0.0, 20.0, 40.0, 440.0, 460.0];
-        let rate = |from, to| done_by(&acknowledged, to) - done_by(&acknowledged, from);
+        let rate =
+            |from, to| acknowledged_by(&acknowledged, to) - acknowledged_by(&acknowledged, from);
         assert_eq!(
             (rate(0.0, 40.0), rate(140.0, 240.0), rate(500.0, 600.0)),
             (2.0, 0.25, 0.0)

@@ -1,4 +1,4 @@
-//! Shows the health that the server reports. The console judges nothing itself.
+//! Shows the health that the server reports. The console does not evaluate health itself.
 
 use super::stats::{Access, CachedStats};
 use crate::app::action::Action;
@@ -24,16 +24,16 @@ pub enum Health {
 
 impl Health {
     #[must_use]
-    pub fn of(known: &CachedStats) -> Health {
-        let Some(figures) = known.current() else {
-            return match known.access {
+    pub fn of(cached: &CachedStats) -> Health {
+        let Some(metrics) = cached.current() else {
+            return match cached.access {
                 Access::Expired => Health::SignedOut,
                 Access::KeysOnly => Health::SignedIn,
-                Access::Root if known.stats.is_some() => Health::NoContact,
+                Access::Root if cached.stats.is_some() => Health::NoContact,
                 Access::Root => Health::Connecting,
             };
         };
-        match figures.problems.first().map(|worst| worst.severity) {
+        match metrics.problems.first().map(|worst| worst.severity) {
             None => Health::Healthy,
             Some(Severity::Warning) => Health::Warning,
             Some(Severity::Degraded) => Health::Degraded,
@@ -70,12 +70,13 @@ pub fn sentence(problem: &HealthProblem) -> String {
 
 /// The most severe problem and its remedy. `undoable` is the cluster, if the user can undo faults in it.
 pub fn summary(
-    known: &CachedStats,
+    cached: &CachedStats,
     undoable: Option<&ClusterView>,
-    act: &Callback<Action>,
+    dispatch: &Callback<Action>,
 ) -> Html {
-    let (health, figures) = (Health::of(known), known.current());
-    let worst = figures.and_then(|figures| figures.problems.first());
+    let health = Health::of(cached);
+    let metrics = cached.current();
+    let worst = metrics.and_then(|metrics| metrics.problems.first());
     let (state, title) = match (worst, health) {
         (Some(worst), Health::Critical) => ("grave", sentence(worst)),
         (Some(worst), _) => ("warning", sentence(worst)),
@@ -84,12 +85,15 @@ pub fn summary(
     };
     let details = [
         worst.map(|worst| worst.remedy.replace('`', "")),
-        figures.and_then(tolerance),
+        metrics.and_then(tolerance),
     ];
     let details = Vec::from_iter(details.into_iter().flatten()).join(" ");
-    let undo = figures.zip(undoable).and_then(|(figures, view)| {
-        let (label, action) = figures.problems.iter().find_map(|it| undo(it, view))?;
-        let onclick = act.reform(move |_| Action::Intervene(action.clone()));
+    let undo = metrics.zip(undoable).and_then(|(metrics, view)| {
+        let (label, action) = metrics
+            .problems
+            .iter()
+            .find_map(|problem| undo(problem, view))?;
+        let onclick = dispatch.reform(move |_| Action::Intervene(action.clone()));
         Some(html! { <button id="remedy" {onclick}>{ label }</button> })
     });
     html! {
@@ -101,11 +105,12 @@ pub fn summary(
     }
 }
 
-fn tolerance(figures: &ClusterMetrics) -> Option<String> {
-    Some(match figures.spare_voters? {
+/// Describes how many more voters can fail before the cluster loses its quorum.
+fn tolerance(metrics: &ClusterMetrics) -> Option<String> {
+    Some(match metrics.spare_voters? {
         0 => t!("health.no_spare").to_string(),
         // A range has fewer replicas, and may tolerate fewer failures.
-        count if figures.ranges.len() > 1 => t!("health.spare_in_main", count),
+        count if metrics.ranges.len() > 1 => t!("health.spare_in_main", count),
         count => t!("health.spare", count),
     })
 }

@@ -33,23 +33,26 @@ struct Summary {
 
 impl Summary {
     fn of(live: &Live) -> Summary {
-        let known = stats::poll(live);
+        let cached = stats::poll(live);
         let is_lost = live.is_silent() || live.disconnected_for().is_some();
-        let health = match Health::of(&known) {
+        let health = match Health::of(&cached) {
             Health::Healthy | Health::Warning | Health::Degraded | Health::Critical
-                if is_lost && known.error.is_some() =>
+                if is_lost && cached.error.is_some() =>
             {
                 Health::NoContact
             }
             health => health,
         };
         Summary {
-            cluster: known.stats.as_ref().and_then(|it| it.cluster.clone()),
-            user: known.user().map(str::to_string),
+            cluster: cached
+                .stats
+                .as_ref()
+                .and_then(|metrics| metrics.cluster.clone()),
+            user: cached.user().map(str::to_string),
             health,
-            problem: known
+            problem: cached
                 .current()
-                .and_then(|it| it.problems.first())
+                .and_then(|metrics| metrics.problems.first())
                 .map(sentence),
         }
     }

@@ -74,10 +74,10 @@ impl CachedStats {
         self.stats.as_ref().filter(|_| is_current)
     }
 
-    /// The middle of a second, on the clock of the timeline.
+    /// The midpoint of a one-second sample, on the timeline clock.
     #[must_use]
-    pub fn timeline_time(&self, second: &MetricsSample) -> u64 {
-        let date = second.at.saturating_mul(1_000_000).saturating_add(500_000);
+    pub fn timeline_time(&self, sample: &MetricsSample) -> u64 {
+        let date = sample.at.saturating_mul(1_000_000).saturating_add(500_000);
         date.saturating_add_signed(self.offset)
     }
 
@@ -97,6 +97,7 @@ impl CachedStats {
                 offset = offset.min(self.offset);
             }
             new.seconds = merge_samples(&old.seconds, &new.seconds, new.taken / 1_000);
+            // An unreachable node reports no version, so keep its last known one.
             for node in new.nodes.iter_mut().filter(|node| node.version.is_empty()) {
                 if let Some(before) = old.nodes.iter().find(|before| before.id == node.id) {
                     node.version = before.version.clone();
@@ -117,14 +118,14 @@ impl CachedStats {
 /// Merges samples and drops those older than ten minutes. Of two samples for the same second, the one with
 /// more requests wins, because it covers more nodes.
 fn merge_samples(old: &[MetricsSample], new: &[MetricsSample], now: u64) -> Vec<MetricsSample> {
-    let is_kept = |second: &&MetricsSample| second.at <= now && now - second.at <= HISTORY_SECONDS;
+    let is_kept = |sample: &&MetricsSample| sample.at <= now && now - sample.at <= HISTORY_SECONDS;
     let mut all: Vec<MetricsSample> = old.iter().filter(is_kept).copied().collect();
-    for second in new {
-        let at = all.partition_point(|known| known.at < second.at);
-        match all.get_mut(at).filter(|known| known.at == second.at) {
-            Some(known) if known.requests > second.requests => {}
-            Some(known) => *known = *second,
-            None => all.insert(at, *second),
+    for sample in new {
+        let at = all.partition_point(|existing| existing.at < sample.at);
+        match all.get_mut(at).filter(|existing| existing.at == sample.at) {
+            Some(existing) if existing.requests > sample.requests => {}
+            Some(existing) => *existing = *sample,
+            None => all.insert(at, *sample),
         }
     }
     all
@@ -147,8 +148,8 @@ pub fn poll(live: &Live) -> Rc<CachedStats> {
     cached_stats()
 }
 
-async fn fetch(known: Rc<CachedStats>) {
-    let missing_seconds = browser_now().saturating_sub(known.arrived) / 1_000_000;
+async fn fetch(cached: Rc<CachedStats>) {
+    let missing_seconds = browser_now().saturating_sub(cached.arrived) / 1_000_000;
     let request = Request {
         method: "GET",
         path: format!(
@@ -157,7 +158,7 @@ async fn fetch(known: Rc<CachedStats>) {
         ),
         body: None,
     };
-    let mut access = known.access;
+    let mut access = cached.access;
     let mut due = real_now() + POLL_INTERVAL;
     let result = match send(&request).await {
         Ok(reply) if reply.status == 200 => {
@@ -166,8 +167,15 @@ async fn fetch(known: Rc<CachedStats>) {
         Ok(reply) => {
             match reply.status {
                 // Only a new sign-in helps, which reloads the page.
-                401 => (access, due) = (Access::Expired, f64::INFINITY),
-                403 => (access, due) = (Access::KeysOnly, real_now() + LOGIN_CHECK),
+                401 => {
+                    access = Access::Expired;
+                    due = f64::INFINITY;
+                }
+                403 => {
+                    access = Access::KeysOnly;
+                    due = real_now() + LOGIN_CHECK;
+                }
+                // The server is too old to have this route.
                 404 => due = f64::INFINITY,
                 _ => {}
             }
@@ -176,11 +184,11 @@ async fn fetch(known: Rc<CachedStats>) {
         Err(err) => Err(t!("console.metrics_failed", why = err)),
     };
     CACHE.set(Rc::new(match result {
-        Ok(metrics) => known.with(metrics, browser_now()),
+        Ok(metrics) => cached.with(metrics, browser_now()),
         Err(problem) => CachedStats {
             error: Some(problem),
             access,
-            ..CachedStats::clone(&known)
+            ..CachedStats::clone(&cached)
         },
     }));
     NEXT_POLL.set(due);

@@ -16,10 +16,10 @@ use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
 /// A table whose first column names its rows.
-fn table(id: &'static str, heads: &[&'static str], rows: Vec<Html>) -> Html {
+fn table(id: &'static str, headers: &[&'static str], rows: Vec<Html>) -> Html {
     html! {
         <table {id}>
-            <thead><tr>{ for heads.iter().map(|head| html! { <th scope="col">{ *head }</th> }) }</tr></thead>
+            <thead><tr>{ for headers.iter().map(|head| html! { <th scope="col">{ *head }</th> }) }</tr></thead>
             <tbody>{ rows }</tbody>
         </table>
     }
@@ -42,7 +42,11 @@ fn button(name: String, action: Action, props: &ConsoleProps) -> Html {
 /// The table of nodes. Role and lag are those of the moment shown.
 pub fn nodes(props: &ConsoleProps) -> Option<Html> {
     let newest = newest_report(&props.view)?;
-    let statistics = props.stats.stats.as_ref().map_or(&[][..], |it| &it.nodes);
+    let statistics = props
+        .stats
+        .stats
+        .as_ref()
+        .map_or(&[][..], |metrics| &metrics.nodes);
     let unknown = NodeMetrics::default();
     let text = |text: String| Html::from(if text.is_empty() { DASH } else { &text });
     let bytes = |bytes: u64| {
@@ -83,7 +87,7 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
         ];
         row(class, format!("S{}", card.id).into(), &cells)
     };
-    let heads = [
+    let headers = [
         t!("console.node"),
         t!("console.role"),
         t!("console.address"),
@@ -95,7 +99,7 @@ pub fn nodes(props: &ConsoleProps) -> Option<Html> {
     ];
     Some(html! {
         <section class="node-table card" aria-label={t!("settings.nodes")} tabindex="0">
-            { table("nodes", &heads, props.view.nodes.iter().map(node_row).collect()) }
+            { table("nodes", &headers, props.view.nodes.iter().map(node_row).collect()) }
         </section>
     })
 }
@@ -106,7 +110,7 @@ fn newest_report(view: &ClusterView) -> Option<&NodeView> {
         .nodes
         .iter()
         .filter_map(|card| Some((card.condition, card.view.as_ref()?)));
-    // A node may have stopped in a term that no other knows.
+    // Prefer running nodes: a stopped node may have a high term that no other node has seen.
     let newest = reports.max_by_key(|(condition, report)| {
         let is_leader = report.role == Role::Leader;
         (
@@ -138,76 +142,87 @@ fn list(id: &'static str, title: &'static str, count: String, body: Html) -> Htm
     }
 }
 
-/// Lines of a name and a remark, and perhaps a `last` sentence; `none` if there are no lines.
-fn lines(all: Vec<(Html, String)>, none: &'static str, last: Option<&'static str>) -> Html {
-    if all.is_empty() {
-        return html! { <p class="soft">{ none }</p> };
+/// Renders `(name, detail)` items followed by an optional `footer`, or `empty_text` if there are none.
+fn item_list(
+    items: Vec<(Html, String)>,
+    empty_text: &'static str,
+    footer: Option<&'static str>,
+) -> Html {
+    if items.is_empty() {
+        return html! { <p class="soft">{ empty_text }</p> };
     }
-    let one = |(name, remark): (Html, String)| html! { <li><span>{ name }</span><small>{ remark }</small></li> };
+    let list_item = |(name, detail): (Html, String)| html! { <li><span>{ name }</span><small>{ detail }</small></li> };
     html! { <>
-        <ul>{ for all.into_iter().map(one) }</ul>
-        if let Some(last) = last { <p class="soft">{ last }</p> }
+        <ul>{ for items.into_iter().map(list_item) }</ul>
+        if let Some(footer) = footer { <p class="soft">{ footer }</p> }
     </> }
 }
 
-/// What else an operator asks about.
-pub fn lists(props: &ConsoleProps, figures: &ClusterMetrics) -> Html {
-    let watches = figures
+/// Renders the lists below the node table: ranges, alarms, leases, watchers and users.
+pub fn lists(props: &ConsoleProps, metrics: &ClusterMetrics) -> Html {
+    let watches = metrics
         .nodes
         .iter()
         .map(|node| node.watches)
         .fold(0, u64::saturating_add);
-    let leases = figures.leases.iter().map(|one| lease(one, props)).collect();
-    let more = figures.lease_count > figures.leases.len() as u64;
-    let leases = lines(
+    let leases = metrics
+        .leases
+        .iter()
+        .map(|info| lease(info, props))
+        .collect();
+    // The server truncates each list, so a footer says when entries are missing.
+    let more = metrics.lease_count > metrics.leases.len() as u64;
+    let leases = item_list(
         leases,
         t!("console.no_leases"),
         more.then_some(t!("console.more_leases")),
     );
-    let named = |(name, remark): (&String, String)| (html! { <code>{ name }</code> }, remark);
-    let watched = figures.watched.iter();
+    let code_item = |(name, detail): (&String, String)| (html! { <code>{ name }</code> }, detail);
+    let watched = metrics.watched.iter();
     let listed = watched
         .clone()
         .map(|(_, count)| *count)
         .fold(0, u64::saturating_add);
-    let watched = watched.map(|(keys, count)| named((keys, t!("console.watcher_count", count))));
-    let none = if watches == 0 {
+    let watched =
+        watched.map(|(keys, count)| code_item((keys, t!("console.watcher_count", count))));
+    let empty_text = if watches == 0 {
         t!("console.no_watchers")
     } else {
         t!("console.watched_unknown")
     };
-    let watched = lines(
+    let watched = item_list(
         watched.collect(),
-        none,
+        empty_text,
         (listed < watches).then_some(t!("console.truncated")),
     );
-    let users = figures
+    let users = metrics
         .users
         .iter()
-        .map(|(name, roles)| named((name, roles.clone())));
-    let more = figures.user_count > figures.users.len() as u64;
-    let users = lines(
+        .map(|(name, roles)| code_item((name, roles.clone())));
+    let more = metrics.user_count > metrics.users.len() as u64;
+    let users = item_list(
         users.collect(),
         t!("console.auth_disabled"),
         more.then_some(t!("console.more_users")),
     );
-    let enabled = match (figures.users_enabled, figures.user_count) {
+    let enabled = match (metrics.users_enabled, metrics.user_count) {
         (true, count) => grouped(count),
         (false, 0) => t!("settings.off").to_string(),
         (false, count) => t!("console.users_not_enabled", count = grouped(count)),
     };
+    // The server hides leases, watchers and users from a viewer who has not signed in.
     let signed_out = html! { <>
         <p class="soft">{ t!("console.sign_in_for_lists") }</p>
         { sign_in(&props.dispatch) }
     </> };
     html! {
         <div class="lists">
-            { ranges(props, &figures.ranges) }
-            { alarms(figures) }
-            if figures.hidden {
+            { ranges(props, &metrics.ranges) }
+            { alarms(metrics) }
+            if metrics.hidden {
                 { list("signed-out", t!("console.hidden_lists"), String::new(), signed_out) }
             } else {
-                { list("leases", "Leases", at_least(figures.lease_count), leases) }
+                { list("leases", "Leases", at_least(metrics.lease_count), leases) }
                 { list("watchers", t!("console.watchers"), grouped(watches), watched) }
                 { list("users", t!("console.users"), enabled, users) }
             }
@@ -215,15 +230,15 @@ pub fn lists(props: &ConsoleProps, figures: &ClusterMetrics) -> Html {
     }
 }
 
-/// A count that may have stopped at its limit.
+/// Formats a count, with a `+` if the server stopped counting at its limit.
 fn at_least(count: u64) -> String {
     grouped(count) + if count < MAX_COUNTED as u64 { "" } else { "+" }
 }
 
 fn lease(lease: &LeaseMetrics, props: &ConsoleProps) -> (Html, String) {
     let key = |key: &String| {
-        let spot = DataLocation::read(None, Some(key.clone()))?;
-        Some(button(key.clone(), Action::Browse(spot), props))
+        let location = DataLocation::read(None, Some(key.clone()))?;
+        Some(button(key.clone(), Action::Browse(location), props))
     };
     let more = lease.count.saturating_sub(lease.keys.len() as u64);
     let name = html! { <>
@@ -235,7 +250,7 @@ fn lease(lease: &LeaseMetrics, props: &ConsoleProps) -> (Html, String) {
 }
 
 fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
-    let one = |range: &RangeMetrics| {
+    let range_row = |range: &RangeMetrics| {
         let cells = [
             crate::panels::panel::node_or_dash(Some(range.leader).filter(|leader| *leader > 0)),
             grouped(range.keys),
@@ -250,7 +265,7 @@ fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
         );
         row("", name, &cells)
     };
-    let heads = [
+    let headers = [
         t!("console.range"),
         "Leader",
         t!("console.keys"),
@@ -258,7 +273,11 @@ fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
         t!("console.writes"),
         t!("console.reads"),
     ];
-    let rows = table("range-figures", &heads, ranges.iter().map(one).collect());
+    let rows = table(
+        "range-figures",
+        &headers,
+        ranges.iter().map(range_row).collect(),
+    );
     list(
         "range-list",
         t!("bar.ranges"),
@@ -268,10 +287,15 @@ fn ranges(props: &ConsoleProps, ranges: &[RangeMetrics]) -> Html {
 }
 
 /// Every problem that the server reports.
-fn alarms(figures: &ClusterMetrics) -> Html {
-    let problems = figures.problems.iter();
-    let all = problems.map(|it| (Html::from(sentence(it)), it.remedy.replace('`', "")));
-    let body = lines(all.collect(), t!("console.no_alarms"), None);
-    let count = grouped(figures.problems.len() as u64);
+fn alarms(metrics: &ClusterMetrics) -> Html {
+    let problems = metrics.problems.iter();
+    let all = problems.map(|problem| {
+        (
+            Html::from(sentence(problem)),
+            problem.remedy.replace('`', ""),
+        )
+    });
+    let body = item_list(all.collect(), t!("console.no_alarms"), None);
+    let count = grouped(metrics.problems.len() as u64);
     list("alarms", t!("console.alarms"), count, body)
 }

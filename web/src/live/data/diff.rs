@@ -46,6 +46,7 @@ fn line(sign: char, text: &str, other: Option<&&str>) -> Line {
         ];
         return Line { sign, parts };
     };
+    // The change lies between the lines' common prefix and common suffix.
     let same = |(a, b): &(u8, u8)| a == b;
     let head = text.bytes().zip(other.bytes()).take_while(same).count();
     let head = text.floor_char_boundary(head);
@@ -73,11 +74,13 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
     let mut old_next = 0;
     let mut new_next = 0;
     let end = (old.len(), new.len());
+    // Walk the matching lines as `(old, new)` indexes. Anything between two matches is a change.
     for pair in unchanged(&old, &new).into_iter().chain([end]) {
         let removed = &old[old_next..pair.0];
         let added = &new[new_next..pair.1];
         let has_changed = !removed.is_empty() || !added.is_empty();
         if has_changed || pair == end {
+            // Emit context after the previous change and before this one, and a note for the lines between.
             let context = |is_wanted: bool| if is_wanted { CONTEXT_LINES } else { 0 };
             let after = context(!shown.is_empty());
             let before = context(has_changed);
@@ -96,6 +99,7 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
                 shown.push(note(t!("data.more_differences").to_string()));
                 break;
             }
+            // Lines are compared pairwise only if equally many were removed and added.
             for (sign, block, other) in [('-', removed, added), ('+', added, removed)] {
                 for (index, text) in block.iter().enumerate().take(MAX_BLOCK_LINES) {
                     let other = other.get(index).filter(|_| block.len() == other.len());

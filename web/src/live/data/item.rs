@@ -59,6 +59,14 @@ pub enum EditKind {
     Restore,
 }
 
+/// A lease and the latest response about it.
+struct PolledLease {
+    id: i64,
+    /// Polling stops when this is dropped.
+    _poller: PollHandle,
+    result: Option<Rc<QueryResult>>,
+}
+
 /// The state of the open key and of any change in progress.
 #[derive(Default)]
 pub struct KeyDetails {
@@ -73,8 +81,8 @@ pub struct KeyDetails {
     current: Option<Rc<Entry>>,
     form: Option<ValueFormat>,
     shows_all: bool,
-    /// The key's lease ID, its poller and the latest result.
-    lease: Option<(i64, PollHandle, Option<Rc<QueryResult>>)>,
+    /// The key's lease, while it is being polled.
+    lease: Option<PolledLease>,
     chosen: Option<Rc<SelectedVersion>>,
     compare: Option<Compare>,
     draft: Option<Draft>,
@@ -121,7 +129,7 @@ impl Component for KeyDetails {
     }
 
     fn update(&mut self, ctx: &Context<KeyDetails>, msg: Msg) -> bool {
-        let redraws = matches!(
+        let invalidates_values = matches!(
             msg,
             Msg::Current(_) | Msg::Form(_) | Msg::All | Msg::Chosen(_) | Msg::Compare(_)
         );
@@ -130,7 +138,7 @@ impl Component for KeyDetails {
             Msg::Lease(result) => self
                 .lease
                 .iter_mut()
-                .for_each(|lease| lease.2 = Some(result.clone())),
+                .for_each(|lease| lease.result = Some(result.clone())),
             Msg::Current(entry) => self.set_current(ctx, entry),
             Msg::Form(form) => self.form = Some(form),
             Msg::All => self.shows_all = true,
@@ -139,22 +147,24 @@ impl Component for KeyDetails {
                 self.chosen = None;
                 self.start_polling(ctx);
             }
-            Msg::Choose(at) => self.select_version(ctx, at),
+            Msg::Choose(index) => self.select_version(ctx, index),
             Msg::Chosen(chosen) => {
                 self.chosen = Some(chosen);
                 self.compare = None;
-                // That scrolls it into view. A version of a deleted key also opens without a click.
+                // Focusing scrolls the version into view. Skip that for a deleted key, whose last
+                // version opens without a click.
                 self.focus = self.current.as_ref().map(|_| "#data-chosen");
             }
             Msg::Compare(compare) => self.compare = Some(compare),
-            Msg::Edit(read) => {
+            Msg::Edit(original) => {
                 let name = self.draft.take().map(|draft| draft.name);
-                self.draft = Some(Draft::of(read, name.unwrap_or_default()));
-                (self.failed_change, self.pending_delete, self.focus) =
-                    (None, None, Some("#data-value"));
+                self.draft = Some(Draft::of(original, name.unwrap_or_default()));
+                self.failed_change = None;
+                self.pending_delete = None;
+                self.focus = Some("#data-value");
             }
             Msg::Name(name) => {
-                // A conflict was about the key with the former name.
+                // Any conflict applied to the previous name.
                 self.failed_change = None;
                 self.draft
                     .iter_mut()
@@ -167,7 +177,8 @@ impl Component for KeyDetails {
                 }
             }
             Msg::Delete => {
-                (self.pending_delete, self.focus) = (Some(self.revision()), Some("#data-keep"))
+                self.pending_delete = Some(self.revision());
+                self.focus = Some("#data-keep");
             }
             Msg::Cancel => {
                 self.draft = None;
@@ -197,7 +208,7 @@ impl Component for KeyDetails {
             }
             Msg::Finished(kind, outcome) => self.on_change_finished(ctx, kind, outcome),
         }
-        if redraws {
+        if invalidates_values {
             self.rendered_values = (self.draw_value(ctx), self.render_selected(ctx));
         }
         true
@@ -215,7 +226,7 @@ impl Component for KeyDetails {
             .and_then(|result| result.as_ref().err());
         let lease = self.lease.as_ref();
         let lease =
-            lease.map(|(id, _, result)| lease::view(props, *id, &self.key, result.as_deref()));
+            lease.map(|lease| lease::view(props, lease.id, &self.key, lease.result.as_deref()));
         html! {
             <section class="item" aria-labelledby="data-title">
                 <div class="heading">
@@ -276,7 +287,9 @@ impl KeyDetails {
         let is_first = self.history.replace(page.clone()).is_none();
         match page.entries.first().filter(|newest| newest.deleted == 0) {
             Some(newest) if newest.mod_revision != self.revision() => {
-                let (link, newest) = (ctx.link().clone(), newest.clone());
+                // The list may hold a truncated value, so load the new version in full.
+                let link = ctx.link().clone();
+                let newest = newest.clone();
                 spawn_local(async move {
                     link.send_message(match newest.with_full_value().await {
                         Ok(entry) => Msg::Current(entry),
@@ -313,20 +326,22 @@ impl KeyDetails {
         if !newest.is_some_and(is_current) {
             return;
         }
-        if entry.lease != self.lease.as_ref().map(|lease| lease.0) {
+        if entry.lease != self.lease.as_ref().map(|lease| lease.id) {
             self.lease = entry.lease.map(|id| {
                 let on_result = ctx.link().callback(|result| Msg::Lease(Rc::new(result)));
-                (
+                PolledLease {
                     id,
-                    Query::lease(id, self.range()).poll(0.0, on_result),
-                    None,
-                )
+                    _poller: Query::lease(id, self.range()).poll(0.0, on_result),
+                    result: None,
+                }
             });
         }
+        // Polling is stopped while a change is in flight, and `busy` must then stay set.
         self.busy &= self.following.is_none();
         self.current = Some(entry);
     }
 
+    /// Builds the request for an edit. It applies only if the key still has `revision`.
     fn change(&self, kind: EditKind, revision: u64) -> Option<Change> {
         let mut key = self.key.clone();
         let mut range = self.range();
@@ -348,6 +363,7 @@ impl KeyDetails {
             }
         };
         let mut lease = base.and_then(|base| base.lease);
+        // When recreating a key after a conflict, drop its expired lease, or use its last known range.
         match self.failed_change.as_ref().map(|(_, outcome)| &**outcome) {
             Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if revision == 0 => lease = None,
             Some(Outcome::Conflict(Conflict::Deleted(known))) => range.clone_from(known),
@@ -391,6 +407,7 @@ impl KeyDetails {
         }
     }
 
+    /// The line below the title, with the key's version, revisions, size and range.
     fn facts(&self) -> String {
         let Some(history) = &self.history else {
             return String::new();

@@ -1,4 +1,4 @@
-//! The lease of a key: its time, and its other keys.
+//! Shows a key's lease: its remaining time and its other keys.
 
 use super::DataProps;
 use super::bytes;
@@ -7,11 +7,11 @@ use crate::text::t;
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// Most other keys that are listed.
-const LISTED: usize = 100;
+/// The maximum number of other keys listed.
+const MAX_LISTED_KEYS: usize = 100;
 
-/// A time in its two greatest units.
-fn time(seconds: u64) -> String {
+/// Formats a duration with its two largest units, such as "2 h 5 min".
+fn format_ttl(seconds: u64) -> String {
     let (large, small, names) = match seconds {
         0..120 => return format!("{seconds} s"),
         120..7_200 => (60, 1, ["min", "s"]),
@@ -25,17 +25,19 @@ fn time(seconds: u64) -> String {
     }
 }
 
-/// The lease of `key`, with what the leader says about it.
-pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&QueryResult>) -> Html {
-    let (mut others, mut more) = (Vec::new(), false);
-    let text = match answer {
+/// Renders the lease of `key`. `result` is the leader's response, or `None` while it is pending.
+pub fn view(props: &DataProps, id: i64, key: &[u8], result: Option<&QueryResult>) -> Html {
+    let mut others = Vec::new();
+    let mut more = false;
+    let text = match result {
         None => t!("data.lease_deletes").to_string(),
         Some(Err(failure)) if failure.status == 404 => t!("data.lease_ended").to_string(),
         Some(Err(failure)) => t!("data.lease_unknown", why = failure.message),
         Some(Ok(lease)) => {
             others.extend(lease.entries.iter().filter(|entry| entry.name != key));
             more = lease.more;
-            let (left, all) = (time(lease.seconds), time(lease.granted_seconds));
+            let left = format_ttl(lease.seconds);
+            let all = format_ttl(lease.granted_seconds);
             let expiry = t!("data.lease_expires", left, all);
             let deleted = match others.len() {
                 0 => t!("data.lease_only_key").to_string(),
@@ -54,9 +56,9 @@ pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&QueryResult>
             <h3>{ format!("Lease {id}") }</h3>
             <p>{ text }</p>
             if !others.is_empty() {
-                <ul>{ for others.iter().take(LISTED).map(link) }</ul>
+                <ul>{ for others.iter().take(MAX_LISTED_KEYS).map(link) }</ul>
             }
-            if others.len() > LISTED || more {
+            if others.len() > MAX_LISTED_KEYS || more {
                 <p class="soft">{ t!("console.truncated") }</p>
             }
         </section>

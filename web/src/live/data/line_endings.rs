@@ -37,7 +37,8 @@ pub fn apply_edit(value: &str, field: &str) -> String {
 
 /// Splits off the terminated lines. Returns them and their endings.
 fn split(mut value: &str) -> (Vec<&str>, Vec<&str>) {
-    let (mut lines, mut endings) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut endings = Vec::new();
     while let Some(at) = value.find(['\r', '\n']) {
         let length = 1 + usize::from(value[at..].starts_with("\r\n"));
         lines.push(&value[..at]);
@@ -50,6 +51,7 @@ fn split(mut value: &str) -> (Vec<&str>, Vec<&str>) {
 /// For each new line, the index of the old line whose ending it inherits.
 fn origins(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
     let mut origins = vec![None; new.len()];
+    // The `(old, new)` indexes at which the current run of changed lines starts.
     let mut gap = (0, 0);
     for (from, to) in unchanged(old, new)
         .into_iter()
@@ -131,6 +133,7 @@ fn common_subsequence(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
             };
         }
     }
+    // Follow the table from the start to collect the matching lines.
     let mut pairs = Vec::new();
     let (mut from, mut to) = (0, 0);
     while from < old.len() && to < new.len() {

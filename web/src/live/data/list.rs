@@ -204,6 +204,7 @@ impl ListResult {
     }
 
     fn row(&self, props: &DataProps, entry: &Rc<Entry>) -> Html {
+        // An entry is a folder if it counts keys, and a deleted key if it has a deletion revision.
         let (to, class, detail) = match (entry.keys, entry.deleted) {
             (0, 0) => (None, "key", t!("data.bytes", count = grouped(entry.bytes))),
             (0, at) => (None, "key", t!("data.deleted_at", at)),
@@ -234,7 +235,7 @@ impl ListResult {
     pub fn view(&self, props: &DataProps, on_page_change: &Callback<bool>) -> Html {
         let ListResult { query, page, .. } = self;
         let before = self.span().0;
-        let turn =
+        let page_handler =
             |forward: bool, enabled: bool| enabled.then(|| on_page_change.reform(move |_| forward));
         // A new key makes Yew replace the element, which resets its scroll position.
         let identity = format!(
@@ -259,8 +260,8 @@ impl ListResult {
                     if page.restricted { { " " }{ t!("data.permitted") } }
                 </p>
                 if page.more || !query.page_cursors.is_empty() {
-                    { button("data-before", t!("data.previous"), turn(false, !query.page_cursors.is_empty())) }
-                    { button("data-next", t!("data.next"), turn(true, page.more)) }
+                    { button("data-before", t!("data.previous"), page_handler(false, !query.page_cursors.is_empty())) }
+                    { button("data-next", t!("data.next"), page_handler(true, page.more)) }
                 }
             </div>
         </> }

@@ -194,7 +194,8 @@ impl Query {
             }
             let mut rest = self.read(page.next.as_deref()).await?;
             page.entries.append(&mut rest.entries);
-            (page.more, page.next) = (rest.more, rest.next);
+            page.more = rest.more;
+            page.next = rest.next;
         }
         Ok(Rc::new(page))
     }

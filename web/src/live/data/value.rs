@@ -1,16 +1,16 @@
-//! A value for reading: as JSON, as text or in hexadecimal.
+//! Displays a value as JSON, text or a hex dump.
 
 use super::bytes::{dump, is_binary};
 use super::{json, line_endings};
 use crate::text::t;
 use yew::prelude::*;
 
-/// Bytes of text that are shown until all are asked for: a browser needs seconds to lay out a megabyte.
-const FIRST: usize = 60_000;
-/// Lines of JSON whose names are set off.
-const MARKED: usize = 2_000;
+/// How much text is shown until the user expands it. A browser needs seconds to lay out a megabyte.
+const PREVIEW_BYTES: usize = 60_000;
+/// The number of JSON lines whose field names are highlighted.
+const MAX_HIGHLIGHTED_LINES: usize = 2_000;
 
-/// How a value is written.
+/// How a value is displayed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ValueFormat {
     Json,
@@ -19,7 +19,7 @@ pub enum ValueFormat {
 }
 
 impl ValueFormat {
-    /// The forms that a value has, the most fitting one first.
+    /// The formats that apply to a value, best first.
     #[must_use]
     pub fn available_for(value: &[u8]) -> &'static [ValueFormat] {
         match std::str::from_utf8(value) {
@@ -41,7 +41,7 @@ impl ValueFormat {
         }
     }
 
-    /// A value that has this form.
+    /// Formats a value. The format must be one of [`ValueFormat::available_for`] that value.
     #[must_use]
     pub fn write(self, value: &[u8]) -> String {
         match self {
@@ -52,32 +52,36 @@ impl ValueFormat {
     }
 }
 
-/// A value in a form, or else in the most fitting one. With `more`, a long one is cut, and a button
-/// asks for the rest.
-pub fn view(value: &[u8], form: Option<ValueFormat>, more: Option<Callback<MouseEvent>>) -> Html {
+/// Renders a value in `format`, or in its best format. If `on_show_all` is set, a long value is truncated and
+/// followed by a button that calls it.
+pub fn view(
+    value: &[u8],
+    format: Option<ValueFormat>,
+    on_show_all: Option<Callback<MouseEvent>>,
+) -> Html {
     if value.is_empty() {
         return html! { <p class="value soft">{ t!("data.empty_value") }</p> };
     }
-    let form = form.unwrap_or_else(|| ValueFormat::available_for(value)[0]);
-    let all = line_endings::normalize(&form.write(value));
-    let more = more.filter(|_| all.len() > FIRST);
-    let mut rest = match more {
-        Some(_) => &all[..all.floor_char_boundary(FIRST)],
-        None => &all[..],
+    let format = format.unwrap_or_else(|| ValueFormat::available_for(value)[0]);
+    let text = line_endings::normalize(&format.write(value));
+    let on_show_all = on_show_all.filter(|_| text.len() > PREVIEW_BYTES);
+    let mut rest = match on_show_all {
+        Some(_) => &text[..text.floor_char_boundary(PREVIEW_BYTES)],
+        None => &text[..],
     };
     let mut parts = Vec::new();
-    if form == ValueFormat::Json {
-        for line in rest.split_inclusive('\n').take(MARKED) {
+    if format == ValueFormat::Json {
+        for line in rest.split_inclusive('\n').take(MAX_HIGHLIGHTED_LINES) {
             let (name, after) = json::name_and_rest(line);
             parts.push(html! { <><span class="name">{ name }</span>{ after }</> });
             rest = &rest[line.len()..];
         }
     }
     html! { <>
-        <pre class={classes!("value", (form == ValueFormat::Hex).then_some("dump"))} tabindex="0">
+        <pre class={classes!("value", (format == ValueFormat::Hex).then_some("dump"))} tabindex="0">
             { for parts }{ rest }
         </pre>
-        if let Some(onclick) = more {
+        if let Some(onclick) = on_show_all {
             <p class="soft">{ t!("data.value_truncated") }{ " " }
                 <button class="all" {onclick}>{ t!("data.show_all") }</button></p>
         }

@@ -115,11 +115,11 @@ impl EventLog {
     /// The last `limit` events of one importance level up to `time`, oldest first.
     pub fn last(
         &self,
-        worth: usize,
+        level: usize,
         time: u64,
         limit: usize,
     ) -> impl Iterator<Item = &EventRecord> {
-        let records = &self.rings[worth].records;
+        let records = &self.rings[level].records;
         let after = records.partition_point(|record| record.at <= time);
         records.range(after.saturating_sub(limit)..after)
     }
@@ -151,12 +151,8 @@ impl EventLog {
 }
 
 /// The latest candidate when searching backward, and the earliest otherwise.
-pub fn closest(moments: impl Iterator<Item = u64>, backward: bool) -> Option<u64> {
-    if backward {
-        moments.max()
-    } else {
-        moments.min()
-    }
+pub fn closest(times: impl Iterator<Item = u64>, backward: bool) -> Option<u64> {
+    if backward { times.max() } else { times.min() }
 }
 
 /// An event's approximate size in bytes. Its lists have at most one element per node.

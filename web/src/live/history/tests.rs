@@ -89,19 +89,22 @@ fn idle_node_keeps_ten_minutes_of_history() {
         let now = tick * 50_000;
         aggregator.on_report(now, report(0, now, state_report(1, Role::Follower, 1)));
     }
-    let (_, track) = aggregator.history().nodes().next().unwrap();
+    let (_, node_history) = aggregator.history().nodes().next().unwrap();
     let now = 900 * SECOND;
     assert_eq!(
         aggregator.history().complete_from(),
-        track.states_from.max(track.states[0].at)
+        node_history.states_from.max(node_history.states[0].at)
     );
     let retained = now - aggregator.history().complete_from();
     assert!(
         (RETENTION - 2 * SECOND..=RETENTION + MERGE_INTERVALS[1].1).contains(&retained),
         "{retained}"
     );
-    assert!(track.states.len() < 3_600, "similar states are merged");
-    assert!(track.state_bytes <= MAX_STATE_BYTES);
+    assert!(
+        node_history.states.len() < 3_600,
+        "similar states are merged"
+    );
+    assert!(node_history.state_bytes <= MAX_STATE_BYTES);
     // Merging must not move a state far from the time at which it was reported.
     let state = aggregator
         .history()
@@ -124,15 +127,15 @@ fn busy_node_history_is_bounded_in_bytes() {
         aggregator.on_report(now, report(0, now, state_report(1, role, 64 * tick)));
         aggregator.on_report(now, report(tick + 1, now, event(tick, routine())));
     }
-    let (_, track) = aggregator.history().nodes().next().unwrap();
-    assert!(track.state_bytes <= MAX_STATE_BYTES && track.states.len() <= MAX_STATES);
+    let (_, node_history) = aggregator.history().nodes().next().unwrap();
+    assert!(node_history.state_bytes <= MAX_STATE_BYTES && node_history.states.len() <= MAX_STATES);
     assert!(aggregator.history().events(u64::MAX, usize::MAX).len() <= events::MAX_EVENTS);
-    let total_size: usize = track
+    let total_size: usize = node_history
         .states
         .iter()
         .map(|state| state.node.estimated_size())
         .sum();
-    assert_eq!(total_size, track.state_bytes);
+    assert_eq!(total_size, node_history.state_bytes);
     assert!(aggregator.history().complete_from() > 0 && aggregator.history().events_from() > 0);
     assert!(
         aggregator
@@ -165,19 +168,27 @@ fn timeline_shows_roles_faults_and_gaps() {
         9 * SECOND,
         relayed(0, 9 * SECOND, state_report(2, Role::Follower, 1)),
     );
-    let strip = overview(aggregator.history(), 20 * SECOND);
-    let shapes: Vec<SpanState> = strip.lanes[0].spans.iter().map(|span| span.state).collect();
+    let timeline = overview(aggregator.history(), 20 * SECOND);
+    let states: Vec<SpanState> = timeline.lanes[0]
+        .spans
+        .iter()
+        .map(|span| span.state)
+        .collect();
     use SpanState::{Crashed, Follower, Leader, Unknown};
     // The node is unknown from each start until its first report, and again once it falls silent.
     assert_eq!(
-        shapes,
+        states,
         [
             Unknown, Follower, Leader, Crashed, Unknown, Follower, Unknown
         ]
     );
-    let last = strip.lanes[0].spans.last().unwrap();
+    let last = timeline.lanes[0].spans.last().unwrap();
     assert!(last.to == 20 * SECOND && last.from - 9 * SECOND <= 5 * SECOND + 1);
-    let marks: Vec<&str> = strip.marks.iter().map(|mark| mark.text.as_str()).collect();
+    let marks: Vec<&str> = timeline
+        .marks
+        .iter()
+        .map(|mark| mark.text.as_str())
+        .collect();
     assert_eq!(
         marks,
         ["S1 leads in term 1", "S1 crashed", "S1 was started"]
@@ -257,8 +268,8 @@ fn timeline_keeps_every_recent_leadership() {
         now - aggregator.history().complete_from() >= RETENTION - 2 * SECOND,
         "all ten minutes"
     );
-    let strip = overview(aggregator.history(), now);
-    let leaderships = strip.lanes[0].spans.iter();
+    let timeline = overview(aggregator.history(), now);
+    let leaderships = timeline.lanes[0].spans.iter();
     let leaderships = leaderships.filter(|span| span.state == SpanState::Leader);
     let terms: Vec<u64> = leaderships.map(|span| span.term).collect();
     let periods = (3_000 / 20..3_600 / 20).filter(|period| period % 3 == 1);

@@ -89,7 +89,7 @@ impl Live {
         }))
     }
 
-    /// Requests have a timeout, so this ends.
+    /// Waits for the client's pending request, which has a timeout. Returns `None` unless it succeeded.
     async fn wait_for_success(&self, client: u64) -> Option<()> {
         loop {
             sleep(POLL_INTERVAL).await;
@@ -123,11 +123,11 @@ impl Live {
 
     /// The matching events of all nodes, among those that are never sampled.
     fn major_events(&self, is_kind: fn(&Kind) -> bool) -> Vec<EventView> {
-        let fold = self.0.aggregator.borrow();
-        let records = fold
+        let aggregator = self.0.aggregator.borrow();
+        let records = aggregator
             .history()
             .nodes()
-            .flat_map(|(_, track)| track.events().notable());
+            .flat_map(|(_, history)| history.events().notable());
         records
             .filter(|record| is_kind(&record.event.event.kind))
             .map(|record| EventView::clone(&record.event))

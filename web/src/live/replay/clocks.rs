@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// A node ID and its boot ID. Each process may have its own clock.
 pub type Process = (u64, u64);
 
-/// Without messages to tell, clocks that seem closer than this are taken to be one host's (microseconds).
+/// Without bounds from messages, clocks closer than this are assumed to be on one host (microseconds).
 const SAME_HOST: i64 = 100_000;
 
 /// For each sender and receiver, the smallest difference between the two timestamps of a message.
@@ -17,9 +17,10 @@ pub type Transits = BTreeMap<(Process, Process), i64>;
 
 /// What to add to each process's clock to get a common time.
 ///
-/// `estimates` are rough values for the same. They include the time it took to collect the recordings.
+/// `estimates` are rough offsets, which include the time that it took to collect the recordings.
 pub fn offsets(estimates: &BTreeMap<Process, i64>, transits: &Transits) -> BTreeMap<Process, i64> {
     let mut offsets = BTreeMap::from_iter(estimates.iter().take(1).map(|(id, at)| (*id, *at)));
+    // Pairs with messages in only one direction rank after all round trips, and those with none rank last.
     let round_trip =
         |(a, b): &(Process, Process)| match (transits.get(&(*a, *b)), transits.get(&(*b, *a))) {
             (Some(there), Some(back)) => there + back,
@@ -35,13 +36,13 @@ pub fn offsets(estimates: &BTreeMap<Process, i64>, transits: &Transits) -> BTree
         };
         let at_least = transits.get(&(new, known)).map(|transit| -transit);
         let at_most = transits.get(&(known, new)).copied();
-        let lead = lead(estimates[&known] - estimates[&new], at_least, at_most);
-        offsets.insert(new, offsets[&known] - lead);
+        let clock_skew = clock_skew(estimates[&known] - estimates[&new], at_least, at_most);
+        offsets.insert(new, offsets[&known] - clock_skew);
     }
 }
 
-/// How far one clock is ahead of another.
-fn lead(estimate: i64, at_least: Option<i64>, at_most: Option<i64>) -> i64 {
+/// How far one clock is ahead of another, given an estimate and the bounds that messages imply.
+fn clock_skew(estimate: i64, at_least: Option<i64>, at_most: Option<i64>) -> i64 {
     match (at_least, at_most) {
         // Processes on one host share a clock, which is more exact than any estimate.
         (Some(..=0), Some(0..)) => 0,
@@ -64,10 +65,10 @@ mod tests {
 
     #[test]
     fn messages_bound_the_estimate() {
-        assert_eq!(lead(9_000, Some(4_970), Some(5_030)), 5_000);
-        assert_eq!(lead(9_000, Some(-10), Some(500)), 0);
-        assert_eq!(lead(900_000, None, Some(800_000)), 800_000);
-        assert_eq!(lead(900_000, None, None), 900_000);
-        assert_eq!(lead(2_000, None, None), 0);
+        assert_eq!(clock_skew(9_000, Some(4_970), Some(5_030)), 5_000);
+        assert_eq!(clock_skew(9_000, Some(-10), Some(500)), 0);
+        assert_eq!(clock_skew(900_000, None, Some(800_000)), 800_000);
+        assert_eq!(clock_skew(900_000, None, None), 900_000);
+        assert_eq!(clock_skew(2_000, None, None), 0);
     }
 }

@@ -32,29 +32,30 @@ pub fn find(steps: &[Step], scope: &Scope, initial: &ClusterState) -> Vec<Gap> {
     let sent = BTreeSet::from_iter(steps.iter().filter_map(Step::sent));
     let nodes = initial.node_ids();
     let gap = |&node: &u64| {
-        let own = || shown.iter().filter(move |step| step.node == node);
-        let has_messages = own().any(|step| step.sent().or(step.received()).is_some());
-        let has_events = own().any(|step| step.event().is_some());
+        let node_steps = || shown.iter().filter(move |step| step.node == node);
+        let has_messages = node_steps().any(|step| step.sent().or(step.received()).is_some());
+        let has_events = node_steps().any(|step| step.event().is_some());
         let (kind, time) = if !has_events && initial.condition(node) == NodeCondition::Unknown {
             (GapKind::NoRecording, scope.start)
         } else if has_events && !has_messages && nodes.len() > 1 && !has_any_message(steps, node) {
             (GapKind::NoMessages, scope.start)
         } else {
+            // A peer received a message from this node whose sending was not recorded.
             let unsent = shown.iter().find(|step| {
                 step.received()
-                    .is_some_and(|id| id.0.0 == node && !sent.contains(&id))
+                    .is_some_and(|id @ ((sender, _), _)| sender == node && !sent.contains(&id))
             });
-            // An election ends with the winner's first commit.
+            // A complete recording continues to the winner's first commit, past the election phase.
             let last_phase = scope
                 .phases
                 .last()
-                .filter(|it| it.kind == PhaseKind::Election);
+                .filter(|phase| phase.kind == PhaseKind::Election);
             let is_winner = scope.new_leader.is_some_and(|(leader, _)| leader == node);
-            let uncommitted = last_phase.filter(|_| is_winner).map(|it| it.time.end);
+            let uncommitted = last_phase.filter(|_| is_winner).map(|phase| phase.time.end);
             let times = [
                 uncommitted,
                 unsent.map(|step| step.time),
-                skipped_event(own()),
+                skipped_event(node_steps()),
             ];
             (GapKind::Incomplete, times.into_iter().flatten().min()?)
         };
@@ -64,8 +65,8 @@ pub fn find(steps: &[Step], scope: &Scope, initial: &ClusterState) -> Vec<Gap> {
 }
 
 fn has_any_message(steps: &[Step], node: u64) -> bool {
-    let mut own = steps.iter().filter(|step| step.node == node);
-    own.any(|step| step.sent().or(step.received()).is_some())
+    let mut node_steps = steps.iter().filter(|step| step.node == node);
+    node_steps.any(|step| step.sent().or(step.received()).is_some())
 }
 
 /// The time of the last event before the first hole in a node's event IDs.
@@ -75,7 +76,8 @@ fn skipped_event<'a>(steps: impl Iterator<Item = &'a Step>) -> Option<i64> {
         _ => None,
     }));
     events.windows(2).find_map(|pair| {
-        let ((before, id), (after, next_id)) = (pair[0], pair[1]);
+        let (before, id) = pair[0];
+        let (after, next_id) = pair[1];
         (before.boot == after.boot && next_id.saturating_sub(id) > 1).then_some(before.time)
     })
 }

@@ -24,7 +24,7 @@ enum Dependency {
     Win { term: u64 },
 }
 
-/// One thing that happened to a node.
+/// One recorded occurrence on a node: a report, a link change or a process state change.
 #[derive(Clone, Debug)]
 pub struct Step {
     /// The time on the common clock, on which the recording ends at about 0.
@@ -65,7 +65,7 @@ impl Step {
         }
     }
 
-    /// The message that it sent.
+    /// The message sent in this step, if any.
     pub fn sent(&self) -> Option<MessageId> {
         match self.report()? {
             ReportKind::Sent { serial, .. } => Some((self.process(), *serial)),
@@ -73,7 +73,7 @@ impl Step {
         }
     }
 
-    /// The message that it received.
+    /// The message received in this step, if any.
     pub fn received(&self) -> Option<MessageId> {
         match self.report()? {
             ReportKind::Received { serial, from, boot } => Some(((*from, *boot), *serial)),
@@ -81,12 +81,13 @@ impl Step {
         }
     }
 
-    /// What other steps can depend on.
+    /// The dependency that this step satisfies for steps on other nodes.
     fn provides(&self) -> Option<Dependency> {
         let Some(event) = self.event() else {
             return self.sent().map(Dependency::Message);
         };
-        let (node, term) = (self.node, event.term.0);
+        let node = self.node;
+        let term = event.term.0;
         match event.kind {
             Kind::StartedElection { .. } => Some(Dependency::Campaign {
                 candidate: node,
@@ -98,7 +99,7 @@ impl Step {
         }
     }
 
-    /// What must come before it.
+    /// The dependency that must be satisfied before this step.
     fn requires(&self) -> Option<Dependency> {
         let Some(event) = self.event() else {
             return self.received().map(Dependency::Message);
@@ -148,7 +149,10 @@ pub fn causal_order(items: &[RecordingItem]) -> Result<Vec<Step>, ReplayError> {
     }
     queues.retain(|_, steps| !steps.is_empty());
 
-    let estimates = queues.iter().map(|(id, steps)| (*id, estimate(steps)));
+    // Convert each process's clock to the common clock.
+    let estimates = queues
+        .iter()
+        .map(|(id, steps)| (*id, estimate_offset(steps)));
     let offsets = clocks::offsets(&estimates.collect(), &transits(&queues));
     for step in queues.values_mut().flatten() {
         step.time = step.time.saturating_add(offsets[&step.process()]);
@@ -184,9 +188,10 @@ fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<Step> {
     steps.collect()
 }
 
-/// The changes that the supervisor recorded.
+/// The process state changes that the supervisor recorded.
 fn conditions(items: &[RecordingItem]) -> VecDeque<Step> {
-    let (mut known, mut steps) = (BTreeMap::new(), VecDeque::new());
+    let mut known = BTreeMap::new();
+    let mut steps = VecDeque::new();
     for item in items {
         let SupervisorEvent::Processes { nodes, .. } = &item.item else {
             continue;
@@ -208,12 +213,13 @@ fn conditions(items: &[RecordingItem]) -> VecDeque<Step> {
 }
 
 /// A clock's offset according to the ages of its items. The median ignores items that were delayed.
-fn estimate(steps: &VecDeque<Step>) -> i64 {
+fn estimate_offset(steps: &VecDeque<Step>) -> i64 {
     let mut offsets = Vec::from_iter(steps.iter().map(|step| -signed(step.age) - step.time));
     offsets.sort_unstable();
     offsets[offsets.len() / 2]
 }
 
+/// For each pair of processes, the smallest difference between a cause's and its effect's timestamps.
 fn transits(queues: &BTreeMap<Process, VecDeque<Step>>) -> Transits {
     let steps = || queues.values().flatten();
     let mut causes = BTreeMap::new();
@@ -238,16 +244,18 @@ fn transits(queues: &BTreeMap<Process, VecDeque<Step>>) -> Transits {
     transits
 }
 
-/// Takes the earliest step that does not wait for its cause. Offsets are only estimates, so a step that
-/// would go back in time is delayed.
+/// Merges the queues by repeatedly taking the earliest step whose cause is already merged. Offsets are
+/// only estimates, so a step that would go back in time is delayed.
 fn merge(mut queues: Vec<VecDeque<Step>>) -> Vec<Step> {
     let mut pending = BTreeSet::from_iter(queues.iter().flatten().filter_map(Step::provides));
     let mut merged: Vec<Step> = Vec::new();
     loop {
         // Only a corrupt recording has every queue waiting. The earliest step then goes first anyway.
         let priority = |step: &Step| {
-            let waits = step.requires().is_some_and(|it| pending.contains(&it));
-            (waits, step.time)
+            let is_blocked = step
+                .requires()
+                .is_some_and(|dependency| pending.contains(&dependency));
+            (is_blocked, step.time)
         };
         let heads = queues.iter_mut().filter(|queue| !queue.is_empty());
         let next = heads.min_by_key(|queue| priority(&queue[0]));
@@ -266,7 +274,8 @@ fn merge(mut queues: Vec<VecDeque<Step>>) -> Vec<Step> {
 
 /// The index at which each message arrives, by the index at which it is sent.
 pub fn arrivals(steps: &[Step]) -> BTreeMap<usize, usize> {
-    let (mut in_flight, mut arrivals) = (BTreeMap::new(), BTreeMap::new());
+    let mut in_flight = BTreeMap::new();
+    let mut arrivals = BTreeMap::new();
     for (index, step) in steps.iter().enumerate() {
         in_flight.extend(step.sent().map(|message| (message, index)));
         let sent = step

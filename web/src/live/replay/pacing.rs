@@ -6,7 +6,7 @@ use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::recording::{ReplaySubject, is_heartbeat};
 use std::collections::BTreeMap;
 
-/// The still pictures before the first step and after the last.
+/// How long the view stays still before the first step and after the last.
 pub const LEAD_IN: u64 = 700_000;
 pub const LEAD_OUT: u64 = 1_500_000;
 /// The shortest flight of a message that has an effect.
@@ -22,21 +22,23 @@ const MAX_LENGTH: u64 = 30_000_000;
 pub fn positions(steps: &[Step], arrivals: &BTreeMap<usize, usize>, scope: &Scope) -> Vec<u64> {
     // Heartbeats are what confirms a read.
     let is_read = matches!(scope.subject, ReplaySubject::Read { .. });
-    let slow = arrivals
+    let animated = arrivals
         .iter()
-        .filter(|(sent, arrival)| is_read || matters(steps, **sent, **arrival));
-    let departures = BTreeMap::from_iter(slow.map(|(sent, arrival)| (*arrival, *sent)));
+        .filter(|(sent, arrival)| is_read || has_effect(steps, **sent, **arrival));
+    let departures = BTreeMap::from_iter(animated.map(|(sent, arrival)| (*arrival, *sent)));
     let duration = steps
         .last()
         .map_or(0, |last| last.time.abs_diff(scope.start));
 
     let mut positions: Vec<u64> = Vec::with_capacity(steps.len());
-    let (mut position, mut time) = (0, scope.start);
+    let mut position = 0;
+    let mut time = scope.start;
     for (index, step) in steps.iter().enumerate() {
         if index == 0 || !is_same_input(&steps[index - 1], step) {
             let pause = step.time.abs_diff(time).saturating_mul(STRETCHED) / duration.max(1);
             position += pause.clamp(1, MAX_PAUSE);
         }
+        // Delay an arrival until its message has been visible for a full flight.
         if let Some(sent) = departures.get(&index) {
             position = position.max(positions[*sent] + FLIGHT);
         }
@@ -49,7 +51,7 @@ pub fn positions(steps: &[Step], arrivals: &BTreeMap<usize, usize>, scope: &Scop
 }
 
 /// False for a heartbeat or a response that changes nothing.
-fn matters(steps: &[Step], sent: usize, arrival: usize) -> bool {
+fn has_effect(steps: &[Step], sent: usize, arrival: usize) -> bool {
     let Some(ReportKind::Sent { content, .. }) = steps[sent].report() else {
         return false;
     };

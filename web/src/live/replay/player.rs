@@ -69,13 +69,13 @@ impl Player {
         done.last().map_or(0, |step| self.replay.elapsed(step))
     }
 
-    /// Advances by one frame of `passed` milliseconds. Returns whether the view must be rendered again.
-    pub fn frame(&mut self, passed: f64) -> bool {
+    /// Advances by one frame of `elapsed_ms` milliseconds. Returns whether the view must be rendered again.
+    pub fn frame(&mut self, elapsed_ms: f64) -> bool {
         if !self.is_playing {
             return false;
         }
         let progress = |position| (self.replay.steps_done(position), position / TICK);
-        let next = self.position + (passed.min(MAX_FRAME) * 1_000.0) as u64;
+        let next = self.position + (elapsed_ms.min(MAX_FRAME) * 1_000.0) as u64;
         let has_changed = progress(next) != progress(self.position);
         self.position = next.min(self.replay.length());
         self.is_playing = next < self.replay.length();
@@ -83,8 +83,8 @@ impl Player {
     }
 
     /// The nearest of `stops` before or after the current position, or else that end of the replay.
-    fn nearest(&self, stops: impl Iterator<Item = u64>, is_back: bool) -> u64 {
-        if is_back {
+    fn nearest(&self, stops: impl Iterator<Item = u64>, backward: bool) -> u64 {
+        if backward {
             stops
                 .filter(|stop| *stop < self.position)
                 .max()
@@ -199,26 +199,27 @@ impl Cluster for Player {
     }
 
     fn navigate(&mut self, action: &Action) -> SeekOutcome {
-        let (here, length) = (self.position, self.replay.length());
+        let current = self.position;
+        let length = self.replay.length();
         let steps = self.replay.positions.iter().copied();
-        let plays =
+        let starts_playing =
             *action == Action::Play(true) || *action == Action::TogglePlay && !self.is_playing;
         let position = match action {
-            _ if plays && here == length => 0,
-            Action::Play(_) | Action::TogglePlay => here,
+            _ if starts_playing && current == length => 0,
+            Action::Play(_) | Action::TogglePlay => current,
             Action::Back => self.nearest(steps, true),
             Action::Forward => self.nearest(steps, false),
             Action::PreviousLandmark => self.nearest(self.stops(), true),
             Action::NextLandmark => self.nearest(self.stops(), false),
-            Action::BackTime => here.saturating_sub(TICK),
-            Action::ForwardTime => here + TICK,
+            Action::BackTime => current.saturating_sub(TICK),
+            Action::ForwardTime => current + TICK,
             Action::Start => 0,
             Action::End => length,
             Action::Seek(position) | Action::SeekTime(position) => *position,
             _ => return SeekOutcome::NotHandled,
         };
         self.position = position.min(length);
-        self.is_playing = plays;
+        self.is_playing = starts_playing;
         self.at_end = AtEnd::Pause;
         SeekOutcome::Moved
     }

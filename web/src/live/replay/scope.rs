@@ -74,6 +74,7 @@ impl Scope {
     }
 }
 
+/// Searches causally ordered steps. Its methods identify steps by their index in `steps`.
 struct Search<'a> {
     steps: &'a [Step],
     /// Earlier steps only describe the initial state.
@@ -139,7 +140,7 @@ impl Search<'_> {
         };
         let previous_win =
             (self.first..won).rfind(|index| self.steps[*index].event().is_some_and(is_win));
-        let floor = previous_win.map_or(self.first, |index| index + 1);
+        let search_start = previous_win.map_or(self.first, |index| index + 1);
         // A node that is cut off campaigns all the time, and has no part in this election.
         let is_campaign = |event: &Event| match event.kind {
             Kind::ElectionTimedOut { .. }
@@ -153,12 +154,14 @@ impl Search<'_> {
                 (from..won).filter(|index| self.steps[*index].event().is_some_and(is_campaign));
             campaigns.find(|index| !self.is_abandoned(*index, won))
         };
-        let fault = self.leader_fault(floor..won);
+        // The election starts with the first campaign after the leader's fault, if one was recorded.
+        let fault = self.leader_fault(search_start..won);
         let fault = fault.filter(|fault| campaign_from(*fault).is_some());
-        let campaign = campaign_from(fault.unwrap_or(floor)).unwrap_or(won);
+        let campaign = campaign_from(fault.unwrap_or(search_start)).unwrap_or(won);
 
-        let first_sign = fault.or_else(|| self.leader_probe(floor, campaign));
+        let first_sign = fault.or_else(|| self.leader_probe(search_start, campaign));
 
+        // Without a recorded sign of the failure, work back from the election timeout that expired.
         let mut phases = Vec::new();
         let failed_at = match (first_sign, &self.steps[campaign].event()?.kind) {
             (Some(index), _) => Some(self.time(index)),
@@ -179,7 +182,7 @@ impl Search<'_> {
         let commit = self.no_op(won).and_then(|index| self.commit(won, index));
         phases.extend(commit.map(|commit| self.phase(PhaseKind::FirstCommit, won, commit)));
 
-        let last = self.settled(commit.unwrap_or(won));
+        let last = self.last_catch_up(commit.unwrap_or(won));
         let subject = ReplaySubject::Election { term };
         let first = self.steps[campaign].event()?;
         let was_leaderless = matches!(first.kind, Kind::ElectionTimedOut { leader: None, .. });
@@ -193,12 +196,12 @@ impl Search<'_> {
     ///
     /// The core emits no event for that. It does probe the leader with a ReadIndex request, and sends it
     /// no other request until the pre-vote.
-    fn leader_probe(&self, floor: usize, campaign: usize) -> Option<usize> {
+    fn leader_probe(&self, search_start: usize, campaign: usize) -> Option<usize> {
         let Cause::Link(leader) = self.steps[campaign].event()?.cause else {
             return None;
         };
         let process = self.steps[campaign].process();
-        (floor..campaign).rfind(|index| {
+        (search_start..campaign).rfind(|index| {
             let step = &self.steps[*index];
             let is_probe = matches!(
                 step.report(),
@@ -251,6 +254,7 @@ impl Search<'_> {
             }
         });
         let last = faults.next()?;
+        // A partition is reported link by link, so go back to its first cut.
         let earlier = faults.take_while(|index| {
             self.time(last).abs_diff(self.time(*index)) < PARTITION_MERGE_WINDOW
         });
@@ -269,8 +273,8 @@ impl Search<'_> {
         })
     }
 
-    /// The last step in which a node catches up with the step at `index`.
-    fn settled(&self, index: usize) -> usize {
+    /// The last step shortly after `index` in which a follower learns of that commit or of the new leader.
+    fn last_catch_up(&self, index: usize) -> usize {
         let limit = match self.steps[index].event().map(|event| &event.kind) {
             Some(Kind::Committed { to, .. }) => to.0,
             _ => 0,
@@ -301,10 +305,11 @@ impl Search<'_> {
             elapsed(index) < FAULT_TIME.start || is_fault(index) || is_consequence
         };
         let later = (fault..self.steps.len()).take_while(|index| elapsed(index) < FAULT_TIME.end);
-        let last = self.settled(later.filter(is_shown).last()?);
+        let last = self.last_catch_up(later.filter(is_shown).last()?);
         Some(self.scope(ReplaySubject::Fault, fault, last, Vec::new()))
     }
 
+    /// The write at log index `index`, from its append to its commit.
     fn write(&self, index: u64) -> Option<Scope> {
         let appended = self.event(
             self.first,
@@ -313,9 +318,10 @@ impl Search<'_> {
         let commit = self.commit(appended, index)?;
         let phases = vec![self.phase(PhaseKind::Replication, appended, commit)];
         let subject = ReplaySubject::Write { index };
-        Some(self.scope(subject, appended, self.settled(commit), phases))
+        Some(self.scope(subject, appended, self.last_catch_up(commit), phases))
     }
 
+    /// The first read on `node`, from being queued to being served.
     fn read(&self, node: u64) -> Option<Scope> {
         let queued = self.event(self.first, |event| {
             event.node.0 == node && matches!(event.kind, Kind::ReadQueued { .. })

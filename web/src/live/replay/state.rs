@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most nodes on the stage.
 const MAX_NODES: usize = 32;
 
-/// Events refer to entries only by index. This has their contents, from all states in a recording.
+/// Log entries and stores, collected from all states in a recording. Events refer to them only by index.
 #[derive(Default)]
 pub struct Catalog {
     /// Each entry and the nodes that had it, by index and term.
@@ -41,14 +41,14 @@ impl Catalog {
                 Kind::AppendedCommand { id, .. } => (id, "command"),
                 _ => continue,
             };
-            let unnamed = EntryView {
+            let placeholder = EntryView {
                 index: id.index.0,
                 term: id.term.0,
                 kind: kind.to_string(),
                 text: "\u{2026}".to_string(),
                 command: None,
             };
-            catalog.add(event.node.0, unnamed);
+            catalog.add(event.node.0, placeholder);
         }
         catalog
     }
@@ -70,7 +70,7 @@ impl Catalog {
 #[derive(Clone, Default)]
 struct NodeState {
     boot: u64,
-    /// What the supervisor did to its process.
+    /// The process state that the supervisor reported.
     process: NodeCondition,
     view: Option<NodeView>,
     cuts: Vec<u64>,
@@ -131,6 +131,7 @@ impl ClusterState {
             .is_some_and(|node| node.cuts.contains(&to))
     }
 
+    /// Updates the state of the step's node.
     pub fn apply(&mut self, step: &Step, catalog: &Catalog) {
         let Some(node) = self.nodes.get_mut(&step.node) else {
             return;
@@ -195,6 +196,7 @@ impl ClusterState {
     }
 }
 
+/// Updates a node's vote, vote tally and peer list from an election event.
 fn apply_election(view: &mut NodeView, event: &Event) {
     let own_id = view.id;
     match event.kind {
@@ -239,6 +241,7 @@ fn apply_election(view: &mut NodeView, event: &Event) {
     }
 }
 
+/// Updates a node's log, commitIndex, matchIndex and store from a replication event.
 fn apply_replication(view: &mut NodeView, event: &Event, catalog: &Catalog) {
     let mut extend = |leader: u64, last: u64, term: u64| {
         extend_log(&mut view.log, last, |index| {
@@ -268,6 +271,7 @@ fn apply_replication(view: &mut NodeView, event: &Event, catalog: &Catalog) {
             }
         }
         Kind::Applying { to, .. } => {
+            // If no store was recorded at this index, the old keys are only valid after a single no-op.
             let is_noop = |entry: &EntryView| entry.index == to.0 && entry.kind == "noop";
             let is_unchanged =
                 to.0.saturating_sub(view.applied) <= 1 && view.log.entries.iter().any(is_noop);
@@ -287,6 +291,7 @@ fn extend_log<'a>(log: &mut LogView, last: u64, entry: impl Fn(u64) -> Option<&'
     if last <= log.last {
         return;
     }
+    // Collect the new entries newest first. The old entries are kept only if no unknown one intervenes.
     let new = (log.last + 1..=last).rev().take(SHOWN_ENTRIES);
     let mut entries = Vec::from_iter(new.map_while(entry).cloned());
     if entries.len() as u64 == last - log.last {

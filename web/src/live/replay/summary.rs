@@ -54,6 +54,7 @@ impl Replay {
         match played / measured.max(1) {
             ..2 => t!("time.real").to_string(),
             factor => {
+                // Round down to two significant digits.
                 let unit = 10_u64.pow(factor.ilog10().saturating_sub(1));
                 t!("time.times_slower", factor = grouped(factor / unit * unit))
             }
@@ -88,10 +89,8 @@ impl Replay {
         let faults = faults.map(|(at, step)| landmark(at, self.elapsed(step), fault_text(step)));
         let mut marks = Vec::from_iter(faults);
         for gap in &self.gaps {
-            let (position, time) = (
-                self.position_of(gap.time),
-                gap.time.abs_diff(self.scope.start),
-            );
+            let position = self.position_of(gap.time);
+            let time = gap.time.abs_diff(self.scope.start);
             let text = gap_text(gap.kind, &[gap.node]);
             marks.push(landmark(
                 position,
@@ -105,18 +104,18 @@ impl Replay {
 
     /// The timeline and its periods, in playback positions.
     pub fn timeline(&self) -> (Timeline, Vec<Period>) {
-        let led = |leader: Option<(u64, u64)>| {
+        let leader_phase = |leader: Option<(u64, u64)>| {
             leader.map_or(Phase::Unknown, |(leader, term)| Phase::Led { term, leader })
         };
         let period = |from, phase| Period { from, phase };
-        let mut periods = vec![period(0, led(self.scope.old_leader))];
+        let mut periods = vec![period(0, leader_phase(self.scope.old_leader))];
         for (phase, (name, micros)) in self.scope.phases.iter().zip(self.phases()) {
             let from = self.position_of(phase.time.start);
             periods.push(period(from, Phase::Measured { name, micros }));
         }
         if let Some(last) = self.scope.phases.last() {
             let from = self.position_of(last.time.end);
-            periods.push(period(from, led(self.scope.new_leader)));
+            periods.push(period(from, leader_phase(self.scope.new_leader)));
         }
         let mut marks = self.landmarks();
         for mark in &mut marks {

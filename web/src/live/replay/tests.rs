@@ -9,7 +9,7 @@ use raftwerk_wire::recording::{RecordingItem, ReplaySubject, ReplayTarget};
 use raftwerk_wire::view::{CommandView, ItemView};
 use std::rc::Rc;
 
-/// The crash of the leader among five real processes.
+/// A recording of a leader crash in a cluster of five real processes.
 fn failover() -> ClusterRecording {
     serde_json::from_str(include_str!("../../../../static/failover.json")).unwrap()
 }
@@ -24,9 +24,9 @@ fn reports(recording: &mut ClusterRecording) -> impl Iterator<Item = &mut Report
         })
 }
 
+/// Removes the matching reports, as if they had not been recorded.
 fn remove(recording: &mut ClusterRecording, is_lost: impl Fn(&Report) -> bool) {
-    let is_lost =
-        |item: &RecordingItem| matches!(&item.item, SupervisorEvent::Node(it) if is_lost(it));
+    let is_lost = |item: &RecordingItem| matches!(&item.item, SupervisorEvent::Node(report) if is_lost(report));
     recording.items.retain(|item| !is_lost(item));
 }
 
@@ -37,6 +37,7 @@ fn is_message(report: &Report) -> bool {
     )
 }
 
+/// The leaders before and after the replay.
 fn leaders(replay: &Replay) -> (u64, u64) {
     let scope = &replay.scope;
     (scope.old_leader.unwrap().0, scope.new_leader.unwrap().0)
@@ -47,6 +48,7 @@ fn gaps(recording: ClusterRecording) -> Vec<(u64, GapKind)> {
     gaps.iter().map(|gap| (gap.node, gap.kind)).collect()
 }
 
+/// Asserts that the steps are in time order, and that no message is sent after its arrival.
 fn assert_causal(replay: &Replay) {
     assert!(replay.steps.is_sorted_by_key(|step| step.time) && replay.positions.is_sorted());
     for (index, step) in replay.steps.iter().enumerate() {
@@ -58,7 +60,7 @@ fn assert_causal(replay: &Replay) {
 }
 
 #[test]
-fn a_failover_has_three_phases_and_ends_with_the_no_op_committed() {
+fn failover_has_three_phases_and_commits_the_no_op() {
     let replay = Replay::new(failover()).unwrap();
     assert_causal(&replay);
     let names = Vec::from_iter(replay.phases().map(|(name, _)| name));
@@ -76,10 +78,18 @@ fn a_failover_has_three_phases_and_ends_with_the_no_op_committed() {
         (Role::Leader, last.index, "noop")
     );
 
-    let votes = replay.flights.iter().filter(|it| it.content.kind == "Vote");
+    // The three surviving peers receive a RequestVote, each with a visible flight.
+    let votes = replay
+        .flights
+        .iter()
+        .filter(|flight| flight.content.kind == "Vote");
     let delivered = Vec::from_iter(votes.filter(|flight| flight.to != old));
     assert_eq!(delivered.len(), 3);
-    assert!(delivered.iter().all(|it| it.due >= Some(it.sent + FLIGHT)));
+    assert!(
+        delivered
+            .iter()
+            .all(|flight| flight.due >= Some(flight.sent + FLIGHT))
+    );
 }
 
 #[test]
@@ -132,7 +142,13 @@ fn clock_skew_changes_neither_the_causal_order_nor_the_outcome() {
     let skewed = Replay::new(skewed).unwrap();
     assert_causal(&skewed);
     assert_eq!(leaders(&skewed), leaders(&exact));
-    let election = |replay: &Replay| replay.phases().find(|it| it.0 == "election").unwrap().1;
+    let election = |replay: &Replay| {
+        let (_, micros) = replay
+            .phases()
+            .find(|(name, _)| *name == "election")
+            .unwrap();
+        micros
+    };
     assert!(election(&skewed).abs_diff(election(&exact)) < 5_000);
 }
 
@@ -182,7 +198,9 @@ fn missing_steps_are_reported_and_not_invented() {
     assert_eq!(gaps(without_dead), [(old, GapKind::NoRecording)]);
 
     let mut older_release = failover();
-    remove(&mut older_release, |it| it.node == new && is_message(it));
+    remove(&mut older_release, |report| {
+        report.node == new && is_message(report)
+    });
     assert_eq!(gaps(older_release.clone()), [(new, GapKind::NoMessages)]);
     for flight in Replay::new(older_release).unwrap().flights {
         assert!(flight.from != new && (flight.to != new || flight.due.is_none() && !flight.lost));
@@ -191,13 +209,13 @@ fn missing_steps_are_reported_and_not_invented() {
     let mut sampled = failover();
     remove(
         &mut sampled,
-        |report| matches!(&report.kind, ReportKind::Event(it) if matches!(it.event.kind, Kind::AppendedNoop { .. })),
+        |report| matches!(&report.kind, ReportKind::Event(view) if matches!(view.event.kind, Kind::AppendedNoop { .. })),
     );
     assert_eq!(gaps(sampled), [(new, GapKind::Incomplete)]);
 }
 
 #[test]
-fn a_saved_replay_has_the_same_phases_and_no_data_unless_requested() {
+fn saved_replay_keeps_phases_and_redacts_data() {
     let mut recording = failover();
     for report in reports(&mut recording) {
         match &mut report.kind {
@@ -206,7 +224,7 @@ fn a_saved_replay_has_the_same_phases_and_no_data_unless_requested() {
                     .log
                     .entries
                     .iter_mut()
-                    .filter(|it| it.kind == "command")
+                    .filter(|entry| entry.kind == "command")
                 {
                     entry.text = "add user secret".to_string();
                     entry.command = Some(CommandView::Write("secret=1".to_string()));
@@ -238,6 +256,7 @@ fn a_saved_replay_has_the_same_phases_and_no_data_unless_requested() {
 
 #[test]
 fn extreme_values_and_missing_subjects_are_handled() {
+    // Clocks that jump between the extremes may be rejected, but must not cause a panic.
     let mut extreme = failover();
     for (index, report) in reports(&mut extreme).enumerate() {
         report.clock = if index % 2 == 0 { u64::MAX } else { 0 };
@@ -255,9 +274,13 @@ fn extreme_values_and_missing_subjects_are_handled() {
     });
     assert_eq!(Replay::new(absent).err(), Some(ReplayError::NotRecorded));
 
-    let mut crowded = failover();
-    for (boot, report) in (0..).zip(reports(&mut crowded)) {
+    // Giving every report its own boot ID exceeds the limit on processes.
+    let mut too_many_processes = failover();
+    for (boot, report) in (0..).zip(reports(&mut too_many_processes)) {
         report.boot = boot;
     }
-    assert_eq!(Replay::new(crowded).err(), Some(ReplayError::TooLarge));
+    assert_eq!(
+        Replay::new(too_many_processes).err(),
+        Some(ReplayError::TooLarge)
+    );
 }

@@ -1,8 +1,8 @@
-//! The load of the drill: one write after the other, then all of them read back and deleted.
+//! The failover test's workload: sequential writes, which are then read back and deleted.
 //!
-//! The writes have a session, so one whose outcome is unknown is sent again, and happens once. They have
-//! a lease, so they go away even if the page is closed. Each answer names the leader that gave it: that
-//! is how the load sees a change of leader, whatever has caused it.
+//! The writes use a session, so a write with an unknown outcome can be retried and is applied once. The
+//! keys are attached to a lease, so they expire even if the browser tab is closed. Each response names
+//! the leader that sent it, which is how the workload detects a leader change.
 
 use crate::live::http::send_with;
 use crate::live::requests::{Reply, Request, describe_problem, encode};
@@ -13,93 +13,99 @@ use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::RefCell;
 use wasm_bindgen_futures::JsFuture;
 
-/// Where the keys are. The dot keeps them below letters and digits, and so outside most ranges.
+/// The test keys' prefix. The dot sorts before letters and digits, and so outside most ranges.
 pub const PREFIX: &str = ".raftwerk-load/";
-/// From one write to the next (milliseconds).
-const PACE: f64 = 20.0;
-/// Before a write that has failed is sent again (milliseconds).
-const AGAIN: f64 = 50.0;
-/// The load ends after this time, or so long after writes have returned (milliseconds).
-const LONGEST: f64 = 120_000.0;
-const AFTERWARDS: f64 = 4_000.0;
-/// The lease of the keys.
+/// The minimum time between writes.
+const WRITE_INTERVAL_MS: f64 = 20.0;
+/// The delay before a failed write is retried.
+const WRITE_RETRY_DELAY_MS: f64 = 50.0;
+/// How long the workload runs if the leader never changes.
+const MAX_DURATION_MS: f64 = 120_000.0;
+/// How long the workload continues after an outage has ended.
+const RUN_AFTER_OUTAGE_MS: f64 = 4_000.0;
+/// The TTL of the test keys' lease.
 pub const LEASE_MINUTES: u64 = 5;
-/// How often a page of keys is asked for, and the pause between two tries.
-const TRIES: (usize, f64) = (20, 500.0);
+/// How many times a read is attempted, and the delay between attempts.
+const MAX_READ_ATTEMPTS: usize = 20;
+const READ_RETRY_DELAY_MS: f64 = 500.0;
 
 thread_local! {
-    /// The drill goes on while another page of Live is shown.
+    /// Global, so that the test continues while another tab of the console is shown.
     pub static RUN: RefCell<LoadRun> = RefCell::default();
 }
 
-/// How far the drill is.
+/// The progress of a failover test.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Phase {
-    /// It has not begun.
+    /// Not started.
     #[default]
     Idle,
-    /// The page writes.
+    /// Writing keys.
     Writing,
-    /// It is to stop, or reads back.
+    /// Finishing the last write, or reading the keys back.
     Checking,
     /// The numbers of the acknowledged writes that are missing, and whether the keys were deleted.
     Checked(Vec<usize>, bool),
-    /// Why there is no result.
+    /// The test ended without a result, for this reason.
     Failed(String),
 }
 
-/// A change of leader, as the writes saw it.
+/// A leader change, as observed by the workload.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct WriteOutage {
     /// The old leader and the new one.
     pub leaders: (u64, u64),
-    /// When the write was sent that only the new one acknowledged, and when it did.
+    /// When the first write that the new leader acknowledged was sent, and when it was acknowledged.
     pub from: f64,
     pub to: f64,
 }
 
-/// One drill. Times are milliseconds of the page.
+/// The state of one failover test. Times are milliseconds since page load.
 #[derive(Debug, Default)]
 pub struct LoadRun {
     pub phase: Phase,
-    /// When each write was acknowledged; at most `LONGEST / PACE`.
+    /// When each write was acknowledged; at most `MAX_DURATION_MS / WRITE_INTERVAL_MS`.
     pub acknowledged: Vec<f64>,
-    /// The node that acknowledged the last one.
+    /// The node that acknowledged the last write.
     pub leader: Option<u64>,
-    /// The node that the page has killed.
+    /// The node that the test killed.
     pub killed: Option<u64>,
     pub outage: Option<WriteOutage>,
-    /// Why the last write has not succeeded.
+    /// The error of the last write, if it failed.
     pub last_error: Option<String>,
     /// When the load ended.
     pub ended: Option<f64>,
 }
 
 impl LoadRun {
+    /// Records an acknowledged write, and an outage if the leader has changed.
     fn acknowledge(&mut self, sent: f64, now: f64, leader: Option<u64>) {
         if let Some(leaders) = self.leader.zip(leader).filter(|(old, new)| old != new) {
-            let (from, to) = (sent, now);
-            // Of several changes, the one that cost most.
+            let from = sent;
+            let to = now;
+            // If the leader changes several times, keep the longest outage.
             if self
                 .outage
-                .is_none_or(|pause| pause.to - pause.from < to - from)
+                .is_none_or(|outage| outage.to - outage.from < to - from)
             {
                 self.outage = Some(WriteOutage { leaders, from, to });
             }
         }
         self.acknowledged.push(now);
-        (self.leader, self.last_error) = (leader, None);
+        self.leader = leader;
+        self.last_error = None;
     }
 
-    fn goes_on(&self, began: f64, now: f64) -> bool {
-        let end = self
-            .outage
-            .map_or(began + LONGEST, |pause| pause.to + AFTERWARDS);
-        self.phase == Phase::Writing && now < end.min(began + LONGEST + AFTERWARDS)
+    fn should_continue(&self, started_at: f64, now: f64) -> bool {
+        let end = self.outage.map_or(started_at + MAX_DURATION_MS, |outage| {
+            outage.to + RUN_AFTER_OUTAGE_MS
+        });
+        self.phase == Phase::Writing
+            && now < end.min(started_at + MAX_DURATION_MS + RUN_AFTER_OUTAGE_MS)
     }
 }
 
-/// Begins a drill. `range` has the keys of [`PREFIX`], unless `main` does.
+/// Starts a test. `range` owns the keys under [`PREFIX`], or is `None` for `main`.
 pub fn begin(range: Option<String>) {
     RUN.set(LoadRun {
         phase: Phase::Writing,
@@ -116,18 +122,24 @@ struct Load {
 }
 
 impl Load {
+    /// Writes, verifies and cleans up. Returns the final phase.
     async fn run(&self) -> Result<Phase, String> {
-        let not_begun = |why| t!("drill.not_started", why);
+        let start_error = |err| t!("drill.not_started", why = err);
         let lease = format!("{{\"seconds\":{}}}", 60 * LEASE_MINUTES);
-        let lease = self.open("leases", Some(lease)).await.map_err(not_begun)?;
-        let session = self.open("sessions", None).await.map_err(not_begun)?;
-        let folder = format!("{PREFIX}{lease}/");
-        self.write(&folder, &lease, &session).await;
+        let lease = self
+            .open("leases", Some(lease))
+            .await
+            .map_err(start_error)?;
+        let session = self.open("sessions", None).await.map_err(start_error)?;
+        let prefix = format!("{PREFIX}{lease}/");
+        self.write(&prefix, &lease, &session).await;
         let count = RUN.with_borrow_mut(|run| {
-            (run.phase, run.ended) = (Phase::Checking, Some(real_now()));
+            run.phase = Phase::Checking;
+            run.ended = Some(real_now());
             run.acknowledged.len()
         });
-        let missing = self.read_back(&folder, count).await;
+        let missing = self.read_back(&prefix, count).await;
+        // Revoking the lease deletes the keys. A 404 means that it had expired, so missing keys prove nothing.
         let deleted = self
             .send("DELETE", format!("leases/{lease}"), None, &[])
             .await;
@@ -139,54 +151,56 @@ impl Load {
             _ if count == 0 => Err(t!("drill.no_writes").to_string()),
             _ if deleted == 404 => Err(t!("drill.lease_expired").into()),
             Ok(missing) => Ok(Phase::Checked(missing, deleted == 204)),
-            Err(why) => Err(t!("drill.not_verified", why)),
+            Err(err) => Err(t!("drill.not_verified", why = err)),
         }
     }
 
-    /// Writes until it is time to stop, or a write is refused for good.
-    async fn write(&self, folder: &str, lease: &str, session: &str) {
-        let (began, mut number) = (real_now(), 1_usize);
-        let mut sent = began;
-        while RUN.with_borrow(|run| run.goes_on(began, real_now())) {
-            let (path, value) = (
-                format!("kv/{folder}{number}?lease={lease}"),
-                number.to_string(),
-            );
+    /// Writes numbered keys until the test ends or a write fails with an error that cannot be retried.
+    async fn write(&self, prefix: &str, lease: &str, session: &str) {
+        let started_at = real_now();
+        let mut number = 1_usize;
+        let mut sent = started_at;
+        while RUN.with_borrow(|run| run.should_continue(started_at, real_now())) {
+            let path = format!("kv/{prefix}{number}?lease={lease}");
+            let value = number.to_string();
             let headers = [(HEADER_SESSION, session), (HEADER_SEQUENCE, &value)];
             match self.send("PUT", path, Some(value.clone()), &headers).await {
                 Ok(reply) if reply.status == 200 => {
                     let leader = reply.node.and_then(|node| node.parse().ok());
                     RUN.with_borrow_mut(|run| run.acknowledge(sent, real_now(), leader));
                     // On a busy page, even a timer without delay takes a frame.
-                    if real_now() < sent + PACE {
-                        sleep(sent + PACE - real_now()).await;
+                    if real_now() < sent + WRITE_INTERVAL_MS {
+                        sleep(sent + WRITE_INTERVAL_MS - real_now()).await;
                     }
-                    (number, sent) = (number + 1, real_now());
+                    number += 1;
+                    sent = real_now();
                 }
                 other => {
                     let is_final = other.as_ref().is_ok_and(|reply| reply.status < 500);
-                    let why = other.map_or_else(|why| why, |reply| describe_problem(&reply));
-                    RUN.with_borrow_mut(|run| run.last_error = Some(why));
+                    let err = other.map_or_else(|err| err, |reply| describe_problem(&reply));
+                    RUN.with_borrow_mut(|run| run.last_error = Some(err));
                     if is_final {
                         return;
                     }
-                    sleep(AGAIN).await;
+                    sleep(WRITE_RETRY_DELAY_MS).await;
                 }
             }
         }
     }
 
-    /// The numbers of the writes that a linearizable read does not find with their value.
-    async fn read_back(&self, folder: &str, count: usize) -> Result<Vec<usize>, String> {
-        let (mut found, mut next) = (vec![false; count + 1], String::new());
+    /// Returns the numbers of the writes that a linearizable read finds missing or changed.
+    async fn read_back(&self, prefix: &str, count: usize) -> Result<Vec<usize>, String> {
+        // Indexed by write number, which starts at 1.
+        let mut found = vec![false; count + 1];
+        let mut next = String::new();
         loop {
-            let path = format!("kv?prefix={}&limit=1000{next}", encode(folder));
-            let page = self.insist("GET", path, None).await?;
+            let path = format!("kv?prefix={}&limit=1000{next}", encode(prefix));
+            let page = self.send_with_retries("GET", path, None).await?;
             let page: ListPage = serde_json::from_str(&page).map_err(|_| "reload the page")?;
             for item in page.items {
                 let number = item
                     .key
-                    .strip_prefix(folder)
+                    .strip_prefix(prefix)
                     .filter(|number| *number == item.value);
                 let number = number.and_then(|number| number.parse::<usize>().ok());
                 if let Some(found) = number.and_then(|number| found.get_mut(number)) {
@@ -200,34 +214,36 @@ impl Load {
         }
     }
 
-    /// Opens a lease or a session. Its id is the first number of the answer.
+    /// Creates a lease or a session, and returns its ID, which is the first number in the response.
     async fn open(&self, route: &str, body: Option<String>) -> Result<String, String> {
-        let answer = self.insist("POST", route.to_string(), body).await?;
-        let mut numbers = answer.split(|letter: char| !letter.is_ascii_digit());
+        let response = self
+            .send_with_retries("POST", route.to_string(), body)
+            .await?;
+        let mut numbers = response.split(|letter: char| !letter.is_ascii_digit());
         let id = numbers.find(|digits| !digits.is_empty());
         Ok(id.ok_or("reload the page")?.to_string())
     }
 
-    /// The body of a successful answer. A read waits for a cluster that has no leader just now.
-    async fn insist(
+    /// Returns the body of a successful response. Reads are retried while the cluster is unavailable.
+    async fn send_with_retries(
         &self,
         method: &'static str,
         path: String,
         body: Option<String>,
     ) -> Result<String, String> {
-        let mut why = String::new();
-        for _ in 0..TRIES.0 {
-            why = match self.send(method, path.clone(), body.clone(), &[]).await {
+        let mut err = String::new();
+        for _ in 0..MAX_READ_ATTEMPTS {
+            err = match self.send(method, path.clone(), body.clone(), &[]).await {
                 Ok(reply) if reply.status < 300 => return Ok(reply.body),
                 Ok(reply) if reply.status < 500 => return Err(describe_problem(&reply)),
-                other => other.map_or_else(|why| why, |reply| describe_problem(&reply)),
+                other => other.map_or_else(|err| err, |reply| describe_problem(&reply)),
             };
             if method != "GET" {
                 break;
             }
-            sleep(TRIES.1).await;
+            sleep(READ_RETRY_DELAY_MS).await;
         }
-        Err(why)
+        Err(err)
     }
 
     async fn send(
@@ -261,20 +277,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pause_is_the_wait_of_the_write_that_the_new_leader_acknowledged() {
+    fn outage_spans_the_first_write_to_the_new_leader() {
         let mut run = LoadRun {
             phase: Phase::Writing,
             ..LoadRun::default()
         };
         run.acknowledge(0.0, 900.0, Some(3));
-        assert_eq!(
-            run.outage, None,
-            "a slow write alone is no change of leader"
-        );
+        assert_eq!(run.outage, None, "a slow write is not a leader change");
         run.acknowledge(920.0, 1_300.0, Some(1));
         run.acknowledge(1_320.0, 1_330.0, Some(2));
-        let pause = run.outage.unwrap();
-        assert_eq!((pause.leaders, pause.to - pause.from), ((3, 1), 380.0));
-        assert!(run.goes_on(0.0, 5_000.0) && !run.goes_on(0.0, 5_400.0));
+        let outage = run.outage.unwrap();
+        assert_eq!((outage.leaders, outage.to - outage.from), ((3, 1), 380.0));
+        assert!(run.should_continue(0.0, 5_000.0) && !run.should_continue(0.0, 5_400.0));
     }
 }

@@ -47,11 +47,11 @@ impl Draft {
 
     /// Takes a key's stashed draft. A new key always gets a draft, initially named after the prefix.
     pub fn resume(key: &[u8], prefix: &str) -> Option<Draft> {
-        let kept = DRAFTS.with_borrow_mut(|drafts| {
+        let stashed = DRAFTS.with_borrow_mut(|drafts| {
             let index = drafts.iter().position(|(draft_key, _)| draft_key == key)?;
             Some(drafts.remove(index).1)
         });
-        kept.or_else(|| key.is_empty().then(|| Draft::of(None, prefix.to_string())))
+        stashed.or_else(|| key.is_empty().then(|| Draft::of(None, prefix.to_string())))
     }
 
     /// Stashes the draft if it has edits.
@@ -76,7 +76,7 @@ impl Draft {
     /// Applies the text field's new contents.
     pub fn edit(&mut self, field: &str) {
         self.text = if line_endings::normalize(self.original()) == field {
-            // All edits were undone, also those that removed a line with its end.
+            // All edits were undone. Restore the original, since deleted lines have lost their endings.
             self.original().to_string()
         } else {
             line_endings::apply_edit(&self.text, field)

@@ -28,6 +28,7 @@ pub enum Compare {
     Nothing,
 }
 
+/// Loads a version's full value, and its predecessor's if possible.
 async fn values(
     version: Rc<Entry>,
     before: Option<Rc<Entry>>,
@@ -66,6 +67,7 @@ impl KeyDetails {
         frozen.or(self.history.as_ref())
     }
 
+    /// Opens the version at `index` of the list, or closes it if it is already open.
     pub(super) fn select_version(&mut self, ctx: &Context<KeyDetails>, index: usize) {
         self.failed_change
             .take_if(|(kind, _)| *kind == EditKind::Restore);
@@ -100,6 +102,7 @@ impl KeyDetails {
         });
     }
 
+    /// Renders the open version as a diff or as a plain value, with buttons to switch between them.
     pub(super) fn render_selected(&self, ctx: &Context<KeyDetails>) -> Html {
         let (version, before) = match self.chosen.as_ref().map(|chosen| &chosen.values) {
             None => return html! {},
@@ -134,6 +137,7 @@ impl KeyDetails {
         </> }
     }
 
+    /// Renders one row of the version list, expanded if that version is open.
     fn version(&self, ctx: &Context<KeyDetails>, entries: &[Rc<Entry>], index: usize) -> Html {
         let entry = &entries[index];
         let revision = entry.mod_revision.max(entry.deleted);
@@ -178,7 +182,7 @@ impl KeyDetails {
             return html! {};
         };
         let has_more = history.more || history.entries.len() > self.version_limit();
-        let end = match has_more {
+        let footer = match has_more {
             false => compaction_notice(history),
             true if self.depth + 1 < VERSION_LIMITS.len() => String::new(),
             true => t!(
@@ -186,7 +190,7 @@ impl KeyDetails {
                 count = grouped(self.version_limit() as u64)
             ),
         };
-        if history.entries.is_empty() && end.is_empty() {
+        if history.entries.is_empty() && footer.is_empty() {
             return html! {};
         }
         let rows = 0..history.entries.len().min(self.version_limit());
@@ -197,8 +201,8 @@ impl KeyDetails {
                     <p class="soft">{ t!("data.close_version") }</p>
                 }
                 <ol>{ for rows.map(|index| self.version(ctx, &history.entries, index)) }</ol>
-                if !end.is_empty() {
-                    <p class="soft">{ end }</p>
+                if !footer.is_empty() {
+                    <p class="soft">{ footer }</p>
                 } else if has_more {
                     <p>{ button("data-earlier", t!("data.earlier_versions"), Some(callback_for(ctx, Msg::Earlier))) }</p>
                 }
