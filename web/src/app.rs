@@ -207,7 +207,7 @@ impl App {
         url_state::watch(link.callback(|()| Msg::UrlChanged));
         host::watch(link.callback(Msg::Host));
         files::accept(&self.callbacks.file);
-        // Polling once per pause could delay a URL update by two pauses.
+        // Poll faster than the rate limit, or an update could be delayed by two intervals.
         Interval::new(url_state::MIN_UPDATE_INTERVAL_MS / 4, move || {
             link.send_message(Msg::SyncUrl)
         })

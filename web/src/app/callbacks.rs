@@ -28,7 +28,8 @@ pub struct Callbacks {
 
 impl Callbacks {
     pub fn new(ctx: &Context<App>, shared: &Rc<RefCell<Shared>>) -> Callbacks {
-        let (link, shared) = (ctx.link(), shared.clone());
+        let link = ctx.link();
+        let shared = shared.clone();
         Callbacks {
             dispatch: link.callback(Msg::Act),
             reduced_motion: link.callback(Msg::ReducedMotion),

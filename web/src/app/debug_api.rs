@@ -35,22 +35,22 @@ pub fn install(shared: &Rc<RefCell<Shared>>) {
     set_property(
         &object,
         "hash",
-        &getter(|s| hex(s.driver.history().hash()).into()),
+        &getter(|shared| hex(shared.driver.history().hash()).into()),
     );
     set_property(
         &object,
         "position",
-        &getter(|s| (s.driver.history().position() as f64).into()),
+        &getter(|shared| (shared.driver.history().position() as f64).into()),
     );
     set_property(
         &object,
         "memory",
-        &getter(|s| (s.driver.history().memory_estimate() as f64).into()),
+        &getter(|shared| (shared.driver.history().memory_estimate() as f64).into()),
     );
     set_property(
         &object,
         "drawn",
-        &getter(|s| (s.layer.0.borrow().drawn() as f64).into()),
+        &getter(|shared| (shared.layer.0.borrow().drawn() as f64).into()),
     );
     set_property(&object, "frame_stats", &getter(stats));
     let reset = {

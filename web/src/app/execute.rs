@@ -38,6 +38,7 @@ impl App {
                 let mut setup = Setup::playground(nodes, seed);
                 setup.clients = clients;
                 {
+                    // Carry the current run's rules, disks and autopilot over to the new one.
                     let shared = self.shared.borrow();
                     let current = shared.driver.history().setup();
                     setup.switches = current.switches;

@@ -39,6 +39,7 @@ impl App {
                 _ => Err(t!("app.print-failed").to_string()),
             },
             Export::Embed => {
+                // `Err` carries the confirmation here, so that it is shown as a toast below.
                 let lesson = self.lesson_view().map(|lesson| lesson.id);
                 Err(display_mode::copy_embed_code(lesson.as_deref()))
             }

@@ -16,9 +16,9 @@ use yew::AttrValue;
 
 /// The time between snapshots during playback. All intervals are in milliseconds.
 const SNAPSHOT_INTERVAL: f64 = 160.0;
-/// The same while the logs or the headline would contradict the stage.
-const URGENT_INTERVAL: f64 = 40.0;
-/// The same for reports: every second batch. Under load, each batch replaces every log cell.
+/// The time between snapshots while the logs or the headline would contradict the stage.
+const FAST_SNAPSHOT_INTERVAL: f64 = 40.0;
+/// The time between snapshots of a live cluster: every second batch. Under load, each replaces every log cell.
 const REPORT_INTERVAL: f64 = 340.0;
 const TIMELINE_INTERVAL: f64 = 500.0;
 const ANNOUNCE_INTERVAL: f64 = 1_000.0;
@@ -75,7 +75,7 @@ impl Feed {
             true if roles_changed => 0.0,
             true => REPORT_INTERVAL,
             false if roles_changed || !same_progress(&self.view, &self.snapshot.view) => {
-                URGENT_INTERVAL
+                FAST_SNAPSHOT_INTERVAL
             }
             false => SNAPSHOT_INTERVAL,
         };
@@ -96,6 +96,7 @@ impl Feed {
         };
     }
 
+    /// Rebuilds the timeline of whichever source is shown: a replay, a live cluster or the simulator.
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
         let replicas = replicas::current_replicas();
         self.periods = None;
@@ -132,6 +133,7 @@ impl Feed {
         }
     }
 
+    /// Takes a complete snapshot, and updates the narration and the screen reader's announcement.
     fn snapshot(&mut self, shared: &Shared, now: f64) {
         let cluster = shared.cluster();
         let replicas = replicas::current_replicas();

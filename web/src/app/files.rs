@@ -84,8 +84,8 @@ pub fn fetch(path: &'static str, done: Callback<OpenResult>) {
 }
 
 fn parse(bytes: &[u8]) -> OpenResult {
-    if let Some(past) = recorded::read(bytes) {
-        past.map(OpenedFile::LiveHistory)
+    if let Some(recording) = recorded::read(bytes) {
+        recording.map(OpenedFile::LiveHistory)
     } else if let Some(link) = Link::from_file(bytes) {
         Ok(OpenedFile::Ranges(Box::new(link?)))
     } else {

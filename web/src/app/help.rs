@@ -42,7 +42,7 @@ pub fn Help(props: &HelpProps) -> Html {
         Some(_) if props.ranges && caps.replay && row.keys[0].1 == Shortcut::BackTime => {
             html! { <><dt>{ row.key_labels() }</dt><dd>{ t!("help.range_step") }</dd></> }
         }
-        Some(what) => html! { <><dt>{ row.key_labels() }</dt><dd>{ what }</dd></> },
+        Some(description) => html! { <><dt>{ row.key_labels() }</dt><dd>{ description }</dd></> },
         None => html! {},
     };
     let section = |(name, rows): &(&'static str, &[ShortcutRow])| {

@@ -136,14 +136,14 @@ pub fn watch(changed: Callback<Host>) {
 }
 
 /// The notice below the top bar that shows the local cluster's build status.
-pub fn notice(host: Host, act: &Callback<Action>, close: &Callback<()>) -> Html {
-    let Some(news) = host.status_message() else {
+pub fn notice(host: Host, dispatch: &Callback<Action>, close: &Callback<()>) -> Html {
+    let Some(message) = host.status_message() else {
         return html! {};
     };
-    let live = act.reform(|_: MouseEvent| Action::Mode(Mode::Live));
+    let live = dispatch.reform(|_: MouseEvent| Action::Mode(Mode::Live));
     html! {
         <section id="nodes-news" class="notice nodes-news" lang={text::language()} aria-label={t!("host.name")}>
-            <p role="status">{ news }</p>
+            <p role="status">{ message }</p>
             if host == Host::Cluster {
                 <button id="show-live" class="primary" onclick={live}>{ t!("host.show") }</button>
             }

@@ -36,6 +36,7 @@ impl App {
         if !self.is_shortcut(&name, event) {
             return false;
         }
+        // While the user is choosing a partition, a digit toggles that node's side.
         if let (Some(picked), Ok(node)) = (&self.stage.picked, name.parse())
             && self.members().contains(&node)
         {
@@ -91,6 +92,7 @@ impl App {
             }
             KeyCommand::Menu => self.stage.menu += 1,
             KeyCommand::Nudge(right, down) => {
+                // The counter makes the stage notice a repeated nudge in the same direction.
                 self.stage.nudge = (self.stage.nudge.0 + 1, right, down)
             }
             KeyCommand::Arrange => self.stage.move_tool = !self.stage.move_tool,

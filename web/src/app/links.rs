@@ -112,6 +112,7 @@ impl App {
             self.shared.borrow_mut().driver.play(playing);
         }
         self.set_mode(ctx, state.mode);
+        // A link to a simulated range also lists the node of each replica.
         if let Some(text) = state.group.as_ref().filter(|_| self.caps().replay) {
             let driver = &mut self.shared.borrow_mut().driver;
             let count = driver.history().world().setup().nodes;
@@ -137,11 +138,13 @@ impl App {
         // The toast is sticky because nothing else on the page reports a failed whole-run check.
         self.overlays.toast = warning.or(seek_error).map(Toast::sticky);
         self.after_seek();
-        let known = self.caps().reported || url_state::is_known(state.selection, &self.feed.view);
-        if known && state.selection != Selection::Nothing {
+        // A live cluster's nodes may not have reported yet, so its selection is not validated.
+        let is_valid_selection =
+            self.caps().reported || url_state::is_known(state.selection, &self.feed.view);
+        if is_valid_selection && state.selection != Selection::Nothing {
             self.panels.tab = Tab::Inspect;
         }
-        self.select(if known {
+        self.select(if is_valid_selection {
             state.selection
         } else {
             Selection::default()
@@ -168,9 +171,9 @@ impl App {
             RunSource::Recorded(recording) => return driver.open(&recording),
             RunSource::Check => driver.play(false),
             RunSource::Unknown(reason) => return Some(reason.to_string()),
-            RunSource::InvalidLink(why) => {
+            RunSource::InvalidLink(reason) => {
                 driver.restart(url_state::default_setup());
-                return Some(t!("app.new-run-instead", why));
+                return Some(t!("app.new-run-instead", why = reason));
             }
         }
         None

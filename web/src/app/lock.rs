@@ -36,8 +36,8 @@ impl App {
             self.execute(ctx, action);
         } else if self.is_past() {
             self.show_toast(ctx, t!("live.read_only").to_string(), None);
-        } else if let Some(why) = self.faults().rejects(&action) {
-            self.show_toast(ctx, why.to_string(), None);
+        } else if let Some(reason) = self.faults().rejects(&action) {
+            self.show_toast(ctx, reason.to_string(), None);
         } else if self.lock.unlocked && !matches!(action, Action::ChangeRanges(_)) {
             self.execute(ctx, action);
         } else {
@@ -72,11 +72,12 @@ struct ConfirmationProps {
 fn Confirmation(props: &ConfirmationProps) -> Html {
     // A stray Enter must not confirm.
     use_effect_with((), |()| super::focus("#confirm-cancel"));
-    let (mut title, mut effects) = (t!("lock.title").to_string(), Vec::new());
+    let mut title = t!("lock.title").to_string();
+    let mut effects = Vec::new();
     for action in &props.actions {
         match action {
             Action::ChangeRanges(Event::Change(change)) => (title, effects) = consequences(change),
-            Action::Intervene(what) => effects.push(executor_description(what)),
+            Action::Intervene(intervention) => effects.push(executor_description(intervention)),
             Action::StartLoad => effects.push(t!("lock.load").to_string()),
             _ => {}
         }

@@ -7,7 +7,7 @@ use web_sys::MediaQueryList;
 use yew::Callback;
 
 const THEME_KEY: &str = "raftwerk-theme";
-const LETTERS_KEY: &str = "raftwerk-letters";
+const CHARACTER_KEYS_KEY: &str = "raftwerk-letters";
 
 /// A media query that reports changes until it is dropped.
 pub struct Media {
@@ -83,7 +83,7 @@ pub fn stored_theme() -> Theme {
 /// Whether single-character shortcuts are enabled. They are by default.
 #[must_use]
 pub fn character_keys() -> bool {
-    let stored = storage().and_then(|storage| storage.get_item(LETTERS_KEY).ok().flatten());
+    let stored = storage().and_then(|storage| storage.get_item(CHARACTER_KEYS_KEY).ok().flatten());
     stored.as_deref() != Some("off")
 }
 
@@ -91,9 +91,9 @@ pub fn character_keys() -> bool {
 pub fn set_character_keys(on: bool) {
     if let Some(storage) = storage() {
         let _ = if on {
-            storage.remove_item(LETTERS_KEY)
+            storage.remove_item(CHARACTER_KEYS_KEY)
         } else {
-            storage.set_item(LETTERS_KEY, "off")
+            storage.set_item(CHARACTER_KEYS_KEY, "off")
         };
     }
 }

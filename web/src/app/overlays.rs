@@ -56,14 +56,14 @@ impl App {
 
     /// Renders the toast, the dialogs and the screen reader's live region.
     pub(super) fn render_overlays(&self, ctx: &Context<Self>) -> Html {
-        let act = &self.callbacks.dispatch;
+        let dispatch = &self.callbacks.dispatch;
         html! { <>
             { self.toast(ctx) }
             if self.has_dialog() {
-                <div class="veil" onclick={act.reform(|_: MouseEvent| Action::Escape)} />
+                <div class="veil" onclick={dispatch.reform(|_: MouseEvent| Action::Escape)} />
             }
             if self.overlays.help {
-                <Help caps={self.caps()} ranges={self.router.ranges} character_keys={self.prefs.character_keys} dispatch={act.clone()} />
+                <Help caps={self.caps()} ranges={self.router.ranges} character_keys={self.prefs.character_keys} dispatch={dispatch.clone()} />
             }
             { self.confirmation() }
             // A full-size lesson announces its own captions.

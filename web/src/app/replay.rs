@@ -22,7 +22,7 @@ const EXAMPLE: &str = "failover.json";
 pub struct Replays {
     /// Whether actions are replayed automatically, if the user has chosen.
     automatic: Option<bool>,
-    /// The number of the request whose replay is still wanted.
+    /// Counts replay requests. A response to an earlier request is ignored.
     request: u64,
     last: Option<Rc<Replay>>,
     /// Whether the last file that was opened is the example of a static site.
@@ -84,14 +84,15 @@ impl App {
         };
         self.open_live_page(ctx, LivePage::Cluster);
         self.replays.request += 1;
-        let (request, link) = (self.replays.request, ctx.link().clone());
+        let request = self.replays.request;
+        let link = ctx.link().clone();
         spawn_local(async move {
             let replay = live.replay_election(position).await;
             link.send_message(Msg::Replay(request, AtEnd::Pause, replay.map(Rc::new)));
         });
     }
 
-    /// Only `raftwerk play` does so by default. An operator needs to see the present.
+    /// Whether each action is replayed. Only `raftwerk play` defaults to that, since an operator needs the present.
     fn replays_automatically(&self) -> bool {
         self.replays
             .automatic
@@ -105,7 +106,9 @@ impl App {
             return;
         };
         self.replays.request += 1;
-        let (request, link, action) = (self.replays.request, ctx.link().clone(), action.clone());
+        let request = self.replays.request;
+        let link = ctx.link().clone();
+        let action = action.clone();
         spawn_local(async move {
             if let Some(replay) = live.replay_action(&action).await {
                 link.send_message(Msg::Replay(request, AtEnd::Close, replay.map(Rc::new)));

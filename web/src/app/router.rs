@@ -105,6 +105,7 @@ impl App {
         self.stage.selection = Selection::Nothing;
         self.lock.engage();
         let old = std::mem::replace(&mut self.shared.borrow_mut().live, live);
+        // Keep a working connection open in the background, so that its history survives a visit to the playground.
         let connected = old.filter(|live| live.status().total > 0 && live.recorded_at().is_none());
         self.console.parked = connected.or(self.console.parked.take());
         self.after_seek();

@@ -30,9 +30,9 @@ pub fn preset(current: Switches, production: bool) -> Switches {
 pub struct RunSettings {
     /// Nodes, seed and clients.
     pub size: (u64, u64, u64),
-    /// Its optional rules. `None` offers only the size.
+    /// The run's optional Raft rules. With `None`, only the size can be changed.
     pub switches: Option<Switches>,
-    /// Whether its disks lie about sync.
+    /// Whether disks acknowledge fsync before the data is durable.
     pub volatile_syncs: bool,
     /// The number of voters that its autopilot maintains.
     pub autopilot: Option<u64>,

@@ -69,44 +69,48 @@ impl Shortcut {
     /// Whether the shortcut also works in the Ranges view, which has no links or messages.
     #[must_use]
     pub fn is_for_ranges(self) -> bool {
-        use Shortcut as D;
+        use Shortcut as S;
         !matches!(
             self,
-            D::Message
-                | D::Link
-                | D::Menu
-                | D::TimeOut
-                | D::SplitVote
-                | D::Transfer
-                | D::CutOne
-                | D::CutBoth
-                | D::Hold
-                | D::Partition
-                | D::Deliver
-                | D::Drop
-                | D::Duplicate
-                | D::Read
-                | D::ReadMode
-                | D::Arrange
-                | D::ResetLayout
-                | D::Nudge
-                | D::Panel
-                | D::SpaceTime
+            S::Message
+                | S::Link
+                | S::Menu
+                | S::TimeOut
+                | S::SplitVote
+                | S::Transfer
+                | S::CutOne
+                | S::CutBoth
+                | S::Hold
+                | S::Partition
+                | S::Deliver
+                | S::Drop
+                | S::Duplicate
+                | S::Read
+                | S::ReadMode
+                | S::Arrange
+                | S::ResetLayout
+                | S::Nudge
+                | S::Panel
+                | S::SpaceTime
         )
     }
 
     /// Whether the shortcut injects or heals a fault. On a live cluster, these must be unlocked.
     #[must_use]
     pub fn is_fault(self) -> bool {
-        use Shortcut as D;
-        matches!(self, |D::Crash| D::Freeze
-            | D::TimeOut
-            | D::SplitVote
-            | D::Isolate
-            | D::CutOne
-            | D::CutBoth
-            | D::Partition
-            | D::Heal)
+        use Shortcut as S;
+        matches!(
+            self,
+            S::Crash
+                | S::Freeze
+                | S::TimeOut
+                | S::SplitVote
+                | S::Isolate
+                | S::CutOne
+                | S::CutBoth
+                | S::Partition
+                | S::Heal
+        )
     }
 }
 
@@ -158,7 +162,7 @@ impl ShortcutRow {
         }
         let mut names: Vec<Html> = Vec::new();
         for (name, _) in self.keys {
-            names.push(html! { <kbd>{ printed(name) }</kbd> });
+            names.push(html! { <kbd>{ key_label(name) }</kbd> });
         }
         html! { <>{ for names }</> }
     }
@@ -195,7 +199,7 @@ pub fn name(shortcut: Shortcut) -> &'static str {
 pub fn tooltip(text: &str, shortcut: Shortcut) -> String {
     match name(shortcut) {
         "" => text.to_string(),
-        name => format!("{text} ({})", printed(name)),
+        name => format!("{text} ({})", key_label(name)),
     }
 }
 
@@ -203,11 +207,11 @@ pub fn tooltip(text: &str, shortcut: Shortcut) -> String {
 pub fn key_hint(shortcut: Option<Shortcut>) -> Html {
     match shortcut.map(name) {
         None | Some("") => html! {},
-        Some(name) => html! { <kbd>{ printed(name) }</kbd> },
+        Some(name) => html! { <kbd>{ key_label(name) }</kbd> },
     }
 }
 
-fn printed(name: &str) -> String {
+fn key_label(name: &str) -> String {
     match name {
         "Space" => t!("keys.space").to_string(),
         "Home" => t!("keys.home").to_string(),

@@ -42,8 +42,9 @@ pub fn TopBar(props: &TopBarProps) -> Html {
             </button>
         }
     };
-    let (sharing, settings) = (props.sharing, props.settings);
-    let why_no_live = props
+    let sharing = props.sharing;
+    let settings = props.settings;
+    let live_unavailable_reason = props
         .host
         .status_message()
         .filter(|_| !props.host.has_live() && props.host != Host::Site);
@@ -54,7 +55,7 @@ pub fn TopBar(props: &TopBarProps) -> Html {
                 { link("lessons-open", t!("bar.learn").into(), None, Action::OpenPage(Page::Lessons)) }
                 { link("challenges-open", t!("bar.challenges").into(), None, Action::OpenPage(Page::Challenges)) }
                 { link("mode-playground", t!("bar.playground").into(), None, Action::Mode(Mode::Playground)) }
-                { link("mode-live", "Live".into(), why_no_live, Action::Mode(Mode::Live)) }
+                { link("mode-live", "Live".into(), live_unavailable_reason, Action::Mode(Mode::Live)) }
             </nav>
             if let Some(status) = props.live.clone() { <div class="live-status">{ status }</div> }
             { toggle("share-open", t!("share.title"), SHARE_ICON, sharing, props.dispatch.reform(move |_| Action::Share(!sharing))) }

@@ -105,7 +105,8 @@ impl UrlState {
             let text = location.as_ref().and_then(|location| read(location).ok());
             text.unwrap_or_default()
         };
-        let (query, hash) = (component(Location::search), component(Location::hash));
+        let query = component(Location::search);
+        let hash = component(Location::hash);
         let params = UrlSearchParams::new_with_str(&query).ok();
         let get = |name: &str| params.as_ref().and_then(|params| params.get(name));
         let recorded = hash
@@ -116,6 +117,7 @@ impl UrlState {
         let has_view = get(display_mode::PARAMETER).is_some();
         let defaults_to_live =
             is_bare && (Host::is_node() || has_view && Host::current() == Host::Cluster);
+        // `?break=` names a rule to break, which opens like a lesson. Lessons about ranges have their own view.
         let rule = get("break").filter(|rule| rules::scenario_for(rule).is_some());
         let mut lesson = get("lesson").or(rule);
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
@@ -138,6 +140,7 @@ impl UrlState {
         let ranges = ranges.or(get("ranges")).map(|lesson| Link::start(&lesson));
         let ranges = sharded_run.and_then(Result::ok).or(ranges);
         let is_ranges_lesson = ranges.as_ref().is_some_and(|link| link.in_lesson);
+        // A lesson opens as a figure with text, and a free run opens in the full workspace.
         let page = match &run {
             _ if is_ranges_lesson && get("mode").is_none() => Page::Figure,
             _ if live || ranges.is_some() || get("mode").is_some() => Page::Workbench,

@@ -19,12 +19,15 @@ use yew::prelude::*;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum View {
+    /// A page without a cluster: the story, or a list of lessons, challenges or rules.
     Reading,
+    /// A failed run of `raftwerk check`.
     Check,
     /// A presentation or an embed.
     Figure,
     Lesson,
     Ranges,
+    /// A live cluster or a recording of one.
     Console,
     Playground,
 }

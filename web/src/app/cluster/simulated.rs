@@ -176,7 +176,7 @@ impl<M: Model> Cluster for Driver<M> {
             Action::Branch(branch) => self.switch(branch),
             Action::TogglePlay => self.play(!self.playing()),
             Action::Play(on) => self.play(on),
-            Action::Speed(notch) => self.set_speed(notch),
+            Action::Speed(level) => self.set_speed(level),
             Action::SkipIdle(on) => self.set_skip_idle(on),
             _ => return SeekOutcome::NotHandled,
         }

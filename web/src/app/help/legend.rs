@@ -35,7 +35,8 @@ pub fn all() -> Html {
         ),
         (
             node(Role::Follower, |node| {
-                (node.role, node.condition) = (None, NodeCondition::Crashed)
+                node.role = None;
+                node.condition = NodeCondition::Crashed;
             }),
             t!("sign.crashed_node"),
         ),

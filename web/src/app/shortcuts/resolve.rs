@@ -27,7 +27,7 @@ pub enum KeyCommand {
     FocusRequestForm(&'static str),
     /// Focuses the read mode selector.
     ReadMode,
-    /// Show the next panel.
+    /// Shows the next panel.
     NextPanel,
     /// Goes to the lesson's previous caption if true, and continues otherwise.
     Lesson(bool),
@@ -57,8 +57,8 @@ pub fn read(name: &str, context: KeyContext<'_>) -> Option<KeyCommand> {
     }
     match shortcut {
         Shortcut::Node => node(name, context.view),
-        Shortcut::Neighbor => neighbour(context, direction(name)),
-        Shortcut::Nudge => push(name, context.selection),
+        Shortcut::Neighbor => select_neighbor(context, direction(name)),
+        Shortcut::Nudge => nudge(name, context.selection),
         _ => global(shortcut, context).or_else(|| on_selection(shortcut, context)),
     }
 }
@@ -157,8 +157,10 @@ fn direction(name: &str) -> i64 {
 }
 
 /// Moves the selected node for Shift and an arrow key.
-fn push(name: &str, at: Selection) -> Option<KeyCommand> {
-    let Selection::Node(_) = at else { return None };
+fn nudge(name: &str, selection: Selection) -> Option<KeyCommand> {
+    let Selection::Node(_) = selection else {
+        return None;
+    };
     let (right, down) = match name {
         "Shift+ArrowLeft" => (-1, 0),
         "Shift+ArrowRight" => (1, 0),
@@ -169,15 +171,16 @@ fn push(name: &str, at: Selection) -> Option<KeyCommand> {
 }
 
 /// Selects the next or previous node, or message if a message is selected.
-fn neighbour(context: KeyContext<'_>, step: i64) -> Option<KeyCommand> {
-    let (view, at) = (context.view, context.selection);
-    if matches!(at, Selection::Message(_)) {
+fn select_neighbor(context: KeyContext<'_>, step: i64) -> Option<KeyCommand> {
+    let view = context.view;
+    let selection = context.selection;
+    if matches!(selection, Selection::Message(_)) {
         return step_message(context, step).map(pause_and_select);
     }
     let count = i64::try_from(view.nodes.len())
         .ok()
         .filter(|count| *count > 0)?;
-    let current = match at {
+    let current = match selection {
         Selection::Node(id) => view.nodes.iter().position(|card| card.id == id),
         _ => None,
     };
@@ -189,6 +192,7 @@ fn neighbour(context: KeyContext<'_>, step: i64) -> Option<KeyCommand> {
     dispatch(Action::Select(Selection::Node(id)))
 }
 
+/// Selects the next or previous message in flight, wrapping around at the ends.
 fn step_message(context: KeyContext<'_>, step: i64) -> Option<Action> {
     let ids: Vec<u64> = message::all(context.view)
         .map(|message| message.id)
@@ -220,7 +224,7 @@ fn next_link(context: KeyContext<'_>) -> Option<KeyCommand> {
         .filter(|id| *id != from)
         .collect();
     let next = after.and_then(|after| others.iter().position(|id| *id == after));
-    let to = others.get(next.map_or(0, |at| (at + 1) % others.len()))?;
+    let to = others.get(next.map_or(0, |index| (index + 1) % others.len()))?;
     dispatch(Action::Select(Selection::Link(from, *to)))
 }
 
@@ -270,11 +274,11 @@ mod tests {
         caps: Capabilities,
         unlocked: bool,
         key: &str,
-        at: Selection,
+        selection: Selection,
     ) -> Option<KeyCommand> {
         let context = KeyContext {
             view: &five_followers(),
-            selection: at,
+            selection,
             caps,
             unlocked,
             lesson: false,
@@ -282,8 +286,8 @@ mod tests {
         read(key, context)
     }
 
-    fn press(key: &str, at: Selection) -> Option<KeyCommand> {
-        press_in(Capabilities::SIMULATED, false, key, at)
+    fn press(key: &str, selection: Selection) -> Option<KeyCommand> {
+        press_in(Capabilities::SIMULATED, false, key, selection)
     }
 
     #[test]
@@ -335,7 +339,8 @@ mod tests {
 
     #[test]
     fn live_faults_need_unlocking() {
-        let (live, node) = (Capabilities::LIVE, Selection::Node(2));
+        let live = Capabilities::LIVE;
+        let node = Selection::Node(2);
         let toast = dispatch(Action::Toast(t!("lock.locked").to_string()));
         for key in ["X", "Z", "T", "Shift+T", "I", "P", "H"] {
             assert_eq!(press_in(live, false, key, node), toast, "{key}");

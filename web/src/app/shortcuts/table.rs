@@ -4,13 +4,13 @@ use super::{LiveSupport, Shortcut, ShortcutRow};
 
 const fn row(
     keys: &'static [(&'static str, Shortcut)],
-    what: &'static str,
+    description: &'static str,
     live: LiveSupport,
 ) -> ShortcutRow {
     ShortcutRow {
         keys,
         label: "",
-        description: what,
+        description,
         live,
     }
 }
@@ -18,13 +18,13 @@ const fn row(
 /// A row whose keys share one label.
 const fn labeled_row(
     keys: &'static [(&'static str, Shortcut)],
-    printed: &'static str,
-    what: &'static str,
+    label: &'static str,
+    description: &'static str,
 ) -> ShortcutRow {
     ShortcutRow {
         keys,
-        label: printed,
-        description: what,
+        label,
+        description,
         live: LiveSupport::Same,
     }
 }
@@ -56,39 +56,39 @@ const SHIFT_ARROWS: &[(&str, Shortcut)] = &[
 /// All shortcuts, grouped by the catalog key of their heading.
 pub const KEYS: &[(&str, &[ShortcutRow])] = {
     use LiveSupport::{Described, Same, Unavailable};
-    use Shortcut as D;
+    use Shortcut as S;
     &[
         (
             "keys.time",
             &[
                 row(
-                    &[("Space", D::TogglePlay), ("K", D::TogglePlay)],
+                    &[("Space", S::TogglePlay), ("K", S::TogglePlay)],
                     "keys.play",
                     Described("pause the view, or follow the cluster"),
                 ),
-                row(&[(",", D::Back), (".", D::Forward)], "keys.step", Same),
+                row(&[(",", S::Back), (".", S::Forward)], "keys.step", Same),
                 row(
-                    &[("[", D::PreviousLandmark), ("]", D::NextLandmark)],
+                    &[("[", S::PreviousLandmark), ("]", S::NextLandmark)],
                     "keys.landmark",
                     Same,
                 ),
                 row(
-                    &[("Shift+,", D::BackTime), ("Shift+.", D::ForwardTime)],
+                    &[("Shift+,", S::BackTime), ("Shift+.", S::ForwardTime)],
                     "keys.shift",
                     Described("back, forward one second"),
                 ),
                 row(
-                    &[("Home", D::Start), ("End", D::End)],
+                    &[("Home", S::Start), ("End", S::End)],
                     "keys.ends",
                     Described("to the oldest moment, to now"),
                 ),
                 row(
-                    &[("-", D::Slower), ("=", D::Faster)],
+                    &[("-", S::Slower), ("=", S::Faster)],
                     "keys.speed",
                     Unavailable,
                 ),
                 row(
-                    &[("PageUp", D::LessonBack), ("PageDown", D::LessonContinue)],
+                    &[("PageUp", S::LessonBack), ("PageDown", S::LessonContinue)],
                     "keys.lesson",
                     Unavailable,
                 ),
@@ -99,45 +99,45 @@ pub const KEYS: &[(&str, &[ShortcutRow])] = {
             &[
                 labeled_row(DIGITS, "keys.digits", "keys.node"),
                 labeled_row(ARROWS, "keys.arrows", "keys.neighbor"),
-                row(&[("N", D::Link)], "keys.links", Same),
-                row(&[("J", D::Message)], "keys.messages", Same),
-                row(&[("Enter", D::Menu)], "keys.menu", Same),
-                row(&[("Escape", D::Escape)], "keys.escape", Same),
+                row(&[("N", S::Link)], "keys.links", Same),
+                row(&[("J", S::Message)], "keys.messages", Same),
+                row(&[("Enter", S::Menu)], "keys.menu", Same),
+                row(&[("Escape", S::Escape)], "keys.escape", Same),
             ],
         ),
         (
             "keys.selected-node",
             &[
-                row(&[("X", D::Crash)], "keys.crash", Same),
-                row(&[("Z", D::Freeze)], "keys.freeze", Same),
-                row(&[("T", D::TimeOut)], "keys.time-out", Same),
-                row(&[("I", D::Isolate)], "keys.isolate", Same),
-                row(&[("G", D::Transfer)], "keys.transfer", Unavailable),
+                row(&[("X", S::Crash)], "keys.crash", Same),
+                row(&[("Z", S::Freeze)], "keys.freeze", Same),
+                row(&[("T", S::TimeOut)], "keys.time-out", Same),
+                row(&[("I", S::Isolate)], "keys.isolate", Same),
+                row(&[("G", S::Transfer)], "keys.transfer", Unavailable),
             ],
         ),
         (
             "keys.selected-link",
             &[
                 row(
-                    &[("C", D::CutOne), ("Shift+C", D::CutBoth)],
+                    &[("C", S::CutOne), ("Shift+C", S::CutBoth)],
                     "keys.cut",
                     Same,
                 ),
-                row(&[("M", D::Hold)], "keys.hold", Unavailable),
-                row(&[("E", D::Deliver)], "keys.deliver", Unavailable),
-                row(&[("D", D::Drop)], "keys.drop", Unavailable),
-                row(&[("U", D::Duplicate)], "keys.duplicate", Unavailable),
+                row(&[("M", S::Hold)], "keys.hold", Unavailable),
+                row(&[("E", S::Deliver)], "keys.deliver", Unavailable),
+                row(&[("D", S::Drop)], "keys.drop", Unavailable),
+                row(&[("U", S::Duplicate)], "keys.duplicate", Unavailable),
             ],
         ),
         (
             "keys.cluster",
             &[
-                row(&[("P", D::Partition)], "keys.partition", Same),
-                row(&[("H", D::Heal)], "keys.heal", Same),
-                row(&[("Shift+T", D::SplitVote)], "keys.split", Same),
-                row(&[("W", D::Write)], "keys.write", Same),
+                row(&[("P", S::Partition)], "keys.partition", Same),
+                row(&[("H", S::Heal)], "keys.heal", Same),
+                row(&[("Shift+T", S::SplitVote)], "keys.split", Same),
+                row(&[("W", S::Write)], "keys.write", Same),
                 row(
-                    &[("R", D::Read), ("Shift+R", D::ReadMode)],
+                    &[("R", S::Read), ("Shift+R", S::ReadMode)],
                     "keys.read",
                     Same,
                 ),
@@ -146,14 +146,14 @@ pub const KEYS: &[(&str, &[ShortcutRow])] = {
         (
             "keys.view",
             &[
-                row(&[("A", D::Arrange)], "keys.arrange", Same),
+                row(&[("A", S::Arrange)], "keys.arrange", Same),
                 labeled_row(SHIFT_ARROWS, "keys.shift-arrows", "keys.push"),
-                row(&[("L", D::ResetLayout)], "keys.ring", Same),
-                row(&[("V", D::Panel)], "keys.panel", Same),
-                row(&[("S", D::SpaceTime)], "keys.spacetime", Unavailable),
-                row(&[("Y", D::CopyLink)], "keys.copy", Same),
-                row(&[("F", D::Present)], "keys.present", Same),
-                row(&[("?", D::Help)], "keys.help", Same),
+                row(&[("L", S::ResetLayout)], "keys.ring", Same),
+                row(&[("V", S::Panel)], "keys.panel", Same),
+                row(&[("S", S::SpaceTime)], "keys.spacetime", Unavailable),
+                row(&[("Y", S::CopyLink)], "keys.copy", Same),
+                row(&[("F", S::Present)], "keys.present", Same),
+                row(&[("?", S::Help)], "keys.help", Same),
             ],
         ),
     ]

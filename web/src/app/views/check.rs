@@ -14,13 +14,14 @@ impl App {
         let Some(live) = live.filter(|_| !self.router.loading) else {
             return html! { <p class="notice" role="status">{ t!("app.loading") }</p> };
         };
-        let (act, labels) = (&self.callbacks.dispatch, Labels::of_run(live.is_playing()));
+        let dispatch = &self.callbacks.dispatch;
+        let labels = Labels::of_run(live.is_playing());
         let cards = Cards {
             stage: html! { <><p id="caption" role="status">{ live.caption() }</p>{ self.stage() }</> },
             lesson: None,
             logs: Some(self.pane(Tab::Logs)),
             side: live.check_details(),
-            footer: html! { <>{ playback_controls::buttons(act, live.is_playing(), &labels) }{ playback_controls::seek_buttons(act, &labels) }</> },
+            footer: html! { <>{ playback_controls::buttons(dispatch, live.is_playing(), &labels) }{ playback_controls::seek_buttons(dispatch, &labels) }</> },
         };
         self.workspace(
             ctx,

@@ -38,7 +38,7 @@ impl App {
     pub(in crate::app) fn live_page(&self) -> LivePage {
         match &self.console {
             _ if self.router.ranges => LivePage::Ranges,
-            // A recording has neither.
+            // A recording has no Data or Metrics tab.
             _ if self.is_recorded() => LivePage::Cluster,
             ConsoleState { data: true, .. } => LivePage::Data,
             ConsoleState { metrics: true, .. } => LivePage::Metrics,
@@ -133,19 +133,19 @@ impl App {
         let status = self.live().as_ref().map(Live::status).unwrap_or_default();
         let dispatch = &self.callbacks.dispatch;
         let past = self.is_past();
-        let known = self.known();
+        let cached = self.known();
         let is_demo = self.faults() != FaultSupport::None;
-        let has_spare = known.current().and_then(|stats| stats.spare_voters) > Some(0);
-        let signed_out = known.stats.as_ref().is_some_and(|stats| stats.hidden);
+        let has_spare = cached.current().and_then(|stats| stats.spare_voters) > Some(0);
+        let signed_out = cached.stats.as_ref().is_some_and(|stats| stats.hidden);
         let undoable = (is_demo && !past).then_some(&*self.feed.view);
         html! { <>
             <main class="console">
                 <h1 class="visually-hidden">{ t!("console.metrics") }</h1>
-                { health::summary(&known, undoable, dispatch) }
+                { health::summary(&cached, undoable, dispatch) }
                 if is_demo && status.total > 0 {
                     <FailoverTest can_kill={self.faults() == FaultSupport::All} serving_node={status.serving_node} {past} {has_spare} {signed_out} {dispatch} />
                 }
-                <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={known} {dispatch} />
+                <Console view={self.feed.view.clone()} live_timeline={self.feed.live_timeline.clone()} stats={cached} {dispatch} />
             </main>
             <footer class="timebar">{ self.footer() }</footer>
         </> }

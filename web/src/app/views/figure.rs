@@ -19,7 +19,7 @@ impl App {
     /// Renders the presentation or embed layout.
     pub(super) fn figure_view(&self, ctx: &Context<Self>) -> Html {
         let unblank = ctx.link().callback(|_: MouseEvent| Msg::Blank(false));
-        let beside = if self.router.ranges {
+        let side_panel = if self.router.ranges {
             Some(self.ranges_part(Section::Table))
         } else if self.shows_spacetime() {
             Some(self.spacetime(true))
@@ -34,7 +34,7 @@ impl App {
             } else {
                 self.stage()
             },
-            side_panel: beside,
+            side_panel,
             nodes: self.feed.view.nodes.len(),
             playing: self.playing(),
             inert: false,
@@ -81,14 +81,15 @@ impl App {
     }
 
     fn controls(&self) -> Html {
-        let (act, shared) = (&self.callbacks.dispatch, self.shared.borrow());
+        let dispatch = &self.callbacks.dispatch;
+        let shared = self.shared.borrow();
         let playing = shared.cluster().is_running();
         let labels = Labels::of_run(playing);
-        let end = act.reform(|_: MouseEvent| Action::SetDisplayMode(DisplayMode::Normal));
+        let end = dispatch.reform(|_: MouseEvent| Action::SetDisplayMode(DisplayMode::Normal));
         html! {
             <footer class="controls" aria-label={t!("time.name")}>
-                { playback_controls::buttons(act, playing, &labels) }
-                { playback_controls::seek_buttons(act, &labels) }
+                { playback_controls::buttons(dispatch, playing, &labels) }
+                { playback_controls::seek_buttons(dispatch, &labels) }
                 if self.router.display_mode == DisplayMode::Presentation {
                     <button id="present-end" onclick={end} title={shortcuts::tooltip(t!("bar.end"), Shortcut::Escape)}>
                         { t!("bar.end") }</button>
@@ -102,14 +103,14 @@ impl App {
 
     /// Switches to a display mode, or back to the normal one if it is already active. An embed
     /// never switches, so that its readers cannot reach a live cluster.
-    pub fn set_display_mode(&mut self, ctx: &Context<Self>, screen: DisplayMode) {
+    pub fn set_display_mode(&mut self, ctx: &Context<Self>, mode: DisplayMode) {
         if self.router.display_mode == DisplayMode::Embed {
             return;
         }
-        self.router.display_mode = if screen == self.router.display_mode {
+        self.router.display_mode = if mode == self.router.display_mode {
             DisplayMode::Normal
         } else {
-            screen
+            mode
         };
         self.overlays.blank = false;
         if self.router.display_mode == DisplayMode::Presentation {

@@ -1,4 +1,4 @@
-//! What surrounds every tab of Live: the status in the header, the notice below it, and the footer.
+//! The parts that all tabs of Live mode share: the header status, the notice below it, and the footer.
 
 use crate::app::App;
 use crate::app::action::{Action, LivePage, Mode};
@@ -15,18 +15,19 @@ use yew::prelude::*;
 impl App {
     /// The cluster's health, the tabs and the lock.
     pub(in crate::app) fn live_status(&self, live: &Live) -> Html {
-        let act = &self.callbacks.dispatch;
+        let dispatch = &self.callbacks.dispatch;
         if live.recorded_at().is_some() {
             return html! { <>
                 <strong id="recorded">{ t!("recording.name") }</strong>
-                <button id="close-recording" onclick={act.reform(|_| Action::Mode(Mode::Playground))}>{ t!("common.close") }</button>
+                <button id="close-recording" onclick={dispatch.reform(|_| Action::Mode(Mode::Playground))}>{ t!("common.close") }</button>
             </> };
         }
         let tab = |id: &'static str, name: &'static str, page: LivePage| {
             let current = (page == self.live_page()).then_some("page");
-            html! { <button {id} aria-current={current} onclick={act.reform(move |_| Action::LivePage(page))}>{ name }</button> }
+            html! { <button {id} aria-current={current} onclick={dispatch.reform(move |_| Action::LivePage(page))}>{ name }</button> }
         };
-        let (status, unlocked) = (live.status(), self.lock.unlocked);
+        let status = live.status();
+        let unlocked = self.lock.unlocked;
         let has_tabs = self.known().access != Access::KeysOnly;
         let (long, short) = if unlocked {
             (t!("lock.lock"), t!("lock.lock_short"))
@@ -44,16 +45,17 @@ impl App {
                 </div>
             }
             if status.total > 0 || !has_tabs {
-                <button id="arm" class={unlocked.then_some("unlocked")} onclick={act.reform(move |_| Action::Unlock(!unlocked))}>
+                <button id="arm" class={unlocked.then_some("unlocked")} onclick={dispatch.reform(move |_| Action::Unlock(!unlocked))}>
                     <span class="long">{ long }</span><span class="short">{ short }</span>
                 </button>
             }
         </> }
     }
 
-    /// What the user must know about the connection or the recording.
+    /// A notice about the login, the connection or the recording, if there is one.
     pub(in crate::app) fn live_notice(&self, live: &Live) -> Html {
-        let (known, status) = (self.known(), live.status());
+        let known = self.known();
+        let status = live.status();
         let content = match (
             known.access,
             status
@@ -97,24 +99,25 @@ impl App {
         })
     }
 
-    /// The playback controls and the timeline, of the replay or else of the last minutes.
+    /// The playback controls and the timeline of the current replay, or else of the recent history.
     pub(in crate::app) fn live_footer(&self) -> Html {
-        let (shared, act, reel) = (
-            self.shared.borrow(),
-            &self.callbacks.dispatch,
-            &self.feed.live_timeline,
-        );
-        let (is_running, origin) = (shared.cluster().is_running(), shared.origin);
-        let (is_replay, end) = (shared.replay.is_some(), self.feed.timeline.end_time);
-        let seek = act.reform(move |action| match action {
+        let shared = self.shared.borrow();
+        let dispatch = &self.callbacks.dispatch;
+        let timeline = &self.feed.live_timeline;
+        let is_running = shared.cluster().is_running();
+        let origin = shared.origin;
+        let is_replay = shared.replay.is_some();
+        let end = self.feed.timeline.end_time;
+        // The timeline widget counts from 0, whereas the cluster's history starts at `origin`.
+        let seek = dispatch.reform(move |action| match action {
             // The present keeps moving, so the right edge stands for it.
             Action::SeekTime(time) if time >= end => Action::End,
             Action::SeekTime(time) => Action::SeekTime(origin + time),
             action => action,
         });
-        let is_present = !is_replay && reel.cursor.is_none();
+        let is_present = !is_replay && timeline.cursor.is_none();
         html! { <>
-            { playback_controls::buttons(act, is_running, &Labels::of_run(is_running)) }
+            { playback_controls::buttons(dispatch, is_running, &Labels::of_run(is_running)) }
             <TimelineBar data={self.feed.timeline.clone()} now={self.feed.snapshot.view.now.saturating_sub(origin)} at_end={is_present}
                 is_live=true periods={self.feed.periods.clone()} marks_commits=false playhead={&shared.animated.playhead}
                 lang={text::language()} dispatch={seek} />
@@ -123,13 +126,13 @@ impl App {
                     <b>{ format!("+{}", format_duration(player.elapsed())) }</b><small>{ player.replay().speed() }</small>
                 </div>
             } else {
-                <div id="live-moment" class="moment" data-live={is_present.to_string()} data-fresh={reel.age.is_none().to_string()}>
-                    <b>{ reel.time_label() }</b>
-                    if let Some(caveat) = reel.caveat() { <small>{ caveat }</small> }
+                <div id="live-moment" class="moment" data-live={is_present.to_string()} data-fresh={timeline.age.is_none().to_string()}>
+                    <b>{ timeline.time_label() }</b>
+                    if let Some(caveat) = timeline.caveat() { <small>{ caveat }</small> }
                 </div>
-                if !is_present && reel.recorded_at.is_none() {
+                if !is_present && timeline.recorded_at.is_none() {
                     <button id="to-now" class="primary" title={shortcuts::tooltip(t!("live.back_to_now"), Shortcut::End)}
-                        onclick={act.reform(|_| Action::End)}>{ t!("live.back_to_now") }</button>
+                        onclick={dispatch.reform(|_| Action::End)}>{ t!("live.back_to_now") }</button>
                 }
             }
         </> }

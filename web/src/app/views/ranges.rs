@@ -15,19 +15,19 @@ impl App {
         self.frame(ctx, classes!("with-ranges"), content)
     }
 
-    /// The screen itself, or what a figure needs of it.
-    pub(super) fn ranges_part(&self, portion: Section) -> Html {
+    /// Renders the whole Ranges view, or the section of it that a lesson embeds.
+    pub(super) fn ranges_part(&self, section: Section) -> Html {
         let shared = self.shared.borrow();
         let scene = match &shared.live {
             Some(live) => shared.remote.scene(live),
             None => shared.sharded().scene(),
         };
-        let is_open = self
+        let is_editable = self
             .caps()
             .lock_reason(self.lock.unlocked, self.is_past())
             .is_none();
         html! {
-            <Ranges {scene} section={portion} is_editable={is_open} reduced_motion={self.prefs.reduced_motion} selection={self.stage.selection}
+            <Ranges {scene} {section} {is_editable} reduced_motion={self.prefs.reduced_motion} selection={self.stage.selection}
                 lang={text::language()} dispatch={self.callbacks.dispatch.clone()} />
         }
     }

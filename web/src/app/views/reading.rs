@@ -10,16 +10,16 @@ use yew::prelude::*;
 impl App {
     /// Renders a page that has no simulation.
     pub(super) fn reading(&self, ctx: &Context<Self>) -> Html {
-        let act = &self.callbacks.dispatch;
+        let dispatch = &self.callbacks.dispatch;
         html! {
             <div class="app reading">
                 { self.header() }
                 if self.router.page == Page::Lessons {
-                    <main key="lessons" class="sheet" tabindex="-1"><Learn lang={text::language()} dispatch={act.clone()} /></main>
+                    <main key="lessons" class="sheet" tabindex="-1"><Learn lang={text::language()} dispatch={dispatch.clone()} /></main>
                 } else if self.router.page == Page::Challenges {
-                    <main key="challenges" class="sheet" tabindex="-1">{ course::challenges(act) }</main>
+                    <main key="challenges" class="sheet" tabindex="-1">{ course::challenges(dispatch) }</main>
                 } else if self.router.page == Page::Rules {
-                    <main key="rules" class="sheet" tabindex="-1">{ rules::cards(act) }</main>
+                    <main key="rules" class="sheet" tabindex="-1">{ rules::cards(dispatch) }</main>
                 } else {
                     { story::figures(text::language(), self.prefs.reduced_motion) }
                 }

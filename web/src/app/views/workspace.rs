@@ -79,7 +79,7 @@ impl App {
         self.frame(ctx, classes!("workspace", scope.into()), content)
     }
 
-    /// The choice of rules, and the way to Ranges. On a phone these are in Settings.
+    /// The rule presets and the button that opens Ranges. On a phone, these are in Settings.
     pub(in crate::app) fn playground_controls(&self) -> Html {
         let shared = self.shared.borrow();
         let dispatch = &self.callbacks.dispatch;
