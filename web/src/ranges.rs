@@ -252,28 +252,28 @@ impl RangesProps {
 
 /// The Ranges view.
 #[function_component]
-pub fn Ranges(board: &RangesProps) -> Html {
+pub fn Ranges(props: &RangesProps) -> Html {
     // The focused button may have been removed along with the stage.
-    use_effect_with(board.section, |portion| {
-        if *portion == Section::All {
+    use_effect_with(props.section, |section| {
+        if *section == Section::All {
             crate::app::focus("#ranges");
         }
     });
-    match board.section {
-        Section::Ring => html! { <div id="ranges" class="ranges">{ board.ring() }</div> },
-        Section::Table => html! { <div class="ranges placed">{ board.table() }</div> },
+    match props.section {
+        Section::Ring => html! { <div id="ranges" class="ranges">{ props.ring() }</div> },
+        Section::Table => html! { <div class="ranges placed">{ props.table() }</div> },
         Section::All => html! {
             <main id="ranges" class="ranges" tabindex="-1">
                 <div class="ring-card">
-                    <h2>{ board.scene.headline() }</h2>
+                    <h2>{ props.scene.headline() }</h2>
                     <p class="soft">{ t!("ranges.headline-detail") }</p>
-                    { board.ring() }
+                    { props.ring() }
                 </div>
                 <section>
-                    { board.actions() }{ board.table() }
-                    { board.forms() }{ board.nodes() }
+                    { props.actions() }{ props.table() }
+                    { props.forms() }{ props.nodes() }
                 </section>
-                { board.decisions() }
+                { props.decisions() }
             </main>
         },
     }

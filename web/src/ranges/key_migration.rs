@@ -30,25 +30,29 @@ pub fn split_main(new: &str, from: &str, to: &str) -> Event {
 
 /// Merges a range into an adjacent one.
 pub fn merge(name: &str, into: &str) -> Event {
-    let (name, into) = (name.into(), into.into());
+    let name = name.into();
+    let into = into.into();
     Event::Change(RangeChange::Merge { name, into })
 }
 
 impl Scene {
     /// The key migration, while it is copying keys.
     pub(super) fn copying(&self) -> Option<&KeyMigration> {
-        let state = self.view.map.migration.as_deref();
-        state.filter(|state| state.phase == MigrationPhase::Copying)
+        let migration = self.view.map.migration.as_deref();
+        migration.filter(|migration| migration.phase == MigrationPhase::Copying)
     }
 
     /// The ranges to draw on the ring. A new range appears as soon as keys are being copied to it.
     pub(super) fn ranges_on_ring(&self) -> Vec<KeyRange> {
         let mut map = self.view.map.clone();
+        // Preview the ownership switch on a copy of the map, if the migration creates a new range.
         let switch = MigrationEvent::Switch {
             keys: 0,
             revision: 0,
         };
-        if self.copying().is_some_and(|state| state.spare.is_some())
+        if self
+            .copying()
+            .is_some_and(|migration| migration.spare.is_some())
             && let Some(decision) = map.migration_decision(switch)
         {
             map.apply(&decision);
@@ -65,13 +69,15 @@ impl RangesProps {
     /// A range's Split, Merge and Remove buttons. Merge targets the preceding range, or else the
     /// following one.
     pub(super) fn range_buttons(&self, range: &KeyRange) -> Option<Html> {
-        let (map, name) = (&self.scene.view.map, &range.name);
+        let map = &self.scene.view.map;
+        let name = &range.name;
         // A range that is not in the map yet exists only as the target of the current migration.
         map.named(name).filter(|_| self.allows_changes())?;
         let is_adjacent =
             |first: &KeyRange, next: &KeyRange| !first.to.is_empty() && first.to == next.from;
         let mut others = map.ranges.iter();
         let neighbor = others.find(|other| is_adjacent(other, range) || is_adjacent(range, other));
+        // Name the new range after this one, with a unique numeric suffix.
         let stem = name.split('-').next()?;
         let new = format!("{stem}-{}", map.migration_count + 2);
         let remove = Event::Change(RangeChange::Remove { name: name.clone() });
@@ -87,18 +93,19 @@ impl RangesProps {
     /// The progress bar of the current key migration.
     pub(super) fn migration_progress(&self) -> Option<Html> {
         let map = &self.scene.view.map;
-        let state = map.migration.as_ref()?;
-        let phase_label = match state.phase {
+        let migration = map.migration.as_ref()?;
+        let phase_label = match migration.phase {
             MigrationPhase::Copying => t!("ranges.copying"),
             MigrationPhase::Switched => t!("ranges.finishing"),
             MigrationPhase::Aborting => t!("ranges.aborting"),
         };
-        let (source, target) = (map.name_of(state.source), map.name_of(state.target));
+        let source = map.name_of(migration.source);
+        let target = map.name_of(migration.target);
         Some(html! {
             <p id="hand-over" class="changes">
                 { format!("{phase_label}: {source} \u{2192} {target}") }
-                <progress aria-label={phase_label} max={state.keys.max(1).to_string()} value={state.copied.to_string()} />
-                if self.allows_changes() && state.phase == MigrationPhase::Copying {
+                <progress aria-label={phase_label} max={migration.keys.max(1).to_string()} value={migration.copied.to_string()} />
+                if self.allows_changes() && migration.phase == MigrationPhase::Copying {
                     { self.change("Abort", t!("ranges.abort"), Event::Change(RangeChange::Abort {})) }
                 }
             </p>

@@ -57,14 +57,14 @@ impl Link {
 
     /// A link to the current position of a run.
     #[must_use]
-    pub fn to(history: &History<State>, teaches: bool) -> Link {
+    pub fn to(history: &History<State>, in_lesson: bool) -> Link {
         let lesson = history.world().lesson.map_or("", |lesson| lesson.id);
         let run = Some(history.recording_with(Origin {
             lesson: lesson.to_string(),
-            guided: teaches,
+            guided: in_lesson,
         }));
         Link {
-            in_lesson: teaches,
+            in_lesson,
             run,
             ..Link::start(lesson)
         }
@@ -129,7 +129,7 @@ impl Link {
                 Err(t!("ranges.unsupported-run").to_string())
             }
             Ok(run) => Link::validated(run, false),
-            Err(why) => Err(t!("ranges.malformed-file", why)),
+            Err(err) => Err(t!("ranges.malformed-file", why = err)),
         })
     }
 

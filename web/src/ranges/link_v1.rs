@@ -18,7 +18,7 @@ const MAX_DELAY: u64 = 120;
 pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
     let mut lines = text.split('\n');
     let header: Vec<&str> = lines.next()?.split('\t').collect();
-    let ["1", lesson, teaches, position, end, _hash] = header[..] else {
+    let ["1", lesson, guided, position, end, _hash] = header[..] else {
         return None;
     };
     let mut position = number(position)?;
@@ -36,6 +36,7 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
         return None;
     }
 
+    // Replay the actions in order. `shift` is the total delay so far, which moves all later ticks.
     let mut history = History::starting_at(State::new(lesson_named(lesson)));
     let mut shift = 0;
     for (tick, action) in actions {
@@ -50,7 +51,7 @@ pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
     }
     let mut recording = history.recording_with(Origin {
         lesson: lesson.to_string(),
-        guided: teaches == "1",
+        guided: guided == "1",
     });
     recording.branches[0].end = end + shift;
     recording.position.event = Some(position);
@@ -135,8 +136,8 @@ mod tests {
             "x\t9",
         ];
         let mut text = "1\t\t0\t340\t340\t0".to_string();
-        for (at, action) in actions.iter().enumerate() {
-            text += &format!("\n{}\t{action}", 20 * at);
+        for (index, action) in actions.iter().enumerate() {
+            text += &format!("\n{}\t{action}", 20 * index);
         }
         let driver = open(&text);
         let recorded = driver.link().run.unwrap().branches.remove(0).actions;
@@ -157,6 +158,7 @@ mod tests {
 
     #[test]
     fn an_early_split_waits_for_the_migration_before_it() {
+        // The second split comes at tick 12, while the first is still migrating keys.
         let driver = open("1\t\t0\t200\t200\t0\n0\tp\tcarts\tc\tgoods\n12\tp\titems\tk\tkits");
         assert!(driver.history().position() > 200);
         let map = driver.state().cluster.map();

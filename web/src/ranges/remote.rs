@@ -1,5 +1,5 @@
-//! The ranges of a live cluster: asks for them again and again, and for changes. The answers of the last
-//! ten minutes are kept, so that the timeline of Live also moves this screen.
+//! Polls and changes a live cluster's ranges. The last ten minutes of responses are kept, so that the
+//! Ranges view can follow the timeline into the past.
 
 use super::Scene;
 use super::state::{REACHES_LEADER_AGE, REPLICATION_TICKS, Write, animate_migration};
@@ -18,30 +18,31 @@ use std::rc::Rc;
 use wasm_bindgen_futures::spawn_local;
 use yew::Callback;
 
-/// Between an answer and the next request (milliseconds).
-const PAUSE: f64 = 400.0;
-/// One answer is kept for each second, and it stands for at most so long (microseconds).
+/// The delay between a response and the next request.
+const POLL_DELAY_MS: f64 = 400.0;
+/// The history keeps one response per second (microseconds).
 const SECOND: u64 = 1_000_000;
-const STALE: u64 = 3 * SECOND;
-const MOST_KEPT: usize = 600;
-/// Writes move on this often (milliseconds), and so many are drawn at once.
-const BEAT: u32 = 125;
-const MOST_WRITES: usize = 6;
-const NOT_SEEN: &str =
+/// How long a response remains valid for times after it (microseconds).
+const MAX_RESPONSE_AGE: u64 = 3 * SECOND;
+const MAX_HISTORY_LEN: usize = 600;
+/// The interval at which write animations advance.
+const ANIMATION_TICK_MS: u32 = 125;
+const MAX_ANIMATED_WRITES: usize = 6;
+const NO_DATA_MESSAGE: &str =
     "No data for this moment: range history is recorded only while this view is open.";
 
 #[derive(Default)]
 struct Responses {
-    /// With their moments on the clock of Live, oldest first.
+    /// Responses and their times on the timeline clock, oldest first.
     history: VecDeque<(u64, Rc<RangesView>)>,
-    /// Why the last one is old or missing; empty if it is not.
-    problem: String,
-    is_new: bool,
-    /// When to ask again, and when the writes move on.
-    due: f64,
+    /// The error of the last poll. Empty if it succeeded.
+    poll_error: String,
+    needs_redraw: bool,
+    /// When to poll next, in milliseconds since page load. Infinite while a request is in flight.
+    next_poll: f64,
     next_animation: f64,
     writes: Vec<Write>,
-    /// Those of the range that is on the stage.
+    /// The replicas of the range that the stage shows.
     replicas: Replicas,
 }
 
@@ -49,108 +50,122 @@ struct Responses {
 pub struct Remote(Rc<RefCell<Responses>>);
 
 impl Remote {
-    /// What there is to see at the moment that Live shows.
+    /// The scene at the time being viewed.
     #[must_use]
     pub fn scene(&self, live: &Live) -> Scene {
-        let (answers, now, follows) = (self.0.borrow(), live.now(), live.is_following());
-        let fits = |(at, _): &&(u64, _)| follows || (*at..at + STALE).contains(&now);
-        let view = answers
+        let responses = self.0.borrow();
+        let now = live.now();
+        let is_following = live.is_following();
+        let covers_now =
+            |(at, _): &&(u64, _)| is_following || (*at..at + MAX_RESPONSE_AGE).contains(&now);
+        let view = responses
             .history
             .iter()
-            .rfind(fits)
+            .rfind(covers_now)
             .map(|(_, view)| view.clone());
         let status = match view {
-            _ if follows => &answers.problem,
+            _ if is_following => &responses.poll_error,
             Some(_) => "",
-            None => NOT_SEEN,
+            None => NO_DATA_MESSAGE,
         };
         let view = view.unwrap_or_default();
-        let known = stats::poll(live);
-        let measured = known
+        // Metrics have no history, so they are shown only for the present.
+        let cached = stats::poll(live);
+        let measured = cached
             .stats
             .as_ref()
-            .filter(|_| follows && known.too_old().is_none());
-        let unknown = view.nodes.iter().map(|it| (it.id, NodeCondition::Unknown));
+            .filter(|_| is_following && cached.too_old().is_none());
+        let unknown = view
+            .nodes
+            .iter()
+            .map(|node| (node.id, NodeCondition::Unknown));
         Scene {
             nodes: unknown.collect(),
             view,
-            writes: if follows {
-                answers.writes.clone()
+            writes: if is_following {
+                responses.writes.clone()
             } else {
                 Vec::new()
             },
-            tick_ms: BEAT,
+            tick_ms: ANIMATION_TICK_MS,
             status: status.to_string(),
             is_live: true,
-            stats: measured.map_or_else(Vec::new, |all| all.ranges.clone()),
+            stats: measured.map_or_else(Vec::new, |metrics| metrics.ranges.clone()),
             ..Scene::default()
         }
     }
 
-    /// The nodes of the replicas of a range, as far as the answers have shown them.
+    /// The replica-to-node mapping of a range, from the responses so far.
     #[must_use]
     pub fn replicas(&self, range: Option<String>) -> Replicas {
         let Responses {
-            history: kept,
+            history: snapshots,
             replicas,
             ..
         } = &mut *self.0.borrow_mut();
         if replicas.range() != range.as_deref() {
             *replicas = range.as_deref().map(Replicas::of).unwrap_or_default();
-            kept.iter().for_each(|(_, view)| replicas.learn(&view.map));
+            snapshots
+                .iter()
+                .for_each(|(_, view)| replicas.learn(&view.map));
         }
-        let nodes = kept.back().map_or(&[][..], |(_, view)| &view.nodes);
+        let nodes = snapshots.back().map_or(&[][..], |(_, view)| &view.nodes);
         let answering = nodes.iter().filter(|node| node.health.is_alive());
         replicas.reachable = answering.map(|node| node.id).collect();
         replicas.clone()
     }
 
-    /// Asks if it is time. Returns whether there is something new to draw.
+    /// Polls and advances the animations when they are due. Returns whether a redraw is needed.
     pub fn frame(&self, live: &Live) -> bool {
-        let (mut answers, shared, live) = (self.0.borrow_mut(), self.0.clone(), live.clone());
+        let mut responses = self.0.borrow_mut();
+        let shared = self.0.clone();
+        let live = live.clone();
         let now = real_now();
-        if answers.due <= now {
-            answers.due = f64::INFINITY;
+        if responses.next_poll <= now {
+            responses.next_poll = f64::INFINITY;
             spawn_local(async move {
-                let view = ask("GET", None).await.and_then(|body| {
+                let view = request_ranges("GET", None).await.and_then(|body| {
                     serde_json::from_str(&body).map_err(|_| "reload the page".to_string())
                 });
-                let answers = &mut *shared.borrow_mut();
-                (answers.is_new, answers.due) = (true, real_now() + PAUSE);
+                let responses = &mut *shared.borrow_mut();
+                responses.needs_redraw = true;
+                responses.next_poll = real_now() + POLL_DELAY_MS;
                 match view {
-                    Ok(view) => answers.keep(live.latest_time(), view),
-                    Err(why) => answers.problem = format!("Could not load the ranges: {why}"),
+                    Ok(view) => responses.record(live.latest_time(), view),
+                    Err(err) => responses.poll_error = format!("Could not load the ranges: {err}"),
                 }
             });
         }
-        if answers.next_animation <= now && !answers.writes.is_empty() {
-            (answers.is_new, answers.next_animation) = (true, now + f64::from(BEAT));
-            answers.writes.retain_mut(|write| {
+        if responses.next_animation <= now && !responses.writes.is_empty() {
+            responses.needs_redraw = true;
+            responses.next_animation = now + f64::from(ANIMATION_TICK_MS);
+            responses.writes.retain_mut(|write| {
                 write.age += 1;
                 write.acked_at = (write.age >= REACHES_LEADER_AGE).then_some(REACHES_LEADER_AGE);
                 write.age < REACHES_LEADER_AGE + REPLICATION_TICKS
             });
         }
-        std::mem::take(&mut answers.is_new)
+        std::mem::take(&mut responses.needs_redraw)
     }
 }
 
 impl Responses {
-    fn keep(&mut self, now: u64, view: RangesView) {
-        self.problem.clear();
+    /// Adds a response to the history, and starts animations for the writes that it reveals.
+    fn record(&mut self, now: u64, view: RangesView) {
+        self.poll_error.clear();
         self.replicas.learn(&view.map);
         let last = self
             .history
             .back()
-            .filter(|(at, _)| now < at + STALE)
+            .filter(|(at, _)| now < at + MAX_RESPONSE_AGE)
             .cloned();
         // A range whose revision has grown was written to.
         for range in &view.map.ranges {
             let revision = |view: &RangesView| Some(view.report(range.group)?.revision);
             let before = last.as_ref().and_then(|(_, last)| revision(last));
             let is_drawn = self.writes.iter().any(|write| write.key == range.from);
-            let has_room = !is_drawn && self.writes.len() < MOST_WRITES;
-            if has_room && before.is_some() && revision(&view) > before {
+            let can_animate = !is_drawn && self.writes.len() < MAX_ANIMATED_WRITES;
+            if can_animate && before.is_some() && revision(&view) > before {
                 let key = range.from.clone();
                 self.writes.push(Write {
                     key,
@@ -161,26 +176,27 @@ impl Responses {
         if let Some(state) = &view.map.migration {
             animate_migration(&mut self.writes, &view.map, &state.from);
         }
+        // Keep only the newest response of each second.
         if last.is_some_and(|(at, _)| at / SECOND == now / SECOND) {
             self.history.pop_back();
-        } else if self.history.len() == MOST_KEPT {
+        } else if self.history.len() == MAX_HISTORY_LEN {
             self.history.pop_front();
         }
         self.history.push_back((now, Rc::new(view)));
     }
 }
 
-/// Asks for a change; a refusal becomes a toast.
-pub fn change(change: &RangeChange, act: Callback<Action>) {
+/// Requests a change to the ranges. An error is shown as a toast.
+pub fn change(change: &RangeChange, dispatch: Callback<Action>) {
     let body = serde_json::to_string(change).ok();
     spawn_local(async move {
-        if let Err(why) = ask("POST", body).await {
-            act.emit(Action::Toast(why));
+        if let Err(err) = request_ranges("POST", body).await {
+            dispatch.emit(Action::Toast(err));
         }
     });
 }
 
-async fn ask(method: &'static str, body: Option<String>) -> Result<String, String> {
+async fn request_ranges(method: &'static str, body: Option<String>) -> Result<String, String> {
     let path = RANGES.to_string();
     let reply = send(&Request { method, path, body }).await?;
     match reply.status {

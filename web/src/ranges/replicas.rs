@@ -1,10 +1,10 @@
-//! `S3` is node 3, also while the Raft of one range is shown.
+//! Translates replica IDs to node IDs, so that `S3` means node 3 even when a range's Raft group is shown.
 //!
-//! A range numbers its replicas by itself, and a replica that moves gets a new number. Simulator and
-//! server report in those numbers. The app turns them into the numbers of their nodes when it takes a
-//! picture, an event or a timeline from its source, and turns them back in what a person does. So no
-//! part of the page that draws knows about replicas. `ids` says where the numbers are. Text is rendered again from
-//! structured values, never parsed, so text that has none (from a 0.4.0 node) keeps its replica numbers.
+//! Each range numbers its own replicas, and a replica that moves gets a new ID. The simulator and server
+//! report replica IDs. The app translates views, events and timelines to node IDs as it receives them,
+//! and translates user actions back, so rendering code never sees replica IDs. `ids` locates the IDs in
+//! each type. Text is rendered again from structured values and never parsed, so plain text from a 0.4.0
+//! node keeps its replica IDs.
 
 mod ids;
 
@@ -19,24 +19,24 @@ use raftwerk_wire::view::{ClusterView, EntryView, EventView, NodeCard, NodeCondi
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-/// Most replicas whose nodes are remembered, and the highest node that a link may name.
-const MOST: usize = 64;
+/// The maximum number of replicas whose nodes are remembered.
+const MAX_REPLICAS: usize = 64;
 /// How long the streams of a live range may take to open (microseconds).
-const OPENING: u64 = 15_000_000;
+const STREAM_OPEN_TIMEOUT: u64 = 15_000_000;
 
 thread_local! {
-    static SHOWN: RefCell<Rc<Replicas>> = RefCell::default();
-    /// The highest replica in the last picture. A node may hold a later one in the future.
-    static NEWEST: Cell<u64> = const { Cell::new(u64::MAX) };
+    static CURRENT: RefCell<Rc<Replicas>> = RefCell::default();
+    /// The highest replica ID in the last view. Higher IDs were created after the time being viewed.
+    static NEWEST_REPLICA: Cell<u64> = const { Cell::new(u64::MAX) };
 }
 
-/// The nodes of the replicas of one range. The default is `main`, whose replicas are the nodes.
+/// Maps one range's replicas to their nodes. The default is `main`, whose replica IDs are node IDs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replicas {
     range: Option<String>,
-    /// By their numbers.
+    /// Sorted by replica ID.
     known: Vec<Replica>,
-    /// The nodes of a live cluster that the others hear.
+    /// The nodes of a live cluster that their peers can reach.
     pub reachable: Vec<u64>,
 }
 
@@ -44,25 +44,25 @@ pub struct Replicas {
 struct Replica {
     id: u64,
     node: u64,
-    /// It has moved away since.
+    /// Whether the replica has been removed from its node.
     is_retired: bool,
 }
 
-/// Those of the group that the app shows.
+/// The mapping for the Raft group that the app shows.
 #[must_use]
 pub fn current_replicas() -> Rc<Replicas> {
-    SHOWN.with_borrow(Rc::clone)
+    CURRENT.with_borrow(Rc::clone)
 }
 
-/// The app shows this group from now on.
+/// Sets the mapping that [`current_replicas`] returns.
 pub fn show(replicas: &Replicas) {
     if *current_replicas() != *replicas {
-        SHOWN.set(Rc::new(replicas.clone()));
+        CURRENT.set(Rc::new(replicas.clone()));
     }
 }
 
 impl Replicas {
-    /// Of this range, before any is known.
+    /// An empty mapping for the named range.
     #[must_use]
     pub fn of(range: &str) -> Replicas {
         Replicas {
@@ -71,13 +71,13 @@ impl Replicas {
         }
     }
 
-    /// The name of the range; `None`: `main`.
+    /// The range's name, or `None` for `main`.
     #[must_use]
     pub fn range(&self) -> Option<&str> {
         self.range.as_deref()
     }
 
-    /// Notes where a map has them.
+    /// Records the new and retired replicas in a range map.
     pub fn learn(&mut self, map: &RangeMap) {
         let Some(range) = self.range().and_then(|name| map.named(name)) else {
             return;
@@ -94,10 +94,12 @@ impl Replicas {
         for replica in &mut self.known {
             replica.is_retired |= range.has_retired(replica.id);
         }
-        self.known.drain(..self.known.len().saturating_sub(MOST));
+        self.known
+            .drain(..self.known.len().saturating_sub(MAX_REPLICAS));
     }
 
-    /// As an address has them: `carts.-1.2.3.4` has its first replica moved from node 1 to node 4.
+    /// The URL form: the range's name, then each replica's node, with `-` if the replica is retired.
+    /// In `carts.-1.2.3.4`, the first replica has moved from node 1 to node 4.
     #[must_use]
     pub fn to_text(&self) -> Option<String> {
         let append = |text: String, replica: &Replica| {
@@ -107,12 +109,12 @@ impl Replicas {
         Some(self.known.iter().fold(self.range.clone()?, append))
     }
 
-    /// Reads that, for a run with so many replicas.
+    /// Parses the output of [`Replicas::to_text`]. Fails if it lists fewer than `count` replicas.
     #[must_use]
     pub fn parse(text: &str, count: u64) -> Option<Replicas> {
         let mut parts = text.split('.');
         let mut replicas = Replicas::of(parts.next().filter(|name| check_name(name).is_ok())?);
-        for (id, part) in (1..).zip(parts.take(MOST)) {
+        for (id, part) in (1..).zip(parts.take(MAX_REPLICAS)) {
             let node = part.trim_start_matches('-').parse().ok();
             replicas.known.push(Replica {
                 id,
@@ -127,7 +129,7 @@ impl Replicas {
         self.known.iter().find(|known| known.id == replica)
     }
 
-    /// The node of a replica; 0 if it was gone before the page saw it.
+    /// A replica's node, or 0 if the replica was removed before the UI saw it.
     #[must_use]
     pub fn node(&self, replica: u64) -> u64 {
         match self.range {
@@ -139,7 +141,7 @@ impl Replicas {
     /// The replica of a node at the moment shown; 0 if it has none.
     #[must_use]
     pub fn replica_on(&self, node: u64) -> u64 {
-        let is_there = |known: &&Replica| known.node == node && known.id <= NEWEST.get();
+        let is_there = |known: &&Replica| known.node == node && known.id <= NEWEST_REPLICA.get();
         match self.range {
             Some(_) => self
                 .known
@@ -150,17 +152,26 @@ impl Replicas {
         }
     }
 
-    /// The node of each replica that there has been up to the moment shown; `None` in `main`.
+    /// The node of each replica created up to the time being viewed, or `None` for `main`.
     #[must_use]
     pub fn lanes(&self) -> Option<Vec<u64>> {
-        let so_far = self.known.iter().filter(|known| known.id <= NEWEST.get());
+        let so_far = self
+            .known
+            .iter()
+            .filter(|known| known.id <= NEWEST_REPLICA.get());
         self.range()
             .map(|_| so_far.map(|known| known.node).collect())
     }
 
     /// Tells which node holds each replica, for text that has only replica numbers.
     fn key(&self) -> String {
-        let pair = |it: &Replica| t!("ranges.replica_on_node", replica = it.id, node = it.node);
+        let pair = |known: &Replica| {
+            t!(
+                "ranges.replica_on_node",
+                replica = known.id,
+                node = known.node
+            )
+        };
         let pairs = Vec::from_iter(self.known.iter().map(pair)).join(", ");
         t!("ranges.replica_key", pairs)
     }
@@ -209,47 +220,55 @@ impl Replicas {
         }
     }
 
-    /// A picture. A replica that has moved away is left out: its node has not crashed.
+    /// Translates a cluster view. Retired replicas are left out, so that their nodes do not look crashed.
     #[must_use]
     pub fn view(&self, mut view: Rc<ClusterView>) -> Rc<ClusterView> {
         if self.range.is_none() {
             return view;
         }
-        let picture = Rc::make_mut(&mut view);
-        NEWEST.set(picture.nodes.iter().map(|card| card.id).max().unwrap_or(0));
-        let states = picture.nodes.iter().filter_map(|card| card.view.as_ref());
+        let cluster = Rc::make_mut(&mut view);
+        NEWEST_REPLICA.set(cluster.nodes.iter().map(|card| card.id).max().unwrap_or(0));
+        let states = cluster.nodes.iter().filter_map(|card| card.view.as_ref());
         let newest = states.max_by_key(|state| (state.term, state.commit));
-        let stays = |card: &&NodeCard| {
-            let counts = |list: &Vec<u64>| list.contains(&card.id);
-            let is_member = newest.is_some_and(|it| counts(&it.voters) || counts(&it.outgoing));
+        // Show each node's newest replica, unless it is retired, stopped and no longer a voter.
+        let is_visible = |card: &&NodeCard| {
+            let is_listed = |list: &Vec<u64>| list.contains(&card.id);
+            let is_member =
+                newest.is_some_and(|state| is_listed(&state.voters) || is_listed(&state.outgoing));
             self.find(card.id).is_some_and(|known| {
                 let is_there =
                     !known.is_retired || is_member || card.condition == NodeCondition::Up;
                 is_there && self.replica_on(known.node) == card.id
             })
         };
-        let staying: Vec<u64> = picture.nodes.iter().filter(stays).map(|it| it.id).collect();
-        // A browser opens its streams one after another, which takes seconds on a busy machine. That is
-        // no lost contact, so a live range appears when each node that answers has been heard.
+        let visible: Vec<u64> = cluster
+            .nodes
+            .iter()
+            .filter(is_visible)
+            .map(|card| card.id)
+            .collect();
+        // A browser opens its streams one by one, which takes seconds on a busy machine. To avoid showing
+        // that as lost contact, a live range stays hidden until every reachable node has reported.
         let is_awaited = |card: &NodeCard| {
-            let is_expected = self.reachable.contains(&self.node(card.id)) && card.age < OPENING;
+            let is_expected =
+                self.reachable.contains(&self.node(card.id)) && card.age < STREAM_OPEN_TIMEOUT;
             is_expected && card.condition == NodeCondition::Unknown && card.view.is_none()
         };
-        let waits = picture.nodes.iter().any(is_awaited);
-        ids::retain_members(picture, if waits { &[] } else { &staying });
-        ids::rewrite_view(picture, self);
-        picture.nodes.sort_by_key(|card| card.id);
+        let is_loading = cluster.nodes.iter().any(is_awaited);
+        ids::retain_members(cluster, if is_loading { &[] } else { &visible });
+        ids::rewrite_view(cluster, self);
+        cluster.nodes.sort_by_key(|card| card.id);
         view
     }
 
-    /// An event.
+    /// Translates an event's replica IDs to node IDs.
     #[must_use]
     pub fn event(&self, mut event: EventView) -> EventView {
         ids::rewrite_event(&mut event.event, self);
         event
     }
 
-    /// Several.
+    /// Translates each event's replica IDs to node IDs.
     #[must_use]
     pub fn events(&self, events: Vec<EventView>) -> Vec<EventView> {
         events.into_iter().map(|event| self.event(event)).collect()
@@ -280,7 +299,7 @@ impl Replicas {
         timeline
     }
 
-    /// Its marks.
+    /// Translates the actions and descriptions of timeline marks to node IDs.
     #[must_use]
     pub fn marks(&self, marks: Vec<Landmark>) -> Vec<Landmark> {
         self.marks_in(marks, &[])
@@ -296,32 +315,33 @@ impl Replicas {
         marks
     }
 
-    /// The last minutes of a live range, with a lane for the last replica of each node.
+    /// Translates a live range's timeline, keeping only the lane of each node's newest replica.
     #[must_use]
-    pub fn live_timeline(&self, mut reel: LiveTimeline) -> LiveTimeline {
-        let strip = &mut reel.overview;
-        strip.lanes.retain_mut(|lane| {
+    pub fn live_timeline(&self, mut timeline: LiveTimeline) -> LiveTimeline {
+        let overview = &mut timeline.overview;
+        overview.lanes.retain_mut(|lane| {
             let replica = lane.node;
             lane.node = self.node(replica);
             self.replica_on(lane.node) == replica
         });
-        strip.lanes.sort_by_key(|lane| lane.node);
-        reel
+        overview.lanes.sort_by_key(|lane| lane.node);
+        timeline
     }
 
-    /// What a person does to nodes, as it is done to their replicas.
+    /// Translates a user action from node IDs to replica IDs.
     ///
     /// # Errors
-    /// One of them has none.
-    pub fn translate_action(&self, what: &SimAction) -> Result<SimAction, String> {
-        let mut what = what.clone();
-        let mut fits = !matches!(what, SimAction::Join(_));
-        for id in ids::node_ids_mut(&mut what) {
+    /// The action names a node that has no replica of this range.
+    pub fn translate_action(&self, action: &SimAction) -> Result<SimAction, String> {
+        let mut action = action.clone();
+        let mut has_replicas = !matches!(action, SimAction::Join(_));
+        for id in ids::node_ids_mut(&mut action) {
             *id = self.replica_on(*id);
-            fits &= *id > 0;
+            has_replicas &= *id > 0;
         }
-        let fits = fits || self.range.is_none();
-        fits.then_some(what)
+        let has_replicas = has_replicas || self.range.is_none();
+        has_replicas
+            .then_some(action)
             .ok_or_else(|| t!("stage.no_replica").to_string())
     }
 }
@@ -344,7 +364,7 @@ mod tests {
     use raftwerk_wire::explain::explain;
 
     /// Replicas 1 to 3 on nodes 7 to 9; the first moves to node 6.
-    fn moved() -> (History, Replicas) {
+    fn run_with_moved_replica() -> (History, Replicas) {
         let mut cluster = Cluster::playground(4, 1);
         let drain = raftwerk_wire::ranges::RangeChange::Drain { node: 1 };
         cluster.act_when_idle(vec![Event::Change(drain)]);
@@ -358,15 +378,19 @@ mod tests {
 
     #[test]
     fn every_sentence_names_the_nodes() {
-        let (history, replicas) = moved();
+        let (history, replicas) = run_with_moved_replica();
         let events = history.recent_events(usize::MAX >> 8);
         assert!(events.len() > 100, "{}", events.len());
-        let said = |event: &EventView| {
-            let words = explain(&event.event);
-            format!("{} {}", words.what, words.compared.unwrap_or_default())
+        let describe = |event: &EventView| {
+            let explanation = explain(&event.event);
+            format!(
+                "{} {}",
+                explanation.what,
+                explanation.compared.unwrap_or_default()
+            )
         };
         for event in events {
-            let text = said(&replicas.event(event));
+            let text = describe(&replicas.event(event));
             for replica in 1..=4 {
                 assert!(!text.contains(&format!("S{replica}")), "{text}");
             }
@@ -374,10 +398,10 @@ mod tests {
     }
 
     #[test]
-    fn no_picture_names_a_replica_and_one_that_has_moved_is_gone() {
-        let (mut history, replicas) = moved();
+    fn views_use_node_ids_and_omit_retired_replicas() {
+        let (mut history, replicas) = run_with_moved_replica();
         let shown = |history: &History| replicas.view(Rc::new(history.view(history.now())));
-        let ids = |view: &ClusterView| view.nodes.iter().map(|it| it.id).collect::<Vec<u64>>();
+        let ids = |view: &ClusterView| view.nodes.iter().map(|card| card.id).collect::<Vec<u64>>();
         assert_eq!(ids(&shown(&history)), [6, 8, 9]);
         assert_eq!(
             replicas.translate_action(&SimAction::Crash(6)),
@@ -423,11 +447,11 @@ mod tests {
 
     #[test]
     fn errors_and_marks_name_the_nodes() {
-        let (history, replicas) = moved();
+        let (history, replicas) = run_with_moved_replica();
         let err = raftwerk_sim::ActionError::NotRunning(1);
         assert_eq!(replicas.error_text(err.into()), "S7 is not running.");
         let marks = replicas.timeline(history.timeline()).marks;
-        let first = marks.iter().find(|it| it.kind == LandmarkKind::Leader);
+        let first = marks.iter().find(|mark| mark.kind == LandmarkKind::Leader);
         let text = first.unwrap().text.as_str();
         assert!(
             ["S7 leads", "S8 leads", "S9 leads"].contains(&text),

@@ -43,6 +43,7 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
     if ranges.is_empty() || !end.is_empty() {
         bounds.push((None, end, ""));
     }
+    // Size each arc by the number of letters that it covers, then normalize to one turn.
     let mut arcs = Vec::new();
     let mut total = 0.0;
     for (owner, first, end) in bounds {
@@ -59,13 +60,16 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
         });
     }
     for arc in &mut arcs {
-        (arc.from, arc.to) = (arc.from / total, arc.to / total);
+        arc.from /= total;
+        arc.to /= total;
     }
     arcs
 }
 
+/// Converts a radius and an angle in turns to SVG coordinates.
 pub fn polar_point(radius: f64, turn: f64) -> (f64, f64) {
-    let (sin, cos) = (f64::sin(turn * TAU), f64::cos(turn * TAU));
+    let sin = f64::sin(turn * TAU);
+    let cos = f64::cos(turn * TAU);
     (radius * sin, -radius * cos)
 }
 
@@ -92,6 +96,7 @@ pub fn ellipsize(text: &str, max_chars: usize) -> String {
 }
 
 impl Arc<'_> {
+    /// The angle of the letter at this index.
     fn turn(&self, letter: usize) -> f64 {
         self.from + (self.to - self.from) * (letter as f64 + 0.5) / self.letters.len() as f64
     }
@@ -102,16 +107,15 @@ impl Arc<'_> {
         Some(self.turn(letter))
     }
 
+    /// Draws the arc at `radius`, with a small gap at each end.
     fn path(&self, radius: f64, class: &str) -> Html {
         let gap = (0.25 / radius).min((self.to - self.from) / 4.0);
-        let ((x, y), (u, v)) = (
-            polar_point(radius, self.from + gap),
-            polar_point(radius, self.to - gap),
-        );
-        let large = u8::from(self.to - self.from - 2.0 * gap > 0.5);
+        let (start_x, start_y) = polar_point(radius, self.from + gap);
+        let (end_x, end_y) = polar_point(radius, self.to - gap);
+        let large_arc_flag = u8::from(self.to - self.from - 2.0 * gap > 0.5);
         html! {
             <path class={format!("arc {class}")}
-                d={format!("M{x:.2} {y:.2}A{radius:.2} {radius:.2} 0 {large} 1 {u:.2} {v:.2}")} />
+                d={format!("M{start_x:.2} {start_y:.2}A{radius:.2} {radius:.2} 0 {large_arc_flag} 1 {end_x:.2} {end_y:.2}")} />
         }
     }
 }
@@ -145,16 +149,16 @@ impl RangesProps {
     pub(super) fn ring(&self) -> Html {
         let ranges = &self.scene.ranges_on_ring();
         let arcs = arcs(ranges);
-        let mut parts: Vec<Html> = arcs.iter().map(|arc| self.owner(arc)).collect();
+        let mut parts: Vec<Html> = arcs.iter().map(|arc| self.render_owner(arc)).collect();
         parts.extend(letters(&arcs));
         parts.extend(ranges.iter().filter_map(|range| self.arrow(range)));
-        let holder = |(node, _): &(u64, _)| self.holder(*node, &arcs);
+        let render_node = |(node, _): &(u64, _)| self.render_node(*node, &arcs);
         let label = t!("ranges.diagram");
         html! {
             <div class="board">
                 <svg viewBox="-236 -236 472 472" role="img" aria-label={label}>
                     <g>{ for parts }</g>
-                    <g>{ for self.scene.nodes.iter().filter_map(holder) }</g>
+                    <g>{ for self.scene.nodes.iter().filter_map(render_node) }</g>
                     { self.animated_writes(&arcs) }
                 </svg>
             </div>
@@ -162,7 +166,7 @@ impl RangesProps {
     }
 
     /// Renders a group's arc on the outer ring, with its name.
-    fn owner(&self, arc: &Arc) -> Html {
+    fn render_owner(&self, arc: &Arc) -> Html {
         let name = owner_name(arc.owner);
         let max_chars = (((arc.to - arc.from) / CHAR_WIDTH) as usize).min(14);
         let max_chars = if arc.owner.is_none() && max_chars < name.len() {
@@ -198,12 +202,13 @@ impl RangesProps {
     }
 
     /// Renders a node with an arc for each replica that it hosts, and a crown if any of them leads.
-    fn holder(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
-        let ((x, y), radius) = (self.node_center(node)?, self.node_radius());
+    fn render_node(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
+        let (x, y) = self.node_center(node)?;
+        let radius = self.node_radius();
         let replica_arc = |arc: &Arc| {
-            let part = self.scene.replica_role(arc.owner, node)?;
+            let role = self.scene.replica_role(arc.owner, node)?;
             let color = self.scene.color(arc.owner);
-            Some(arc.path(radius, &format!("{} {color}", part.class())))
+            Some(arc.path(radius, &format!("{} {color}", role.class())))
         };
         let down = (!self.scene.is_reachable(node)).then_some("down");
         let selected = (self.selection == Selection::Node(node)).then_some("selected");
@@ -246,20 +251,27 @@ impl RangesProps {
 
     /// An arrow from a range's leaving replica to its arriving replica, if it has both.
     fn arrow(&self, range: &KeyRange) -> Option<Html> {
-        let (x, y) =
+        let (from_x, from_y) =
             self.node_center(range.replicas.iter().find(|replica| replica.leaving)?.node)?;
-        let (u, v) =
+        let (to_x, to_y) =
             self.node_center(range.replicas.iter().find(|replica| replica.arriving)?.node)?;
         // Curve through the center to avoid the other nodes.
-        let inner = 1.0 - (self.node_radius() + 12.0) / NODE_ORBIT_RADIUS;
-        let [x, y, u, v] = [x, y, u, v].map(|value| value * inner);
-        let barb = |side: f64| format!("{:.1} {:.1}", 0.85 * u + side * v, 0.85 * v - side * u);
+        let scale = 1.0 - (self.node_radius() + 12.0) / NODE_ORBIT_RADIUS;
+        let [from_x, from_y, to_x, to_y] = [from_x, from_y, to_x, to_y].map(|value| value * scale);
+        // The arrowhead's two ends lie slightly inward of the tip, one on each side.
+        let barb = |side: f64| {
+            format!(
+                "{:.1} {:.1}",
+                0.85 * to_x + side * to_y,
+                0.85 * to_y - side * to_x
+            )
+        };
         let left = barb(0.1);
         let right = barb(-0.1);
         Some(html! {
             <g class="move">
-                <path d={format!("M{x:.1} {y:.1}Q0 0 {u:.1} {v:.1}M{left}L{u:.1} {v:.1} {right}")} />
-                <text transform={format!("translate({:.1} {:.1})", (x + u) / 4.0, (y + v) / 4.0)}>
+                <path d={format!("M{from_x:.1} {from_y:.1}Q0 0 {to_x:.1} {to_y:.1}M{left}L{to_x:.1} {to_y:.1} {right}")} />
+                <text transform={format!("translate({:.1} {:.1})", (from_x + to_x) / 4.0, (from_y + to_y) / 4.0)}>
                     { ellipsize(&range.name, 10) }</text>
             </g>
         })

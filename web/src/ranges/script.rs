@@ -40,8 +40,8 @@ impl PartialEq for Lesson {
 
 impl Lesson {
     /// The action that a step asks the reader to perform.
-    pub fn task(&self, scene: usize, cluster: &Cluster) -> Option<Event> {
-        self.steps[scene].task.map(|task| task(cluster))
+    pub fn task(&self, step: usize, cluster: &Cluster) -> Option<Event> {
+        self.steps[step].task.map(|task| task(cluster))
     }
 }
 
@@ -166,12 +166,12 @@ mod tests {
             assert_eq!(lesson.steps.len(), claims.len());
             for pause in [0, 7, 33, 200] {
                 let mut run = Driver::of_link(&Link::start(lesson.id));
-                for (scene, claim) in claims.iter().enumerate() {
-                    assert_eq!(run.state().progress.step, scene, "{}", lesson.id);
+                for (step, claim) in claims.iter().enumerate() {
+                    assert_eq!(run.state().progress.step, step, "{}", lesson.id);
                     let actual = measure(&run);
-                    assert_eq!(actual[..4], claim[..4], "{} at {scene}", lesson.id);
-                    assert!(actual[4] >= claim[4], "{} at {scene}", lesson.id);
-                    let is_splitting = (lesson.id, scene) == ("partitioned-store", 6);
+                    assert_eq!(actual[..4], claim[..4], "{} at {step}", lesson.id);
+                    assert!(actual[4] >= claim[4], "{} at {step}", lesson.id);
+                    let is_splitting = (lesson.id, step) == ("partitioned-store", 6);
                     assert_eq!(run.scene().copying().is_some(), is_splitting);
 
                     (0..pause).for_each(|_| assert!(run.forward()));

@@ -144,23 +144,25 @@ impl State {
     /// Runs one tick, which begins with this action. The tick passes even if the action fails.
     pub fn advance(&mut self, action: Option<&Event>) -> Result<(), ActionError> {
         let lesson = self.lesson;
-        let scene = self.progress.step;
+        let step = self.progress.step;
         let mut outcome = Ok(());
         if let Some(action) = action {
+            // Any action other than the lesson's task takes the reader off the script.
             if self.task().as_ref() == Some(action) {
                 self.progress.completed_at = Some(self.tick);
             } else {
                 self.progress.detour_tick.get_or_insert(self.tick);
             }
             outcome = self.apply(action);
-        } else if lesson.is_none_or(|lesson| scene >= lesson.busy_from) {
+        } else if lesson.is_none_or(|lesson| step >= lesson.busy_from) {
             self.generate_load();
         }
         self.cluster.tick();
         self.rejection = self.cluster.take_rejection();
         self.tick += 1;
         self.update_writes();
-        let is_over = |since| match lesson.and_then(|lesson| lesson.task(scene, &self.cluster)) {
+        // The lesson moves to its next step once the effects of the completed task have played out.
+        let is_over = |since| match lesson.and_then(|lesson| lesson.task(step, &self.cluster)) {
             // Advance during the split, because the next step injects a fault into it.
             Some(Event::Change(RangeChange::Split { .. })) => self
                 .writes
@@ -173,7 +175,7 @@ impl State {
         };
         if self.progress.detour_tick.is_none() && self.progress.completed_at.is_some_and(is_over) {
             self.progress = Progress {
-                step: scene + 1,
+                step: step + 1,
                 started_at: self.tick,
                 ..Progress::default()
             };

@@ -16,8 +16,8 @@ impl RangesProps {
             html! { <th scope="col" {class}>{ format!("S{node}") }</th> }
         };
         let owners = scene.view.map.groups().map(Some).chain([None]);
-        let legend_entry = |part: ReplicaRole| {
-            html! { <span>{ replica(part, 0, None) }{ part.label() }</span> }
+        let legend_entry = |role: ReplicaRole| {
+            html! { <span>{ replica(role, 0, None) }{ role.label() }</span> }
         };
         html! {
             <div class="placement">
@@ -39,11 +39,11 @@ impl RangesProps {
         let scene = &self.scene;
         let name = owner_name(owner);
         let cell = |(node, _): &(u64, _)| {
-            let part = scene.replica_role(owner, *node);
+            let role = scene.replica_role(owner, *node);
             let class = (!scene.is_reachable(*node)).then_some("down");
             html! {
                 <td {class} data-on={node.to_string()}>
-                    if let Some(part) = part { { replica(part, scene.term(owner).unwrap_or(0), Some(part.label())) } }
+                    if let Some(role) = role { { replica(role, scene.term(owner).unwrap_or(0), Some(role.label())) } }
                 </td>
             }
         };
@@ -101,11 +101,11 @@ impl RangesProps {
     }
 }
 
-fn replica(part: ReplicaRole, term: u64, label: Option<&'static str>) -> Html {
-    let model = part.model(term);
+fn replica(role: ReplicaRole, term: u64, label: Option<&'static str>) -> Html {
+    let model = role.model(term);
     html! {
-        <svg class={classes!("replica", part.class())} viewBox="-12 -12 24 24" role="img" aria-label={label}>
-            <g class={node::class(&model)}>{ node::symbol(&model, if part == ReplicaRole::Leader { 12.0 } else { 10.0 }) }</g>
+        <svg class={classes!("replica", role.class())} viewBox="-12 -12 24 24" role="img" aria-label={label}>
+            <g class={node::class(&model)}>{ node::symbol(&model, if role == ReplicaRole::Leader { 12.0 } else { 10.0 }) }</g>
         </svg>
     }
 }

@@ -11,21 +11,21 @@ use raftwerk_wire::view::{ClusterView, NodeCard};
 use std::rc::Rc;
 
 impl State {
-    /// `pace` is the real duration of a tick in milliseconds, or 0 while paused.
-    pub fn scene(&self, pace: u32, is_over: bool) -> Scene {
+    /// The scene to draw. `tick_ms` is the real duration of a tick in milliseconds, or 0 while paused.
+    pub fn scene(&self, tick_ms: u32, is_over: bool) -> Scene {
         let cluster = &self.cluster;
         let mut view = cluster.view().clone();
         // The map records migration progress only periodically, so use the current counts.
-        if let Some((state, copying)) = view.map.migration.as_mut().zip(cluster.copying()) {
-            state.copied = copying.copied;
-            state.keys = copying.keys;
+        if let Some((migration, copying)) = view.map.migration.as_mut().zip(cluster.copying()) {
+            migration.copied = copying.copied;
+            migration.keys = copying.keys;
         }
         Scene {
             view: Rc::new(view),
             nodes: cluster.nodes().collect(),
             cut_off: self.cut_off.clone(),
             writes: self.writes.clone(),
-            tick_ms: pace,
+            tick_ms,
             status: self.status(is_over),
             ..Scene::default()
         }
@@ -75,7 +75,8 @@ impl State {
     pub fn lesson_view(&self) -> Option<LessonView> {
         let lesson = self.lesson?;
         let progress = self.progress;
-        let place = (progress.step + 1, lesson.steps.len());
+        let step_number = progress.step + 1;
+        let step_count = lesson.steps.len();
         // A placeholder: no single-group action represents a cluster-wide task.
         let request = |event| Task {
             text: action_label(&event),
@@ -85,17 +86,17 @@ impl State {
             id: lesson.id.to_string(),
             title: text::get(lesson.title).to_string(),
             sections: Vec::new(),
-            caption_number: place,
+            caption_number: (step_number, step_count),
             text: text::get(lesson.steps[progress.step].text).to_string(),
             is_current: progress.completed_at.is_none(),
             question: None,
             task: self.task().map(request),
-            status: if place.0 == place.1 {
+            status: if step_number == step_count {
                 LessonStatus::Finished
             } else {
                 LessonStatus::Running
             },
-            is_on_branch: progress.detour_tick.is_none() || place.0 == place.1,
+            is_on_branch: progress.detour_tick.is_none() || step_number == step_count,
             forks: Vec::new(),
             challenge: None,
         })

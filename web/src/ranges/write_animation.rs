@@ -61,7 +61,8 @@ impl RangesProps {
             .migration
             .map(|(source, _)| self.scene.view.map.group(source));
         let start = source.and_then(|source| self.inner_edge(self.scene.leader(source)?));
-        let at = match write.age {
+        // The write first moves to the ring, and later from there to the leader.
+        let position = match write.age {
             age @ ..LEAVES_RING_AGE => {
                 self.interpolate(start.unwrap_or_default(), ring, age, REACHES_RING_AGE)
             }
@@ -72,18 +73,21 @@ impl RangesProps {
                 REACHES_LEADER_AGE - LEAVES_RING_AGE,
             ),
         };
+        // After the acknowledgment, a dot moves from the leader to each reachable follower.
         let copy = |(node, _): &(u64, _)| {
             self.scene
                 .replica_role(owner, *node)
                 .filter(|_| self.scene.is_reachable(*node))?;
             let to = self.inner_edge(*node).filter(|_| leader != Some(*node))?;
-            let at = self.interpolate(
+            let position = self.interpolate(
                 end,
                 to,
                 write.age.checked_sub(write.acked_at?)?,
                 REPLICATION_TICKS - 1,
             );
-            Some(html! { <circle key={*node} class="copy" r="6" style={translate_style(at)} /> })
+            Some(
+                html! { <circle key={*node} class="copy" r="6" style={translate_style(position)} /> },
+            )
         };
         // A live cluster reports that a range was written, not which key.
         let label = ellipsize(if self.scene.is_live { "" } else { &write.key }, 12);
@@ -101,7 +105,7 @@ impl RangesProps {
                 data-to={owner_name(owner).to_string()}>
                 <g>{ for self.scene.nodes.iter().filter_map(copy) }</g>
                 <g class={classes!("written-key", write.acked_at.is_some_and(|done| write.age > done).then_some("arrived"))}
-                    style={translate_style(at)}>
+                    style={translate_style(position)}>
                     { glyph.static_html() }
                 </g>
             </g>

@@ -36,7 +36,7 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
     for card in &mut view.nodes {
         ids.push(&mut card.id);
         if let Some(state) = &mut card.view {
-            of_node(state, replicas);
+            rewrite_node(state, replicas);
         }
         if let Some(last) = &mut card.last_event {
             rewrite_event(&mut last.event, replicas);
@@ -44,11 +44,11 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
     }
     for flight in &mut view.flights {
         ids.extend([&mut flight.from, &mut flight.to]);
-        of_message(&mut flight.content, replicas);
+        rewrite_message(&mut flight.content, replicas);
     }
     for flight in &mut view.client_flights {
         ids.push(&mut flight.node);
-        of_message(&mut flight.content, replicas);
+        rewrite_message(&mut flight.content, replicas);
     }
     for (from, to) in &mut view.cuts {
         ids.extend([from, to]);
@@ -71,16 +71,17 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
         .iter_mut()
         .flat_map(|settings| &mut settings.own_links)
     {
-        let (from, to) = (replicas.node(ends.0), replicas.node(ends.1));
+        let from = replicas.node(ends.0);
+        let to = replicas.node(ends.1);
         *ends = (from.min(to), from.max(to));
     }
     if let Some(violation) = &mut view.violation {
-        // Checks report prose, so the reader gets a key to its replica numbers.
+        // A violation is plain text, so append a legend that maps its replica IDs to nodes.
         violation.detail = format!("{} ({})", violation.detail, replicas.key());
     }
 }
 
-fn of_message(message: &mut MessageView, replicas: &Replicas) {
+fn rewrite_message(message: &mut MessageView, replicas: &Replicas) {
     for (name, value) in &mut message.node_fields {
         match value {
             NodeField::Node(id) => id.0 = replicas.node(id.0),
@@ -103,7 +104,7 @@ pub fn rewrite_entry(entry: &mut EntryView, replicas: &Replicas) {
 }
 
 fn rewrite_configuration(members: &mut Members, replicas: &Replicas) {
-    of_members(members).for_each(|id| id.0 = replicas.node(id.0));
+    member_ids_mut(members).for_each(|id| id.0 = replicas.node(id.0));
 }
 
 pub fn rewrite_error(err: &mut ActionError, replicas: &Replicas) {
@@ -142,7 +143,8 @@ pub fn rewrite_error(err: &mut ActionError, replicas: &Replicas) {
     ids.into_iter().for_each(|id| *id = replicas.node(*id));
 }
 
-fn of_node(view: &mut NodeView, replicas: &Replicas) {
+/// Rewrites every replica ID in one node's state, and sorts its member lists by node ID.
+fn rewrite_node(view: &mut NodeView, replicas: &Replicas) {
     let mut ids = vec![&mut view.id];
     let mut lists = vec![
         &mut view.voters,
@@ -260,16 +262,16 @@ pub fn rewrite_event(event: &mut Event, replicas: &Replicas) {
         } => {
             ids.extend(list.iter_mut().map(|(id, _)| id));
         }
-        Kind::MembershipInForce { members, .. } => ids.extend(of_members(members)),
+        Kind::MembershipInForce { members, .. } => ids.extend(member_ids_mut(members)),
         Kind::ChangeStarted {
             target, new_voters, ..
-        } => ids.extend(of_members(target).chain(new_voters)),
+        } => ids.extend(member_ids_mut(target).chain(new_voters)),
         _ => {}
     }
     ids.into_iter().for_each(|id| id.0 = replicas.node(id.0));
 }
 
-fn of_members(members: &mut Members) -> impl Iterator<Item = &mut NodeId> {
+fn member_ids_mut(members: &mut Members) -> impl Iterator<Item = &mut NodeId> {
     let Members {
         voters,
         outgoing,
