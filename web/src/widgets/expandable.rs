@@ -36,7 +36,8 @@ pub fn ExpandableText(props: &ExpandableTextProps) -> Html {
     let fetched = use_state_eq(|| None::<AttrValue>);
     {
         // Collapse whenever the text changes.
-        let (open, fetched) = (open.clone(), fetched.clone());
+        let open = open.clone();
+        let fetched = fetched.clone();
         use_effect_with(props.text.clone(), move |_| {
             open.set(false);
             fetched.set(None);
@@ -50,7 +51,9 @@ pub fn ExpandableText(props: &ExpandableTextProps) -> Html {
         return html! { <>{ &props.text }</> };
     };
     let onclick = {
-        let (open, fetched, fetch) = (open.clone(), fetched.clone(), props.fetch.clone());
+        let open = open.clone();
+        let fetched = fetched.clone();
+        let fetch = props.fetch.clone();
         Callback::from(move |_: MouseEvent| {
             if let Some(fetch) = fetch.as_ref().filter(|_| !*open) {
                 let fetched = fetched.clone();

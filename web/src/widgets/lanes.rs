@@ -43,7 +43,9 @@ pub fn use_scrub(on_seek: Callback<f64>) -> Scrub {
         }
     };
     let down = {
-        let (scrub, dragging, bar) = (scrub.clone(), dragging.clone(), bar.clone());
+        let scrub = scrub.clone();
+        let dragging = dragging.clone();
+        let bar = bar.clone();
         Callback::from(move |event: PointerEvent| {
             if event.button() != 0 {
                 return;
@@ -110,9 +112,9 @@ pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<LaneSegment>)>) -> Html {
     }
 }
 
-fn span(key: usize, stretch: &LaneSegment) -> Html {
-    let (from, to) = stretch.extent;
-    let state = stretch.state;
+fn span(key: usize, segment: &LaneSegment) -> Html {
+    let (from, to) = segment.extent;
+    let state = segment.state;
     let x = from * WIDTH;
     let width = ((to - from) * WIDTH).max(0.6);
     // A leader fills its lane; the others are thin, so leadership reads as one stepped line.
@@ -122,7 +124,7 @@ fn span(key: usize, stretch: &LaneSegment) -> Html {
         _ => (3.0, LANE_HEIGHT - 6.0),
     };
     html! {
-        <rect {key} class={classes!("span", state, palette::term_class(stretch.term))} x={format!("{x:.2}")}
+        <rect {key} class={classes!("span", state, palette::term_class(segment.term))} x={format!("{x:.2}")}
             y={y.to_string()} width={format!("{width:.2}")} height={height.to_string()} />
     }
 }
@@ -144,11 +146,11 @@ impl<K: PartialEq> MarkerRow<K> {
     pub fn try_place(&mut self, kind: K, at: f64, yields: bool) -> bool {
         let overlaps =
             |(last, last_at): &(K, f64)| at - last_at < MIN_MARKER_GAP && (yields || *last == kind);
-        let room = !self.last.as_ref().is_some_and(overlaps);
-        if room {
+        let fits = !self.last.as_ref().is_some_and(overlaps);
+        if fits {
             self.last = Some((kind, at));
         }
-        room
+        fits
     }
 }
 

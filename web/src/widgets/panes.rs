@@ -13,7 +13,7 @@ const CLOSED_ATTRIBUTE: &str = "data-closed";
 /// How far an arrow key moves an edge (CSS pixels).
 const KEY_STEP: f64 = 24.0;
 
-/// A panel with an edge of its own.
+/// A resizable part of the workspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pane {
     /// The column with the logs and the side card.

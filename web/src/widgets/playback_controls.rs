@@ -9,6 +9,7 @@ use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
 
+// The SVG paths of the seek buttons' icons.
 const START: &str = "M6 5V19H8.5V5ZM19 5V19L9.5 12Z";
 const BACK: &str = "M16 5V19L7 12Z";
 const FORWARD: &str = "M8 5V19L17 12Z";
@@ -37,11 +38,11 @@ impl Labels {
 }
 
 /// Back, Play or Pause, and Step. Back and Step move by one narrated event.
-pub fn buttons(act: &Callback<Action>, playing: bool, labels: &Labels) -> Html {
+pub fn buttons(dispatch: &Callback<Action>, playing: bool, labels: &Labels) -> Html {
     let button = |id: &'static str, text: &str, tooltip: &str, key: Shortcut, action: Action| {
         html! {
             <button {id} class={(id == "play").then_some("primary")} title={shortcuts::tooltip(tooltip, key)}
-                aria-keyshortcuts={shortcuts::name(key)} onclick={act.reform(move |_| action.clone())}>{ text }</button>
+                aria-keyshortcuts={shortcuts::name(key)} onclick={dispatch.reform(move |_| action.clone())}>{ text }</button>
         }
     };
     html! {
@@ -54,7 +55,7 @@ pub fn buttons(act: &Callback<Action>, playing: bool, labels: &Labels) -> Html {
 }
 
 /// Buttons that go to the start, back and forward by one event of any kind, and to the end.
-pub fn seek_buttons(act: &Callback<Action>, labels: &Labels) -> Html {
+pub fn seek_buttons(dispatch: &Callback<Action>, labels: &Labels) -> Html {
     let button = |id: &'static str,
                   name: &'static str,
                   key: Shortcut,
@@ -62,7 +63,7 @@ pub fn seek_buttons(act: &Callback<Action>, labels: &Labels) -> Html {
                   action: Action| {
         html! {
             <button {id} class="icon" title={shortcuts::tooltip(name, key)} aria-label={name}
-                aria-keyshortcuts={shortcuts::name(key)} onclick={act.reform(move |_| action.clone())}>
+                aria-keyshortcuts={shortcuts::name(key)} onclick={dispatch.reform(move |_| action.clone())}>
                 <svg viewBox="0 0 24 24" aria-hidden="true"><path {d} /></svg>
             </button>
         }
@@ -101,10 +102,10 @@ pub struct SpeedMenuProps {
 /// The clock, and a speed button that opens the remaining playback controls.
 #[function_component]
 pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
-    let act = &props.dispatch;
-    let notch = props.speed;
+    let dispatch = &props.dispatch;
+    let level = props.speed;
     let (position, end) = props.position;
-    let oninput = act.reform(|event: InputEvent| {
+    let oninput = dispatch.reform(|event: InputEvent| {
         Action::Speed(
             event
                 .target_unchecked_into::<HtmlInputElement>()
@@ -124,18 +125,18 @@ pub fn SpeedMenu(props: &SpeedMenuProps) -> Html {
         <span class="skip" ref={&props.skip} title={t!("time.quiet")}>{ "\u{00bb}" }</span>
         <output class="clock" title={t!("time.clock")} ref={&props.clock} aria-live="off" />
         <details id="speed-menu">
-            <summary title={t!("time.speed")}>{ speed_label(notch) }</summary>
+            <summary title={t!("time.speed")}>{ speed_label(level) }</summary>
             <section class="popover" aria-label={t!("time.name")}>
                 <label>{ t!("time.speed") }
                     <input id="speed" type="range" min={SLOWEST.to_string()} max={FASTEST.to_string()} step="1"
-                        value={notch.to_string()} {oninput} title={shortcuts} aria-valuetext={speed_label(notch)} /></label>
+                        value={level.to_string()} {oninput} title={shortcuts} aria-valuetext={speed_label(level)} /></label>
                 if let Some(on) = props.skips_idle {
                     <label class="check" title={t!("time.skip-title")}>
-                        <input id="skip-idle" type="checkbox" checked={on} onchange={act.reform(move |_| Action::SkipIdle(!on))} />
+                        <input id="skip-idle" type="checkbox" checked={on} onchange={dispatch.reform(move |_| Action::SkipIdle(!on))} />
                         { t!("time.skip") }</label>
                 }
                 <div class="row between">
-                    { seek_buttons(act, &Labels::of_run(false)) }
+                    { seek_buttons(dispatch, &Labels::of_run(false)) }
                     <span id="position" class="soft" data-position={position.to_string()} data-end={end.to_string()}>
                         { t!("time.position", position, end) }</span>
                 </div>
@@ -174,9 +175,10 @@ fn branches(props: &SpeedMenuProps) -> Html {
 }
 
 /// A speed relative to real time, such as "40× slower".
-fn speed_label(notch: i32) -> String {
-    let rate = rate(notch);
+fn speed_label(level: i32) -> String {
+    let rate = rate(level);
     let factor = rate.max(1.0 / rate);
+    // Show one decimal place for factors that round to less than 10.
     let digits = usize::from(factor < 9.95);
     let factor = format!("{factor:.digits$}").replace(".0", "");
     match rate {

@@ -56,7 +56,8 @@ impl Drop for SizeWatch {
 pub fn use_size(element: &NodeRef) -> (f64, f64) {
     let size = use_state_eq(|| (0.0, 0.0));
     {
-        let (element, size) = (element.clone(), size.clone());
+        let element = element.clone();
+        let size = size.clone();
         use_effect_with((), move |()| {
             let element = element.cast::<Element>();
             let watch = element

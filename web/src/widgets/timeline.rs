@@ -21,12 +21,15 @@ use std::rc::Rc;
 use yew::prelude::*;
 
 /// The width of a mark (CSS pixels).
-const DOT: f64 = 8.0;
+const MARK_WIDTH: f64 = 8.0;
+/// The horizontal space that a period needs around its label (CSS pixels).
+const LABEL_PADDING: f64 = 10.0;
 
 /// The time at the right edge. It grows in steps, so that the timeline does not creep.
 #[must_use]
 pub fn horizon(end: u64) -> u64 {
     let mut horizon = 400_000_u64;
+    // Start at 400 ms and grow by 25% until at least 4% of the width is free.
     while horizon - horizon / 25 < end && horizon < u64::MAX {
         horizon = horizon.saturating_add(horizon / 4);
     }
@@ -41,12 +44,12 @@ pub struct TimelineProps {
     pub now: u64,
     /// Whether nothing is recorded after the playhead.
     pub at_end: bool,
-    /// Whether commits are marked. In Ranges, they are the decisions.
+    /// Whether to mark commits. The Ranges view sets this, because its commits are placement decisions.
     pub marks_commits: bool,
-    /// Whether it shows real nodes. It then ends at the right edge, and marks elections for replay.
+    /// Whether the data is from a real cluster. It then fills the width, and elections link to replays.
     #[prop_or_default]
     pub is_live: bool,
-    /// Replaces the periods that follow from the lanes.
+    /// Periods to draw instead of those derived from the nodes' roles in `data.lanes`.
     #[prop_or_default]
     pub periods: Option<Rc<Vec<Period>>>,
     /// The playhead, which the frame loop moves.
@@ -56,7 +59,7 @@ pub struct TimelineProps {
     pub dispatch: Callback<Action>,
 }
 
-/// Dragging on it seeks.
+/// A slider that shows a run's terms, elections and faults over time. Clicking or dragging seeks.
 #[function_component]
 pub fn TimelineBar(props: &TimelineProps) -> Html {
     let data = &props.data;
@@ -68,7 +71,7 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
     let scrub = use_scrub(
         props
             .dispatch
-            .reform(move |at: f64| Action::SeekTime((at * horizon as f64) as u64)),
+            .reform(move |fraction: f64| Action::SeekTime((fraction * horizon as f64) as u64)),
     );
     let (width, _) = use_size(&scrub.bar);
     let seconds = format!("{:.1}", data.end_time as f64 / 1e6);
@@ -76,7 +79,7 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
         <div id="timeline" class={props.at_end.then_some("at-end")} ref={scrub.bar} role="slider" tabindex="0"
             aria-label={t!("time.timeline", seconds)} aria-valuemin="0" aria-valuemax={(horizon / 1_000).to_string()}
             aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
-            onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={keys(&props.dispatch)}
+            onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={key_handler(&props.dispatch)}
             onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
             <Track data={data.clone()} {width} {horizon} is_live={props.is_live} periods={props.periods.clone()}
                 at_end={props.at_end} marks_commits={props.marks_commits} lang={props.lang} dispatch={&props.dispatch} />
@@ -86,8 +89,8 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
 }
 
 /// Arrow keys move through time while the timeline has the focus.
-fn keys(act: &Callback<Action>) -> Callback<KeyboardEvent> {
-    let act = act.clone();
+fn key_handler(dispatch: &Callback<Action>) -> Callback<KeyboardEvent> {
+    let dispatch = dispatch.clone();
     Callback::from(move |event: KeyboardEvent| {
         let action = match event.key().as_str() {
             "ArrowLeft" | "ArrowDown" => Action::BackTime,
@@ -98,7 +101,7 @@ fn keys(act: &Callback<Action>) -> Callback<KeyboardEvent> {
         };
         event.prevent_default();
         event.stop_propagation();
-        act.emit(action);
+        dispatch.emit(action);
     })
 }
 
@@ -124,29 +127,34 @@ fn Track(props: &TrackProps) -> Html {
         .periods
         .clone()
         .unwrap_or_else(|| Rc::new(periods(&data.lanes)));
-    let period = |(at, Period { from, phase }): (usize, &Period)| {
-        let (left, next) = (x(*from), periods.get(at + 1));
+    // Each period is a colored bar with the longest label that fits.
+    let period = |(index, Period { from, phase }): (usize, &Period)| {
+        let left = x(*from);
+        let next = periods.get(index + 1);
         let width = x(next.map_or(data.end_time, |next| next.from)) - left;
         // The playhead runs ahead of this render. It covers the part of the last period that is still to come.
-        let drawn = if next.is_none() && props.at_end {
+        let drawn_width = if next.is_none() && props.at_end {
             props.width - left
         } else {
             width
         };
         let (term, labels) = labels(*phase);
-        // In Ranges, every range has its own terms.
+        // In the Ranges view every range has its own terms, so say that these are the terms of `main`.
         let in_main = |label| t!("timeline.in_main", label);
         let labels = if props.marks_commits {
             labels.into_iter().map(in_main).collect()
         } else {
             labels
         };
-        let label = labels.iter().find(|label| text_width(label) + 10.0 < width);
-        (drawn >= 1.0).then(|| html! {
+        let label = labels
+            .iter()
+            .find(|label| text_width(label) + LABEL_PADDING < width);
+        (drawn_width >= 1.0).then(|| html! {
             <span class={classes!("period", term_class(term), (*phase == Phase::Election).then_some("election"))} title={labels[0].clone()}
-                style={format!("left:{left:.1}px;width:{:.1}px", (drawn - 2.0).max(1.0))}>{ label.cloned() }</span>
+                style={format!("left:{left:.1}px;width:{:.1}px", (drawn_width - 2.0).max(1.0))}>{ label.cloned() }</span>
         })
     };
+    // Leader marks are only needed on a real cluster, where they start a replay.
     let marks = Vec::from_iter(data.marks.iter().filter(|mark| match mark.kind {
         LandmarkKind::Commit => props.marks_commits,
         kind => kind != LandmarkKind::Leader || props.is_live,
@@ -168,6 +176,7 @@ fn Track(props: &TrackProps) -> Html {
             text,
         })
     }));
+    // An election too narrow for a label inside its bar gets a caption above it.
     let ends = periods
         .iter()
         .skip(1)
@@ -179,7 +188,7 @@ fn Track(props: &TrackProps) -> Html {
         .filter(|(period, _)| period.phase == Phase::Election)
     {
         let text = t!("timeline.election").to_string();
-        if x(end) - x(period.from) <= text_width(&text) + 10.0 {
+        if x(end) - x(period.from) <= text_width(&text) + LABEL_PADDING {
             captions.push(Caption {
                 rank: Rank::Election,
                 x: x(period.from.midpoint(end)),
@@ -190,21 +199,22 @@ fn Track(props: &TrackProps) -> Html {
     let caption = |(left, text): (f64, String)| {
         html! { <span class="caption" style={format!("left:{left:.1}px")}>{ text }</span> }
     };
-    let mark = |(at, mark): (usize, &&Landmark)| {
+    // Each mark is a clickable dot. Of overlapping dots, only the last and the important ones are drawn.
+    let mark = |(index, mark): (usize, &&Landmark)| {
         let left = x(mark.time);
         let is_covered = marks
-            .get(at + 1)
-            .is_some_and(|next| x(next.time) - left < DOT / 2.0);
+            .get(index + 1)
+            .is_some_and(|next| x(next.time) - left < MARK_WIDTH / 2.0);
         let is_election = mark.kind == LandmarkKind::Leader;
         let action = if is_election {
             Action::Replay(ReplayAction::Election(mark.position))
         } else {
             Action::Seek(mark.position)
         };
-        let act = props.dispatch.clone();
+        let dispatch = props.dispatch.clone();
         let seek = move |event: PointerEvent| {
             event.stop_propagation();
-            act.emit(action.clone());
+            dispatch.emit(action.clone());
         };
         let class = classes!(
             "event",
@@ -252,6 +262,7 @@ fn labels(phase: Phase) -> (u64, Vec<String>) {
     }
 }
 
+/// A short caption for the user action behind a mark, or `None` if the mark has no action.
 fn action_label(mark: &Landmark) -> Option<String> {
     Some(match mark.action.as_ref()? {
         SimAction::Request {

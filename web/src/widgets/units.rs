@@ -1,8 +1,8 @@
-//! Numbers and sizes, as the pages of Live write them.
+//! Formats counts and sizes for the console.
 
 pub use raftwerk_wire::metrics::format_size;
 
-/// Stands where nothing is known.
+/// The placeholder for an unknown value.
 pub const DASH: &str = "\u{2013}";
 
 /// A number with commas between its thousands.
@@ -14,11 +14,11 @@ pub fn grouped(count: u64) -> String {
     }
 }
 
-/// A number of things, such as "1 key" or "2 keys".
+/// A count with its noun, such as "1 key" or "2 keys".
 #[must_use]
-pub fn counted(count: u64, thing: &str) -> String {
+pub fn counted(count: u64, noun: &str) -> String {
     let ending = if count == 1 { "" } else { "s" };
-    format!("{} {thing}{ending}", grouped(count))
+    format!("{} {noun}{ending}", grouped(count))
 }
 
 #[cfg(test)]
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_read_well() {
+    fn formats_counts_and_sizes() {
         assert_eq!(grouped(1_002_030), "1,002,030");
         assert_eq!([counted(1, "key"), counted(0, "key")], ["1 key", "0 keys"]);
         let sizes = [0, 1_023, 1_536, 64 << 20, 5 << 40].map(format_size);

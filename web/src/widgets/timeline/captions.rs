@@ -25,53 +25,60 @@ pub fn text_width(text: &str) -> f64 {
     CHAR_WIDTH * text.chars().count() as f64
 }
 
-/// The captions that fit into `width`, each with its left edge. Among equals, the later one wins. A request
-/// that has no room beside a fault shares its caption, as in "partition, x=2".
+/// Returns the captions that fit into `width`, each with its left edge. Within a rank, later captions win.
+/// A request that does not fit next to a fault is merged into the fault's caption, as in "partition, x=2".
 pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, String)> {
     captions.sort_by(|a, b| a.rank.cmp(&b.rank).then(b.x.total_cmp(&a.x)));
     let mut placed: Vec<(f64, Caption)> = Vec::new();
     for caption in captions {
-        if let Some(left) = free_place(&caption, &placed, width) {
+        if let Some(left) = find_free_position(&caption, &placed, width) {
             placed.push((left, caption));
             continue;
         }
-        let is_host = |(_, other): &(f64, Caption)| {
+        let is_nearby_fault = |(_, other): &(f64, Caption)| {
             (other.rank, caption.rank) == (Rank::Fault, Rank::Request)
                 && (other.x - caption.x).abs() < text_width(&other.text)
         };
-        let Some(at) = placed.iter().position(is_host) else {
+        let Some(index) = placed.iter().position(is_nearby_fault) else {
             continue;
         };
-        let (left, host) = placed.remove(at);
-        let text = if host.x <= caption.x {
-            format!("{}, {}", host.text, caption.text)
+        let (left, fault) = placed.remove(index);
+        let text = if fault.x <= caption.x {
+            format!("{}, {}", fault.text, caption.text)
         } else {
-            format!("{}, {}", caption.text, host.text)
+            format!("{}, {}", caption.text, fault.text)
         };
         let merged = Caption {
-            x: host.x.midpoint(caption.x),
+            x: fault.x.midpoint(caption.x),
             text,
-            // It takes no further request.
+            // The lower rank prevents merging a second request into this caption.
             rank: Rank::Request,
         };
-        let entry = match free_place(&merged, &placed, width) {
+        // If the merged caption does not fit, restore the fault's caption.
+        let entry = match find_free_position(&merged, &placed, width) {
             Some(left) => (left, merged),
-            None => (left, host),
+            None => (left, fault),
         };
-        placed.insert(at, entry);
+        placed.insert(index, entry);
     }
-    Vec::from_iter(placed.into_iter().map(|(left, it)| (left, it.text)))
+    Vec::from_iter(
+        placed
+            .into_iter()
+            .map(|(left, caption)| (left, caption.text)),
+    )
 }
 
 /// A left edge near its mark at which a caption overlaps no other.
-fn free_place(caption: &Caption, placed: &[(f64, Caption)], width: f64) -> Option<f64> {
-    let (x, size) = (caption.x, text_width(&caption.text));
+fn find_free_position(caption: &Caption, placed: &[(f64, Caption)], width: f64) -> Option<f64> {
+    let x = caption.x;
+    let size = text_width(&caption.text);
     let is_free = |left: &f64| {
         let is_apart = |(edge, other): &(f64, Caption)| {
             left + size + GAP <= *edge || edge + text_width(&other.text) + GAP <= *left
         };
         *left >= -OVERHANG && left + size <= width + OVERHANG && placed.iter().all(is_apart)
     };
+    // Try centered on the mark, then to its left, then to its right.
     let options = [x - size / 2.0, x + OVERHANG - size, x - OVERHANG];
     options.into_iter().find(is_free)
 }

@@ -25,20 +25,20 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
     let scrub = use_scrub(
         props
             .dispatch
-            .reform(move |at: f64| Action::SeekTime((at * horizon) as u64)),
+            .reform(move |fraction: f64| Action::SeekTime((fraction * horizon) as u64)),
     );
     let rows = data.lanes.iter().map(|lane| {
         (
             lane.node,
             lane.spans
                 .iter()
-                .map(|span| stretch(span, horizon))
+                .map(|span| lane_segment(span, horizon))
                 .collect(),
         )
     });
     let mut row = lanes::MarkerRow::default();
     let marks = data.marks.iter().filter_map(|mark| {
-        let at = mark.time as f64 / horizon;
+        let fraction = mark.time as f64 / horizon;
         let position = mark.position;
         let kind = match mark.kind {
             LandmarkKind::Commit => "commit",
@@ -49,8 +49,8 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
         };
         let title = format!("{:.3} s: {}", mark.time as f64 / 1e6, mark.text);
         let seek = props.dispatch.reform(move |_| Action::Seek(position));
-        row.try_place(mark.kind, at, mark.kind == LandmarkKind::Commit)
-            .then(|| lanes::mark(position, kind, at, title, seek))
+        row.try_place(mark.kind, fraction, mark.kind == LandmarkKind::Commit)
+            .then(|| lanes::mark(position, kind, fraction, title, seek))
     });
     html! {
         <div class="timeline" style={format!("--count:{}", data.lanes.len().max(1))} aria-hidden="true">
@@ -65,7 +65,7 @@ pub fn NodeLanes(props: &NodeLanesProps) -> Html {
     }
 }
 
-fn stretch(span: &Span, horizon: f64) -> LaneSegment {
+fn lane_segment(span: &Span, horizon: f64) -> LaneSegment {
     let state = match (span.condition, span.role) {
         (NodeCondition::Crashed, _) => "crashed",
         (NodeCondition::Frozen, _) => "frozen",

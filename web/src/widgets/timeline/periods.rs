@@ -29,7 +29,8 @@ pub struct Period {
     pub phase: Phase,
 }
 
-/// The periods in order. A leader's ends when its successor's campaign starts, even if it does not know.
+/// The periods in time order. A leader's period ends when its successor's campaign starts, even if the
+/// old leader has not noticed yet.
 #[must_use]
 pub fn periods(lanes: &[Lane]) -> Vec<Period> {
     let mut times = Vec::from_iter(
@@ -42,8 +43,8 @@ pub fn periods(lanes: &[Lane]) -> Vec<Period> {
     times.dedup();
     let mut periods: Vec<Period> = Vec::new();
     for from in times {
-        let claims = lanes.iter().filter_map(|lane| claim(lane, from));
-        let phase = claims.max().map_or(Phase::NoLeader, |(_, phase)| phase);
+        let implied = lanes.iter().filter_map(|lane| implied_phase(lane, from));
+        let phase = implied.max().map_or(Phase::NoLeader, |(_, phase)| phase);
         if periods.last().is_none_or(|last| last.phase != phase) {
             periods.push(Period { from, phase });
         }
@@ -51,22 +52,24 @@ pub fn periods(lanes: &[Lane]) -> Vec<Period> {
     periods
 }
 
-/// The phase that one node's role implies at a time, and its priority.
-fn claim(lane: &Lane, time: u64) -> Option<(u64, Phase)> {
-    let at = lane
+/// The phase that one node's role implies at `time`, and its priority. The highest priority among the
+/// nodes wins, so a campaign that fails gets 0 and does not interrupt a leader's term.
+fn implied_phase(lane: &Lane, time: u64) -> Option<(u64, Phase)> {
+    let index = lane
         .spans
         .partition_point(|span| span.from <= time)
         .checked_sub(1)?;
-    let span = lane.spans[at];
+    let span = lane.spans[index];
     match span.condition {
         NodeCondition::Up => {}
         NodeCondition::Unknown => return Some((0, Phase::Unknown)),
         NodeCondition::Crashed | NodeCondition::Frozen => return None,
     }
-    let (term, leader) = (span.term, lane.node);
+    let term = span.term;
+    let leader = lane.node;
     let wins = lane
         .spans
-        .get(at + 1)
+        .get(index + 1)
         .is_some_and(|next| next.role == Role::Leader);
     match span.role {
         Role::Leader => Some((term, Phase::Led { term, leader })),
@@ -103,7 +106,11 @@ mod tests {
             lane(3, &[(0, 0, Follower), (3, 9, Candidate)]),
         ];
         let led = |term, leader| Phase::Led { term, leader };
-        let phases = Vec::from_iter(periods(&lanes).iter().map(|it| (it.from, it.phase)));
+        let phases = Vec::from_iter(
+            periods(&lanes)
+                .iter()
+                .map(|period| (period.from, period.phase)),
+        );
         assert_eq!(
             phases,
             [
