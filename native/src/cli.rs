@@ -42,6 +42,7 @@ mod watch;
 pub use {node::cluster_id, raftwerk_server::options::urls::member};
 
 use crate::play::{self, DEFAULT_PORT, PlayFlags};
+use anyhow::{Result, anyhow};
 use clap::error::ErrorKind;
 use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use endpoints::Endpoints;
@@ -305,12 +306,12 @@ fn parse(args: impl IntoIterator<Item = OsString>) -> Result<CliCommand, clap::E
     }
     let matches = program.try_get_matches_from_mut(&args);
     let matches = matches.map_err(|error| hints::add(error, &args))?;
-    unused::check(&program, &matches).map_err(invalid)?;
+    unused::check(&program, &matches).map_err(|err| invalid(&err))?;
     Ok(Cli::from_arg_matches(&matches)?.command)
 }
 
-fn invalid(message: String) -> clap::Error {
-    clap::Error::raw(ErrorKind::InvalidValue, message + "\n")
+fn invalid(err: &anyhow::Error) -> clap::Error {
+    clap::Error::raw(ErrorKind::InvalidValue, format!("{err}\n"))
 }
 
 /// Runs the subcommand in this process's arguments.
@@ -319,7 +320,7 @@ pub fn main() -> ExitCode {
     let mut args: Vec<_> = std::env::args_os().collect();
     let settings = match config::Settings::read(Cli::command(), &mut args) {
         Ok(settings) => settings,
-        Err(message) => return report_usage_error(&invalid(message)),
+        Err(err) => return report_usage_error(&invalid(&err)),
     };
     for warning in &settings.warnings {
         output::warn(warning);
@@ -491,8 +492,9 @@ struct FatalError {
     message: String,
 }
 
-impl From<String> for FatalError {
-    fn from(message: String) -> FatalError {
+impl From<anyhow::Error> for FatalError {
+    fn from(err: anyhow::Error) -> FatalError {
+        let message = err.to_string();
         FatalError { status: 1, message }
     }
 }
@@ -553,14 +555,14 @@ fn execute<T>(
 fn block_on(work: Pin<&mut dyn Future<Output = ()>>) -> Result<(), Failure> {
     let runtime = runtime(Builder::new_current_thread());
     runtime
-        .map_err(|message| Failure::new("runtime", message))?
+        .map_err(|err| Failure::new("runtime", err.to_string()))?
         .block_on(work);
     Ok(())
 }
 
-fn runtime(mut builder: Builder) -> Result<Runtime, String> {
+fn runtime(mut builder: Builder) -> Result<Runtime> {
     let built = builder.enable_all().build();
-    built.map_err(|message| format!("cannot start threads: {message}"))
+    built.map_err(|err| anyhow!("cannot start threads: {err}"))
 }
 
 #[cfg(test)]

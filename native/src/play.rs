@@ -26,6 +26,7 @@ mod server;
 pub(crate) mod viewer;
 
 // Parsers of untrusted input are public so that `tests/decoders` can fuzz them.
+use anyhow::{Result, anyhow, bail};
 use data_dir::PlayDir;
 pub use data_dir::{Cluster, DEFAULT_NODES, MAX_NODES};
 use event_hub::EventHub;
@@ -56,14 +57,12 @@ const START_ATTEMPTS: usize = 3;
 const NODE_PORT_OFFSET: u16 = 23;
 
 /// Runs until Ctrl-C, SIGTERM or SIGHUP. When it returns, every process that it started is gone.
-pub async fn run(flags: PlayFlags) -> Result<(), String> {
-    let mut signals = Signals::catch()
-        .and_then(Signals::catch_hangup)
-        .map_err(|err| err.to_string())?;
+pub async fn run(flags: PlayFlags) -> Result<()> {
+    let mut signals = Signals::catch().and_then(Signals::catch_hangup)?;
     let file_limit_warning = open_files::raise();
     let listener = inherited_listener(flags.port).map_or_else(|| flags.listen(), Ok)?;
     let listener = into_async(listener)?;
-    let port = listener.local_addr().map_err(|err| err.to_string())?.port();
+    let port = listener.local_addr()?.port();
     let shared = match flags.listen_shared()? {
         Some((listener, address)) => Some((into_async(listener)?, address)),
         None => None,
@@ -75,13 +74,13 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     let board = EventHub::new(Arc::clone(&fleet));
 
     let started = tokio::select! {
-        started = start(&dir, cluster, &fleet, port) => started,
-        _ = signals.next() => Err(String::new()),
+        started = start(&dir, cluster, &fleet, port) => Some(started),
+        _ = signals.next() => None,
     };
-    if let Err(err) = started {
+    if !matches!(started, Some(Ok(()))) {
         fleet.stop(signals.next()).await;
-        // An empty message means that a signal interrupted startup, which is not a failure.
-        return if err.is_empty() { Ok(()) } else { Err(err) };
+        // `None` means that a signal interrupted startup, which is not a failure.
+        return started.unwrap_or(Ok(()));
     }
     relay::start(&board);
     let routes = server::routes(&board, &client);
@@ -114,7 +113,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     }
     let failed = tokio::select! {
         _ = signals.next() => None,
-        served = &mut serving => Some(format!("the server on port {port} stopped: {served:?}")),
+        served = &mut serving => Some(anyhow!("the server on port {port} stopped: {served:?}")),
     };
     phase.send_replace(ShutdownPhase::Closing);
     print_line("Stopping all nodes.");
@@ -136,16 +135,16 @@ fn inherited_listener(port: u16) -> Option<std::net::TcpListener> {
     (is_expected_address && socket.peer_addr().is_err()).then(|| OwnedFd::from(socket).into())
 }
 
-fn into_async(listener: std::net::TcpListener) -> Result<TcpListener, String> {
+fn into_async(listener: std::net::TcpListener) -> Result<TcpListener> {
     listener
         .set_nonblocking(true)
         .and_then(|()| TcpListener::from_std(listener))
-        .map_err(|err| format!("cannot listen: {err}"))
+        .map_err(|err| anyhow!("cannot listen: {err}"))
 }
 
-fn launch(folder: &PlayDir, cluster: &Cluster) -> Result<Launch, String> {
+fn launch(folder: &PlayDir, cluster: &Cluster) -> Result<Launch> {
     let program = std::env::current_exe()
-        .map_err(|err| format!("cannot locate the raftwerk binary: {err}"))?;
+        .map_err(|err| anyhow!("cannot locate the raftwerk binary: {err}"))?;
     let data = (1..=cluster.nodes)
         .map(|node| (node, folder.node(node)))
         .collect();
@@ -162,7 +161,7 @@ async fn start(
     mut cluster: Cluster,
     fleet: &Arc<Fleet>,
     port: u16,
-) -> Result<(), String> {
+) -> Result<()> {
     let base = port.saturating_add(NODE_PORT_OFFSET);
     for _ in 0..START_ATTEMPTS {
         cluster.ports = ports::choose(cluster.nodes, &cluster.ports, base)?;
@@ -170,8 +169,8 @@ async fn start(
         fleet
             .start(&cluster.ports)
             .map_err(|fleet_error| match fleet_error {
-                FleetError::Failed(reason) | FleetError::WrongState(reason) => reason,
-                FleetError::NoSuchNode(node) => format!("there is no node {node}"),
+                FleetError::Failed(reason) | FleetError::WrongState(reason) => anyhow!(reason),
+                FleetError::NoSuchNode(node) => anyhow!("there is no node {node}"),
             })?;
         let unresponsive = wait_for_all(fleet).await;
         let taken = |node: &u64| fleet.port(*node).is_some_and(|port| !ports::is_free(port));
@@ -187,14 +186,14 @@ async fn start(
             continue;
         }
         if unresponsive.len() as u64 == cluster.nodes {
-            return Err(format!(
+            bail!(
                 "no node started; see the logs in {}/node-*/log.txt",
                 folder.path().display()
-            ));
+            );
         }
         return Ok(());
     }
-    Err("cannot find free ports for the nodes; try again".to_string())
+    Err(anyhow!("cannot find free ports for the nodes; try again"))
 }
 
 /// Waits for all nodes concurrently, and returns those that do not respond.

@@ -48,8 +48,8 @@ pub fn help() -> String {
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let flags = parse(args)?;
     // Bind the ports first, so that a conflict is reported before the long build.
-    let listener = flags.listen().map_err(Error::msg)?;
-    flags.listen_shared().map_err(Error::msg)?;
+    let listener = flags.listen()?;
+    flags.listen_shared()?;
     let playground =
         Playground::start(listener.try_clone()?, Profile::Quick.output_dir(workspace))?;
     print_line(BuildStatus::BuildingUi.message());

@@ -2,6 +2,7 @@
 
 use super::{output, runtime};
 use crate::play::viewer;
+use anyhow::{Result, anyhow};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use raftwerk_check::{
@@ -180,10 +181,8 @@ pub fn run(flags: CheckFlags) -> ExitCode {
 }
 
 /// Catches signals while the check runs, so that it can kill its process groups before exiting.
-async fn supervise(flags: CheckFlags) -> Result<u8, String> {
-    let mut signals = Signals::catch()
-        .and_then(Signals::catch_hangup)
-        .map_err(|err| err.to_string())?;
+async fn supervise(flags: CheckFlags) -> Result<u8> {
+    let mut signals = Signals::catch().and_then(Signals::catch_hangup)?;
     // Bind first, so that a port in use is reported before the check and not after it.
     let listener = match flags.open {
         true => Some(viewer::bind(flags.port.unwrap_or(0)).await?),
@@ -195,7 +194,7 @@ async fn supervise(flags: CheckFlags) -> Result<u8, String> {
         move || check(&flags, &interrupted)
     });
     let (code, recording) = tokio::select! {
-        result = &mut worker => result.map_err(|panic| panic.to_string())??,
+        result = &mut worker => result??,
         _ = signals.next() => {
             interrupted.store(true, Ordering::Relaxed);
             let _ = worker.await;
@@ -212,7 +211,7 @@ async fn supervise(flags: CheckFlags) -> Result<u8, String> {
 }
 
 /// Prints the report. Returns the exit status and, after a failure, its recording.
-fn check(flags: &CheckFlags, interrupted: &AtomicBool) -> Result<(u8, Option<Vec<u8>>), String> {
+fn check(flags: &CheckFlags, interrupted: &AtomicBool) -> Result<(u8, Option<Vec<u8>>)> {
     let options = flags.options();
     let mut processes = Processes::new(&flags.command, flags.step_timeout, interrupted);
     let outcome = raftwerk_check::check(&mut processes, &options, &mut |case, event| match event {
@@ -254,10 +253,10 @@ fn show_status(text: &str) {
 }
 
 /// Writes to standard output. A closed pipe, as after `| head`, is not an error.
-fn print(text: &str) -> Result<(), String> {
+fn print(text: &str) -> Result<()> {
     match stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
-            Err(format!("cannot write to standard output: {error}"))
+            Err(anyhow!("cannot write to standard output: {error}"))
         }
         _ => Ok(()),
     }

@@ -11,6 +11,7 @@ mod file;
 use super::node::NodeCommand;
 use super::output::{Failure, Output, warn};
 use super::{CliCommand, variables};
+use anyhow::{Result, anyhow, bail};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
 use etcd::EtcdSettings;
@@ -105,7 +106,7 @@ impl Settings {
     ///
     /// # Errors
     /// The environment or the config file has an invalid value.
-    pub fn read(program: Command, words: &mut Vec<OsString>) -> Result<Settings, String> {
+    pub fn read(program: Command, words: &mut Vec<OsString>) -> Result<Settings> {
         let is_node = words
             .get(1)
             .is_some_and(|verb| verb == "node" || verb == "config");
@@ -138,13 +139,13 @@ impl Settings {
             };
             if let Some(value) = std::env::var_os(&variable).filter(|value| !value.is_empty()) {
                 let offered = setting.set_if_unset(value, Source::Environment);
-                offered.map_err(|err| format!("{variable}: {err}"))?;
+                offered.map_err(|err| anyhow!("{variable}: {err}"))?;
             }
             settings.all.push(setting);
         }
         if let Some(path) = settings.find(CONFIG).and_then(|file| file.value.clone()) {
             let read = file::read(Path::new(&path), &mut settings);
-            read.map_err(|err| format!("{}: {err}", path.display()))?;
+            read.map_err(|err| anyhow!("{}: {err}", path.display()))?;
         }
         etcd.apply(&mut settings)?;
         Ok(settings)
@@ -170,7 +171,7 @@ impl Settings {
     }
 
     /// Validates the settings as `node` would and returns its warnings. Missing flags are allowed.
-    fn check(&self) -> Result<Vec<String>, String> {
+    fn check(&self) -> Result<Vec<String>> {
         let given = self
             .all
             .iter()
@@ -183,7 +184,7 @@ impl Settings {
         match super::parse(start.chain(given.filter_map(Setting::to_arg))) {
             Ok(CliCommand::Node(flags)) => flags.check(!lacks_data),
             Ok(_) => Ok(Vec::new()),
-            Err(err) => Err(err.to_string()),
+            Err(err) => Err(err.into()),
         }
     }
 
@@ -192,7 +193,9 @@ impl Settings {
     /// # Errors
     /// A node would reject the settings.
     pub fn show(&self) -> Result<Output, Failure> {
-        let warnings = self.check().map_err(|err| Failure::new("usage", err))?;
+        let warnings = self
+            .check()
+            .map_err(|err| Failure::new("usage", err.to_string()))?;
         warnings.iter().for_each(|warning| warn(warning));
         let mut all = Map::new();
         let mut lines = Vec::new();
@@ -226,7 +229,7 @@ impl Settings {
 impl Setting {
     /// Sets the value unless a higher-precedence source already has. It is validated here so that
     /// the error can name its source.
-    fn set_if_unset(&mut self, value: OsString, source: Source) -> Result<(), String> {
+    fn set_if_unset(&mut self, value: OsString, source: Source) -> Result<()> {
         if self.source != Source::Default {
             return Ok(());
         }
@@ -244,10 +247,7 @@ impl Setting {
                 Some(message) => message.to_string(),
                 None => error.kind().to_string(),
             };
-            return Err(format!(
-                "{value:?} is not valid for {}: {message}",
-                name(&self.flag)
-            ));
+            bail!("{value:?} is not valid for {}: {message}", name(&self.flag));
         }
         (self.value, self.source) = (Some(value), source);
         Ok(())

@@ -233,7 +233,7 @@ impl Endpoints {
                     (_, Some(first)) if failures.last_url.is_none() => first,
                     _ => match probe::choose(self, failures.last_url, last_start).await {
                         Ok(url) => url,
-                        Err(reasons) => return Err(failures.timed_out(Some(reasons))),
+                        Err(reasons) => return Err(failures.timed_out(Some(reasons.to_string()))),
                     },
                 };
                 let full_url = format!("{url}{path}");
@@ -277,7 +277,7 @@ impl Endpoints {
                     [only] => only.as_str(),
                     _ => match probe::choose(self, failures.last_url, deadline).await {
                         Ok(url) => url,
-                        Err(reasons) => return Err(failures.timed_out(Some(reasons))),
+                        Err(reasons) => return Err(failures.timed_out(Some(reasons.to_string()))),
                     },
                 };
                 let failure = match open_stream(

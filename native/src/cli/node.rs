@@ -4,6 +4,7 @@ mod listen;
 mod previous_run;
 
 use crate::ui;
+use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use listen::Listen;
 use previous_run::PreviousRun;
@@ -58,7 +59,7 @@ pub struct NodeCommand {
 
 impl NodeCommand {
     /// Converts the flags to options, without consulting the data directory.
-    fn flag_options(self) -> Result<NodeOptions, String> {
+    fn flag_options(self) -> Result<NodeOptions> {
         let listen = self.listen.resolve("--listen")?;
         let resolve = |urls: &[Listen], flag| -> Result<Vec<_>, _> {
             urls.iter().map(|url| url.resolve(flag)).collect()
@@ -71,7 +72,7 @@ impl NodeCommand {
             .map(|dns| dns.resolve("--dns"))
             .transpose()?;
         if dns.is_some_and(|dns| dns.tls) {
-            return Err("--dns does not support TLS: omit https://".to_string());
+            bail!("--dns does not support TLS: omit https://");
         }
         let names = NameOptions {
             assigned_id: self.id.is_none() && !self.options.join.is_empty(),
@@ -96,15 +97,13 @@ impl NodeCommand {
     ///
     /// # Errors
     /// A node would reject these flags.
-    pub fn check(self, has_data: bool) -> Result<Vec<String>, String> {
+    pub fn check(self, has_data: bool) -> Result<Vec<String>> {
         let options = self.flag_options()?;
         if has_data {
-            options.check_data().map_err(|err| err.to_string())?;
+            options.check_data()?;
         }
         let warnings = options.tls_warnings();
-        options
-            .check_explicit_flags()
-            .map_err(|err| err.to_string())?;
+        options.check_explicit_flags()?;
         Ok(warnings)
     }
 
@@ -112,7 +111,7 @@ impl NodeCommand {
     ///
     /// # Errors
     /// A required flag is missing and cannot be recovered from the data directory.
-    pub fn options(self) -> Result<NodeOptions, String> {
+    pub fn options(self) -> Result<NodeOptions> {
         let id = self.id;
         let cluster = self.cluster;
         let mut options = self.flag_options()?;
@@ -135,7 +134,7 @@ impl NodeCommand {
         let is_restart = options.initial_cluster.is_empty() && options.join.is_empty();
         let (Some(id), Some(cluster), false) = (id, cluster, is_restart && previous.is_none())
         else {
-            return Err(previous_run::missing(data));
+            bail!(previous_run::missing(data));
         };
         (options.id, options.cluster) = (id, cluster);
         let previous = previous.filter(|_| is_restart);
@@ -158,9 +157,9 @@ impl NodeCommand {
 }
 
 /// Moves a removed node's data out of the way, except for files that its flags refer to.
-fn archive_removed_data(options: &NodeOptions) -> Result<(), String> {
+fn archive_removed_data(options: &NodeOptions) -> Result<()> {
     let old = archive_if_removed(&options.data, &options.named_files());
-    if let Some(old) = old.map_err(|err| err.to_string())? {
+    if let Some(old) = old? {
         let old = old.display();
         info!("this node was removed and is rejoining; its old data is in {old}");
     }
@@ -171,17 +170,17 @@ fn archive_removed_data(options: &NodeOptions) -> Result<(), String> {
 ///
 /// # Errors
 /// The node failed to start or hit a fatal error.
-pub async fn run(flags: NodeCommand) -> Result<(), String> {
+pub async fn run(flags: NodeCommand) -> Result<()> {
     // Install signal handlers before anything slow, such as DNS resolution.
-    let mut signals = Signals::catch().map_err(|err| err.to_string())?;
-    ignore_hangup().map_err(|err| err.to_string())?;
+    let mut signals = Signals::catch()?;
+    ignore_hangup()?;
     if flags.exit_with_parent {
         exit_when_parent_exits()?;
     }
     private::restrict_umask();
     logging::start(flags.log);
     let options = tokio::select! {
-        options = spawn_blocking(|| flags.options()) => options.map_err(|err| err.to_string())?,
+        options = spawn_blocking(|| flags.options()) => options?,
         signal = signals.next() => {
             info!("received {signal} during startup; stopping");
             logging::flush();
@@ -191,13 +190,13 @@ pub async fn run(flags: NodeCommand) -> Result<(), String> {
     let result = async {
         raftwerk_server::run(options?, signals)
             .await
-            .map_err(|err| err.to_string())
+            .map_err(anyhow::Error::from)
     };
     let result = result.await;
     logging::flush();
     match result? {
         ExitReason::Stopped => Ok(()),
-        ExitReason::Removed => Err(format!("cannot rejoin: {}. Restart the node", reexec())),
+        ExitReason::Removed => Err(anyhow!("cannot rejoin: {}. Restart the node", reexec())),
     }
 }
 
@@ -220,11 +219,11 @@ fn reexec() -> std::io::Error {
 /// Two mechanisms are needed. Watching the stdin pipe is portable, but does nothing while this
 /// process is stopped. The parent death signal also kills a stopped process, but only on Linux, and
 /// only if the parent exits after this call.
-fn exit_when_parent_exits() -> Result<(), String> {
+fn exit_when_parent_exits() -> Result<()> {
     use rustix::process::{Signal, getpid, kill_process};
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|err| format!("cannot set the parent death signal: {err}"))?;
+        .map_err(|err| anyhow!("cannot set the parent death signal: {err}"))?;
     let watch = || {
         let result = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         // An error on the pipe also means that the parent is gone.
@@ -235,7 +234,7 @@ fn exit_when_parent_exits() -> Result<(), String> {
     let thread = std::thread::Builder::new().name("parent".to_string());
     thread
         .spawn(watch)
-        .map_err(|err| format!("cannot monitor the supervisor: {err}"))?;
+        .map_err(|err| anyhow!("cannot monitor the supervisor: {err}"))?;
     Ok(())
 }
 

@@ -4,6 +4,7 @@
 use super::backup::{BackupFile, Kind};
 use super::endpoints::{Endpoints, parse_json};
 use super::output::{Failure, print_stderr};
+use anyhow::Result;
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_net::client::Response;
@@ -58,7 +59,7 @@ pub async fn request_from_upgraded(
 
 /// Plans a range change on the client, because release d4c2f89d cannot. The plan's bounds are empty
 /// if the server has to choose the split key.
-pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>, String> {
+pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>> {
     let mut change = change.clone();
     let RangeChange::Split {
         name,
@@ -66,7 +67,7 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
         ..
     } = &mut change
     else {
-        return view.plan(&change).map_err(|err| err.to_string());
+        return Ok(view.plan(&change)?);
     };
     // Any key inside the source gives the same nodes and rejections.
     *at = match view.map.named(name) {
@@ -80,8 +81,7 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     };
     let (from, to) = Default::default();
     Ok(view
-        .plan(&change)
-        .map_err(|err| err.to_string())?
+        .plan(&change)?
         .map(|plan| Migration { from, to, ..plan }))
 }
 

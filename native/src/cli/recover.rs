@@ -3,6 +3,7 @@
 use super::encoding::shell_quote;
 use super::node::cluster_id;
 use super::output::{Failure, Output, print_stderr, warn};
+use anyhow::{Result, anyhow};
 use clap::Args;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::generate_id;
@@ -67,7 +68,7 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
         ..Failure::new("recover", message)
     };
     let not_recovered = |err: RecoverError| failed(err.to_string());
-    if let Some(output) = resume_interrupted(&flags.dir).map_err(failed)? {
+    if let Some(output) = resume_interrupted(&flags.dir).map_err(|err| failed(err.to_string()))? {
         return Ok(output);
     }
     let mut found = Survivor::read(&flags.dir).map_err(not_recovered)?;
@@ -109,17 +110,17 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
 }
 
 /// Finishes an earlier recovery that was interrupted while it moved its files into place.
-fn resume_interrupted(dir: &Path) -> Result<Option<Output>, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", dir.display());
+fn resume_interrupted(dir: &Path) -> Result<Option<Output>> {
+    let failed = |error: &dyn std::fmt::Display| anyhow!("{}: {error}", dir.display());
     if !switch::is_pending(dir) {
         return Ok(None);
     }
-    let locked = raftwerk_disk::identity::DataDir::lock(dir).map_err(|error| error.to_string())?;
+    let locked = raftwerk_disk::identity::DataDir::lock(dir)?;
     switch::finish(dir).map_err(|error| failed(&error))?;
-    let identity = locked.identity().map_err(|error| error.to_string())?;
+    let identity = locked.identity()?;
     let identity = identity.ok_or_else(|| failed(&"identity.json is missing"))?;
     print_stderr("An earlier recovery was interrupted; it is complete now.");
-    let cluster = cluster_id(&identity.cluster)?;
+    let cluster = cluster_id(&identity.cluster).map_err(anyhow::Error::msg)?;
     Ok(Some(success_output(dir, identity.node, cluster, None)))
 }
 

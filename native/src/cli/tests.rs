@@ -4,9 +4,9 @@ use super::*;
 use raftwerk_wire::client::MemberChange;
 use std::path::Path;
 
-fn parse(line: &str) -> Result<CliCommand, String> {
+fn parse(line: &str) -> anyhow::Result<CliCommand> {
     let words = std::iter::once("raftwerk").chain(line.split_whitespace());
-    super::parse(words.map(OsString::from)).map_err(|error| error.to_string())
+    super::parse(words.map(OsString::from)).map_err(anyhow::Error::from)
 }
 
 #[test]
@@ -50,15 +50,16 @@ fn invalid_arguments_are_explained() {
     assert!(
         parse("get k --read newest")
             .unwrap_err()
+            .to_string()
             .contains("leader, lease, follower, quorum or stale")
     );
-    assert!(parse("put k").unwrap_err().contains("VALUE"));
+    assert!(parse("put k").unwrap_err().to_string().contains("VALUE"));
     assert!(parse("play --port 70000").is_err());
     assert!(parse("play --nodes 10").is_err());
     let Ok(CliCommand::Node(flags)) = parse("node --id 1 --data ./no-such-place") else {
         panic!("node")
     };
-    let message = flags.options().unwrap_err();
+    let message = flags.options().unwrap_err().to_string();
     assert!(
         message.contains("/no-such-place") && message.contains("--cluster"),
         "{message}"
@@ -82,7 +83,10 @@ fn node_flags_become_options() {
     for bad in ["1=http://h:1,2", "x=http://h:1", "1http"] {
         let line = format!("node --id 1 --data d --cluster 1 --initial-cluster {bad}");
         assert!(
-            parse(&line).unwrap_err().contains("1=http://host:port"),
+            parse(&line)
+                .unwrap_err()
+                .to_string()
+                .contains("1=http://host:port"),
             "{bad}"
         );
     }

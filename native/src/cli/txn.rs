@@ -4,6 +4,7 @@ use super::ClientFlags;
 use super::encoding::{decode_json_bytes, escape_bytes};
 use super::endpoints::{Endpoints, parse_json};
 use super::output::{Failure, Output};
+use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -38,7 +39,7 @@ pub struct TxnFlags {
 /// `txn JSON`.
 pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
     let text = match flags.transaction.as_str() {
-        "-" => read_input().map_err(|err| Failure::new("input", err))?,
+        "-" => read_input().map_err(|err| Failure::new("input", err.to_string()))?,
         text => text.to_string(),
     };
     // Validate locally, so that syntax errors are reported even without a leader.
@@ -66,17 +67,16 @@ pub async fn txn(endpoints: &Endpoints, flags: &TxnFlags) -> Result<Output, Fail
     })
 }
 
-fn read_input() -> Result<String, String> {
+fn read_input() -> Result<String> {
     // One byte more than allowed is enough to notice that it is too long.
     let mut input = std::io::stdin().take(TXN_BYTES as u64 + 1);
     let mut bytes = Vec::new();
     let length = input.read_to_end(&mut bytes);
-    if length.map_err(|err| format!("cannot read the transaction: {err}"))? > TXN_BYTES {
-        return Err(format!(
-            "a transaction must be at most {TXN_BYTES} bytes of JSON"
-        ));
+    if length.map_err(|err| anyhow!("cannot read the transaction: {err}"))? > TXN_BYTES {
+        bail!("a transaction must be at most {TXN_BYTES} bytes of JSON");
     }
-    let text = String::from_utf8(bytes).map_err(|_| "the transaction is not UTF-8 text")?;
+    let text =
+        String::from_utf8(bytes).map_err(|_| anyhow!("the transaction is not UTF-8 text"))?;
     // Some editors begin a file with a byte order mark.
     Ok(text.trim_start_matches('\u{feff}').to_string())
 }

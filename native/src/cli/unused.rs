@@ -5,6 +5,7 @@
 //! checked, because environment variables apply to many commands.
 
 use super::ClientFlags;
+use anyhow::{Result, anyhow};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, FromArgMatches, ValueHint};
 use raftwerk_disk::identity::location::check_expanded;
@@ -59,7 +60,7 @@ pub fn with_range_help(command: Command, command_name: &str) -> Command {
 ///
 /// # Errors
 /// Names the flag that would have no effect, and why.
-pub fn check(program: &Command, matches: &ArgMatches) -> Result<(), String> {
+pub fn check(program: &Command, matches: &ArgMatches) -> Result<()> {
     let command_name = matches.subcommand_name().unwrap_or_default();
     let mut command = program;
     let mut matches = matches;
@@ -80,9 +81,7 @@ pub fn check(program: &Command, matches: &ArgMatches) -> Result<(), String> {
             // Existing paths are allowed, because an older version may have created a directory
             // named `~`.
             let mut missing = values.clone().map(Path::new).filter(|path| !path.exists());
-            missing
-                .try_for_each(check_expanded)
-                .map_err(|err| err.to_string())?;
+            missing.try_for_each(check_expanded)?;
         }
         match flag.get_long() {
             Some("range") => check_range(command_name, values.all(|name| name == MAIN))?,
@@ -94,9 +93,9 @@ pub fn check(program: &Command, matches: &ArgMatches) -> Result<(), String> {
     Ok(())
 }
 
-fn check_range(command_name: &str, is_main: bool) -> Result<(), String> {
+fn check_range(command_name: &str, is_main: bool) -> Result<()> {
     match without_range(command_name) {
-        Some(reason) if !(is_main && MAIN_ONLY_COMMANDS.contains(&command_name)) => Err(format!(
+        Some(reason) if !(is_main && MAIN_ONLY_COMMANDS.contains(&command_name)) => Err(anyhow!(
             "--range has no effect on `{command_name}`: {reason}. Nothing was done; omit the flag"
         )),
         _ => Ok(()),
@@ -104,11 +103,11 @@ fn check_range(command_name: &str, is_main: bool) -> Result<(), String> {
 }
 
 /// A user who passes a certificate does not expect the password to be sent in plaintext.
-fn check_tls(matches: &ArgMatches) -> Result<(), String> {
-    let client_flags = ClientFlags::from_arg_matches(matches).map_err(|err| err.to_string())?;
+fn check_tls(matches: &ArgMatches) -> Result<()> {
+    let client_flags = ClientFlags::from_arg_matches(matches)?;
     // The command itself reports invalid endpoints.
     match client_flags.configured_endpoints() {
-        Ok(to) if !to.urls().iter().any(|url| url.starts_with("https://")) => Err(format!(
+        Ok(to) if !to.urls().iter().any(|url| url.starts_with("https://")) => Err(anyhow!(
             "--cacert and --cert have no effect because {} does not use TLS. Nothing was done; \
              use an https:// endpoint",
             to.urls().join(", ")

@@ -4,6 +4,7 @@
 //! them. The file is replaced atomically, and the lock keeps two supervisors from sharing a
 //! directory.
 
+use anyhow::{Result, anyhow, bail};
 use raftwerk_disk::identity::location::{self, Owner};
 use raftwerk_disk::identity::{private, write_json};
 use serde::{Deserialize, Serialize};
@@ -63,14 +64,14 @@ pub struct PlayDir {
 
 impl PlayDir {
     /// Makes the directory if needed, and locks it.
-    pub fn open(path: &Path) -> Result<PlayDir, String> {
+    pub fn open(path: &Path) -> Result<PlayDir> {
         let describe_error = |what: &str, message: std::io::Error| {
-            format!(
+            anyhow!(
                 "{what} {}: {message}. Choose another with --data",
                 path.display()
             )
         };
-        location::check(path, Owner::Play, &[]).map_err(|err| err.to_string())?;
+        location::check(path, Owner::Play, &[])?;
         let created = private::ensure_private_dir(path);
         if let Some(note) =
             created.map_err(|message| describe_error("cannot create the directory", message))?
@@ -84,7 +85,7 @@ impl PlayDir {
             .map_err(|message| describe_error("cannot write to", message))?;
         match lock.try_lock() {
             Ok(()) => Ok(PlayDir { path, _lock: lock }),
-            Err(TryLockError::WouldBlock) => Err(format!(
+            Err(TryLockError::WouldBlock) => Err(anyhow!(
                 "another `raftwerk play` is using {}. Stop it, or choose another directory with \
                  --data",
                 path.display()
@@ -110,15 +111,15 @@ impl PlayDir {
     ///
     /// # Errors
     /// `nodes` is out of range or differs from the stored count, or the file is invalid.
-    pub fn cluster(&self, nodes: Option<u64>) -> Result<(Cluster, bool), String> {
+    pub fn cluster(&self, nodes: Option<u64>) -> Result<(Cluster, bool)> {
         if let Some(nodes) = nodes
             && !(1..=MAX_NODES).contains(&nodes)
         {
-            return Err(format!("--nodes {nodes}: choose 1 to {MAX_NODES}"));
+            bail!("--nodes {nodes}: choose 1 to {MAX_NODES}");
         }
         let Some(cluster) = self.read()? else {
             let nodes = nodes.unwrap_or(DEFAULT_NODES);
-            let id = random_id().map_err(|err| format!("cannot generate a cluster ID: {err}"))?;
+            let id = random_id().map_err(|err| anyhow!("cannot generate a cluster ID: {err}"))?;
             let (format, cluster, ports) = (FORMAT, format!("{id:032x}"), Vec::new());
             return Ok((
                 Cluster {
@@ -131,7 +132,7 @@ impl PlayDir {
             ));
         };
         match nodes {
-            Some(nodes) if nodes != cluster.nodes => Err(format!(
+            Some(nodes) if nodes != cluster.nodes => Err(anyhow!(
                 "{} contains a cluster of {} nodes, not {nodes}. Omit --nodes to resume it, or \
                  choose another directory with --data",
                 self.path.display(),
@@ -141,10 +142,10 @@ impl PlayDir {
         }
     }
 
-    fn read(&self) -> Result<Option<Cluster>, String> {
+    fn read(&self) -> Result<Option<Cluster>> {
         let file = self.path.join(FILE);
         let describe_error = |message: String| {
-            format!(
+            anyhow!(
                 "{} {message}. Restore the right file, or choose another directory with --data",
                 file.display()
             )
@@ -166,9 +167,9 @@ impl PlayDir {
     }
 
     /// Replaces `cluster.json` atomically and durably.
-    pub fn write(&self, cluster: &Cluster) -> Result<(), String> {
+    pub fn write(&self, cluster: &Cluster) -> Result<()> {
         let written = write_json(&self.path, FILE, cluster);
-        written.map_err(|err| format!("cannot write {}: {err}", self.path.join(FILE).display()))
+        written.map_err(|err| anyhow!("cannot write {}: {err}", self.path.join(FILE).display()))
     }
 }
 
@@ -193,7 +194,7 @@ mod tests {
         dir.write(&first).unwrap();
         assert_eq!(dir.cluster(None).unwrap(), (first.clone(), false));
         assert_eq!(dir.cluster(Some(3)).unwrap(), (first, false));
-        let error = dir.cluster(Some(5)).unwrap_err();
+        let error = dir.cluster(Some(5)).unwrap_err().to_string();
         assert!(error.contains("of 3 nodes, not 5"), "{error}");
         assert!(error.contains("--data"), "{error}");
     }
@@ -218,14 +219,19 @@ mod tests {
         fs::remove_file(temp_dir.path().join("cluster.json")).unwrap();
         fs::create_dir(dir.node(1)).unwrap();
         fs::write(dir.node(1).join("log.txt"), "").unwrap();
-        assert!(dir.cluster(None).unwrap_err().contains("missing"));
+        assert!(
+            dir.cluster(None)
+                .unwrap_err()
+                .to_string()
+                .contains("missing")
+        );
     }
 
     #[test]
     fn directory_is_locked_by_one_supervisor() {
         let temp_dir = tempfile::tempdir().unwrap();
         let first = PlayDir::open(temp_dir.path()).unwrap();
-        let error = PlayDir::open(temp_dir.path()).unwrap_err();
+        let error = PlayDir::open(temp_dir.path()).unwrap_err().to_string();
         assert!(error.contains("another `raftwerk play`"), "{error}");
         drop(first);
         assert!(PlayDir::open(temp_dir.path()).is_ok());

@@ -1,8 +1,9 @@
 //! The flags of `raftwerk play`.
 //!
 //! `cargo xtask play` also compiles this file, to reject a bad flag or a busy port before it builds
-//! anything. It may therefore use only clap and the standard library.
+//! anything. It may therefore use only clap, anyhow and the standard library.
 
+use anyhow::{Result, anyhow};
 use clap::Args;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -37,10 +38,10 @@ impl PlayFlags {
     ///
     /// # Errors
     /// The port is in use or privileged.
-    pub fn listen(&self) -> Result<TcpListener, String> {
+    pub fn listen(&self) -> Result<TcpListener> {
         let port = self.port;
         TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|err| {
-            format!(
+            anyhow!(
                 "cannot listen on port {port}: {err}. If another `raftwerk play` is running there, \
                  stop it, or choose another port with --port"
             )
@@ -52,12 +53,12 @@ impl PlayFlags {
     ///
     /// # Errors
     /// The address is in use or not local.
-    pub fn listen_shared(&self) -> Result<Option<(TcpListener, SocketAddr)>, String> {
+    pub fn listen_shared(&self) -> Result<Option<(TcpListener, SocketAddr)>> {
         let Some(address) = self.share else {
             return Ok(None);
         };
         let failed =
-            |reason| format!("cannot listen on {address}: {reason}. Choose another --share");
+            |reason| anyhow!("cannot listen on {address}: {reason}. Choose another --share");
         let listener = TcpListener::bind(address).map_err(failed)?;
         let bound = listener.local_addr().map_err(failed)?;
         Ok(Some((listener, bound)))

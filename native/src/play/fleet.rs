@@ -167,7 +167,7 @@ impl Fleet {
         // The process may exit before this returns. Its exit handler then waits for the lock held
         // here.
         let process = Process::start(command, log, move |exit| fleet.on_exit(node, &exit))
-            .map_err(FleetError::Failed)?;
+            .map_err(|err| FleetError::Failed(err.to_string()))?;
         let pid = process.pid;
         slot.process = Some(process);
         slot.condition = NodeCondition::Up;

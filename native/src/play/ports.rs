@@ -3,6 +3,7 @@
 //! Each port stays bound until all are chosen, so that none is chosen twice. Another process can
 //! take a port between its release and the node's start; `play` then retries with other ports.
 
+use anyhow::{Result, anyhow};
 use std::net::{Ipv4Addr, TcpListener};
 
 /// How many consecutive ports to try, starting at the base port.
@@ -13,7 +14,7 @@ const SCAN_LENGTH: u16 = 200;
 ///
 /// # Errors
 /// The OS cannot assign a port.
-pub fn choose(count: u64, previous: &[u16], base: u16) -> Result<Vec<u16>, String> {
+pub fn choose(count: u64, previous: &[u16], base: u16) -> Result<Vec<u16>> {
     let mut held: Vec<TcpListener> = Vec::new();
     let mut candidates = (base..=u16::MAX).take(usize::from(SCAN_LENGTH));
     let mut chosen = Vec::new();
@@ -23,11 +24,11 @@ pub fn choose(count: u64, previous: &[u16], base: u16) -> Result<Vec<u16>, Strin
         let listener = match found {
             Some(listener) => listener,
             None => TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-                .map_err(|err| format!("no free port on this machine: {err}"))?,
+                .map_err(|err| anyhow!("no free port on this machine: {err}"))?,
         };
         let address = listener
             .local_addr()
-            .map_err(|err| format!("cannot determine the port number: {err}"))?;
+            .map_err(|err| anyhow!("cannot determine the port number: {err}"))?;
         chosen.push(address.port());
         held.push(listener);
     }

@@ -6,6 +6,7 @@
 //! Reaping and signaling take the same lock, so a signal never reaches another process that reused
 //! the PID. The log file and its in-memory tail are bounded.
 
+use anyhow::{Result, anyhow};
 use raftwerk_disk::identity::private;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::File;
@@ -48,15 +49,15 @@ impl Process {
         command: Command,
         log: PathBuf,
         on_exit: impl FnOnce(Exit) + Send + 'static,
-    ) -> Result<Process, String> {
+    ) -> Result<Process> {
         let (result, started) = sync_channel(1);
         std::thread::Builder::new()
             .name("supervise".to_string())
             .spawn(move || supervise(command, &log, &result, on_exit))
-            .map_err(|err| format!("cannot start a thread: {err}"))?;
+            .map_err(|err| anyhow!("cannot start a thread: {err}"))?;
         started
             .recv()
-            .unwrap_or_else(|_| Err("the launcher thread exited".to_string()))
+            .unwrap_or_else(|_| Err(anyhow!("the launcher thread exited")))
     }
 
     /// Sends a signal; `false` if the process has ended.
@@ -71,7 +72,7 @@ impl Process {
 fn supervise(
     mut command: Command,
     log: &Path,
-    result: &SyncSender<Result<Process, String>>,
+    result: &SyncSender<Result<Process>>,
     on_exit: impl FnOnce(Exit),
 ) {
     // The stdin pipe stays open as long as this thread runs. EOF tells the process that the
@@ -85,7 +86,7 @@ fn supervise(
         Ok(started) => started,
         Err(err) => {
             let program = command.get_program().to_string_lossy().into_owned();
-            let _ = result.send(Err(format!("cannot start {program}: {err}")));
+            let _ = result.send(Err(anyhow!("cannot start {program}: {err}")));
             return;
         }
     };
@@ -263,7 +264,9 @@ mod tests {
     fn spawn_error_names_the_program() {
         let temp = tempfile::tempdir().unwrap();
         let command = Command::new("/no/such/program");
-        let error = Process::start(command, temp.path().join("log.txt"), |_| ()).unwrap_err();
+        let error = Process::start(command, temp.path().join("log.txt"), |_| ())
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("/no/such/program"), "{error}");
     }
 }

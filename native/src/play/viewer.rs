@@ -2,6 +2,7 @@
 
 use super::{browser, print_line, server};
 use crate::ui;
+use anyhow::{Result, anyhow};
 use axum::body::Bytes;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::routing::get;
@@ -11,17 +12,17 @@ use std::net::Ipv4Addr;
 use tokio::net::TcpListener;
 
 /// Listens on a loopback port. Port 0 selects a free one.
-pub async fn bind(port: u16) -> Result<TcpListener, String> {
+pub async fn bind(port: u16) -> Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .await
-        .map_err(|err| format!("cannot listen on 127.0.0.1:{port}: {err}"))
+        .map_err(|err| anyhow!("cannot listen on 127.0.0.1:{port}: {err}"))
 }
 
 /// Opens the browser and serves the recording until the future is dropped.
-pub async fn serve(listener: TcpListener, recording: Vec<u8>) -> Result<(), String> {
+pub async fn serve(listener: TcpListener, recording: Vec<u8>) -> Result<()> {
     let address = listener
         .local_addr()
-        .map_err(|err| format!("cannot listen on loopback: {err}"))?;
+        .map_err(|err| anyhow!("cannot listen on loopback: {err}"))?;
     let headers = [
         (CONTENT_TYPE, "application/json"),
         (CACHE_CONTROL, "no-store"),

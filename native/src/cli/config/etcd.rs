@@ -10,6 +10,7 @@ mod yaml;
 
 use super::{Settings, Source, file, is_flag};
 use crate::cli::variables::is_from_kubernetes;
+use anyhow::{Context, Result, anyhow, bail};
 use raftwerk_disk::identity::{Identity, read_json};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -104,13 +105,13 @@ impl EtcdSettings {
     ///
     /// # Errors
     /// Lists every unsupported setting with its replacement.
-    pub fn apply(mut self, settings: &mut Settings) -> Result<(), String> {
+    pub fn apply(mut self, settings: &mut Settings) -> Result<()> {
         let has_own_data = settings.is_set("data");
         self.read_variables(has_own_data, &mut settings.warnings);
         if let Some(path) = self.value("config-file").map(str::to_string) {
             self.drop_for_file(&mut settings.warnings);
             self.read_file(&path)
-                .map_err(|message| format!("{path}: {message}"))?;
+                .map_err(|message| anyhow!("{path}: {message}"))?;
         }
         if self.value("auto-compaction-mode") == Some("revision") {
             self.0.remove("auto-compaction-retention");
@@ -126,7 +127,7 @@ impl EtcdSettings {
         });
         let rejected: Vec<String> = rejected.collect();
         if !rejected.is_empty() {
-            return Err(rejected.join("\n"));
+            bail!(rejected.join("\n"));
         }
         let replaces_etcd = !has_own_data && !self.0.is_empty();
         if replaces_etcd {
@@ -181,7 +182,7 @@ impl EtcdSettings {
         });
     }
 
-    fn read_file(&mut self, path: &str) -> Result<(), String> {
+    fn read_file(&mut self, path: &str) -> Result<()> {
         for (name, value) in yaml::read(&file::text(Path::new(path))?)? {
             self.add(&name, &value, format!("{name} in {path}"));
         }
@@ -189,11 +190,7 @@ impl EtcdSettings {
     }
 
     /// Sets the flags that bootstrap or join a cluster.
-    fn apply_cluster_flags(
-        &self,
-        settings: &mut Settings,
-        replaces_etcd: bool,
-    ) -> Result<(), String> {
+    fn apply_cluster_flags(&self, settings: &mut Settings, replaces_etcd: bool) -> Result<()> {
         let native_flag = ["id", "join", "initial-cluster"];
         if let Some(native_flag) = native_flag
             .into_iter()
@@ -238,9 +235,9 @@ impl EtcdSettings {
             };
         }
         if name.contains([',', '=']) {
-            return Err(format!("the name {name:?} must not contain `,` or `=`"));
+            bail!("the name {name:?} must not contain `,` or `=`");
         }
-        let flags = flags.map_err(|err| format!("--initial-cluster: {err}"))?;
+        let flags = flags.map_err(|err| anyhow!("--initial-cluster: {err}"))?;
         match self.value("initial-cluster-state").unwrap_or("new") {
             "new" => flags
                 .iter()
@@ -250,7 +247,9 @@ impl EtcdSettings {
                 settings.offer(advertise, &own_url)?;
                 settings.offer("join", &members::other_urls(list, &name)?)
             }
-            _ => Err("--initial-cluster-state must be `new` or `existing`".to_string()),
+            _ => Err(anyhow!(
+                "--initial-cluster-state must be `new` or `existing`"
+            )),
         }
     }
 }
@@ -263,16 +262,16 @@ fn has_id(identity: &Path, id: &str) -> bool {
 
 impl RawSetting {
     /// Maps this etcd setting to the equivalent Raftwerk flags.
-    fn translate(&self, name: &str, settings: &mut Settings) -> Result<(), String> {
+    fn translate(&self, name: &str, settings: &mut Settings) -> Result<()> {
         let value = self.value.as_str();
         let switch = boolean(&self.value);
         let origin = &self.origin;
         if name.ends_with("-urls") && urls::has_unix_socket(value) {
             let message =
                 "Unix sockets are not supported; use a loopback URL such as http://127.0.0.1:2379";
-            return Err(message.to_string());
+            bail!(message);
         }
-        match handling_of(name).ok_or("this setting is unknown")? {
+        match handling_of(name).context("this setting is unknown")? {
             // These select etcd's default and no quota, respectively.
             Handling::Flag("snapshot-entries") if value == "0" => Ok(()),
             Handling::Flag("quota-bytes") if value.parse().is_ok_and(i64::is_negative) => Ok(()),
@@ -291,7 +290,7 @@ impl RawSetting {
                     .push(format!("{origin} has no effect: {message}"));
                 Ok(())
             }
-            rejected @ Handling::Rejected(..) => Err(rejected.to_string()),
+            rejected @ Handling::Rejected(..) => Err(anyhow!("{rejected}")),
             Handling::Translated(_) => match name {
                 "listen-peer-urls" => self.set_one(settings, "listen", &urls::dual_stack(value)),
                 "initial-advertise-peer-urls" => self.set_one(settings, "advertise", value),
@@ -320,19 +319,14 @@ impl RawSetting {
         }
     }
 
-    fn set(&self, settings: &mut Settings, target_flag: &str, value: &str) -> Result<(), String> {
+    fn set(&self, settings: &mut Settings, target_flag: &str, value: &str) -> Result<()> {
         if settings.is_set(target_flag) && settings.text(target_flag).as_deref() != Some(value) {
             settings.warnings.push(self.overridden_by(target_flag));
         }
         settings.offer(target_flag, value)
     }
 
-    fn set_one(
-        &self,
-        settings: &mut Settings,
-        target_flag: &str,
-        list: &str,
-    ) -> Result<(), String> {
+    fn set_one(&self, settings: &mut Settings, target_flag: &str, list: &str) -> Result<()> {
         let (chosen, others) = urls::choose(list, settings.text("advertise").as_deref());
         if !others.is_empty() {
             let warning = format!(
@@ -363,7 +357,7 @@ impl Settings {
             .is_some_and(|setting| setting.source != Source::Default)
     }
 
-    fn offer(&mut self, flag: &str, value: &str) -> Result<(), String> {
+    fn offer(&mut self, flag: &str, value: &str) -> Result<()> {
         let setting = self
             .find(flag)
             .expect("the table names only flags of a node");

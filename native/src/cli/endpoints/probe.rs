@@ -3,6 +3,7 @@
 //! All endpoints are probed concurrently and repeatedly until one is chosen. Probes are read-only.
 
 use super::{Endpoints, RETRY_DELAY};
+use anyhow::{Result, anyhow};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::Status;
 use std::time::Duration;
@@ -47,7 +48,7 @@ pub async fn choose<'a>(
     endpoints: &'a Endpoints,
     rejected_by: Option<&str>,
     deadline: Instant,
-) -> Result<&'a str, String> {
+) -> Result<&'a str> {
     let start = Instant::now();
     let mut health = vec![Health::Pending; endpoints.urls.len()];
     let mut probes = JoinSet::new();
@@ -75,7 +76,7 @@ pub async fn choose<'a>(
     }
     match best(&health) {
         Some((index, _)) => Ok(&endpoints.urls[index]),
-        None => Err(reasons(endpoints, &health)),
+        None => Err(anyhow!(reasons(endpoints, &health))),
     }
 }
 

@@ -1,5 +1,6 @@
 //! `--listen` and `--etcd-listen`: a URL, an address, a name or only a port.
 
+use anyhow::anyhow;
 use raftwerk_server::options::ListenUrl;
 use std::fmt::{self, Display, Formatter};
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
@@ -60,8 +61,8 @@ impl Listen {
     ///
     /// # Errors
     /// The name does not resolve.
-    pub fn resolve(&self, flag: &str) -> Result<ListenUrl, String> {
-        let invalid = |message: &dyn Display| format!("{flag} {self}: {message}; {SYNTAX_HINT}");
+    pub fn resolve(&self, flag: &str) -> anyhow::Result<ListenUrl> {
+        let invalid = |message: &dyn Display| anyhow!("{flag} {self}: {message}; {SYNTAX_HINT}");
         let found = self.address.to_socket_addrs();
         let mut addresses: Vec<SocketAddr> = found.map_err(|message| invalid(&message))?.collect();
         addresses.sort_by_key(SocketAddr::is_ipv6);
@@ -79,8 +80,12 @@ impl Listen {
 mod tests {
     use super::*;
 
-    fn listen(text: &str) -> Result<SocketAddr, String> {
-        Ok(text.parse::<Listen>()?.resolve("--listen")?.address)
+    fn listen(text: &str) -> anyhow::Result<SocketAddr> {
+        Ok(text
+            .parse::<Listen>()
+            .map_err(anyhow::Error::msg)?
+            .resolve("--listen")?
+            .address)
     }
 
     #[test]
@@ -95,7 +100,7 @@ mod tests {
         assert_eq!(listen("[::1]:5").unwrap().to_string(), "[::1]:5");
         assert!(listen("0.0.0.0:5").unwrap().ip().is_unspecified());
         for bad in ["", "7001", "localhost", "localhost:x", "127.0.0.1:70000"] {
-            let message = listen(bad).unwrap_err();
+            let message = listen(bad).unwrap_err().to_string();
             assert!(message.contains("localhost:7001"), "{bad}: {message}");
         }
     }

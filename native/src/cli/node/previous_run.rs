@@ -3,6 +3,7 @@
 //! A node without `--initial-cluster` or `--join` starts only if its data directory has an
 //! identity, so a wrong `--data` never creates a second cluster.
 
+use anyhow::{Result, anyhow};
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_json};
 use raftwerk_disk::recover::switch;
@@ -28,23 +29,24 @@ impl PreviousRun {
     ///
     /// # Errors
     /// A file cannot be read or parsed.
-    pub fn read(data: &Path) -> Result<Option<PreviousRun>, String> {
+    pub fn read(data: &Path) -> Result<Option<PreviousRun>> {
         if switch::is_pending(data) {
             // A recovery was interrupted after its commit point: its files have to be moved into
             // place.
-            let _locked = DataDir::lock(data).map_err(|error| error.to_string())?;
+            let _locked = DataDir::lock(data)?;
             let finished = switch::finish(data);
-            finished.map_err(|error| format!("{}: {error}", data.display()))?;
+            finished.map_err(|error| anyhow!("{}: {error}", data.display()))?;
         }
-        let unusable =
-            |name: &str, why| format!("{} cannot be used: {why}", data.join(name).display());
+        let unusable = |name: &str, reason: String| {
+            anyhow!("{} cannot be used: {reason}", data.join(name).display())
+        };
         let name = "identity.json";
         let found: Option<Identity> =
             read_json(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
         let Some(found) = found else {
             return Ok(None);
         };
-        let cluster = super::cluster_id(&found.cluster).map_err(|why| unusable(name, why))?;
+        let cluster = super::cluster_id(&found.cluster).map_err(|reason| unusable(name, reason))?;
         let name = "addresses.json";
         let urls: Option<Addresses> =
             read_json(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
@@ -68,9 +70,9 @@ impl PreviousRun {
 ///
 /// # Errors
 /// Other nodes cannot connect to this address.
-pub fn url_of(listen: SocketAddr) -> Result<String, String> {
+pub fn url_of(listen: SocketAddr) -> Result<String> {
     if listen.ip().is_unspecified() {
-        Err(format!(
+        Err(anyhow!(
             "peers cannot reach this node at {listen}: add --advertise http://host:port"
         ))
     } else {

@@ -24,7 +24,8 @@ pub async fn validate(
     {
         Ok(response) => Ok(parse_json::<RangePlan>(&response)?.migration),
         Err(failure) if failure.server_error == Some(ErrorKind::NoSuchPath) => {
-            older_versions::plan(view, change).map_err(|err| rejected("not_possible", err))
+            older_versions::plan(view, change)
+                .map_err(|err| rejected("not_possible", err.to_string()))
         }
         Err(failure) => Err(failure),
     }

@@ -2,24 +2,25 @@
 //!
 //! IDs are derived from the flags as in etcd, but a node ID is truncated to 53 bits.
 
+use anyhow::{Context, Result, bail};
 use raftwerk_api::limits::MAX_NODE_ID;
 use sha1::{Digest, Sha1};
 use std::collections::BTreeMap;
 
 /// Returns the Raftwerk bootstrap flags for the initial member `name`. Callers rely on `id` being
 /// first and `advertise` last.
-pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, String); 4], String> {
+pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, String); 4]> {
     let mut members = BTreeMap::new();
     for member in list.split(',') {
         let syntax_error = "a member must look like NAME=http://host:port or 1=http://host:port";
-        let (name, url) = member.trim().split_once('=').ok_or(syntax_error)?;
+        let (name, url) = member.trim().split_once('=').context(syntax_error)?;
         let id = short_hash(format!("{url}{token}").as_bytes());
         if members.insert(name, (id, url)).is_some() {
-            return Err(format!("{name:?} is listed twice; a node has one URL"));
+            bail!("{name:?} is listed twice; a node has one URL");
         }
     }
     let missing = || format!("this member, {name:?}, is not listed: check --name");
-    let (own_id, own_url) = members.get(name).ok_or_else(missing)?;
+    let (own_id, own_url) = members.get(name).with_context(missing)?;
     let mut ids: Vec<_> = members.values().map(|(id, _)| id.to_be_bytes()).collect();
     ids.sort_unstable();
     let numbered = members
@@ -34,7 +35,7 @@ pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, Stri
 }
 
 /// The URLs through which the member with this name joins a running cluster.
-pub fn other_urls(list: &str, name: &str) -> Result<String, &'static str> {
+pub fn other_urls(list: &str, name: &str) -> Result<String> {
     let members = list
         .split(',')
         .filter_map(|member| member.trim().split_once('='));
@@ -44,7 +45,7 @@ pub fn other_urls(list: &str, name: &str) -> Result<String, &'static str> {
             .map(|(_, url)| url),
     );
     if urls.is_empty() {
-        return Err("to join an existing cluster, list its members in --initial-cluster or --join");
+        bail!("to join an existing cluster, list its members in --initial-cluster or --join");
     }
     Ok(urls.join(","))
 }

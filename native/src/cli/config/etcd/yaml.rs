@@ -1,19 +1,20 @@
 //! Parses etcd's `--config-file`: YAML with flag names as keys.
 
+use anyhow::{Result, anyhow, bail};
 use saphyr_parser::{Event, Parser, ScalarStyle};
 
 /// Flag names and their values in command-line syntax.
 type Entries = Vec<(String, String)>;
 
 /// Flattens a YAML document into flag names and values.
-pub fn read(text: &str) -> Result<Entries, String> {
+pub fn read(text: &str) -> Result<Entries> {
     let mut entries = Entries::new();
     // The key path to the next value, and the current mapping depth.
     let mut keys = Vec::<String>::new();
     let mut depth = 0;
     let mut list: Option<Vec<String>> = None;
     for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
-        let (event, span) = event.map_err(|err| err.to_string())?;
+        let (event, span) = event.map_err(|err| anyhow!("{err}"))?;
         let wants_key = keys.len() < depth;
         let value = match (event, &mut list) {
             (Event::Scalar(item, ..), Some(items)) => {
@@ -52,10 +53,7 @@ pub fn read(text: &str) -> Result<Entries, String> {
                 _,
             ) => continue,
             _ => {
-                return Err(format!(
-                    "line {}: expected `name: value`",
-                    span.start.line()
-                ));
+                bail!("line {}: expected `name: value`", span.start.line());
             }
         };
         if !value.is_empty() {
