@@ -85,8 +85,8 @@ fn build(root: &Path, out: &Path) -> PathBuf {
     exit(1);
 }
 
-/// Runs `cargo xtask ui` with a separate target directory. The outer build holds the lock on its
-/// own, and cargo can confuse the crates of several checkouts that share one.
+/// Runs `cargo xtask ui` with a separate target directory. The outer build locks its own target
+/// directory, and cargo can confuse the crates of several checkouts that share one.
 fn run(root: &Path, out: &Path, page: &Path) -> std::io::Result<bool> {
     let mut command = Command::new(variable("CARGO"));
     for (name, _) in env::vars_os() {
@@ -105,9 +105,13 @@ fn run(root: &Path, out: &Path, page: &Path) -> std::io::Result<bool> {
 /// Whether an environment variable is specific to the host build and must not affect the
 /// WebAssembly build.
 fn is_host_build_variable(name: &str) -> bool {
-    const KEPT: [&str; 4] = ["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTR"];
-    let cargo = name.starts_with("CARGO") && !KEPT.iter().any(|kept| name.starts_with(kept));
-    cargo || name.starts_with("RUSTC") || name == "RUSTFLAGS"
+    // The nested cargo still needs the registry and network settings.
+    const SHARED_PREFIXES: [&str; 4] = ["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTR"];
+    let is_shared = SHARED_PREFIXES
+        .iter()
+        .any(|prefix| name.starts_with(prefix));
+    let is_cargo_setting = name.starts_with("CARGO") && !is_shared;
+    is_cargo_setting || name.starts_with("RUSTC") || name == "RUSTFLAGS"
 }
 
 fn variable(name: &str) -> String {

@@ -165,7 +165,7 @@ enum CliCommand {
     #[command(after_help = examples(&["member list", "member add 4 host4:7001", "member promote 4", "member replace 3 4"]))]
     Member {
         #[command(subcommand)]
-        what: member::MemberCommand,
+        command: member::MemberCommand,
     },
     /// Manage ranges, which shard the keyspace across nodes.
     #[command(subcommand, after_help = examples(&["range add users u..v", "range split users --dry-run"]))]
@@ -271,11 +271,8 @@ impl ClientFlags {
             _ if !self.endpoints.is_empty() => self.endpoints.clone(),
             Ok(text) => text.split(',').map(str::to_string).collect(),
             Err(VarError::NotPresent) => vec![format!("http://127.0.0.1:{DEFAULT_PORT}")],
-            Err(message) => {
-                return Err(Failure::new(
-                    "bad_endpoint",
-                    format!("{ENDPOINT}: {message}"),
-                ));
+            Err(err) => {
+                return Err(Failure::new("bad_endpoint", format!("{ENDPOINT}: {err}")));
             }
         };
         Endpoints::new(&urls, self.timeout)
@@ -299,6 +296,7 @@ pub fn command_definition() -> Command {
 fn parse(args: impl IntoIterator<Item = OsString>) -> Result<CliCommand, clap::Error> {
     let mut program = command_definition();
     let mut args = Vec::from_iter(args);
+    // Accept `raftwerk version`, as etcdctl does.
     if let [_, only] = &mut args[..]
         && only == "version"
     {
@@ -373,12 +371,12 @@ pub fn main() -> ExitCode {
                 watch::watch(endpoints, &flags).await
             })
         }
-        CliCommand::Lease(what) => lease::run(what),
+        CliCommand::Lease(command) => lease::run(command),
         CliCommand::Lock(flags) => lock::run(&flags.name, b"", &flags.hold),
         CliCommand::Elect(flags) => elect::run(&flags),
         CliCommand::Register(flags) => register::run(&flags),
-        CliCommand::Member { what } => {
-            let (client_flags, change_request) = what.split();
+        CliCommand::Member { command } => {
+            let (client_flags, change_request) = command.split();
             let kind = change_request
                 .as_ref()
                 .map_or(CommandKind::Query, |_| CommandKind::Write);
@@ -393,7 +391,7 @@ pub fn main() -> ExitCode {
             maintenance::compact(endpoints, revision).await
         }),
         CliCommand::Alarm(command) => maintenance::alarm(command),
-        CliCommand::Range(what) => range::run(what),
+        CliCommand::Range(command) => range::run(command),
         CliCommand::Drain(flags) => range::drain(&flags),
         CliCommand::Access(flags) => {
             let change = flags.change.as_ref();

@@ -32,7 +32,6 @@ pub use data_dir::{Cluster, DEFAULT_NODES, MAX_NODES};
 use event_hub::EventHub;
 pub use flags::{DEFAULT_PORT, PlayFlags};
 use fleet::{Fleet, FleetError, Launch};
-#[doc(hidden)]
 use raftwerk_net::client::Client;
 use raftwerk_net::listener::{self, ListenerPolicy};
 use raftwerk_net::open_files;
@@ -68,10 +67,10 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
         None => None,
     };
     let dir = PlayDir::open(&flags.data)?;
-    let (cluster, new) = dir.cluster(flags.nodes)?;
+    let (cluster, is_new) = dir.cluster(flags.nodes)?;
     let client = Client::default();
     let fleet = Fleet::new(launch(&dir, &cluster)?, client.clone());
-    let board = EventHub::new(Arc::clone(&fleet));
+    let hub = EventHub::new(Arc::clone(&fleet));
 
     let started = tokio::select! {
         started = start(&dir, cluster, &fleet, port) => Some(started),
@@ -82,14 +81,20 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
         // `None` means that a signal interrupted startup, which is not a failure.
         return started.unwrap_or(Ok(()));
     }
-    relay::start(&board);
-    let routes = server::routes(&board, &client);
-    let (phase, phases) = tokio::sync::watch::channel(ShutdownPhase::default());
+    relay::start(&hub);
+    let routes = server::routes(&hub, &client);
+    let (phase, phase_receiver) = tokio::sync::watch::channel(ShutdownPhase::default());
     let listeners = vec![(listener, ListenerPolicy::OPEN)];
-    let mut serving = tokio::spawn(listener::serve(listeners, routes, None, phases.clone()));
-    print_line(&describe(&fleet, &dir, port, new));
+    let mut serving = tokio::spawn(listener::serve(
+        listeners,
+        routes,
+        None,
+        phase_receiver.clone(),
+    ));
+    print_line(&describe(&fleet, &dir, port, is_new));
+    // `--share` opens a second port, which serves only the poll example and its API.
     if let Some((listener, address)) = shared {
-        let routes = server::shared_routes(&board, &client, address.ip());
+        let routes = server::shared_routes(&hub, &client, address.ip());
         let policy = ListenerPolicy {
             nodes: false,
             ..ListenerPolicy::OPEN
@@ -98,7 +103,7 @@ pub async fn run(flags: PlayFlags) -> Result<()> {
             vec![(listener, policy)],
             routes,
             None,
-            phases,
+            phase_receiver,
         ));
         print_line(&format!(
             "The poll is at http://{address}/poll\nWARNING: that address has no TLS. Unless \
@@ -142,11 +147,11 @@ fn into_async(listener: std::net::TcpListener) -> Result<TcpListener> {
         .map_err(|err| anyhow!("cannot listen: {err}"))
 }
 
-fn launch(folder: &PlayDir, cluster: &Cluster) -> Result<Launch> {
+fn launch(dir: &PlayDir, cluster: &Cluster) -> Result<Launch> {
     let program = std::env::current_exe()
         .map_err(|err| anyhow!("cannot locate the raftwerk binary: {err}"))?;
     let data = (1..=cluster.nodes)
-        .map(|node| (node, folder.node(node)))
+        .map(|node| (node, dir.node(node)))
         .collect();
     Ok(Launch {
         program,
@@ -156,16 +161,11 @@ fn launch(folder: &PlayDir, cluster: &Cluster) -> Result<Launch> {
 }
 
 /// Starts all nodes and waits until they respond. Retries with other ports if one has been taken.
-async fn start(
-    folder: &PlayDir,
-    mut cluster: Cluster,
-    fleet: &Arc<Fleet>,
-    port: u16,
-) -> Result<()> {
+async fn start(dir: &PlayDir, mut cluster: Cluster, fleet: &Arc<Fleet>, port: u16) -> Result<()> {
     let base = port.saturating_add(NODE_PORT_OFFSET);
     for _ in 0..START_ATTEMPTS {
         cluster.ports = ports::choose(cluster.nodes, &cluster.ports, base)?;
-        folder.write(&cluster)?;
+        dir.write(&cluster)?;
         fleet
             .start(&cluster.ports)
             .map_err(|fleet_error| match fleet_error {
@@ -173,14 +173,19 @@ async fn start(
                 FleetError::NoSuchNode(node) => anyhow!("there is no node {node}"),
             })?;
         let unresponsive = wait_for_all(fleet).await;
-        let taken = |node: &u64| fleet.port(*node).is_some_and(|port| !ports::is_free(port));
-        let down = |node: &u64| {
+        let is_port_taken =
+            |node: &u64| fleet.port(*node).is_some_and(|port| !ports::is_free(port));
+        let has_exited = |node: &u64| {
             fleet
                 .processes()
                 .iter()
                 .any(|child| child.node == *node && child.pid.is_none())
         };
-        if unresponsive.iter().any(|node| down(node) && taken(node)) {
+        // Another process may have bound a port after it was chosen and before its node started.
+        if unresponsive
+            .iter()
+            .any(|node| has_exited(node) && is_port_taken(node))
+        {
             print_line("A port is already in use; retrying with different ports.");
             fleet.kill_all().await;
             continue;
@@ -188,7 +193,7 @@ async fn start(
         if unresponsive.len() as u64 == cluster.nodes {
             bail!(
                 "no node started; see the logs in {}/node-*/log.txt",
-                folder.path().display()
+                dir.path().display()
             );
         }
         return Ok(());
@@ -208,10 +213,10 @@ async fn wait_for_all(fleet: &Arc<Fleet>) -> Vec<u64> {
     waiting.join_all().await.into_iter().flatten().collect()
 }
 
-fn describe(fleet: &Fleet, folder: &PlayDir, port: u16, new: bool) -> String {
-    let kind = if new { "new" } else { "continued" };
+fn describe(fleet: &Fleet, dir: &PlayDir, port: u16, is_new: bool) -> String {
+    let kind = if is_new { "new" } else { "continued" };
     let mut text = format!("Raftwerk runs on http://127.0.0.1:{port}\n");
-    let _ = writeln!(text, "  data    {} ({kind})", folder.path().display());
+    let _ = writeln!(text, "  data    {} ({kind})", dir.path().display());
     for process in fleet.processes() {
         let node = process.node;
         let url = process.url;

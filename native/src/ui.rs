@@ -45,13 +45,13 @@ const MISSING: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">
 <code>cargo xtask ui --dev</code> and reload. For a release build, run <code>cargo xtask ui</code> and \
 rebuild the server. The API under <code>/v1/</code> works without it.</p></html>\n";
 
-/// Serves the web UI on every path that no other route matches. `host` is the value of the tag.
-pub fn routes(host: &'static str) -> Router {
-    Router::new().fallback_service(get(move |uri, headers| serve(uri, headers, host)))
+/// Serves the web UI on every path that no other route matches. `mode` is the value of the tag.
+pub fn routes(mode: &'static str) -> Router {
+    Router::new().fallback_service(get(move |uri, headers| serve(uri, headers, mode)))
 }
 
-async fn serve(uri: Uri, headers: HeaderMap, host: &str) -> Response {
-    file(uri.path(), &headers, host).unwrap_or_else(|| {
+async fn serve(uri: Uri, headers: HeaderMap, mode: &str) -> Response {
+    file(uri.path(), &headers, mode).unwrap_or_else(|| {
         let detail = format!("no route for {}", uri.path());
         ApiError::new(ErrorKind::NoSuchPath, detail).into_response()
     })
@@ -63,14 +63,14 @@ pub fn page(path: &str, headers: &HeaderMap) -> Option<Response> {
     file(path, headers, NODE)
 }
 
-fn file(path: &str, headers: &HeaderMap, host: &str) -> Option<Response> {
+fn file(path: &str, headers: &HeaderMap, mode: &str) -> Option<Response> {
     let name = match path.trim_start_matches('/') {
         "" => INDEX,
         name => name,
     };
     match Files::get(name) {
         Some(file) if !ENCODINGS.iter().any(|(_, suffix)| name.ends_with(suffix)) => {
-            Some(respond(name, &file, headers, host))
+            Some(respond(name, &file, headers, mode))
         }
         None if name == INDEX => Some(missing()),
         _ => None,
@@ -85,18 +85,21 @@ fn missing() -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, response_headers, MISSING).into_response()
 }
 
+/// Builds the response for a file: picks its encoding, handles `If-None-Match` and sets the caching
+/// and security headers.
 fn respond(
     name: &str,
     uncompressed: &EmbeddedFile,
     request_headers: &HeaderMap,
-    host: &str,
+    mode: &str,
 ) -> Response {
+    // The index gets its mode tag per request, so its precompressed copies cannot be used.
     let compressed = accepted_encodings(request_headers)
         .filter(|_| name != INDEX)
         .find_map(|(coding, suffix)| Some((coding, Files::get(&format!("{name}{suffix}"))?)));
     let file = compressed.as_ref().map_or(uncompressed, |(_, file)| file);
     let (data, hash) = if name == INDEX {
-        let html = with_mode_tag(&String::from_utf8_lossy(&uncompressed.data), host).into_bytes();
+        let html = with_mode_tag(&String::from_utf8_lossy(&uncompressed.data), mode).into_bytes();
         let hash = Sha256::digest(&html);
         (Bytes::from(html), hash.into())
     } else {
@@ -154,8 +157,8 @@ fn bytes(file: &EmbeddedFile) -> Bytes {
 }
 
 /// Inserts the `raftwerk-mode` meta tag.
-fn with_mode_tag(html: &str, host: &str) -> String {
-    let head = format!("<head><meta name=\"raftwerk-mode\" content=\"{host}\" />");
+fn with_mode_tag(html: &str, mode: &str) -> String {
+    let head = format!("<head><meta name=\"raftwerk-mode\" content=\"{mode}\" />");
     html.replacen("<head>", &head, 1)
 }
 
@@ -264,7 +267,7 @@ mod tests {
 
     #[test]
     fn accept_encoding_is_parsed() {
-        for (value, taken) in [
+        for (value, is_accepted) in [
             ("gzip", true),
             ("br, GZIP;q=0.5", true),
             ("gzip;q=0", false),
@@ -275,7 +278,7 @@ mod tests {
         ] {
             assert_eq!(
                 accepts_encoding(&request_headers(header::ACCEPT_ENCODING, value), "gzip"),
-                taken,
+                is_accepted,
                 "{value}"
             );
         }
@@ -353,6 +356,7 @@ mod tests {
         }
     }
 
+    /// Supplies file metadata when the web UI has not been built.
     #[derive(rust_embed::RustEmbed)]
     #[folder = "src"]
     struct Probe;

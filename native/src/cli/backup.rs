@@ -139,6 +139,7 @@ pub async fn save(
 fn omitted(response: &ResponseStream, flags: &BackupFlags) -> Option<u64> {
     let header = response.headers.get(HEADER_OMITTED);
     let counted = header.and_then(|value| value.to_str().ok()?.parse().ok());
+    // A linearizable backup omits nothing, whatever the node's version.
     counted.or((flags.read != "stale").then_some(0))
 }
 
@@ -148,13 +149,13 @@ fn warning(omitted: Option<u64>) -> Option<String> {
                    node's version does not report them; upgrade it to find out";
         return Some(message.to_string());
     };
-    lacks(omitted).map(|omission| {
+    omission_warning(omitted).map(|omission| {
         format!("{omission}. If quorum is permanently lost, take another backup with --uncommitted")
     })
 }
 
 /// The warning for a backup that omits this many entries, if any.
-fn lacks(omitted: u64) -> Option<String> {
+fn omission_warning(omitted: u64) -> Option<String> {
     let entries = match omitted {
         0 => return None,
         1 => "1 entry".to_string(),
@@ -175,15 +176,15 @@ async fn download(response: &mut ResponseStream, writer: &mut impl Write) -> Res
     while let Some(chunk) = response
         .next()
         .await
-        .map_err(|message| failed(message.to_string()))?
+        .map_err(|err| failed(err.to_string()))?
     {
         let written = writer.write_all(&chunk);
-        written.map_err(|message| failed(format!("cannot write the backup: {message}")))?;
+        written.map_err(|err| failed(format!("cannot write the backup: {err}")))?;
         written_bytes += chunk.len() as u64;
         progress.update(written_bytes);
     }
     let flushed = writer.flush();
-    flushed.map_err(|message| failed(format!("cannot write the backup: {message}")))?;
+    flushed.map_err(|err| failed(format!("cannot write the backup: {err}")))?;
     Ok(written_bytes)
 }
 

@@ -96,7 +96,7 @@ struct Load<'a> {
     started_at: Instant,
     /// The number of requests started so far.
     count: Cell<u64>,
-    tally: RefCell<Stats>,
+    stats: RefCell<Stats>,
 }
 
 /// Runs the benchmark and reports throughput and latency.
@@ -133,11 +133,11 @@ pub async fn bench(endpoints: &Endpoints, flags: &BenchFlags) -> Result<Output, 
             .map_or(endpoints.timeout(), Duration::from_millis),
         started_at: Instant::now(),
         count: Cell::new(0),
-        tally: RefCell::default(),
+        stats: RefCell::default(),
     };
     let clients = (0..flags.clients.into()).map(|client| load.client(client, &connections));
     clients.collect::<FuturesUnordered<_>>().count().await;
-    let mut output = load.tally.into_inner().report(load.started_at.elapsed())?;
+    let mut output = load.stats.into_inner().report(load.started_at.elapsed())?;
     output.json["unoptimized"] = unoptimized.into();
     Ok(output)
 }
@@ -158,22 +158,28 @@ async fn unoptimized_builds(endpoints: &Endpoints) -> Vec<String> {
 }
 
 impl Load<'_> {
+    /// Runs one benchmark client until the run is over.
     async fn client(&self, client: usize, connections: &[Connection<'_>]) {
         // With fewer clients than connections, use round-robin so that every node gets load.
         let round_robin = connections.len() > self.flags.clients.into();
         while let Some((number, due)) = self.next().await {
             let connection = &connections
                 [if round_robin { number as usize } else { client } % connections.len()];
-            match timeout(self.request_timeout, connection.send(self.work(number))).await {
+            match timeout(
+                self.request_timeout,
+                connection.send(self.request_for(number)),
+            )
+            .await
+            {
                 Ok(Ok(())) => self
-                    .tally
+                    .stats
                     .borrow_mut()
                     .record_success(due - self.started_at, self.started_at.elapsed()),
                 Ok(Err(err)) => {
-                    self.tally.borrow_mut().record_error(err);
+                    self.stats.borrow_mut().record_error(err);
                     sleep(ERROR_BACKOFF).await;
                 }
-                Err(_) => self.tally.borrow_mut().record_error("timed out"),
+                Err(_) => self.stats.borrow_mut().record_error("timed out"),
             }
         }
     }
@@ -203,7 +209,8 @@ impl Load<'_> {
         Some((number, Instant::now()))
     }
 
-    fn work(&self, number: u64) -> BenchRequest {
+    /// Builds the request with this sequence number.
+    fn request_for(&self, number: u64) -> BenchRequest {
         // Scatter the keys with a multiplicative hash: ascending keys are a tree's best case.
         let scattered = ((number % u64::from(self.flags.keys)) as u32).wrapping_mul(2_654_435_761);
         let key = format!("bench/{scattered:010}");

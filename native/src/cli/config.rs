@@ -106,17 +106,17 @@ impl Settings {
     ///
     /// # Errors
     /// The environment or the config file has an invalid value.
-    pub fn read(program: Command, words: &mut Vec<OsString>) -> Result<Settings> {
-        let is_node = words
+    pub fn read(program: Command, args: &mut Vec<OsString>) -> Result<Settings> {
+        let is_node = args
             .get(1)
-            .is_some_and(|verb| verb == "node" || verb == "config");
+            .is_some_and(|subcommand| subcommand == "node" || subcommand == "config");
         // Nodes started by `play` must not inherit settings meant for another node.
-        if !is_node || words.iter().any(|word| word == "--exit-with-parent") {
+        if !is_node || args.iter().any(|word| word == "--exit-with-parent") {
             return Ok(Self::default());
         }
-        let etcd = EtcdSettings::take_flags(words);
+        let etcd = EtcdSettings::take_flags(args);
         // Ignore errors for now: another source may still supply a required flag.
-        let matches = program.ignore_errors(true).try_get_matches_from(&*words);
+        let matches = program.ignore_errors(true).try_get_matches_from(&*args);
         let matches = matches.unwrap_or_default();
         let Some((_, given)) = matches.subcommand() else {
             return Ok(Self::default());
@@ -176,6 +176,7 @@ impl Settings {
             .all
             .iter()
             .filter(|entry| entry.source != Source::Default);
+        // `--data` is required, so a placeholder stands in for it if it is unset.
         let lacks_data = !given.clone().any(|entry| name(&entry.flag) == "data");
         let start = ["raftwerk", "node"].into_iter();
         let start = start
@@ -234,14 +235,16 @@ impl Setting {
             return Ok(());
         }
         if self.toggles_optional_flag(&value) {
-            (self.value, self.source) = (Some(value), source);
+            self.value = Some(value);
+            self.source = source;
             return Ok(());
         }
+        // Run the flag's own parser on the value, through a command with one positional argument.
         let validator = Arg::new("value")
             .value_parser(self.flag.get_value_parser().clone())
             .value_delimiter(self.flag.get_value_delimiter());
-        let words = ["".into(), "--".into(), value.clone()];
-        if let Err(error) = Command::new("").arg(validator).try_get_matches_from(words) {
+        let args = ["".into(), "--".into(), value.clone()];
+        if let Err(error) = Command::new("").arg(validator).try_get_matches_from(args) {
             let message = match error.source() {
                 _ if self.is_switch() => "expected true or false".to_string(),
                 Some(message) => message.to_string(),
@@ -249,7 +252,8 @@ impl Setting {
             };
             bail!("{value:?} is not valid for {}: {message}", name(&self.flag));
         }
-        (self.value, self.source) = (Some(value), source);
+        self.value = Some(value);
+        self.source = source;
         Ok(())
     }
 

@@ -15,8 +15,8 @@ pub fn bytes(arg: &OsStr, base64: bool) -> Result<Vec<u8>, Failure> {
     if !base64 {
         return Ok(arg.as_bytes().to_vec());
     }
-    STANDARD.decode(arg.as_bytes()).map_err(|message| {
-        let message = format!("{} is not base64: {message}", escape_bytes(arg.as_bytes()));
+    STANDARD.decode(arg.as_bytes()).map_err(|err| {
+        let message = format!("{} is not base64: {err}", escape_bytes(arg.as_bytes()));
         Failure::new("usage", message)
     })
 }

@@ -121,7 +121,7 @@ impl Endpoints {
             (Some(url), None) => Err(format!("{url} needs --cacert to verify the server")),
             _ => Client::for_cli(tls).map_err(|err| err.to_string()),
         };
-        let client = client.map_err(|why| Failure::new("bad_endpoint", why))?;
+        let client = client.map_err(|reason| Failure::new("bad_endpoint", reason))?;
         Ok(Endpoints { client, ..self })
     }
 
@@ -141,9 +141,9 @@ impl Endpoints {
 
     /// The same endpoints, for a request that the node may delay on purpose.
     pub fn with_extra_time(&self, extra: Duration) -> Endpoints {
-        let mut to = self.clone();
-        to.limits.total += extra;
-        to
+        let mut endpoints = self.clone();
+        endpoints.limits.total += extra;
+        endpoints
     }
 
     /// The endpoint URLs.
@@ -192,12 +192,12 @@ impl Endpoints {
 
     /// The same endpoints with another range selected. `None` routes by key.
     pub fn in_range(&self, range: Option<HeaderValue>) -> Endpoints {
-        let mut to = self.clone();
+        let mut endpoints = self.clone();
         match range {
-            Some(range) => to.credentials.insert(HEADER_RANGE, range),
-            None => to.credentials.remove(HEADER_RANGE),
+            Some(range) => endpoints.credentials.insert(HEADER_RANGE, range),
+            None => endpoints.credentials.remove(HEADER_RANGE),
         };
-        to
+        endpoints
     }
 
     /// Sends a single `GET` to a full URL, without retries.
@@ -228,6 +228,7 @@ impl Endpoints {
             let mut failures = Failures::new(self, path);
             let mut reported = false;
             loop {
+                // Probe only if there is a choice: several endpoints, and no untried preferred one.
                 let url = match (&self.urls[..], &self.preferring) {
                     ([only], _) => only,
                     (_, Some(first)) if failures.last_url.is_none() => first,
@@ -351,6 +352,7 @@ impl Endpoints {
             }
         };
         failure.unknown = may_have_executed && effect != Effect::Read;
+        // A write that may have been executed is retried only if it is idempotent.
         if is_transient && !(failure.unknown && effect == Effect::Write) {
             Attempt::Retry(failure)
         } else {
@@ -423,9 +425,9 @@ fn problem(response: &Response) -> Option<Problem> {
 }
 
 /// Converts an error response to a failure.
-fn failure_from_response(answer: &Response) -> Failure {
-    let status = answer.status;
-    let problem = problem(answer).unwrap_or_else(|| {
+fn failure_from_response(response: &Response) -> Failure {
+    let status = response.status;
+    let problem = problem(response).unwrap_or_else(|| {
         let message = format!("the server returned {status}; is this endpoint a Raftwerk node?");
         Problem::new(ErrorKind::Unrecognized(status.as_u16()), message)
     });

@@ -41,23 +41,23 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
         }
         return Ok((backup(&BackupFile::open(&flags.dir)?), true));
     }
-    let found = inspect::inspect(&flags.dir, flags.entries.clone());
-    let mut found = found.map_err(|err| Failure::new("unreadable", err.to_string()))?;
+    let report = inspect::inspect(&flags.dir, flags.entries.clone());
+    let mut report = report.map_err(|err| Failure::new("unreadable", err.to_string()))?;
     if let Some(name) = flags.range.as_ref().filter(|name| *name != MAIN) {
-        let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
+        let mut replicas = report.shared.iter().flat_map(|log| &log.replicas);
         let replica = replicas.find(|item| item.range.as_ref() == Some(name));
         let message = format!("this directory has no replica of range {name}");
         let replica = replica.ok_or_else(|| Failure::new("no_such_range", message))?;
-        found.entries = replica.entries.clone();
+        report.entries = replica.entries.clone();
     }
     let output = Output {
-        plain: format_report(&found).into_bytes(),
-        json: json!(found),
+        plain: format_report(&report).into_bytes(),
+        json: json!(report),
         note: None,
     };
-    let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
-    let is_suspect = found.suspect.is_some() || replicas.any(|item| item.suspect.is_some());
-    let is_intact = found.damage.is_empty() && !is_suspect && found.newer.is_none();
+    let mut replicas = report.shared.iter().flat_map(|log| &log.replicas);
+    let is_suspect = report.suspect.is_some() || replicas.any(|item| item.suspect.is_some());
+    let is_intact = report.damage.is_empty() && !is_suspect && report.newer.is_none();
     Ok((output, is_intact))
 }
 
@@ -160,56 +160,56 @@ fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
 }
 
 /// Formats a data directory's report as text.
-fn format_report(found: &Inspection) -> String {
+fn format_report(report: &Inspection) -> String {
     let mut lines: Vec<String> = Vec::new();
-    if found.in_use {
+    if report.in_use {
         let message = "a node is using this directory: data that it is writing may look incomplete";
         lines.push(message.to_string());
     }
-    lines.push(match &found.identity {
+    lines.push(match &report.identity {
         Some(item) => format!(
             "node {} of cluster {}, disk {}, first members {:?}",
             item.node, item.cluster, item.disk, item.initial_members
         ),
         None => "the identity of the node cannot be read".to_string(),
     });
-    if found.removed {
+    if report.removed {
         lines.push("removed: the node knows that it was removed from the cluster".to_string());
     }
-    let vote = found
+    let vote = report
         .vote
         .map_or("nobody".to_string(), |node| format!("node {node}"));
-    lines.push(format!("term {}, vote for {vote}", found.term));
-    lines.push(log(found));
-    lines.extend(found.snapshots.iter().map(snapshot));
-    if found.snapshots.is_empty() {
+    lines.push(format!("term {}, vote for {vote}", report.term));
+    lines.push(log(report));
+    lines.extend(report.snapshots.iter().map(snapshot));
+    if report.snapshots.is_empty() {
         lines.push("no snapshot".to_string());
     }
     lines.push(
-        found
+        report
             .members
             .as_ref()
             .map_or("members unknown".to_string(), members),
     );
-    lines.extend(found.shared.iter().flat_map(shared));
-    for (id, url) in &found.addresses {
+    lines.extend(report.shared.iter().flat_map(shared));
+    for (id, url) in &report.addresses {
         lines.push(format!("node {id} is reached at {url}"));
     }
-    lines.extend(found.suspect.iter().map(|lost| format!("suspect: {lost}")));
-    lines.extend(found.newer.iter().map(|newer| format!("NEWER: {newer}")));
-    for item in &found.damage {
+    lines.extend(report.suspect.iter().map(|lost| format!("suspect: {lost}")));
+    lines.extend(report.newer.iter().map(|newer| format!("NEWER: {newer}")));
+    for item in &report.damage {
         lines.push(format!("DAMAGE {}: {}", item.place, item.what));
     }
-    if found.damage.is_empty() {
+    if report.damage.is_empty() {
         lines.push("no damage found".to_string());
     }
     lines.extend(
-        found
+        report
             .kept
             .iter()
             .map(|name| format!("kept from earlier damage: {name}")),
     );
-    for entry in &found.entries {
+    for entry in &report.entries {
         let index = entry.index;
         let term = entry.term;
         let text = &entry.text;
@@ -218,8 +218,8 @@ fn format_report(found: &Inspection) -> String {
     lines.join("\n") + "\n"
 }
 
-fn log(found: &Inspection) -> String {
-    let log = &found.log;
+fn log(report: &Inspection) -> String {
+    let log = &report.log;
     let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
     let mut line = if log.first > log.last {
         format!("log: no entries; the next one is {}", log.first)
@@ -238,6 +238,7 @@ fn log(found: &Inspection) -> String {
     line
 }
 
+/// Describes the WAL that the node's range replicas share.
 fn shared(log: &SharedWal) -> Vec<String> {
     let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
     let main = if log.holds_main { "with" } else { "without" };

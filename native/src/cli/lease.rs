@@ -64,8 +64,8 @@ pub struct LeaseFlags {
 }
 
 /// `lease ...`.
-pub fn run(what: LeaseCommand) -> ExitCode {
-    match what {
+pub fn run(command: LeaseCommand) -> ExitCode {
+    match command {
         LeaseCommand::Grant {
             seconds,
             id,

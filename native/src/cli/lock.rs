@@ -63,9 +63,9 @@ The exit status is COMMAND's, except:
   3  --wait expired before COMMAND started.";
 
 /// The job gets SIGTERM once this percentage of the TTL has elapsed without a renewal.
-const TERM_AT: u32 = 80;
+const TERM_AT_PERCENT: u32 = 80;
 /// The job gets SIGKILL at this percentage. The remainder allows for a faster clock on the leader.
-const KILL_AT: u32 = 90;
+const KILL_AT_PERCENT: u32 = 90;
 /// The maximum delay from SIGTERM to SIGKILL. If the key was deleted, the next holder is already
 /// running.
 const GRACE: Duration = Duration::from_secs(2);
@@ -100,8 +100,8 @@ pub struct HoldFlags {
 /// Takes a lock, holds it and releases it.
 pub fn run(name: &OsString, value: &[u8], flags: &HoldFlags) -> ExitCode {
     let has_job = !flags.command.is_empty();
-    wrapper::run(&flags.client_flags, has_job, async |to, signals| {
-        lock(to, name, value, flags, signals).await
+    wrapper::run(&flags.client_flags, has_job, async |endpoints, signals| {
+        lock(endpoints, name, value, flags, signals).await
     })
 }
 
@@ -135,6 +135,8 @@ pub fn not_run(failure: Failure) -> Failure {
     }
 }
 
+/// Joins the queue and waits until this process owns the lock. The lease is stored in `lease`, so
+/// that the caller can release it even if this is cancelled.
 async fn acquire<'a>(
     endpoints: &Endpoints,
     name: &OsString,
@@ -146,16 +148,17 @@ async fn acquire<'a>(
     let key = queue.join(lease, flags.ttl, value).await?;
     let keeper = lease.as_ref().expect("joining grants a lease");
     let contended = Notify::new();
-    let turn = async {
+    let acquired = async {
         let own_key = queue
             .wait_for_turn(&key, keeper, || contended.notify_one())
             .await?;
         // After an outage, the lease has to be renewed before anything relies on it.
-        while keeper.time_until(TERM_AT / 2).is_none() {
+        while keeper.time_until(TERM_AT_PERCENT / 2).is_none() {
             sleep(RETRY_DELAY).await;
         }
         Ok(own_key)
     };
+    // `--wait` counts only from the moment when another contender is found ahead of this one.
     let wait_expired = async {
         contended.notified().await;
         let seconds = flags.wait?;
@@ -169,13 +172,14 @@ async fn acquire<'a>(
         })
     };
     let own_key = tokio::select! {
-        own_key = turn => own_key,
+        own_key = acquired => own_key,
         lease_error = keeper.keep_alive() => Err(lease_error),
         Some(failure) = wait_expired => Err(failure),
     };
     Ok((queue, own_key?, keeper))
 }
 
+/// Holds the lock until the command exits or, without a command, until a signal arrives.
 async fn hold(
     queue: &Queue,
     own_key: &Item,
@@ -184,13 +188,13 @@ async fn hold(
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     terminal::prevent_suspension();
-    let loss = loss(queue, own_key, keeper);
+    let lock_lost = wait_for_loss(queue, own_key, keeper);
     let Some((program, arguments)) = flags.command.split_first() else {
         let key = escape_bytes(&queue::key_of(own_key)?);
         emit(&Output::line(json!(own_key), key), flags.client_flags.json)?;
         return tokio::select! {
             biased;
-            failure = loss => Err(failure),
+            failure = lock_lost => Err(failure),
             _ = signals.interruption() => Ok(0),
         };
     };
@@ -208,11 +212,15 @@ async fn hold(
     let failure = tokio::select! {
         // If this process was frozen, the command may have ended without the lock.
         biased;
-        failure = loss => failure,
+        failure = lock_lost => failure,
         status = job.run(signals) => return Ok(status),
     };
+    // The lock is lost or about to be. Stop the job before the lease can expire.
     job.signal(Signal::TERM);
-    let grace = keeper.time_until(KILL_AT).unwrap_or_default().min(GRACE);
+    let grace = keeper
+        .time_until(KILL_AT_PERCENT)
+        .unwrap_or_default()
+        .min(GRACE);
     let _ = timeout(grace, job.run(signals)).await;
     // Descendants that cannot be signaled must not hide the loss.
     let _ = timeout(GRACE, job.kill()).await;
@@ -220,7 +228,7 @@ async fn hold(
 }
 
 /// Keeps renewing the lease, and returns when the lock is lost or about to be.
-async fn loss(queue: &Queue, own_key: &Item, keeper: &LeaseKeeper) -> Failure {
+async fn wait_for_loss(queue: &Queue, own_key: &Item, keeper: &LeaseKeeper) -> Failure {
     let deleted = async {
         // While no node responds, rely on the lease's expiry instead.
         while queue.wait_for_departure(own_key, keeper).await.is_err() {
@@ -228,7 +236,7 @@ async fn loss(queue: &Queue, own_key: &Item, keeper: &LeaseKeeper) -> Failure {
         }
     };
     let message = tokio::select! {
-        () = keeper.elapsed(TERM_AT) => "its lease could not be renewed in time",
+        () = keeper.elapsed(TERM_AT_PERCENT) => "its lease could not be renewed in time",
         _ = keeper.keep_alive() => "its lease expired or was revoked",
         () = deleted => "it was deleted",
     };

@@ -143,7 +143,7 @@ pub async fn member(
             (true, false) => ", leads",
             (false, _) => "",
         };
-        let trouble = member
+        let last_error = member
             .last_error
             .as_deref()
             .map(|reason| format!("  ({reason})"));
@@ -153,7 +153,7 @@ pub async fn member(
         vec![
             id.to_string(),
             format!("{kind}{leader_suffix}"),
-            format!("{url}{}", trouble.unwrap_or_default()),
+            format!("{url}{}", last_error.unwrap_or_default()),
         ]
     });
     let plain = match is_terminal {
@@ -168,10 +168,10 @@ pub async fn member(
 }
 
 /// Transfers leadership to `node`, or to the most up-to-date voter.
-pub async fn transfer(to: &Endpoints, node: Option<u64>) -> Result<Output, Failure> {
-    older_versions::check_transfer(to).await?;
+pub async fn transfer(endpoints: &Endpoints, node: Option<u64>) -> Result<Output, Failure> {
+    older_versions::check_transfer(endpoints).await?;
     let request = body(&TransferTo { to: node })?;
-    let (_, response) = to
+    let (_, response) = endpoints
         .request(Method::POST, "/v1/cluster/transfer", request)
         .await?;
     let transferred: Transferred = parse_json(&response)?;

@@ -122,7 +122,9 @@ impl NodeCommand {
         }
         let previous = PreviousRun::read(data)?;
         options.names.any_cluster = previous.is_none() && cluster.is_none();
+        // A log without an identity file must not be mistaken for a new node.
         let lost_identity = data.join("log").exists() && !data.join(JOINING_FILE).exists();
+        // Flags win over the stored identity. ID 0 is a placeholder until the cluster assigns one.
         let (id, cluster) = match &previous {
             Some(previous) => (
                 id.or(Some(previous.node)),
@@ -131,16 +133,19 @@ impl NodeCommand {
             None if assigned_id && !lost_identity => (Some(0), Some(options.cluster)),
             None => (id, cluster),
         };
+        // Without --initial-cluster or --join, the data directory must describe an existing node.
         let is_restart = options.initial_cluster.is_empty() && options.join.is_empty();
         let (Some(id), Some(cluster), false) = (id, cluster, is_restart && previous.is_none())
         else {
             bail!(previous_run::missing(data));
         };
-        (options.id, options.cluster) = (id, cluster);
+        options.id = id;
+        options.cluster = cluster;
         let previous = previous.filter(|_| is_restart);
         if previous.is_some() && options.advertise.is_none() {
             options.advertise = Some(previous_run::url_of(options.listen)?);
         }
+        // An unfinished join is repeated, through the nodes that the previous run knew.
         if let Some(previous) = previous.as_ref().filter(|run| run.is_joining) {
             let others = previous.cluster_info.urls.iter();
             options.join = others.map(|(_, url)| url.clone()).collect();

@@ -17,10 +17,10 @@ use std::time::Duration;
 
 /// The first feature level at which a leadership transfer honors `--range`. Release e3c4c09 is
 /// older.
-const TRANSFERS_OF_RANGES: u8 = 6;
+const RANGE_TRANSFER_LEVEL: u8 = 6;
 
 /// The first feature level at which a status lists all problems. Release d4c2f89d is older.
-const HEALTH_PROBLEMS: u8 = 7;
+const HEALTH_PROBLEMS_LEVEL: u8 = 7;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -79,10 +79,11 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
                 .map(String::from)
         }
     };
-    let (from, to) = Default::default();
-    Ok(view
-        .plan(&change)?
-        .map(|plan| Migration { from, to, ..plan }))
+    Ok(view.plan(&change)?.map(|plan| Migration {
+        from: String::new(),
+        to: String::new(),
+        ..plan
+    }))
 }
 
 /// Queries the node at `url` for alarms and unfinished restores, which release d4c2f89d omits from
@@ -93,14 +94,15 @@ pub async fn unreported_problems(
     status: &Status,
 ) -> Vec<HealthProblem> {
     let mut extra_problems = Vec::new();
-    if status.level >= HEALTH_PROBLEMS || !status.problems.is_empty() {
+    if status.level >= HEALTH_PROBLEMS_LEVEL || !status.problems.is_empty() {
         return extra_problems;
     }
-    for (other, problem) in [
+    // `/health` reports any alarm, so each alarm is detected by excluding the other one.
+    for (excluded_alarm, problem) in [
         ("CORRUPT", HealthProblem::nospace_alarm(None)),
         ("NOSPACE", HealthProblem::corrupt_alarm(None)),
     ] {
-        let probe = format!("{url}/health?serializable=true&exclude={other}");
+        let probe = format!("{url}/health?serializable=true&exclude={excluded_alarm}");
         let response = endpoints.get_once(&probe, PROBE_TIMEOUT).await.ok();
         let body: Value = response
             .and_then(|reply| parse_json(&reply).ok())
@@ -137,7 +139,7 @@ pub async fn check_transfer(endpoints: &Endpoints) -> Result<(), Failure> {
             .await?
             .1,
     )?;
-    if status.level < TRANSFERS_OF_RANGES {
+    if status.level < RANGE_TRANSFER_LEVEL {
         let message = "a member runs an older version, which would transfer main instead. Nothing was \
                    done: upgrade it first";
         return Err(Failure::new("too_old", message));

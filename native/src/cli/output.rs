@@ -67,7 +67,7 @@ impl Failure {
             // Any server may answer 404; only a node proves that the key does not exist.
             Some(ErrorKind::NotFound) if kind == CommandKind::Lookup => 1,
             _ if kind == CommandKind::Lookup => 2,
-            Some(response) if response.status() == 412 => 3,
+            Some(error) if error.status() == 412 => 3,
             _ => 1,
         }
     }

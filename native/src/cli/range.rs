@@ -113,8 +113,8 @@ pub struct DrainFlags {
 }
 
 /// `range`.
-pub fn run(what: RangeCommand) -> ExitCode {
-    match what {
+pub fn run(command: RangeCommand) -> ExitCode {
+    match command {
         RangeCommand::List { client_flags } => {
             super::run_client(&client_flags, CommandKind::Query, list::list)
         }
@@ -152,8 +152,8 @@ pub fn run(what: RangeCommand) -> ExitCode {
             client_flags,
         } => change(&client_flags, &RangeChange::Move { name, from, to }),
         RangeCommand::Recover(flags) => {
-            super::run_client(&flags.client_flags, CommandKind::Write, async |to| {
-                recover::recover(to, &flags).await
+            super::run_client(&flags.client_flags, CommandKind::Write, async |endpoints| {
+                recover::recover(endpoints, &flags).await
             })
         }
     }
@@ -215,6 +215,7 @@ fn change(client_flags: &ClientFlags, change: &RangeChange) -> ExitCode {
                 }));
             }
             sleep(RETRY_DELAY).await;
+            // Ignore an older map from a lagging node.
             if let Ok(next) = fetch_ranges(endpoints).await
                 && next.map.generation >= view.map.generation
             {
@@ -260,7 +261,8 @@ fn is_done(view: &RangesView, change: &RangeChange) -> bool {
     }
 }
 
-fn table(view: &RangesView, measured: &[RangeMetrics]) -> Output {
+/// The range table, with notes on missing replicas, lost quorums and a migration in progress.
+fn table(view: &RangesView, metrics: &[RangeMetrics]) -> Output {
     let ranges = &view.map.ranges;
     let note = match ranges
         .iter()
@@ -281,7 +283,7 @@ fn table(view: &RangesView, measured: &[RangeMetrics]) -> Output {
     );
     Output {
         json: json!(view),
-        plain: rows::render(view, measured).into_bytes(),
+        plain: rows::render(view, metrics).into_bytes(),
         note: (!notes.is_empty()).then(|| notes.join("\n")),
     }
 }

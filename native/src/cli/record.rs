@@ -35,7 +35,7 @@ pub async fn record(endpoints: &Endpoints, flags: &RecordFlags) -> Result<Output
     while let Some(chunk) = response.next().await.map_err(connection_lost)? {
         text.extend_from_slice(&chunk);
     }
-    let past: ClusterRecording = serde_json::from_slice(&text).map_err(invalid_response)?;
+    let recording: ClusterRecording = serde_json::from_slice(&text).map_err(invalid_response)?;
     // The recording contains keys and values, so only the owner may read it.
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);
@@ -47,19 +47,19 @@ pub async fn record(endpoints: &Endpoints, flags: &RecordFlags) -> Result<Output
     let written = options
         .open(&flags.file)
         .and_then(|mut file| file.write_all(&text));
-    written.map_err(|message| match message.kind() {
+    written.map_err(|err| match err.kind() {
         ErrorKind::AlreadyExists => {
             let message =
                 format!("{file_name} exists; choose another name, or replace it with --force");
             Failure::new("exists", message)
         }
-        _ => Failure::new("file", format!("cannot write {file_name}: {message}")),
+        _ => Failure::new("file", format!("cannot write {file_name}: {err}")),
     })?;
     let node = |item: &_| match item {
         SupervisorEvent::Node(report) => Some(report.node),
         _ => None,
     };
-    let nodes: BTreeSet<u64> = past
+    let nodes: BTreeSet<u64> = recording
         .items
         .iter()
         .filter_map(|event| node(&event.item))
@@ -67,7 +67,7 @@ pub async fn record(endpoints: &Endpoints, flags: &RecordFlags) -> Result<Output
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     let names = names.join(", ");
     Ok(Output::line(
-        json!({ "file": flags.file, "bytes": text.len(), "cluster": past.cluster, "nodes": nodes }),
+        json!({ "file": flags.file, "bytes": text.len(), "cluster": recording.cluster, "nodes": nodes }),
         format!(
             "{file_name}: the last minutes of nodes {names}; open it from the Share menu of the \
                  web UI"

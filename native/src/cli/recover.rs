@@ -71,13 +71,13 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     if let Some(output) = resume_interrupted(&flags.dir).map_err(|err| failed(err.to_string()))? {
         return Ok(output);
     }
-    let mut found = Survivor::read(&flags.dir).map_err(not_recovered)?;
+    let mut survivor = Survivor::read(&flags.dir).map_err(not_recovered)?;
     for dir in &flags.ranges_from {
         let other = Survivor::read(dir).map_err(not_recovered)?;
-        found.adopt_ranges_from(other).map_err(not_recovered)?;
+        survivor.adopt_ranges_from(other).map_err(not_recovered)?;
     }
-    print_stderr(&report(&found));
-    if !found.losses().is_empty() && !flags.accept_loss {
+    print_stderr(&report(&survivor));
+    if !survivor.losses().is_empty() && !flags.accept_loss {
         let message = "this directory has lost data that the cluster had acknowledged. Nothing was \
                    changed. Use an intact directory of another node; or add --accept-loss to \
                    continue with the remaining data";
@@ -92,15 +92,15 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
         .cluster
         .map_or_else(random_id, Ok)
         .map_err(|err| failed(err.to_string()))?;
-    if cluster.to_string() == found.identity.cluster {
+    if cluster.to_string() == survivor.identity.cluster {
         let message = "--cluster must differ from the old cluster ID so that old nodes cannot join. \
                    Nothing was changed; choose another ID or omit the flag";
         return Err(Failure::new("same_cluster", message));
     }
-    let stores = found.replicas.values().chain([&found.main]);
+    let stores = survivor.replicas.values().chain([&survivor.main]);
     let keys = stores.map(|state| state.store.keys()).sum();
-    let node = found.identity.node;
-    let revision = found.create_cluster(cluster).map_err(not_recovered)?;
+    let node = survivor.identity.node;
+    let revision = survivor.create_cluster(cluster).map_err(not_recovered)?;
     Ok(success_output(
         &flags.dir,
         node,
@@ -155,41 +155,41 @@ fn start_command(dir: &Path) -> String {
 }
 
 /// Describes the directory's contents and what may be missing.
-fn report(found: &Survivor) -> String {
-    let node = found.identity.node;
-    let cluster = &found.identity.cluster;
-    let keys = found.main.store.keys();
-    let revision = found.main.store.revision();
+fn report(survivor: &Survivor) -> String {
+    let node = survivor.identity.node;
+    let cluster = &survivor.identity.cluster;
+    let keys = survivor.main.store.keys();
+    let revision = survivor.main.store.revision();
     let mut text = format!(
         "Node {node} of cluster {cluster}: {}, revision {revision}, last entry {}.\n",
         pluralize(keys, "key"),
-        found.main.last
+        survivor.main.last
     );
     let mut add_line = |line: String| {
         // Writing to a string does not fail.
         let _ = writeln!(text, "- {line}");
     };
-    if let Some(silent) = found.last_write_age {
+    if let Some(age) = survivor.last_write_age {
         add_line(format!(
             "Its log was last written {} ago. Everything that the cluster acknowledged after that \
              is missing.",
-            format_age(silent)
+            format_age(age)
         ));
     }
-    if found.main.last.index > found.committed {
+    if survivor.main.last.index > survivor.committed {
         add_line(format!(
             "Entries up to {} are known to be committed. Later entries are also kept because they \
              may have been acknowledged; some may be writes whose outcome no client saw.",
-            found.committed
+            survivor.committed
         ));
     }
-    let others = found
+    let others = survivor
         .members
         .all()
         .into_iter()
         .filter(|member| member.0 != node);
     let others: Vec<String> = others
-        .map(|member| match found.addresses.get(&member.0) {
+        .map(|member| match survivor.addresses.get(&member.0) {
             Some(url) => format!("{} ({url})", member.0),
             None => member.0.to_string(),
         })
@@ -202,22 +202,22 @@ fn report(found: &Survivor) -> String {
             others.join(", ")
         ));
     }
-    if found.removed {
+    if survivor.removed {
         add_line(
             "The node had been removed from its cluster, so later writes may be missing."
                 .to_string(),
         );
     }
-    for range in &found.ranges {
+    for range in &survivor.ranges {
         let name = &range.name;
-        add_line(match found.replicas.get(&range.group) {
+        add_line(match survivor.replicas.get(&range.group) {
             Some(state) => format!(
                 "Range {name}: {}, revision {}, last entry {}.",
                 pluralize(state.store.keys(), "key"),
                 state.store.revision(),
                 state.last
             ),
-            None if found.awaited_target() == Some(range.group) => format!(
+            None if survivor.awaited_target() == Some(range.group) => format!(
                 "Range {name} has no replica here, but the keys that were migrating to it are \
                  kept. Pass a data directory that has a replica with --ranges-from. Otherwise run \
                  `raftwerk range recover {name}` in the new cluster, with --from FILE for its \
@@ -230,7 +230,7 @@ fn report(found: &Survivor) -> String {
             ),
         });
     }
-    for lost in found.losses() {
+    for lost in survivor.losses() {
         add_line(format!("LOST: {lost}."));
     }
     text

@@ -109,8 +109,8 @@ fn host(text: &str) -> Result<String, String> {
 /// Registers a service, runs it and removes the record.
 pub fn run(flags: &RegisterFlags) -> ExitCode {
     let has_job = !flags.command.is_empty();
-    wrapper::run(&flags.client_flags, has_job, async |to, signals| {
-        register(to, flags, signals).await
+    wrapper::run(&flags.client_flags, has_job, async |endpoints, signals| {
+        register(endpoints, flags, signals).await
     })
 }
 
@@ -131,7 +131,7 @@ async fn register(
     let status = match published {
         Ok(keeper) => tokio::select! {
             status = serve(flags, &record.key, signals) => status,
-            never = record.keep(keeper) => match never {},
+            never = record.keep_registered(keeper) => match never {},
         },
         Err(failure) => Err(failure),
     };
@@ -157,7 +157,7 @@ async fn serve(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Resul
 
 /// This process's DNS record.
 struct Registration<'a> {
-    to: &'a Endpoints,
+    endpoints: &'a Endpoints,
     key: String,
     value: Bytes,
     seconds: u64,
@@ -166,11 +166,12 @@ struct Registration<'a> {
 }
 
 impl<'a> Registration<'a> {
-    async fn new(to: &'a Endpoints, flags: &RegisterFlags) -> Result<Self, Failure> {
+    async fn new(endpoints: &'a Endpoints, flags: &RegisterFlags) -> Result<Self, Failure> {
         let host = match &flags.host {
             Some(host) => host.clone(),
             None => {
-                let local_address = seeds::local_address(&seeds::resolve(to.urls(), false).await.0);
+                let local_address =
+                    seeds::local_address(&seeds::resolve(endpoints.urls(), false).await.0);
                 let message = "cannot determine the local address because there is no route to the \
                            cluster: check --endpoint, or add --host";
                 local_address
@@ -191,7 +192,7 @@ impl<'a> Registration<'a> {
         let domain = if flags.name.contains('.') { "" } else { DOMAIN };
         let key = key_of(&format!("{label:x}.{}.{domain}", flags.name));
         Ok(Registration {
-            to,
+            endpoints,
             key,
             value,
             seconds: flags.ttl,
@@ -201,20 +202,21 @@ impl<'a> Registration<'a> {
 
     /// Puts the record under a new lease.
     async fn publish(&self) -> Result<Rc<LeaseKeeper>, Failure> {
-        let keeper = Rc::new(LeaseKeeper::grant(self.to, self.seconds).await?);
+        let keeper = Rc::new(LeaseKeeper::grant(self.endpoints, self.seconds).await?);
         self.lease.replace(Some(Rc::clone(&keeper)));
         let lease = keeper.lease.lease;
         let path = format!(
             "/v1/kv/{}?lease={lease}",
             percent_encode(self.key.as_bytes())
         );
-        self.to
+        self.endpoints
             .request(Method::PUT, &path, self.value.clone())
             .await?;
         Ok(keeper)
     }
 
-    async fn keep(&self, mut keeper: Rc<LeaseKeeper>) -> Infallible {
+    /// Renews the lease forever, and publishes the record again whenever the lease is lost.
+    async fn keep_registered(&self, mut keeper: Rc<LeaseKeeper>) -> Infallible {
         loop {
             let mut failure = keeper.keep_alive().await;
             let mut reported = String::new();

@@ -42,7 +42,7 @@ and no leases. If keys that required authentication would become public, --keys-
 is required. The same applies to a backup of a prefix or range from before 0.5.0, which does not record
 whether they did.";
 
-const CONSENT: &str =
+const CONSENT_FLAGS: &str =
     "--keys-only, or with --allow-public to keep revisions and leases if possible";
 
 /// Flags of `raftwerk restore`.
@@ -105,13 +105,14 @@ pub async fn restore(endpoints: &Endpoints, flags: &RestoreFlags) -> Result<Outp
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
     };
+    // These restores bring no users along, so they may expose protected keys.
     if wants_keys_only || flags.client_flags.range.is_some() || !file.enables_authentication() {
         let is_accepted = flags.keys_only || flags.allow_public;
-        exposure.check(&file, is_accepted, CONSENT)?;
+        exposure.check(&file, is_accepted, CONSENT_FLAGS)?;
     }
     let file = store;
     let mut output = if is_matching_store && !wants_keys_only {
-        whole_or_merge(endpoints, file, flags, exposure).await?
+        full_or_merge(endpoints, file, flags, exposure).await?
     } else {
         merge::merge(
             &targets(endpoints, file, flags).await?,
@@ -169,9 +170,9 @@ async fn targets<'a>(
     Ok(targets)
 }
 
-/// Restores the whole backup, or only its keys and values if the cluster cannot take more and they do not
-/// need the backup's users.
-async fn whole_or_merge(
+/// Restores the whole backup, or only its keys and values if the cluster is not empty or too old
+/// for a full restore. That fallback needs consent if it would make protected keys public.
+async fn full_or_merge(
     endpoints: &Endpoints,
     file: &BackupFile,
     flags: &RestoreFlags,
@@ -233,7 +234,7 @@ async fn begin(
         Ok::<_, Failure>(started.map(|restore| (restore, file)))
     };
     if let Some(name) = &flags.client_flags.range {
-        return attempt(relinked(endpoints, file, name).await?).await;
+        return attempt(with_shared_leases(endpoints, file, name).await?).await;
     }
     let mut map = range::fetch_ranges(endpoints).await?.map;
     // A new cluster may still be creating the ranges of `--ranges`.
@@ -262,7 +263,7 @@ fn progress_of(map: &RangeMap) -> (usize, u64, bool) {
 }
 
 /// Restoring a single range replaces its leases. This keeps those that it still shares with other groups.
-async fn relinked(
+async fn with_shared_leases(
     endpoints: &Endpoints,
     file: &BackupFile,
     name: &str,

@@ -115,13 +115,13 @@ pub async fn health(endpoints: &Endpoints) -> Result<Output, Failure> {
 async fn query_endpoints(endpoints: &Endpoints) -> Result<BTreeMap<String, Report>, Failure> {
     let deadline = Instant::now() + endpoints.timeout();
     loop {
-        let reports = ask_all(endpoints, endpoints.urls().iter().cloned()).await;
+        let reports = query_all(endpoints, endpoints.urls().iter().cloned()).await;
         if reports.values().any(Result::is_ok) {
             return Ok(reports);
         }
         for (url, report) in &reports {
-            if let Err(message @ NoStatus::NeedsUser) = report {
-                return Err(Failure::new("unauthenticated", format!("{url}: {message}")));
+            if let Err(reason @ NoStatus::NeedsUser) = report {
+                return Err(Failure::new("unauthenticated", format!("{url}: {reason}")));
             }
         }
         if Instant::now() + RETRY_INTERVAL >= deadline {
@@ -139,7 +139,7 @@ async fn query_endpoints(endpoints: &Endpoints) -> Result<BTreeMap<String, Repor
 }
 
 /// Queries nodes concurrently. Once one responds, the rest get only a short grace period.
-async fn ask_all(
+async fn query_all(
     endpoints: &Endpoints,
     urls: impl Iterator<Item = String>,
 ) -> BTreeMap<String, Report> {
@@ -153,7 +153,7 @@ async fn ask_all(
             Err(NoStatus::Other("it does not respond".into())),
         );
         let endpoints = endpoints.clone();
-        queries.spawn(async move { (ask(&endpoints, &url, request_timeout).await, url) });
+        queries.spawn(async move { (query_status(&endpoints, &url, request_timeout).await, url) });
     }
     while let Ok(Some(Ok((report, url)))) = timeout_at(deadline, queries.join_next()).await {
         if report.is_ok() {
@@ -164,7 +164,7 @@ async fn ask_all(
     reports
 }
 
-async fn ask(endpoints: &Endpoints, url: &str, request_timeout: Duration) -> Report {
+async fn query_status(endpoints: &Endpoints, url: &str, request_timeout: Duration) -> Report {
     let url = format!("{url}/v1/cluster");
     let response = endpoints.get_once(&url, request_timeout).await;
     let response = response.map_err(|err| NoStatus::Other(err.to_string()))?;
@@ -223,9 +223,10 @@ impl Overview {
             if unqueried.is_empty() {
                 break;
             }
-            reports.extend(ask_all(endpoints, unqueried.into_iter()).await);
+            reports.extend(query_all(endpoints, unqueried.into_iter()).await);
             (from, best) = most_up_to_date(&reports, Some(&best.cluster));
         }
+        // A report counts for a member only if it comes from that node of this cluster.
         let row = |member: &MemberStatus| {
             let report = reports.get(&member_url(member)).cloned();
             let report =
@@ -247,12 +248,12 @@ impl Overview {
         };
         let mut rows: Vec<Row> = best.members.iter().map(row).collect();
         rows.sort_by_key(|row| row.member.id);
-        let strangers = endpoints.urls().iter().filter_map(|url| {
+        let non_members = endpoints.urls().iter().filter_map(|url| {
             let message = non_member_reason(&best, reports.get(url)?.as_ref().ok()?)?;
             Some((url.clone(), message))
         });
         Overview {
-            non_members: strangers.collect(),
+            non_members: non_members.collect(),
             from,
             best,
             rows,
@@ -264,6 +265,8 @@ impl Overview {
         let mut all = self.best.all_problems();
         all.retain(|problem| problem.node.is_none());
         let cluster_wide = all.clone();
+        // Add each node's own problems, but drop complaints about a peer whose row already shows
+        // them.
         all.extend(self.rows.iter().flat_map(Row::problems));
         for report in self.rows.iter().flat_map(|row| &row.report) {
             let explained = self.explained_by_rows(report);
@@ -302,8 +305,8 @@ impl Overview {
 
     fn json(&self) -> Value {
         let nodes: Vec<Value> = self.rows.iter().map(Row::json).collect();
-        let strangers = self.non_members.iter();
-        let strangers: Vec<Value> = strangers
+        let non_members = self.non_members.iter();
+        let non_members: Vec<Value> = non_members
             .map(|(url, reason)| json!({ "url": url, "trouble": reason }))
             .collect();
         json!({
@@ -315,7 +318,7 @@ impl Overview {
             "nodes": nodes,
             "healthy": self.is_healthy(),
             "problems": self.problems(),
-            "strangers": strangers,
+            "strangers": non_members,
         })
     }
 }

@@ -110,10 +110,10 @@ fn host_and_port_expand_to_a_url() {
         panic!("node")
     };
     assert_eq!(flags.options().unwrap().join, ["http://h:1", "http://h:2"]);
-    let Ok(CliCommand::Member { what }) = parse("member add 4 h:4") else {
+    let Ok(CliCommand::Member { command }) = parse("member add 4 h:4") else {
         panic!("member")
     };
-    let (_, request) = what.split();
+    let (_, request) = command.split();
     let url = "http://h:4".to_string();
     assert_eq!(request.unwrap().change, MemberChange::Add { id: 4, url });
 }

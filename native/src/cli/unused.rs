@@ -22,7 +22,7 @@ const STORE_COMMANDS: [&str; 14] = [
 const MAIN_ONLY_COMMANDS: [&str; 3] = ["member", "register", "status"];
 
 /// The reason why a command does not accept `--range`, or `None` if it does.
-fn without_range(command_name: &str) -> Option<&'static str> {
+fn range_rejection_reason(command_name: &str) -> Option<&'static str> {
     match command_name {
         _ if STORE_COMMANDS.contains(&command_name) => None,
         "register" => Some("DNS records are served only from main"),
@@ -35,11 +35,12 @@ fn without_range(command_name: &str) -> Option<&'static str> {
 /// Adjusts the help of `--range` in subcommands that reject it. `command_name` is the top-level
 /// subcommand's name.
 pub fn with_range_help(command: Command, command_name: &str) -> Command {
-    let help =
-        without_range(command_name).map(|_| match MAIN_ONLY_COMMANDS.contains(&command_name) {
+    let help = range_rejection_reason(command_name).map(|_| {
+        match MAIN_ONLY_COMMANDS.contains(&command_name) {
             true => "Only `main` is accepted",
             false => "Not used by this command",
-        });
+        }
+    });
     command
         .mut_args(|flag| match help {
             Some(help) if flag.get_long() == Some("range") => flag.help(help).hide_short_help(true),
@@ -64,15 +65,17 @@ pub fn check(program: &Command, matches: &ArgMatches) -> Result<()> {
     let command_name = matches.subcommand_name().unwrap_or_default();
     let mut command = program;
     let mut matches = matches;
+    // Descend to the innermost subcommand, which has the flags.
     while let Some((name, inner)) = matches.subcommand()
         && let Some(found) = command.find_subcommand(name)
     {
-        (command, matches) = (found, inner);
+        command = found;
+        matches = inner;
     }
-    let typed = command.get_arguments().filter(|flag| {
+    let explicit_flags = command.get_arguments().filter(|flag| {
         matches.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
     });
-    for flag in typed {
+    for flag in explicit_flags {
         let mut values = matches
             .get_raw(flag.get_id().as_str())
             .into_iter()
@@ -94,7 +97,7 @@ pub fn check(program: &Command, matches: &ArgMatches) -> Result<()> {
 }
 
 fn check_range(command_name: &str, is_main: bool) -> Result<()> {
-    match without_range(command_name) {
+    match range_rejection_reason(command_name) {
         Some(reason) if !(is_main && MAIN_ONLY_COMMANDS.contains(&command_name)) => Err(anyhow!(
             "--range has no effect on `{command_name}`: {reason}. Nothing was done; omit the flag"
         )),

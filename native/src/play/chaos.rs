@@ -133,6 +133,7 @@ impl FaultHandler {
         });
     }
 
+    /// Cuts or restores the link in one direction. The sending node applies the change.
     async fn set_link(&self, from: u64, to: u64, cut: bool) -> Result<FaultReport, ApiError> {
         for node in [from, to] {
             self.fleet
@@ -144,18 +145,19 @@ impl FaultHandler {
             return Err(ApiError::new(ErrorKind::BadFault, detail));
         }
         let mut cuts = self.cuts.lock().await;
-        let new = if cut {
+        let has_changed = if cut {
             cuts.cut((from, to))
         } else {
             cuts.restore((from, to))
         };
         let pending = self.sync_links(&mut cuts, &[from]).await?;
         let state = if cut { "cut" } else { "open" };
-        let when = if new { "is" } else { "was already" };
-        let done = vec![format!("the link from {from} to {to} {when} {state}")];
+        let verb = if has_changed { "is" } else { "was already" };
+        let done = vec![format!("the link from {from} to {to} {verb} {state}")];
         Ok(FaultReport { done, pending })
     }
 
+    /// Makes `requested` the complete set of cut links, and updates every node.
     async fn replace(
         &self,
         requested: BTreeSet<(u64, u64)>,
@@ -251,6 +253,7 @@ impl FaultHandler {
         (node, applied, None)
     }
 
+    /// Fires a running node's election timer.
     async fn time_out(&self, node: u64) -> Result<FaultReport, ApiError> {
         match self
             .fleet

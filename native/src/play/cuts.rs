@@ -77,6 +77,7 @@ pub fn partition(
     nodes: &[u64],
     groups: &[Vec<u64>],
 ) -> Result<BTreeSet<Direction>, PartitionError> {
+    // Listed groups are numbered from 1, and unlisted nodes get 0.
     let mut group_of = BTreeMap::new();
     for (number, group) in groups.iter().enumerate() {
         for &node in group {

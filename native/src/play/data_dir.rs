@@ -65,24 +65,24 @@ pub struct PlayDir {
 impl PlayDir {
     /// Makes the directory if needed, and locks it.
     pub fn open(path: &Path) -> Result<PlayDir> {
-        let describe_error = |what: &str, message: std::io::Error| {
+        let describe_error = |action: &str, err: std::io::Error| {
             anyhow!(
-                "{what} {}: {message}. Choose another with --data",
+                "{action} {}: {err}. Choose another with --data",
                 path.display()
             )
         };
         location::check(path, Owner::Play, &[])?;
         let created = private::ensure_private_dir(path);
         if let Some(note) =
-            created.map_err(|message| describe_error("cannot create the directory", message))?
+            created.map_err(|err| describe_error("cannot create the directory", err))?
         {
             eprintln!("WARNING: {note}");
         }
         let path = path
             .canonicalize()
-            .map_err(|message| describe_error("cannot find the directory", message))?;
+            .map_err(|err| describe_error("cannot find the directory", err))?;
         let lock = File::create(path.join("lock"))
-            .map_err(|message| describe_error("cannot write to", message))?;
+            .map_err(|err| describe_error("cannot write to", err))?;
         match lock.try_lock() {
             Ok(()) => Ok(PlayDir { path, _lock: lock }),
             Err(TryLockError::WouldBlock) => Err(anyhow!(
@@ -90,7 +90,7 @@ impl PlayDir {
                  --data",
                 path.display()
             )),
-            Err(TryLockError::Error(message)) => Err(describe_error("cannot lock", message)),
+            Err(TryLockError::Error(err)) => Err(describe_error("cannot lock", err)),
         }
     }
 
@@ -120,16 +120,13 @@ impl PlayDir {
         let Some(cluster) = self.read()? else {
             let nodes = nodes.unwrap_or(DEFAULT_NODES);
             let id = random_id().map_err(|err| anyhow!("cannot generate a cluster ID: {err}"))?;
-            let (format, cluster, ports) = (FORMAT, format!("{id:032x}"), Vec::new());
-            return Ok((
-                Cluster {
-                    format,
-                    cluster,
-                    nodes,
-                    ports,
-                },
-                true,
-            ));
+            let cluster = Cluster {
+                format: FORMAT,
+                cluster: format!("{id:032x}"),
+                nodes,
+                ports: Vec::new(),
+            };
+            return Ok((cluster, true));
         };
         match nodes {
             Some(nodes) if nodes != cluster.nodes => Err(anyhow!(
@@ -152,7 +149,7 @@ impl PlayDir {
         };
         let bytes = match fs::read(&file) {
             Ok(bytes) => bytes,
-            Err(message) if message.kind() == std::io::ErrorKind::NotFound => {
+            Err(err) if err.kind() == std::io::ErrorKind::NotFound => {
                 // Without the file a new ID would be generated, which the existing nodes would
                 // reject.
                 if self.node(1).join("log.txt").exists() {
@@ -161,7 +158,7 @@ impl PlayDir {
                 }
                 return Ok(None);
             }
-            Err(message) => return Err(describe_error(format!("cannot be read: {message}"))),
+            Err(err) => return Err(describe_error(format!("cannot be read: {err}"))),
         };
         Cluster::read(&bytes).map(Some).map_err(describe_error)
     }

@@ -38,7 +38,7 @@ pub struct EventHub {
     fleet: Arc<Fleet>,
     records: Mutex<BTreeMap<u64, NodeRecord>>,
     /// The history of process state changes.
-    past: Mutex<EventHistory>,
+    history: Mutex<EventHistory>,
     subscribers: broadcast::Sender<Item>,
     leader: watch::Sender<Leadership>,
 }
@@ -47,12 +47,15 @@ pub struct EventHub {
 #[derive(Default)]
 struct NodeRecord {
     connected: bool,
+    /// Identifies the node's current process. A restart changes it.
     boot: u64,
+    /// The highest sequence number received from that process.
     number: u64,
+    /// The latest report of each kind, with its arrival time.
     hello: Option<(Instant, Report)>,
     view: Option<(Instant, Report)>,
     cuts: Option<(Instant, Report)>,
-    past: EventHistory,
+    history: EventHistory,
 }
 
 impl EventHub {
@@ -63,7 +66,7 @@ impl EventHub {
         Arc::new(EventHub {
             fleet,
             records: Mutex::default(),
-            past: Mutex::default(),
+            history: Mutex::default(),
             subscribers,
             leader: watch::Sender::default(),
         })
@@ -79,21 +82,21 @@ impl EventHub {
     #[must_use]
     pub fn subscribe(&self) -> (Vec<Item>, broadcast::Receiver<Item>) {
         let records = self.lock();
-        let next = self.subscribers.subscribe();
-        let mut first = vec![text(&self.processes())];
-        for (&node, records) in records.iter() {
-            let connected = records.connected;
-            first.push(text(&SupervisorEvent::Stream { node, connected }));
-            for (since, report) in [&records.hello, &records.view, &records.cuts]
+        let receiver = self.subscribers.subscribe();
+        let mut initial_items = vec![to_item(&self.processes())];
+        for (&node, record) in records.iter() {
+            let connected = record.connected;
+            initial_items.push(to_item(&SupervisorEvent::Stream { node, connected }));
+            for (received_at, report) in [&record.hello, &record.view, &record.cuts]
                 .into_iter()
                 .flatten()
             {
-                let age_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
+                let age_ms = u64::try_from(received_at.elapsed().as_millis()).unwrap_or(u64::MAX);
                 let report = Box::new(report.clone());
-                first.push(text(&SupervisorEvent::Kept { age_ms, report }));
+                initial_items.push(to_item(&SupervisorEvent::Kept { age_ms, report }));
             }
         }
-        (first, next)
+        (initial_items, receiver)
     }
 
     /// Broadcasts the state of the processes, and adds it to the history with each node's last
@@ -101,17 +104,17 @@ impl EventHub {
     pub fn publish_processes(&self) {
         let mut records = self.lock();
         for record in records.values_mut() {
-            if let Some((since, view)) = &record.view {
-                let age = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+            if let Some((received_at, view)) = &record.view {
+                let age = u64::try_from(received_at.elapsed().as_micros()).unwrap_or(u64::MAX);
                 record
-                    .past
+                    .history
                     .before_fault(clock::now().0.saturating_sub(age), view);
             }
         }
         let processes = self.processes();
         self.publish(&processes);
         let changed_at = self.fleet.take_kill_time().unwrap_or(clock::now().0);
-        self.lock_past().record(changed_at, processes);
+        self.lock_history().record(changed_at, processes);
     }
 
     /// Records that a node's stream has connected or disconnected.
@@ -122,7 +125,7 @@ impl EventHub {
             record.connected = connected;
             let change = SupervisorEvent::Stream { node, connected };
             self.publish(&change);
-            record.past.record(clock::now().0, change);
+            record.history.record(clock::now().0, change);
         }
     }
 
@@ -130,17 +133,18 @@ impl EventHub {
     pub fn relay(&self, report: Report) {
         let mut records = self.lock();
         let record = records.entry(report.node).or_default();
+        // The node has restarted, so its cached reports are obsolete. Its history stays.
         if record.boot != report.boot {
             *record = NodeRecord {
                 connected: record.connected,
                 boot: report.boot,
-                past: std::mem::take(&mut record.past),
+                history: std::mem::take(&mut record.history),
                 ..NodeRecord::default()
             };
         }
         record.number = record.number.max(report.number);
         // The nodes share this machine's clock, so a report keeps its exact time however late it arrives.
-        record.past.report(report.clock, &report);
+        record.history.report(report.clock, &report);
         let slot = match &report.kind {
             ReportKind::Hello { .. } => Some(&mut record.hello),
             ReportKind::View(_) => Some(&mut record.view),
@@ -178,6 +182,7 @@ impl EventHub {
         self.leader.subscribe()
     }
 
+    /// The leadership in the newest view of any running node. A leader that is down is omitted.
     fn newest(&self, records: &BTreeMap<u64, NodeRecord>) -> Leadership {
         let running = |node: u64| {
             let condition = self.fleet.condition(node);
@@ -210,15 +215,15 @@ impl EventHub {
     ) -> (String, Vec<(u64, Arc<SupervisorEvent>)>) {
         let records = self.lock();
         let mut cluster = String::new();
-        let mut items = self.lock_past().select(now, None);
+        let mut items = self.lock_history().select(now, None);
         for record in records.values() {
-            items.extend(record.past.select(now, window));
+            items.extend(record.history.select(now, window));
             // End each node's history with its latest state.
-            for (since, report) in [&record.hello, &record.view].into_iter().flatten() {
+            for (received_at, report) in [&record.hello, &record.view].into_iter().flatten() {
                 if let ReportKind::Hello { cluster: id, .. } = &report.kind {
                     cluster.clone_from(id);
                 }
-                let age = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+                let age = u64::try_from(received_at.elapsed().as_micros()).unwrap_or(u64::MAX);
                 let report = SupervisorEvent::Node(Box::new(report.clone()));
                 items.push((age, Arc::new(report)));
             }
@@ -236,7 +241,7 @@ impl EventHub {
     fn publish(&self, item: &SupervisorEvent) {
         if self.subscribers.receiver_count() > 0 {
             // An error means that the last client has just disconnected.
-            let _ = self.subscribers.send(text(item));
+            let _ = self.subscribers.send(to_item(item));
         }
     }
 
@@ -245,26 +250,27 @@ impl EventHub {
         self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn lock_past(&self) -> MutexGuard<'_, EventHistory> {
-        self.past.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_history(&self) -> MutexGuard<'_, EventHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// `GET /v1/past`.
 pub async fn past(
-    State(board): State<Arc<EventHub>>,
+    State(hub): State<Arc<EventHub>>,
     RawQuery(query): RawQuery,
 ) -> Result<Response<Body>, ApiError> {
     let window = parse_window(query.as_deref().unwrap_or_default())?;
     let end = Timestamp::now();
-    let (cluster, items) = board.recent_history(end.clock, window);
+    let (cluster, items) = hub.recent_history(end.clock, window);
     let text = spawn_blocking(move || encode(cluster, end, window, sort_by_time(items))).await;
     let text =
         text.map_err(|_| ApiError::new(ErrorKind::Stopping, "the supervisor is stopping"))?;
     respond(text).await
 }
 
-fn text(item: &SupervisorEvent) -> Item {
+/// Serializes an event once for all clients, and labels it with its class and timestamp.
+fn to_item(item: &SupervisorEvent) -> Item {
     let text = serde_json::to_string(item);
     let text = text.expect("the items of the stream have text keys only");
     let label = match item {

@@ -51,6 +51,7 @@ pub struct Fleet {
     killed_at: AtomicU64,
 }
 
+/// One node's port and its current process, if any.
 struct Slot {
     port: u16,
     condition: NodeCondition,
@@ -222,7 +223,7 @@ impl Fleet {
         self.changed();
         // It is fine if the process has just exited.
         let _ = process.signal(Signal::KILL);
-        let gone = self.until(KILL_WAIT, |slots| slots[&node].process.is_none());
+        let gone = self.wait_until(KILL_WAIT, |slots| slots[&node].process.is_none());
         if gone.await {
             return Ok(process.pid);
         }
@@ -234,7 +235,7 @@ impl Fleet {
     pub async fn wait_for_exit(&self, node: u64) {
         let is_exiting =
             |slot: &Slot| slot.condition == NodeCondition::Crashed && slot.process.is_some();
-        self.until(KILL_WAIT, |slots| !slots.get(&node).is_some_and(is_exiting))
+        self.wait_until(KILL_WAIT, |slots| !slots.get(&node).is_some_and(is_exiting))
             .await;
     }
 
@@ -243,15 +244,21 @@ impl Fleet {
     /// # Errors
     /// See [`FleetError`].
     pub fn freeze(&self, node: u64) -> Result<u32, FleetError> {
-        self.pause(node, NodeCondition::Up, NodeCondition::Frozen)
+        self.set_frozen(node, NodeCondition::Up, NodeCondition::Frozen)
     }
 
     /// Continues a frozen node (SIGCONT).
     pub fn thaw(&self, node: u64) -> Result<u32, FleetError> {
-        self.pause(node, NodeCondition::Frozen, NodeCondition::Up)
+        self.set_frozen(node, NodeCondition::Frozen, NodeCondition::Up)
     }
 
-    fn pause(&self, node: u64, from: NodeCondition, to: NodeCondition) -> Result<u32, FleetError> {
+    /// Freezes or resumes a node, provided that it is in the state `from`.
+    fn set_frozen(
+        &self,
+        node: u64,
+        from: NodeCondition,
+        to: NodeCondition,
+    ) -> Result<u32, FleetError> {
         let mut slots = self.lock();
         let slot = slots.get_mut(&node).ok_or(FleetError::NoSuchNode(node))?;
         let frozen = to == NodeCondition::Frozen;
@@ -315,11 +322,11 @@ impl Fleet {
         let all_gone =
             |slots: &BTreeMap<u64, Slot>| slots.values().all(|entry| entry.process.is_none());
         tokio::select! {
-            gone = self.until(SHUTDOWN_TIMEOUT, all_gone) => if gone { return },
+            gone = self.wait_until(SHUTDOWN_TIMEOUT, all_gone) => if gone { return },
             _ = force => {}
         }
         self.signal_all(Signal::KILL);
-        if !self.until(KILL_WAIT, all_gone).await {
+        if !self.wait_until(KILL_WAIT, all_gone).await {
             print_line("Some nodes did not exit; they will be terminated when this process exits.");
         }
     }
@@ -327,7 +334,7 @@ impl Fleet {
     /// Kills all processes. They can be restarted afterward.
     pub async fn kill_all(&self) {
         self.signal_all(Signal::KILL);
-        self.until(KILL_WAIT, |slots| {
+        self.wait_until(KILL_WAIT, |slots| {
             slots.values().all(|slot| slot.process.is_none())
         })
         .await;
@@ -343,6 +350,7 @@ impl Fleet {
         }
     }
 
+    /// Marks a node as down, and prints the end of its log if the exit was not requested.
     fn on_exit(&self, node: u64, exit: &Exit) {
         let mut is_unexpected = false;
         if let Some(slot) = self.lock().get_mut(&node) {
@@ -365,7 +373,7 @@ impl Fleet {
     }
 
     /// Waits until a condition holds; `false` if that took too long.
-    async fn until(
+    async fn wait_until(
         &self,
         limit: Duration,
         predicate: impl Fn(&BTreeMap<u64, Slot>) -> bool,
@@ -381,6 +389,7 @@ impl Fleet {
         timeout(limit, wait).await.is_ok()
     }
 
+    /// Wakes the subscribers of [`Self::changes`].
     fn changed(&self) {
         self.changes.send_modify(|count| *count += 1);
     }

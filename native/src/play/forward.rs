@@ -89,6 +89,8 @@ impl Forwarder {
         let mut tried = Vec::new();
         let mut failure = None;
         while tried.len() < MAX_ATTEMPTS && Instant::now() < deadline {
+            // A request for a specific node gets one attempt. Any other moves on to the next
+            // untried node.
             let node = match request.node {
                 Some(node) if tried.is_empty() => Some(self.pinned(node)?),
                 Some(_) => None,
@@ -104,6 +106,7 @@ impl Forwarder {
             match self.attempt(node, &request, deadline).await {
                 Ok(response) if in_doubt && is_inconclusive(response.status(), is_write) => {}
                 Ok(response) => return Ok(response),
+                // Keep an earlier error, which may mean that the outcome is unknown.
                 Err(error @ (ClientError::NotSent(_) | ClientError::Invalid(_))) => {
                     failure = failure.or(Some(error))
                 }
@@ -122,6 +125,7 @@ impl Forwarder {
         })
     }
 
+    /// Sends the request to one node, and stops waiting if that node freezes, exits or is deposed.
     async fn attempt(
         &self,
         node: u64,
@@ -187,6 +191,7 @@ impl Forwarder {
         up
     }
 
+    /// Checks that the node selected with `?node=N` is running.
     fn pinned(&self, node: u64) -> Result<u64, ApiError> {
         let state = match self.board.fleet().condition(node) {
             None => {

@@ -26,16 +26,16 @@ const MAX_INCOMING_BYTES: usize = 4_096;
 /// Handler state: the event source and the connection limit.
 #[derive(Clone)]
 pub struct ObserveState {
-    board: Arc<EventHub>,
+    hub: Arc<EventHub>,
     permits: Arc<Semaphore>,
 }
 
 impl ObserveState {
-    /// Creates the state for serving `board`.
+    /// Creates the state for serving `hub`.
     #[must_use]
-    pub fn new(board: Arc<EventHub>) -> ObserveState {
+    pub fn new(hub: Arc<EventHub>) -> ObserveState {
         ObserveState {
-            board,
+            hub,
             permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
         }
     }
@@ -43,7 +43,7 @@ impl ObserveState {
 
 /// `GET /v1/observe`.
 pub async fn observe(
-    State(pages): State<ObserveState>,
+    State(state): State<ObserveState>,
     axum::extract::RawQuery(query): axum::extract::RawQuery,
     upgrade: Upgrade,
 ) -> Response {
@@ -51,7 +51,7 @@ pub async fn observe(
         Ok(upgrade) => upgrade,
         Err(error) => return error.into_response(),
     };
-    let Ok(permit) = Arc::clone(&pages.permits).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&state.permits).try_acquire_owned() else {
         let detail = format!(
             "the limit of {MAX_CONNECTIONS} web UI connections is reached; close a tab and \
                               reload"
@@ -62,27 +62,27 @@ pub async fn observe(
         .max_message_size(MAX_INCOMING_BYTES)
         .max_frame_size(MAX_INCOMING_BYTES);
     upgrade.on_upgrade(async move |mut socket| {
-        let end = match query.filter(|query| query.contains("range=")) {
-            None => serve(&pages.board, &mut socket).await.err().flatten(),
-            Some(query) => serve_range(&pages.board, &query, &mut socket).await,
+        let close = match query.filter(|query| query.contains("range=")) {
+            None => serve(&state.hub, &mut socket).await.err().flatten(),
+            Some(query) => serve_range(&state.hub, &query, &mut socket).await,
         };
-        close_socket(&mut socket, end).await;
+        close_socket(&mut socket, close).await;
         drop(permit);
     })
 }
 
 /// Relays the event stream of a range's replica.
-async fn serve_range(board: &EventHub, query: &str, socket: &mut WebSocket) -> CloseReason {
-    let Some(mut upstream) = super::relay::dial_range(board, query).await else {
+async fn serve_range(hub: &EventHub, query: &str, socket: &mut WebSocket) -> CloseReason {
+    let Some(mut upstream) = super::relay::dial_range(hub, query).await else {
         return close_reason(TRY_AGAIN, "that replica cannot be reached");
     };
     raftwerk_api::console::relay::relay_messages(&mut upstream, socket).await
 }
 
 /// Sends items until the stream ends.
-async fn serve(board: &EventHub, socket: &mut WebSocket) -> Result<(), CloseReason> {
+async fn serve(hub: &EventHub, socket: &mut WebSocket) -> Result<(), CloseReason> {
     let mut subscriber = Subscriber::new(socket);
-    let (backlog, mut receiver) = board.subscribe();
+    let (backlog, mut receiver) = hub.subscribe();
     for (label, text) in backlog {
         subscriber.feed(|| label, || text).await?;
     }

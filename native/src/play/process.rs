@@ -149,10 +149,9 @@ impl Log {
         }
         // Keep the previous log, to help diagnose a crash.
         let _ = std::fs::rename(path, path.with_extension("old.txt"));
-        let (path, file) = (path.to_path_buf(), Some(File::create(path)?));
         Ok(Log {
-            path,
-            file,
+            path: path.to_path_buf(),
+            file: Some(File::create(path)?),
             written: 0,
             tail: Vec::new(),
         })

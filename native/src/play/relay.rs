@@ -20,19 +20,20 @@ use tokio::time::sleep;
 use tokio_tungstenite::tungstenite::Message;
 
 /// The initial and maximum reconnect delay.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(1_000));
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_millis(1_000);
 
 /// Spawns the relay tasks, which run until the runtime shuts down.
-pub fn start(board: &Arc<EventHub>) {
-    for node in board.fleet().ids() {
-        let board = Arc::clone(board);
-        tokio::spawn(async move { follow(&board, node).await });
+pub fn start(hub: &Arc<EventHub>) {
+    for node in hub.fleet().ids() {
+        let hub = Arc::clone(hub);
+        tokio::spawn(async move { relay_node(&hub, node).await });
     }
-    let board = Arc::clone(board);
+    let hub = Arc::clone(hub);
     tokio::spawn(async move {
-        let mut changes = board.fleet().changes();
+        let mut changes = hub.fleet().changes();
         loop {
-            board.publish_processes();
+            hub.publish_processes();
             if changes.changed().await.is_err() {
                 return;
             }
@@ -40,22 +41,23 @@ pub fn start(board: &Arc<EventHub>) {
     });
 }
 
-async fn follow(board: &EventHub, node: u64) {
-    let mut changes = board.fleet().changes();
-    let mut delay = BACKOFF.0;
+/// Relays one node's events forever, resuming the stream after each disconnect or restart.
+async fn relay_node(hub: &EventHub, node: u64) {
+    let mut changes = hub.fleet().changes();
+    let mut delay = MIN_BACKOFF;
     loop {
-        wait_until_up(board.fleet(), node, &mut changes).await;
-        let query = Position(board.position(node)).query().unwrap_or_default();
-        if let Some(stream) = dial(board, node, &query).await {
-            board.stream(node, true);
-            let received = listen(board, node, stream).await;
-            board.stream(node, false);
+        wait_until_up(hub.fleet(), node, &mut changes).await;
+        let query = Position(hub.position(node)).query().unwrap_or_default();
+        if let Some(stream) = dial(hub, node, &query).await {
+            hub.stream(node, true);
+            let received = listen(hub, node, stream).await;
+            hub.stream(node, false);
             if received {
-                delay = BACKOFF.0;
+                delay = MIN_BACKOFF;
             }
         }
         sleep(delay).await;
-        delay = (delay * 2).min(BACKOFF.1);
+        delay = (delay * 2).min(MAX_BACKOFF);
     }
 }
 
@@ -69,14 +71,14 @@ async fn wait_until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u
 }
 
 /// Opens a range's event stream through any running node, which proxies it if it has no replica.
-pub async fn dial_range(board: &EventHub, query: &str) -> Option<Upstream> {
-    let is_up = |node: &u64| matches!(board.fleet().condition(*node), Some((NodeCondition::Up, _)));
-    let node = board.fleet().ids().into_iter().find(is_up)?;
-    dial(board, node, query).await
+pub async fn dial_range(hub: &EventHub, query: &str) -> Option<Upstream> {
+    let is_up = |node: &u64| matches!(hub.fleet().condition(*node), Some((NodeCondition::Up, _)));
+    let node = hub.fleet().ids().into_iter().find(is_up)?;
+    dial(hub, node, query).await
 }
 
-async fn dial(board: &EventHub, node: u64, query: &str) -> Option<Upstream> {
-    let url = PeerUrl::parse(&board.fleet().condition(node)?.1).ok()?;
+async fn dial(hub: &EventHub, node: u64, query: &str) -> Option<Upstream> {
+    let url = PeerUrl::parse(&hub.fleet().condition(node)?.1).ok()?;
     let mut credentials = HeaderMap::new();
     raftwerk_api::auth::login::supervisor::sign(&mut credentials);
     subscribe(&Client::default(), &url, query, credentials)
@@ -85,7 +87,7 @@ async fn dial(board: &EventHub, node: u64, query: &str) -> Option<Upstream> {
 }
 
 /// Publishes items until the stream ends. Returns whether any were received.
-async fn listen(board: &EventHub, node: u64, mut stream: Upstream) -> bool {
+async fn listen(hub: &EventHub, node: u64, mut stream: Upstream) -> bool {
     let mut received = false;
     while let Some(Ok(message)) = stream.next().await {
         let text = match message {
@@ -97,7 +99,7 @@ async fn listen(board: &EventHub, node: u64, mut stream: Upstream) -> bool {
         match serde_json::from_str::<Report>(&text) {
             Ok(report) if report.node == node => {
                 received = true;
-                board.relay(report);
+                hub.relay(report);
             }
             // Another program took the port, or this is a node of another version.
             _ => break,

@@ -28,21 +28,21 @@ use tokio::sync::Semaphore;
 const MAX_CONCURRENT_REQUESTS: usize = 256;
 
 /// Every route of the supervisor.
-pub fn routes(board: &Arc<EventHub>, client: &Client) -> Router {
-    let handler = FaultHandler::new(Arc::clone(board.fleet()), client.clone());
+pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
+    let handler = FaultHandler::new(Arc::clone(hub.fleet()), client.clone());
     let faults = Router::new()
         .route("/v1/chaos", post(chaos))
         .with_state(handler);
     let stream = Router::new()
         .route("/v1/observe", get(observe))
-        .with_state(ObserveState::new(Arc::clone(board)))
+        .with_state(ObserveState::new(Arc::clone(hub)))
         .merge(
             Router::new()
                 .route("/v1/past", get(past))
-                .with_state(Arc::clone(board)),
+                .with_state(Arc::clone(hub)),
         );
     let forwarder = Forwarder {
-        board: Arc::clone(board),
+        board: Arc::clone(hub),
         client: client.clone(),
     };
     let mut proxied = poll_routes()
@@ -71,7 +71,7 @@ pub fn routes(board: &Arc<EventHub>, client: &Client) -> Router {
         .merge(
             Router::new()
                 .route("/metrics", get(metrics))
-                .with_state(Arc::clone(board)),
+                .with_state(Arc::clone(hub)),
         )
         .merge(ui::routes(ui::PLAY));
     guarded(routes, Ipv4Addr::LOCALHOST.into())
@@ -79,12 +79,12 @@ pub fn routes(board: &Arc<EventHub>, client: &Client) -> Router {
 
 /// The routes on the `--share` address. The supervisor does not authenticate clients, so it serves
 /// only the poll's static files itself.
-pub fn shared_routes(board: &Arc<EventHub>, client: &Client, address: IpAddr) -> Router {
-    let board = Arc::clone(board);
+pub fn shared_routes(hub: &Arc<EventHub>, client: &Client, address: IpAddr) -> Router {
+    let hub = Arc::clone(hub);
     let client = client.clone();
     guarded(
         poll_routes()
-            .with_state(Forwarder { board, client })
+            .with_state(Forwarder { board: hub, client })
             .route("/", get(async || Redirect::temporary("/poll")))
             .fallback(not_found),
         address,
@@ -153,8 +153,8 @@ async fn forward_as_supervisor(to: State<Forwarder>, mut request: Request) -> Re
 }
 
 /// The supervisor has no metrics; each node has its own.
-async fn metrics(State(board): State<Arc<EventHub>>) -> ApiError {
-    let nodes = board.fleet().processes();
+async fn metrics(State(hub): State<Arc<EventHub>>) -> ApiError {
+    let nodes = hub.fleet().processes();
     let urls: Vec<String> = nodes
         .iter()
         .map(|node| format!("{}/metrics", node.url))

@@ -32,7 +32,7 @@ pub struct BackupFile {
     pub name: String,
     /// The header, leases and users.
     pub preamble: Preamble,
-    /// Its users and roles, if it has any.
+    /// The store's users and roles, if it has any.
     pub users: Option<Access>,
     /// The source format.
     pub kind: Kind,
@@ -76,6 +76,7 @@ impl BackupFile {
         plan: &Plan<BackupFile>,
         copies: &LeaseCopies,
     ) -> Result<BackupFile, BackupError> {
+        // The new store takes its version and clock fields from the newest source store.
         let heads = plan.stores().map(|store| &store.preamble.header);
         let newest = heads.max_by_key(|head| (RevisionClock::for_backup(head), head.revision));
         let BackupHeader {
@@ -92,6 +93,7 @@ impl BackupFile {
             lead,
             ..BackupHeader::default()
         };
+        // The header precedes the keys, so a first pass counts them.
         plan.scan(&mut |_| {
             head.keys += 1;
             Ok(())
@@ -147,8 +149,8 @@ impl BackupFile {
         !head.prefix.is_empty() || !head.range.is_empty()
     }
 
-    /// Whether it shows if its keys required authentication. Before 0.5.0 only the users showed that,
-    /// which format 1 and the backup of a prefix or a range omit.
+    /// Whether the backup records if its keys required authentication. Before 0.5.0, only the user
+    /// list showed that, and format 1 and partial backups omit the list.
     pub fn records_protection(&self) -> bool {
         let head = &self.preamble.header;
         let omits_users = self.is_partial() || self.kind == Kind::Raftwerk(1);
@@ -177,7 +179,7 @@ impl BackupFile {
             };
         let copy = "warning: this is a copy of etcd's database, not a snapshot. It has no \
                     checksum and may be missing recent writes; prefer `etcdctl snapshot save`";
-        let lacks = super::lacks(self.preamble.header.omitted_entries);
+        let omission = super::omission_warning(self.preamble.header.omitted_entries);
         let lost = self
             .preamble
             .header
@@ -185,7 +187,7 @@ impl BackupFile {
             .as_ref()
             .map(|lost| format!("warning: this backup comes from a damaged log: {lost}"));
         let copy = is_copy.then(|| copy.to_string());
-        [lacks, lost, copy].into_iter().flatten()
+        [omission, lost, copy].into_iter().flatten()
     }
 
     /// Reads this store from its start. Readers share the file offset, so earlier ones become
@@ -215,6 +217,7 @@ impl SavedStore for BackupFile {
     }
 }
 
+/// Opens the input, spooling it first unless it is a regular file.
 fn seekable(path: &Path) -> Result<File, BackupError> {
     if path == Path::new("-") {
         if io::stdin().is_terminal() {
@@ -224,8 +227,8 @@ fn seekable(path: &Path) -> Result<File, BackupError> {
     }
     let file = File::open(path)?;
     match file.metadata()? {
-        found if found.is_file() => Ok(file),
-        found if found.is_dir() => Err(BackupError::Incompatible(
+        metadata if metadata.is_file() => Ok(file),
+        metadata if metadata.is_dir() => Err(BackupError::Incompatible(
             "it is a directory; specify a file from `raftwerk backup` or `etcdctl snapshot save`"
                 .into(),
         )),
@@ -233,9 +236,10 @@ fn seekable(path: &Path) -> Result<File, BackupError> {
     }
 }
 
+/// Copies a pipe to a temporary file, so that it can be read more than once.
 fn spool(mut pipe: impl Read) -> Result<File, BackupError> {
     // Check the magic bytes first, so that an endless stream of other data does not fill the disk.
-    let start = start(&mut pipe)?;
+    let start = read_magic(&mut pipe)?;
     if !bolt::has_magic(&start) {
         BackupError::check_magic(&start)?;
     }
@@ -246,12 +250,13 @@ fn spool(mut pipe: impl Read) -> Result<File, BackupError> {
 }
 
 /// Reads enough bytes to identify a file's format.
-fn start(from: impl Read) -> io::Result<Vec<u8>> {
+fn read_magic(from: impl Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     from.take(32).read_to_end(&mut start)?;
     Ok(start)
 }
 
+/// Creates a private temporary file and unlinks it, so that it disappears when it is closed.
 fn temporary() -> io::Result<File> {
     let id = generate_id().map_err(io::Error::other)?;
     let path = std::env::temp_dir().join(format!("raftwerk-{id:x}"));
@@ -262,17 +267,18 @@ fn temporary() -> io::Result<File> {
     Ok(file)
 }
 
-fn temp_dir_error(message: io::Error) -> io::Error {
+fn temp_dir_error(err: io::Error) -> io::Error {
     let dir = std::env::temp_dir();
     io::Error::other(format!(
-        "{message} while creating a temporary copy in {}; set TMPDIR to use another directory",
+        "{err} while creating a temporary copy in {}; set TMPDIR to use another directory",
         dir.display()
     ))
 }
 
+/// Verifies a backup, converting it first if it is an etcd snapshot.
 fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, BackupError> {
     file.rewind()?;
-    if !bolt::has_magic(&start(&file)?) {
+    if !bolt::has_magic(&read_magic(&file)?) {
         return check(name, file);
     }
     let backup = temporary()?;
@@ -308,6 +314,7 @@ fn check(name: String, mut file: File) -> Result<BackupFile, BackupError> {
     Ok(first)
 }
 
+/// Verifies the store that begins at byte `start`, and collects its statistics.
 fn check_store(
     name: String,
     file: &Arc<File>,

@@ -73,7 +73,7 @@ impl Connection<'_> {
     }
 
     /// Sends a request and reads the complete response.
-    pub async fn send(&self, work: BenchRequest) -> Result<()> {
+    pub async fn send(&self, bench_request: BenchRequest) -> Result<()> {
         match &self.sender {
             Sender::Http(idle) => {
                 let mut idle = idle.lock().await;
@@ -88,7 +88,7 @@ impl Connection<'_> {
                         .await?
                     }
                 };
-                let response = connection.send(self.http(work)?).await?;
+                let response = connection.send(self.http(bench_request)?).await?;
                 let status = response.status();
                 let body = response.collect().await?.to_bytes();
                 *idle = Some(connection);
@@ -100,7 +100,7 @@ impl Connection<'_> {
                 Err(format!("{status}: {}", String::from_utf8_lossy(&body)).into())
             }
             Sender::Grpc(channel) => {
-                let (head, message) = self.grpc(work)?;
+                let (head, message) = self.grpc(bench_request)?;
                 let (requests, responses) = channel.call(&self.url, head).await?;
                 requests.finish(Some(&message));
                 Ok(responses.discard().await?)
@@ -117,8 +117,8 @@ impl Connection<'_> {
             })
     }
 
-    fn http(&self, work: BenchRequest) -> Result<Request<Full<Bytes>>> {
-        let (request, body) = match work {
+    fn http(&self, bench_request: BenchRequest) -> Result<Request<Full<Bytes>>> {
+        let (request, body) = match bench_request {
             BenchRequest::Put(key, value) => (Request::put(format!("/v1/kv/{key}")), value),
             BenchRequest::Get(key) => (
                 Request::get(format!("/v1/kv/{key}?read=follower")),
@@ -132,9 +132,9 @@ impl Connection<'_> {
             .body(body.into())?)
     }
 
-    fn grpc(&self, work: BenchRequest) -> Result<(Request<()>, Vec<u8>)> {
+    fn grpc(&self, bench_request: BenchRequest) -> Result<(Request<()>, Vec<u8>)> {
         let [put, range, health] = &self.methods;
-        let (method, message) = match work {
+        let (method, message) = match bench_request {
             BenchRequest::Put(key, value) => (
                 put,
                 PutRequest {

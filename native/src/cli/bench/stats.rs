@@ -32,33 +32,35 @@ impl Stats {
     }
 
     pub fn report(self, elapsed: Duration) -> Result<Output, Failure> {
-        let (answered, errors): (u64, _) = (self.latencies.values().sum(), self.errors);
+        let succeeded: u64 = self.latencies.values().sum();
+        let errors = self.errors;
         let failures = self
             .first_error
             .map(|reason| format!("{errors} requests failed; first error: {reason}"));
-        if answered == 0 {
+        if succeeded == 0 {
             return Err(Failure::unknown(failures.unwrap_or_default()));
         }
         let [p50, p99, max_ms] = [50, 99, 100].map(|percent| {
             let mut cumulative = 0;
             let found = self.latencies.iter().find(|(_, count)| {
                 cumulative += **count;
-                100 * cumulative >= percent * answered
+                100 * cumulative >= percent * succeeded
             });
             found.map_or(0.0, |(micros, _)| *micros as f64 / 1e3)
         });
-        let rate = answered as f64 / elapsed.as_secs_f64();
+        let rate = succeeded as f64 / elapsed.as_secs_f64();
+        // An outage that lasts until the end of the run counts too.
         let gap = self
             .longest_gap
             .max(elapsed - self.last_response)
             .as_micros() as f64
             / 1e3;
         let json = json!({
-            "answered": answered, "errors": errors, "per_second": rate,
+            "answered": succeeded, "errors": errors, "per_second": rate,
             "p50_ms": p50, "p99_ms": p99, "max_ms": max_ms, "longest_gap_ms": gap,
         });
         let mut text = format!(
-            "{answered} requests answered, {rate:.0} a second\n\
+            "{succeeded} requests answered, {rate:.0} a second\n\
              latency: p50 {p50:.2} ms, p99 {p99:.2} ms, at most {max_ms:.2} ms\n\
              longest time without an answer: {gap:.0} ms"
         );
@@ -73,14 +75,14 @@ mod tests {
 
     #[test]
     fn longest_gap_includes_the_end_of_the_run() {
-        let mut tally = Stats::default();
+        let mut stats = Stats::default();
         (1..=200)
-            .for_each(|micros| tally.record_success(Duration::ZERO, Duration::from_micros(micros)));
-        tally.record_error("no leader");
+            .for_each(|micros| stats.record_success(Duration::ZERO, Duration::from_micros(micros)));
+        stats.record_error("no leader");
         let expected = json!({
             "answered": 200, "errors": 1, "per_second": 100.0,
             "p50_ms": 0.1, "p99_ms": 0.198, "max_ms": 0.2, "longest_gap_ms": 1999.8,
         });
-        assert_eq!(tally.report(Duration::from_secs(2)).unwrap().json, expected);
+        assert_eq!(stats.report(Duration::from_secs(2)).unwrap().json, expected);
     }
 }

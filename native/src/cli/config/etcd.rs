@@ -78,6 +78,7 @@ impl EtcdSettings {
             let (name, value) = flag
                 .split_once('=')
                 .unwrap_or((flag, next.unwrap_or("true")));
+            // Some names exist in both programs. Their value decides which syntax is meant.
             let is_etcd_flag = match name {
                 "initial-cluster" => !value
                     .split(',')
@@ -116,6 +117,7 @@ impl EtcdSettings {
         if self.value("auto-compaction-mode") == Some("revision") {
             self.0.remove("auto-compaction-retention");
         }
+        // Every client listener serves both gRPC and HTTP, so the two URL lists are combined.
         if let Some(mut urls) = self.0.remove("listen-client-http-urls") {
             let grpc = self.value("listen-client-urls").unwrap_or("localhost:2379");
             urls.value = format!("{grpc},{}", urls.value);
@@ -129,10 +131,11 @@ impl EtcdSettings {
         if !rejected.is_empty() {
             bail!(rejected.join("\n"));
         }
+        // A node that is configured only with etcd's settings also gets etcd's default ports.
         let replaces_etcd = !has_own_data && !self.0.is_empty();
         if replaces_etcd {
-            settings.offer("listen", "localhost:2380")?;
-            settings.offer("etcd-listen", "localhost:2379")?;
+            settings.set_default("listen", "localhost:2380")?;
+            settings.set_default("etcd-listen", "localhost:2379")?;
         }
         self.apply_cluster_flags(settings, replaces_etcd)
     }
@@ -191,8 +194,9 @@ impl EtcdSettings {
 
     /// Sets the flags that bootstrap or join a cluster.
     fn apply_cluster_flags(&self, settings: &mut Settings, replaces_etcd: bool) -> Result<()> {
-        let native_flag = ["id", "join", "initial-cluster"];
-        if let Some(native_flag) = native_flag
+        // Raftwerk's own cluster flags take precedence over etcd's `initial-cluster*` settings.
+        let native_flags = ["id", "join", "initial-cluster"];
+        if let Some(native_flag) = native_flags
             .into_iter()
             .find(|native_flag| settings.is_set(native_flag))
         {
@@ -229,7 +233,7 @@ impl EtcdSettings {
                 // The default list applies only if the stored node ID shows that the node
                 // bootstrapped with it.
                 Ok([(_, id), .., (flag, url)]) if is_given || has_id(&identity, &id) => {
-                    settings.offer(flag, &url)
+                    settings.set_default(flag, &url)
                 }
                 _ => Ok(()),
             };
@@ -241,11 +245,11 @@ impl EtcdSettings {
         match self.value("initial-cluster-state").unwrap_or("new") {
             "new" => flags
                 .iter()
-                .try_for_each(|(flag, value)| settings.offer(flag, value)),
+                .try_for_each(|(flag, value)| settings.set_default(flag, value)),
             "existing" => {
                 let [.., (advertise, own_url)] = flags;
-                settings.offer(advertise, &own_url)?;
-                settings.offer("join", &members::other_urls(list, &name)?)
+                settings.set_default(advertise, &own_url)?;
+                settings.set_default("join", &members::other_urls(list, &name)?)
             }
             _ => Err(anyhow!(
                 "--initial-cluster-state must be `new` or `existing`"
@@ -264,7 +268,7 @@ impl RawSetting {
     /// Maps this etcd setting to the equivalent Raftwerk flags.
     fn translate(&self, name: &str, settings: &mut Settings) -> Result<()> {
         let value = self.value.as_str();
-        let switch = boolean(&self.value);
+        let as_bool = boolean(&self.value);
         let origin = &self.origin;
         if name.ends_with("-urls") && urls::has_unix_socket(value) {
             let message =
@@ -280,7 +284,7 @@ impl RawSetting {
             }
             Handling::Flag(target_flag) => self.set(settings, target_flag, value),
             Handling::Ignored(accepted, _) | Handling::Rejected(accepted, _)
-                if accepted.contains(&switch) =>
+                if accepted.contains(&as_bool) =>
             {
                 Ok(())
             }
@@ -292,23 +296,25 @@ impl RawSetting {
             }
             rejected @ Handling::Rejected(..) => Err(anyhow!("{rejected}")),
             Handling::Translated(_) => match name {
-                "listen-peer-urls" => self.set_one(settings, "listen", &urls::dual_stack(value)),
-                "initial-advertise-peer-urls" => self.set_one(settings, "advertise", value),
+                "listen-peer-urls" => {
+                    self.set_single_url(settings, "listen", &urls::dual_stack(value))
+                }
+                "initial-advertise-peer-urls" => self.set_single_url(settings, "advertise", value),
                 "auto-compaction-retention" if value.parse::<u64>().is_ok() => {
                     self.set(settings, "history-seconds", &format!("{value}h"))
                 }
                 "auto-compaction-retention" => self.set(settings, "history-seconds", value),
                 // `false` is ignored, because `trusted-ca-file` alone enables client
                 // authentication.
-                "client-cert-auth" if switch != "false" => {
-                    self.set(settings, "require-client-cert", switch)
+                "client-cert-auth" if as_bool != "false" => {
+                    self.set(settings, "require-client-cert", as_bool)
                 }
                 "trusted-ca-file" => {
                     self.set(settings, "client-ca", value)?;
                     self.set(settings, "require-client-cert", "true")
                 }
-                "peer-client-cert-auth" if switch != "false" => {
-                    self.set(settings, "require-peer-cert", switch)
+                "peer-client-cert-auth" if as_bool != "false" => {
+                    self.set(settings, "require-peer-cert", as_bool)
                 }
                 "peer-trusted-ca-file" => {
                     self.set(settings, "peer-ca", value)?;
@@ -319,14 +325,16 @@ impl RawSetting {
         }
     }
 
+    /// Sets a Raftwerk flag, or warns if a higher-precedence source has given it another value.
     fn set(&self, settings: &mut Settings, target_flag: &str, value: &str) -> Result<()> {
         if settings.is_set(target_flag) && settings.text(target_flag).as_deref() != Some(value) {
             settings.warnings.push(self.overridden_by(target_flag));
         }
-        settings.offer(target_flag, value)
+        settings.set_default(target_flag, value)
     }
 
-    fn set_one(&self, settings: &mut Settings, target_flag: &str, list: &str) -> Result<()> {
+    /// Sets a flag that takes a single URL from an etcd URL list, and warns about the unused URLs.
+    fn set_single_url(&self, settings: &mut Settings, target_flag: &str, list: &str) -> Result<()> {
         let (chosen, others) = urls::choose(list, settings.text("advertise").as_deref());
         if !others.is_empty() {
             let warning = format!(
@@ -357,7 +365,8 @@ impl Settings {
             .is_some_and(|setting| setting.source != Source::Default)
     }
 
-    fn offer(&mut self, flag: &str, value: &str) -> Result<()> {
+    /// Sets a flag with the lowest precedence: any other source's value is kept.
+    fn set_default(&mut self, flag: &str, value: &str) -> Result<()> {
         let setting = self
             .find(flag)
             .expect("the table names only flags of a node");

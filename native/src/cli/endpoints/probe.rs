@@ -65,6 +65,7 @@ pub async fn choose<'a>(
             result => result,
         };
         let any_pending = health.iter().any(|state| matches!(state, Health::Pending));
+        // The better the best endpoint so far, the less it pays to wait for the others.
         wait_until = match best(&health) {
             Some((_, Rank::Leader)) => break,
             Some((_, Rank::Follower)) if !any_pending => break,
@@ -105,10 +106,10 @@ fn reasons(endpoints: &Endpoints, health: &[Health]) -> String {
 }
 
 /// Probes one endpoint, after a pause.
-async fn probe(to: Endpoints, index: usize, pause: Duration) -> (usize, Health) {
+async fn probe(endpoints: Endpoints, index: usize, pause: Duration) -> (usize, Health) {
     sleep(pause).await;
-    let url = format!("{}/v1/cluster", to.urls[index]);
-    let health = match to.get_once(&url, PROBE_TIMEOUT).await {
+    let url = format!("{}/v1/cluster", endpoints.urls[index]);
+    let health = match endpoints.get_once(&url, PROBE_TIMEOUT).await {
         Ok(response) => classify(&response),
         Err(err) => Health::Unusable(err.to_string()),
     };

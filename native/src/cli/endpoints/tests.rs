@@ -16,6 +16,7 @@ const IS_LEADER: Option<u64> = Some(1);
 const NO_LEADER: Option<u64> = None;
 const IS_FOLLOWER: Option<u64> = Some(2);
 
+/// Starts a mock node. `respond` maps the request number, from 0, to a raw HTTP response.
 async fn node(leader: Option<u64>, respond: fn(usize) -> &'static str) -> Mock {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -63,7 +64,8 @@ const FORBIDDEN: &str = "HTTP/1.1 403 x\r\ncontent-length: 0\r\nconnection: clos
 const REMOVED: &str = "HTTP/1.1 503 x\r\ncontent-length: 43\r\n\r\n{\"status\":503,\"kind\":\"removed\",\"detail\":\"\"}";
 const TRUNCATED: &str = "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhi";
 
-async fn ask(urls: &[&str], method: Method) -> Result<String, Failure> {
+/// Sends one request with failover, and returns the URL of the endpoint that served it.
+async fn send(urls: &[&str], method: Method) -> Result<String, Failure> {
     let urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
     let endpoints = Endpoints::new(&urls, 5).unwrap();
     let result = endpoints.request(method, "/v1/kv/a", Bytes::new()).await;
@@ -76,7 +78,7 @@ async fn fails_over_when_request_had_no_effect() {
     let good = node(IS_FOLLOWER, |_| OK_RESPONSE).await;
     let leaderless = node(NO_LEADER, |_| LEADERLESS).await;
     for method in [Method::GET, Method::PUT] {
-        let result = ask(&[&gone, &leaderless.url, &good.url], method).await;
+        let result = send(&[&gone, &leaderless.url, &good.url], method).await;
         assert_eq!(result.unwrap(), good.url);
     }
 }
@@ -88,7 +90,7 @@ async fn hanging_endpoint_is_skipped() {
     let hanging = (format!("http://{}", hanging.local_addr().unwrap()), hanging);
     for leader in [IS_LEADER, IS_FOLLOWER, NO_LEADER] {
         let good = node(leader, |_| OK_RESPONSE).await;
-        let result = ask(&[&hanging.0, &good.url], Method::PUT).await;
+        let result = send(&[&hanging.0, &good.url], Method::PUT).await;
         assert_eq!(result.unwrap(), good.url);
     }
 }
@@ -97,24 +99,42 @@ async fn hanging_endpoint_is_skipped() {
 #[tokio::test]
 async fn retries_requests_that_had_no_effect() {
     let late = node(NO_LEADER, |n| if n < 3 { LEADERLESS } else { OK_RESPONSE }).await;
-    assert_eq!(ask(&[&late.url], Method::PUT).await.unwrap(), late.url);
+    assert_eq!(send(&[&late.url], Method::PUT).await.unwrap(), late.url);
     assert_eq!(late.requests.load(SeqCst), 4);
     // The leader has not yet heard from any node that it could transfer leadership to.
     let early = node(IS_LEADER, |n| if n < 1 { NO_TARGET } else { OK_RESPONSE }).await;
-    assert_eq!(ask(&[&early.url], Method::POST).await.unwrap(), early.url);
+    assert_eq!(send(&[&early.url], Method::POST).await.unwrap(), early.url);
 }
 
 /// A leader running an older version reports a live lease as unknown just after stepping down.
 #[tokio::test]
 async fn unknown_lease_is_confirmed_by_a_lookup() {
     use crate::cli::lease::LeaseKeeper;
-    const GONE: &str = "HTTP/1.1 404 x\r\nconnection: close\r\n\r\n{\"status\":404,\"kind\":\"unknown_lease\",\"detail\":\"\"}";
-    const KEPT: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{\"lease\":7,\"seconds\":9}";
-    let old = node(IS_LEADER, |n| if matches!(n, 1 | 2) { KEPT } else { GONE }).await;
-    let to = Endpoints::new(&[old.url], 60).unwrap();
-    assert_eq!(LeaseKeeper::start(&to, 7).await.unwrap().lease.seconds, 9);
+    const UNKNOWN_LEASE: &str = "HTTP/1.1 404 x\r\nconnection: close\r\n\r\n{\"status\":404,\"kind\":\"unknown_lease\",\"detail\":\"\"}";
+    const ALIVE: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{\"lease\":7,\"seconds\":9}";
+    let old = node(IS_LEADER, |n| {
+        if matches!(n, 1 | 2) {
+            ALIVE
+        } else {
+            UNKNOWN_LEASE
+        }
+    })
+    .await;
+    let endpoints = Endpoints::new(&[old.url], 60).unwrap();
     assert_eq!(
-        LeaseKeeper::start(&to, 7).await.err().unwrap().server_error,
+        LeaseKeeper::start(&endpoints, 7)
+            .await
+            .unwrap()
+            .lease
+            .seconds,
+        9
+    );
+    assert_eq!(
+        LeaseKeeper::start(&endpoints, 7)
+            .await
+            .err()
+            .unwrap()
+            .server_error,
         Some(ErrorKind::UnknownLease)
     );
 }
@@ -122,7 +142,7 @@ async fn unknown_lease_is_confirmed_by_a_lookup() {
 #[tokio::test]
 async fn permanent_error_is_not_retried() {
     let strict = node(IS_LEADER, |_| FORBIDDEN).await;
-    let error = ask(&[&strict.url], Method::PUT).await.unwrap_err();
+    let error = send(&[&strict.url], Method::PUT).await.unwrap_err();
     assert_eq!(
         (error.server_error.map(ErrorKind::status), error.unknown),
         (Some(403), false)
@@ -135,10 +155,10 @@ async fn permanent_error_is_not_retried() {
 async fn removed_node_fails_over_but_is_not_retried() {
     let removed = node(NO_LEADER, |_| REMOVED).await;
     let good = node(IS_LEADER, |_| OK_RESPONSE).await;
-    let error = ask(&[&removed.url], Method::PUT).await.unwrap_err();
+    let error = send(&[&removed.url], Method::PUT).await.unwrap_err();
     assert_eq!((error.kind.as_str(), error.unknown), ("removed", false));
     assert_eq!(removed.requests.load(SeqCst), 1);
-    let result = ask(&[&removed.url, &good.url], Method::PUT).await;
+    let result = send(&[&removed.url, &good.url], Method::PUT).await;
     assert_eq!(result.unwrap(), good.url);
 }
 
@@ -147,11 +167,11 @@ async fn a_write_with_an_unknown_outcome_is_not_repeated() {
     let good = node(IS_FOLLOWER, |_| OK_RESPONSE).await;
     let broken = node(IS_LEADER, |_| TRUNCATED).await;
     let urls = [broken.url.as_str(), &good.url];
-    let error = ask(&urls, Method::PUT).await.unwrap_err();
+    let error = send(&urls, Method::PUT).await.unwrap_err();
     assert!(error.unknown && error.detail.contains("may or may not"));
     let requests = [&broken, &good].map(|node| node.requests.load(SeqCst));
     assert_eq!(requests, [1, 0]);
-    assert_eq!(ask(&urls, Method::GET).await.unwrap(), good.url);
+    assert_eq!(send(&urls, Method::GET).await.unwrap(), good.url);
 }
 
 /// A proxy that returns 5xx may already have forwarded the write. Only a node can report that it
@@ -168,7 +188,7 @@ async fn proxy_error_makes_write_outcome_unknown() {
     });
     let proxy = proxy.await;
     for status in [500, 502, 503, 504] {
-        let error = ask(&[&proxy.url], Method::PUT).await.unwrap_err();
+        let error = send(&[&proxy.url], Method::PUT).await.unwrap_err();
         assert_eq!(
             (error.server_error.map(ErrorKind::status), error.unknown),
             (Some(status), true)
@@ -181,7 +201,7 @@ async fn unreachable_error_suggests_a_fix() {
     let first = unused_url().await;
     let second = unused_url().await;
     for urls in [&[first.as_str()][..], &[&first, &second]] {
-        let error = ask(urls, Method::GET).await.unwrap_err();
+        let error = send(urls, Method::GET).await.unwrap_err();
         assert!(!error.unknown && error.kind == "unreachable", "{error:?}");
         assert!(error.detail.contains("raftwerk play"), "{error:?}");
     }

@@ -24,6 +24,8 @@ use tokio::time::{sleep, timeout};
 /// because its node may be hung.
 const MIN_RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A renewal is sent once this percentage of the TTL has elapsed since the last one.
+const RENEW_AT_PERCENT: u32 = 20;
 /// How often to recheck the clock, because timers stop during system suspend.
 const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -130,6 +132,7 @@ impl LeaseKeeper {
                 result => return result,
             };
             self.locate().await?;
+            // If the key is now in another range, the next iteration retries there.
             if self.range.borrow().as_ref() == endpoints.range() {
                 if !older_versions::lease_still_exists(&endpoints, &path, &failure).await {
                     return Err(failure);
@@ -151,9 +154,11 @@ impl LeaseKeeper {
     /// Renews the lease until it is gone. Other errors are retried, because a lease does not expire
     /// while there is no leader.
     pub async fn keep_alive(&self) -> Failure {
-        let limit = self.percent_of_ttl(20).max(MIN_RENEWAL_TIMEOUT);
+        let limit = self
+            .percent_of_ttl(RENEW_AT_PERCENT)
+            .max(MIN_RENEWAL_TIMEOUT);
         loop {
-            self.elapsed(20).await;
+            self.elapsed(RENEW_AT_PERCENT).await;
             match timeout(limit, self.renew()).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(failure)) if is_gone(&failure) => return failure,

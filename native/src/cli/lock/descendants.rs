@@ -71,6 +71,7 @@ fn read(name: &str) -> Option<Process> {
         return None;
     };
     // A process whose main thread has exited also looks like a zombie.
+    // Field 17 after the name is `num_threads`.
     let threads = fields.get(17)?;
     Some(Process {
         id,

@@ -32,7 +32,7 @@ pub struct Job {
     session: Option<Pid>,
     /// The child's exit status, once it has been reaped.
     status: Option<u8>,
-    exits: unix::Signal,
+    child_signals: unix::Signal,
     has_terminal: bool,
     /// Whether the wrapper was suspended because the child has stopped.
     is_suspended: bool,
@@ -60,7 +60,7 @@ impl Job {
         #[cfg(target_os = "linux")]
         super::tether::tie_process(&mut command);
         descendants::adopt_orphans();
-        let exits = unix::signal(SignalKind::child())?;
+        let child_signals = unix::signal(SignalKind::child())?;
         let session = descendants::own_session();
         let has_terminal = terminal::has_controlling_terminal();
         if !has_terminal {
@@ -80,7 +80,7 @@ impl Job {
             group: Some(child),
             session,
             status: None,
-            exits,
+            child_signals,
             has_terminal,
             is_suspended: false,
             // If the kernel lacks this feature, the wrapper still stops the job.
@@ -94,7 +94,7 @@ impl Job {
     pub async fn run(&mut self, signals: &mut Signals) -> u8 {
         loop {
             let received = tokio::select! {
-                status = self.end() => return status,
+                status = self.wait_for_exit() => return status,
                 received = signals.next() => received,
             };
             match received {
@@ -104,6 +104,7 @@ impl Job {
         }
     }
 
+    /// Passes a signal that the wrapper received to those job processes that have not yet got it.
     fn forward(&self, received: Received) {
         let Received { signal, source } = received;
         // Like any signal to the group, a shell's `fg` has already reached the processes in the wrapper's group.
@@ -121,6 +122,7 @@ impl Job {
     /// Sends a signal to all processes of the job.
     pub fn signal(&self, signal: Signal) {
         let group = self.signal_group(signal);
+        // Processes outside that group are signaled one by one, so that none gets the signal twice.
         let mut others = self.members();
         others.retain(|process| group.is_none() || process.group != group);
         let mut ids = Vec::from_iter(others.iter().map(|process| process.id));
@@ -148,23 +150,25 @@ impl Job {
             if let Some(status) = self.poll().filter(|_| !descendants::exist()) {
                 return status;
             }
-            self.pause(&mut interval).await;
+            self.back_off(&mut interval).await;
         }
     }
 
-    async fn end(&mut self) -> u8 {
+    /// Waits until all processes of the job have exited, and returns the command's exit status.
+    async fn wait_for_exit(&mut self) -> u8 {
         let mut interval = MIN_POLL_INTERVAL;
         loop {
             match self.poll() {
                 Some(status) => return status,
-                None if self.status.is_some() => self.pause(&mut interval).await,
-                None => drop(self.exits.recv().await),
+                None if self.status.is_some() => self.back_off(&mut interval).await,
+                None => drop(self.child_signals.recv().await),
             }
         }
     }
 
-    async fn pause(&mut self, interval: &mut Duration) {
-        let _ = timeout(*interval, self.exits.recv()).await;
+    /// Sleeps for `interval` or until a SIGCHLD arrives, then doubles the interval.
+    async fn back_off(&mut self, interval: &mut Duration) {
+        let _ = timeout(*interval, self.child_signals.recv()).await;
         *interval = MAX_POLL_INTERVAL.min(2 * *interval);
     }
 
@@ -183,6 +187,7 @@ impl Job {
             }
         }
         let status = self.status?;
+        // Forget an empty process group, because its ID may be reused.
         self.group
             .take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
         (self.group.is_none() && !self.has_members()).then_some(status)
@@ -201,10 +206,11 @@ impl Job {
     }
 
     fn has_members(&self) -> bool {
-        // A scan can miss a process whose parent exits meanwhile. The next one finds it adopted.
+        // A scan can miss a process whose parent exits meanwhile. A second scan finds it adopted.
         (0..2).any(|_| !self.members().is_empty())
     }
 
+    /// The job's live processes: all descendants that have not started their own session.
     fn members(&self) -> Vec<descendants::Process> {
         let mut members = descendants::find(&[]);
         members.retain(|process| process.session == self.session);

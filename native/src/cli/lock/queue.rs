@@ -32,31 +32,31 @@ use tokio::time::{Instant, sleep};
 const MAX_NAME_BYTES: usize = MAX_KEY_BYTES - 17;
 
 /// Sorts after the hexadecimal digits.
-const TAIL: u8 = b'~';
+const LAST_SORTING_BYTE: u8 = b'~';
 
 /// The interval at which a queue is read if it cannot be watched.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The contenders for one name.
 pub struct Queue {
     /// Selects a range only if it is used as a separate store, whose keys never migrate.
-    to: Endpoints,
+    endpoints: Endpoints,
     prefix: Vec<u8>,
 }
 
 impl Queue {
     /// Finds the queue of this name.
-    pub async fn open(to: &Endpoints, name: &OsStr) -> Result<Queue, Failure> {
+    pub async fn open(endpoints: &Endpoints, name: &OsStr) -> Result<Queue, Failure> {
         if !(1..=MAX_NAME_BYTES).contains(&name.len()) {
             let message = format!("a name must have 1 to {MAX_NAME_BYTES} bytes");
             return Err(Failure::new("bad_key", message));
         }
         let mut queue = Queue {
-            to: to.idempotent().in_range(None),
+            endpoints: endpoints.idempotent().in_range(None),
             prefix: [name.as_bytes(), b"/"].concat(),
         };
-        if queue.is_in_separate_store(to).await? {
-            queue.to = to.idempotent();
+        if queue.is_in_separate_store(endpoints).await? {
+            queue.endpoints = endpoints.idempotent();
         }
         Ok(queue)
     }
@@ -69,7 +69,7 @@ impl Queue {
         let path = format!(
             "/v1/kv/{}{}",
             percent_encode(&self.prefix),
-            char::from(TAIL)
+            char::from(LAST_SORTING_BYTE)
         );
         match selected.request(Method::GET, &path, Bytes::new()).await {
             Err(failure) if failure.server_error == Some(ErrorKind::WrongRange) => {
@@ -83,15 +83,16 @@ impl Queue {
             }
             _ => {}
         }
-        match self.tail().await {
+        match self.last_range().await {
             Ok((owner, _)) => Ok(owner.range() != selected.range()),
             // A separate store works while the owner is down. Reading the map needs the `root` role.
             Err(failure) => {
-                let map = range::fetch_ranges(&self.to)
+                let map = range::fetch_ranges(&self.endpoints)
                     .await
                     .map_err(|_| failure)?
                     .map;
-                let owner = map.name_of(map.group_of(&[&self.prefix[..], &[TAIL]].concat()));
+                let owner =
+                    map.name_of(map.group_of(&[&self.prefix[..], &[LAST_SORTING_BYTE]].concat()));
                 Ok(selected.range().is_some_and(|range| range != owner))
             }
         }
@@ -101,7 +102,7 @@ impl Queue {
     async fn reject_hidden_contenders(&self, selected: &Endpoints) -> Result<(), Failure> {
         let visible = self.contenders().await?;
         let selected_queue = Queue {
-            to: selected.clone(),
+            endpoints: selected.clone(),
             prefix: self.prefix.clone(),
         };
         let found = match selected_queue.contenders().await {
@@ -121,16 +122,24 @@ impl Queue {
     }
 
     /// The range that new contenders join, and a prefix for their keys that lies entirely within it.
-    async fn tail(&self) -> Result<(Endpoints, Vec<u8>), Failure> {
+    async fn last_range(&self) -> Result<(Endpoints, Vec<u8>), Failure> {
         let mut prefix = self.prefix.clone();
         loop {
             let path = format!("/v1/kv?prefix={}&limit=1", percent_encode(&prefix));
-            let (_, response) = self.to.request(Method::GET, &path, Bytes::new()).await?;
+            let (_, response) = self
+                .endpoints
+                .request(Method::GET, &path, Bytes::new())
+                .await?;
             if parse_json::<ListPage>(&response)?.revisions.is_empty() {
-                let range = self.to.range().or(response.headers.get(HEADER_RANGE));
-                return Ok((self.to.in_range(range.cloned()), prefix));
+                let range = self
+                    .endpoints
+                    .range()
+                    .or(response.headers.get(HEADER_RANGE));
+                return Ok((self.endpoints.in_range(range.cloned()), prefix));
             }
-            prefix.push(TAIL);
+            // The listing spans several ranges, so narrow the prefix toward the end of the
+            // interval.
+            prefix.push(LAST_SORTING_BYTE);
         }
     }
 
@@ -143,7 +152,7 @@ impl Queue {
         value: &[u8],
     ) -> Result<Vec<u8>, Failure> {
         use ErrorKind::{AcrossRanges, NoSuchRange, UnknownLease, WrongRange};
-        let deadline = Instant::now() + self.to.timeout();
+        let deadline = Instant::now() + self.endpoints.timeout();
         loop {
             let failure = match self.try_join(lease, ttl, value).await {
                 Ok(key) => return Ok(key),
@@ -153,7 +162,7 @@ impl Queue {
                 failure.server_error,
                 Some(AcrossRanges | NoSuchRange | UnknownLease | WrongRange)
             );
-            if !has_moved || self.to.range().is_some() || Instant::now() >= deadline {
+            if !has_moved || self.endpoints.range().is_some() || Instant::now() >= deadline {
                 return Err(failure);
             }
             if let Some(unused) = lease.take() {
@@ -163,17 +172,18 @@ impl Queue {
         }
     }
 
+    /// Grants a lease in the queue's last range, and puts the contender key under it.
     async fn try_join(
         &self,
         lease: &mut Option<LeaseKeeper>,
         ttl: u64,
         value: &[u8],
     ) -> Result<Vec<u8>, Failure> {
-        let (range, prefix) = self.tail().await?;
+        let (range, prefix) = self.last_range().await?;
         let keeper = lease.insert(LeaseKeeper::grant(&range, ttl).await?);
         let id = keeper.lease.lease;
         let key = [&prefix, format!("{id:x}").as_bytes()].concat();
-        if self.to.range().is_none() {
+        if self.endpoints.range().is_none() {
             keeper.follow(&key);
         }
         let base64 = |bytes: &[u8]| BASE64_STANDARD.encode(bytes);
@@ -201,7 +211,13 @@ impl Queue {
             percent_encode(&self.prefix)
         );
         let page = async |path: &str| {
-            parse_json::<ListPage>(&self.to.request(Method::GET, path, Bytes::new()).await?.1)
+            parse_json::<ListPage>(
+                &self
+                    .endpoints
+                    .request(Method::GET, path, Bytes::new())
+                    .await?
+                    .1,
+            )
         };
         let mut list = page(&first).await?;
         while let Some(next) = list.next.take() {
@@ -231,11 +247,11 @@ impl Queue {
             let own_position = own_position.ok_or_else(|| {
                 Failure::new("lock_lost", "the contender key was deleted while waiting")
             })?;
-            let Some(before) = items[..own_position].last() else {
+            let Some(predecessor) = items[..own_position].last() else {
                 return Ok(items.swap_remove(0));
             };
             on_wait();
-            items = self.wait_for_departure(before, keeper).await?;
+            items = self.wait_for_departure(predecessor, keeper).await?;
         }
     }
 
@@ -273,9 +289,9 @@ impl Queue {
             return Err(failure);
         }
         // Each renewal replaces the token.
-        while let Some(to) = keeper.with_token(&self.to) {
+        while let Some(endpoints) = keeper.with_token(&self.endpoints) {
             let prefix = self.prefix.clone();
-            match (Queue { to, prefix }).contenders().await {
+            match (Queue { endpoints, prefix }).contenders().await {
                 Ok(items) if condition(&items) => return Ok(items),
                 Ok(_) => {}
                 Err(failure) if failure.server_error == Some(ErrorKind::NotFound) => {
@@ -284,7 +300,7 @@ impl Queue {
                 Err(failure) if self.is_migration(&failure) => {}
                 Err(failure) => return Err(failure),
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Err(failure)
     }
@@ -293,7 +309,7 @@ impl Queue {
     fn is_migration(&self, failure: &Failure) -> bool {
         match failure.server_error {
             Some(ErrorKind::OldMap | ErrorKind::Compacted) => true,
-            Some(ErrorKind::NoSuchRange) => self.to.range().is_none(),
+            Some(ErrorKind::NoSuchRange) => self.endpoints.range().is_none(),
             _ => false,
         }
     }
@@ -307,6 +323,7 @@ impl Queue {
     ) -> Result<(), Failure> {
         let path = format!("/v1/watch?prefix={}", percent_encode(&self.prefix));
         let mut reported = None;
+        // Calls `report` if the owner has changed. Returns false if the observer wants to stop.
         let mut update = |list: &ListPage| {
             let owner = list.items.first();
             let is_new = reported.replace(owner.cloned()) != Some(owner.cloned());
@@ -314,7 +331,7 @@ impl Queue {
         };
         loop {
             let opened =
-                async { Ok::<_, Failure>((self.to.open(&path).await?, self.list().await?)) };
+                async { Ok::<_, Failure>((self.endpoints.open(&path).await?, self.list().await?)) };
             match opened.await {
                 Ok((mut stream, mut list)) => {
                     stream.set_idle_timeout(WATCH_SILENCE);
@@ -348,7 +365,7 @@ impl Queue {
     ) -> Result<Option<Vec<Item>>, Failure> {
         // Watching before reading misses no change, and needs no revision, which is specific to a range.
         let opened = async {
-            let stream = self.to.open(&format!("/v1/watch?{query}")).await?;
+            let stream = self.endpoints.open(&format!("/v1/watch?{query}")).await?;
             Ok::<_, Failure>((stream, self.contenders().await?))
         };
         match opened.await {
@@ -378,9 +395,10 @@ impl Queue {
 
 /// Applies a watch event to the contenders, unless they were read after it.
 fn apply(list: &mut ListPage, update: WatchUpdate) {
+    // Revisions are per range, so compare with the revision at which the event's range was listed.
     let mut ranges = list.revisions.iter();
-    let own = ranges.find(|entry| Some(&entry.range) == update.range.as_ref());
-    if update.revision <= own.map_or(list.revision, |entry| entry.revision) {
+    let range_revision = ranges.find(|entry| Some(&entry.range) == update.range.as_ref());
+    if update.revision <= range_revision.map_or(list.revision, |entry| entry.revision) {
         return;
     }
     for change in update.changes {

@@ -1,5 +1,6 @@
 //! Carries the signals of the wrapper process to the holder process, one byte each, through a socket.
-//! The end of that stream tells the holder that the wrapper has died.
+//! The end of that stream tells the holder that the wrapper has died. The `wrapper` module describes
+//! the processes: the shell starts the wrapper, whose child, the holder, runs the user's job.
 
 #![allow(unsafe_code)]
 
@@ -43,11 +44,11 @@ const NUMBER_MASK: u8 = 0x3f;
 /// How long the copies of a signal that was sent to several processes may take to arrive.
 const DELIVERY_WINDOW: Duration = Duration::from_secs(1);
 
-static WRAPPER: AtomicI32 = AtomicI32::new(0);
-static HOLDER: AtomicI32 = AtomicI32::new(-1);
-static SENDER: AtomicI32 = AtomicI32::new(-1);
+static WRAPPER_PID: AtomicI32 = AtomicI32::new(0);
+static HOLDER_PID: AtomicI32 = AtomicI32::new(-1);
+static WRAPPER_SENDER_FD: AtomicI32 = AtomicI32::new(-1);
 /// The holder's socket for its own signals. Relayed through the wrapper, they could merge with pending ones.
-static OWN_SENDER: AtomicI32 = AtomicI32::new(-1);
+static HOLDER_SENDER_FD: AtomicI32 = AtomicI32::new(-1);
 static HAS_LEFT_GROUP: AtomicBool = AtomicBool::new(false);
 static WAS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -57,10 +58,10 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
     let (receiver, sender) = UnixStream::pair()?;
     receiver.set_nonblocking(true)?;
     sender.set_nonblocking(true)?;
-    WRAPPER.store(process::getpid().as_raw_pid(), Relaxed);
-    SENDER.store(sender.as_raw_fd(), Relaxed);
+    WRAPPER_PID.store(process::getpid().as_raw_pid(), Relaxed);
+    WRAPPER_SENDER_FD.store(sender.as_raw_fd(), Relaxed);
     let is_caught = |number: &c_int| {
-        Signal::from_named_raw(*number).is_none_or(|candidate| !NOT_CAUGHT.contains(&candidate))
+        Signal::from_named_raw(*number).is_none_or(|other| !NOT_CAUGHT.contains(&other))
     };
     // SAFETY: Zeros are valid for these structs, and the handler is async-signal-safe.
     unsafe {
@@ -79,18 +80,25 @@ pub fn catch() -> io::Result<(UnixStream, UnixStream)> {
     Ok((receiver, sender))
 }
 
+/// The signal handler of both processes, which the holder inherits through `fork`. It writes the
+/// signal's number and source to a socket, from which [`Signals::next`] reads them.
 extern "C" fn on_signal(number: c_int, info: *mut siginfo_t, _: *mut c_void) {
-    if WRAPPER.load(Relaxed) != process::getpid().as_raw_pid() {
+    if WRAPPER_PID.load(Relaxed) != process::getpid().as_raw_pid() {
         // SIGCONT only means that the holder itself was stopped.
         if HAS_LEFT_GROUP.load(Relaxed) && number != libc::SIGCONT {
             // SAFETY: The socket is created before a job starts, and is never closed.
-            let sender = unsafe { BorrowedFd::borrow_raw(OWN_SENDER.load(Relaxed)) };
+            let sender = unsafe { BorrowedFd::borrow_raw(HOLDER_SENDER_FD.load(Relaxed)) };
             let _ = rustix::io::write(sender, &[(number - 1) as u8 | Source::Holder as u8]);
         }
         return;
     }
     // SAFETY: The kernel passes a valid `info`, and the wrapper never closes the socket.
-    let (info, sender) = unsafe { (&*info, BorrowedFd::borrow_raw(SENDER.load(Relaxed))) };
+    let (info, sender) = unsafe {
+        (
+            &*info,
+            BorrowedFd::borrow_raw(WRAPPER_SENDER_FD.load(Relaxed)),
+        )
+    };
     let source = Source::of(number, info);
     if (number, source) == (libc::SIGCONT, Source::Holder) {
         // The holder resumes the wrapper after the job has resumed.
@@ -119,13 +127,14 @@ fn signal(number: c_int) -> Signal {
 
 /// Lets the wrapper recognize the signals that its holder sends.
 pub fn set_holder(holder: Pid) {
-    HOLDER.store(holder.as_raw_pid(), Relaxed);
+    HOLDER_PID.store(holder.as_raw_pid(), Relaxed);
 }
 
 /// Signals the wrapper from the holder, unless it has died.
 pub fn send_to_wrapper(signal: Signal) {
     let parent = process::getppid();
-    if let Some(wrapper) = parent.filter(|parent| parent.as_raw_pid() == WRAPPER.load(Relaxed)) {
+    if let Some(wrapper) = parent.filter(|parent| parent.as_raw_pid() == WRAPPER_PID.load(Relaxed))
+    {
         let _ = process::kill_process(wrapper, signal);
     }
 }
@@ -164,7 +173,7 @@ impl Source {
         let sender = unsafe { info.si_pid() };
         if reaches_group && is_from_kernel(info) {
             Source::Group
-        } else if sender == HOLDER.load(Relaxed) {
+        } else if sender == HOLDER_PID.load(Relaxed) {
             Source::Holder
         } else {
             Source::Process
@@ -196,7 +205,7 @@ impl Received {
 /// The signals of the wrapper process.
 pub struct Signals {
     receiver: tokio::net::UnixStream,
-    own_receiver: tokio::net::UnixStream,
+    holder_receiver: tokio::net::UnixStream,
     /// The last delivery of each signal, until its copy has arrived.
     unpaired: [Option<(Source, Instant)>; NUMBER_MASK as usize + 1],
     /// Present if the job shares the wrapper's process group.
@@ -205,12 +214,12 @@ pub struct Signals {
 
 impl Signals {
     pub fn new(receiver: UnixStream, witness: Option<Witness>) -> io::Result<Signals> {
-        let (own_receiver, own_sender) = UnixStream::pair()?;
-        own_receiver.set_nonblocking(true)?;
-        own_sender.set_nonblocking(true)?;
-        OWN_SENDER.store(own_sender.into_raw_fd(), Relaxed);
+        let (holder_receiver, holder_sender) = UnixStream::pair()?;
+        holder_receiver.set_nonblocking(true)?;
+        holder_sender.set_nonblocking(true)?;
+        HOLDER_SENDER_FD.store(holder_sender.into_raw_fd(), Relaxed);
         Ok(Signals {
-            own_receiver: tokio::net::UnixStream::from_std(own_receiver)?,
+            holder_receiver: tokio::net::UnixStream::from_std(holder_receiver)?,
             receiver: tokio::net::UnixStream::from_std(receiver)?,
             unpaired: [None; _],
             witness,
@@ -223,13 +232,14 @@ impl Signals {
             let byte = tokio::select! {
                 biased;
                 byte = self.receiver.read_u8() => byte.ok()?,
-                byte = self.own_receiver.read_u8() => byte.ok()?,
+                byte = self.holder_receiver.read_u8() => byte.ok()?,
             };
+            // Decode the byte, and check whether the whole process group got the signal.
             let index = byte & NUMBER_MASK;
             let source = Source::decode(byte);
             let signal = signal(c_int::from(index) + 1);
             let witness = self.witness.as_mut();
-            let has_reached_group = witness.is_some_and(|candidate| candidate.has_received(signal));
+            let has_reached_group = witness.is_some_and(|witness| witness.has_received(signal));
             let unpaired = &mut self.unpaired[usize::from(index)];
             // `pkill -f` signals both processes, so the holder reports a copy.
             let is_copy = unpaired.take().is_some_and(|(earlier, time)| {

@@ -1,5 +1,8 @@
-//! Makes Linux kill a job when the lock holder process dies, even if the wrapper process that
-//! normally cleans up is killed at the same time.
+//! Makes the Linux kernel kill the user's command (the job) if both raftwerk processes die.
+//!
+//! `raftwerk lock` runs as two processes: the wrapper, which the shell started, and its child, the
+//! holder, which renews the lease and starts the job. If one dies, the other kills the job. If both
+//! get SIGKILL at once, only the kernel can keep the job from running without its lock.
 
 #![allow(unsafe_code)]
 
@@ -15,13 +18,14 @@ use std::process::Command;
 /// From `fcntl.h`; the `libc` crate lacks it.
 const F_SETSIG: libc::c_int = 10;
 
-/// Kills the wrapper's process group if the wrapper and the holder both die without dropping this.
+/// A guard that makes the kernel send SIGKILL to the wrapper's process group once both the wrapper
+/// and the holder have died, which closes its sockets. Dropping the guard cancels that.
 pub struct WrapperGroup([UnixStream; 2]);
 
 impl WrapperGroup {
-    /// Arms the kill if the job will run in the wrapper's process group. A group led by another
-    /// process is left alone, because it may contain the calling script. Call this before forking
-    /// the holder.
+    /// Creates the guard if the job will run in the wrapper's process group, as it does on a
+    /// terminal. A group led by another process gets no guard, because it may contain the calling
+    /// script. Call this before forking the holder, so that both processes hold the sockets.
     pub fn tie() -> Option<WrapperGroup> {
         let wrapper = process::getpid();
         // SAFETY: This only reads an ID. Unlike rustix, it allows a group outside the PID namespace.
@@ -34,8 +38,8 @@ impl WrapperGroup {
 }
 
 impl Drop for WrapperGroup {
-    /// Disarms the kill, so that the rest of a shell pipeline survives. Both processes share these
-    /// flags.
+    /// Clears `O_ASYNC`, so that a normal exit does not kill the rest of a shell pipeline. Both
+    /// processes share the sockets' flags.
     fn drop(&mut self) {
         for socket in &self.0 {
             let _ = fcntl_setfl(socket, OFlags::empty());
@@ -43,7 +47,7 @@ impl Drop for WrapperGroup {
     }
 }
 
-/// Makes the kernel kill the command's process when this thread exits.
+/// Makes the kernel kill the process that `command` spawns when the calling thread exits.
 pub fn tie_process(command: &mut Command) {
     // SAFETY: The closure makes one system call and does not allocate.
     unsafe {

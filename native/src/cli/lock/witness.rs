@@ -67,6 +67,8 @@ impl Witness {
     }
 }
 
+/// The witness process's loop. A query is `[sequence, signal]`, and its reply is `[sequence,
+/// was_pending]`.
 fn serve(mut socket: UnixStream) {
     #[cfg(target_os = "linux")]
     super::wrapper::rename(c"signal-witness");

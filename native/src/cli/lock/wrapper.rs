@@ -36,8 +36,9 @@ pub fn run(
     has_job: bool,
     hold: impl AsyncFnOnce(&Endpoints, &mut Signals) -> Result<u8, Failure>,
 ) -> ExitCode {
-    let status = client_flags.connect().and_then(|to| {
-        // It comes first, so that it inherits none of the sockets that report the wrapper's death.
+    let status = client_flags.connect().and_then(|endpoints| {
+        // The witness is forked first, so that it inherits none of the sockets that report the
+        // wrapper's death.
         let shares_group = has_job && terminal::has_controlling_terminal();
         let witness = shares_group.then(Witness::start).flatten();
         let (receiver, sender) = signals::catch().map_err(setup_failed)?;
@@ -45,6 +46,8 @@ pub fn run(
         let unrelated = Vec::from_iter(descendants::find(&[]).iter().map(|process| process.id));
         #[cfg(target_os = "linux")]
         let _tether = has_job.then(super::tether::WrapperGroup::tie);
+        // The sending socket must stay open only in the wrapper, because EOF signals the wrapper's
+        // death.
         if !has_job {
             std::mem::forget(sender);
         } else if let Some(holder) = fork().map_err(setup_failed)? {
@@ -60,7 +63,7 @@ pub fn run(
         let mut status = None;
         block_on(pin!(async {
             status = Some(match Signals::new(receiver, witness) {
-                Ok(mut signals) => hold(&to, &mut signals).await,
+                Ok(mut signals) => hold(&endpoints, &mut signals).await,
                 Err(error) => Err(setup_failed(error)),
             });
         }))?;
@@ -93,6 +96,7 @@ pub(super) fn rename(name: &std::ffi::CStr) {
     unsafe { libc::prctl(libc::PR_SET_NAME, name.as_ptr()) };
 }
 
+/// Runs in the wrapper: returns the holder's exit status, or kills the job if the holder is killed.
 fn await_holder(holder: Pid, unrelated: &[Pid]) -> Result<u8, Failure> {
     while let Ok(Some((id, status))) = retry_on_intr(|| process::wait(WaitOptions::UNTRACED)) {
         if id != holder {

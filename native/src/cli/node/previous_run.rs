@@ -41,24 +41,25 @@ impl PreviousRun {
             anyhow!("{} cannot be used: {reason}", data.join(name).display())
         };
         let name = "identity.json";
-        let found: Option<Identity> =
+        let identity: Option<Identity> =
             read_json(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
-        let Some(found) = found else {
+        let Some(identity) = identity else {
             return Ok(None);
         };
-        let cluster = super::cluster_id(&found.cluster).map_err(|reason| unusable(name, reason))?;
+        let cluster =
+            super::cluster_id(&identity.cluster).map_err(|reason| unusable(name, reason))?;
         let name = "addresses.json";
         let urls: Option<Addresses> =
             read_json(&data.join(name)).map_err(|err| unusable(name, err.to_string()))?;
         let others = urls.unwrap_or_default().into_iter();
-        let is_initial_member = found.initial_members.contains(&found.node);
+        let is_initial_member = identity.initial_members.contains(&identity.node);
         let still_joins = !is_initial_member && !data.join("members.json").exists();
         let cluster_info = ClusterInfo {
-            initial_members: found.initial_members,
-            urls: others.filter(|(id, _)| *id != found.node).collect(),
+            initial_members: identity.initial_members,
+            urls: others.filter(|(id, _)| *id != identity.node).collect(),
         };
         Ok(Some(PreviousRun {
-            node: found.node,
+            node: identity.node,
             cluster,
             cluster_info,
             is_joining: still_joins,
@@ -82,17 +83,17 @@ pub fn url_of(listen: SocketAddr) -> Result<String> {
 
 /// The error for a missing flag that only an existing data directory could supply.
 pub fn missing(data: &Path) -> String {
-    let place = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
+    let absolute_path = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
     if data.join("log").is_dir() {
         return format!(
             "{} has a log, but identity.json is missing: start the node with its original flags",
-            place.display()
+            absolute_path.display()
         );
     }
     format!(
         "{} contains no node data. To restart a node, correct --data. A new node needs --join \
          alone, or --id and --cluster with --initial-cluster or --join",
-        place.display()
+        absolute_path.display()
     )
 }
 

@@ -12,16 +12,16 @@ use serde_json::json;
 /// Lists all ranges.
 pub async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
     let view = fetch_ranges(endpoints).await?;
-    let measured = measured(&view, fetch_metrics(endpoints).await);
-    let mut output = table(&view, &measured);
+    let reported_metrics = reported_metrics(&view, fetch_metrics(endpoints).await);
+    let mut output = table(&view, &reported_metrics);
     // The table already includes the advice for unavailable ranges.
-    let unhealthy = measured
+    let unhealthy = reported_metrics
         .iter()
         .filter(|range| !range.trouble.is_empty() && !range.stopped);
     let advice = unhealthy.map(|range| format!("{} {}", range.trouble, range.remedy));
     let notes = Vec::from_iter(output.note.into_iter().chain(advice));
     output.note = (!notes.is_empty()).then(|| notes.join("\n"));
-    output.json["figures"] = json!(measured);
+    output.json["figures"] = json!(reported_metrics);
     Ok(output)
 }
 
@@ -29,23 +29,23 @@ pub async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
 /// ones.
 pub async fn fetch_metrics(endpoints: &Endpoints) -> ClusterMetrics {
     let response = endpoints.request(Method::GET, "/v1/figures?seconds=0", Bytes::new());
-    let figures = response
+    let metrics = response
         .await
         .and_then(|(_, response)| parse_json(&response));
-    figures.unwrap_or_default()
+    metrics.unwrap_or_default()
 }
 
 /// Keeps the metrics of groups with at least one reporting replica. The others would show
 /// misleading zeros.
-fn measured(
+fn reported_metrics(
     view: &RangesView,
     ClusterMetrics {
         nodes, mut ranges, ..
     }: ClusterMetrics,
 ) -> Vec<RangeMetrics> {
     let has_reported = |node: &&NodeMetrics| !node.older && !node.version.is_empty();
-    ranges.retain(|figures| {
-        let range = view.map.named(&figures.name);
+    ranges.retain(|metrics| {
+        let range = view.map.named(&metrics.name);
         let mut nodes = nodes.iter().filter(has_reported);
         nodes.any(|node| range.is_none_or(|range| range.replica_on(node.id).is_some()))
     });

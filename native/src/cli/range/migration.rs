@@ -48,9 +48,9 @@ pub fn run(
         {
             *at = Some(plan.from);
         }
-        let view = follow(endpoints, &before, &change).await?;
+        let view = request_and_wait(endpoints, &before, &change).await?;
         if is_done(&view.map, &change) {
-            let fresh = timeout(endpoints.timeout(), with_new_keys(endpoints, &change)).await;
+            let fresh = timeout(endpoints.timeout(), wait_for_fresh_view(endpoints, &change)).await;
             let fresh = fresh.ok().and_then(Result::ok);
             return Ok(table(&fresh.unwrap_or(view), &[]));
         }
@@ -68,7 +68,7 @@ fn aborted(map: &RangeMap) -> Failure {
 pub async fn remove(endpoints: &Endpoints, name: &str) -> Result<(), Failure> {
     let name = name.to_string();
     let change = RangeChange::Remove { name };
-    let view = follow(endpoints, &fetch_ranges(endpoints).await?, &change).await?;
+    let view = request_and_wait(endpoints, &fetch_ranges(endpoints).await?, &change).await?;
     if is_done(&view.map, &change) {
         return Ok(());
     }
@@ -94,7 +94,7 @@ pub fn abort(client_flags: &ClientFlags) -> ExitCode {
         if before.map.migration.is_none() {
             print_stderr("no key migration is in progress");
         }
-        let view = follow(endpoints, &before, &RangeChange::Abort {}).await?;
+        let view = request_and_wait(endpoints, &before, &RangeChange::Abort {}).await?;
         Ok(table(&view, &[]))
     })
 }
@@ -110,7 +110,7 @@ pub fn next_name(map: &RangeMap, name: &str) -> String {
 /// Describes the migration in progress, if any.
 pub fn describe(map: &RangeMap) -> Option<String> {
     let state = map.migration.as_ref()?;
-    let progress = match state.phase {
+    let status = match state.phase {
         MigrationPhase::Copying if state.keys == 0 => "copying".to_string(),
         MigrationPhase::Copying => format!(
             "copied {} of {}",
@@ -125,12 +125,12 @@ pub fn describe(map: &RangeMap) -> Option<String> {
     let from = state.from.escape_debug();
     let to = state.to.escape_debug();
     Some(format!(
-        "Migrating {from}..{to} from {source} to {target}: {progress}."
+        "Migrating {from}..{to} from {source} to {target}: {status}."
     ))
 }
 
 /// Requests a change and prints its progress until it completes. The timeout restarts at each step.
-async fn follow(
+async fn request_and_wait(
     endpoints: &Endpoints,
     before: &RangesView,
     change: &RangeChange,
@@ -149,14 +149,15 @@ async fn follow(
         },
     };
     let mut last_line = None;
-    let mut progress = Instant::now();
+    let mut last_progress = Instant::now();
     while view.map.migration.is_some() || lacks_leader(&view, change) {
         let line = describe(&view.map);
         if line != last_line {
             line.as_deref().inspect(|line| print_stderr(line));
-            (last_line, progress) = (line, Instant::now());
+            last_line = line;
+            last_progress = Instant::now();
         }
-        if progress.elapsed() > endpoints.timeout() {
+        if last_progress.elapsed() > endpoints.timeout() {
             return Err(Failure::unknown(match view.migration_blocker() {
                 Some(reason) => format!("the migration cannot complete because {reason}"),
                 None => "the migration is still in progress. Follow it with `raftwerk range \
@@ -166,6 +167,7 @@ async fn follow(
             }));
         }
         sleep(RETRY_DELAY).await;
+        // Ignore an older map from a lagging node.
         if let Ok(next) = fetch_ranges(endpoints).await
             && next.map.generation >= view.map.generation
         {
@@ -177,7 +179,10 @@ async fn follow(
 
 /// Waits for a view whose key count includes the migrated keys. The target's leader reports
 /// periodically, and an older report would make them look lost.
-async fn with_new_keys(endpoints: &Endpoints, change: &RangeChange) -> Result<RangesView, Failure> {
+async fn wait_for_fresh_view(
+    endpoints: &Endpoints,
+    change: &RangeChange,
+) -> Result<RangesView, Failure> {
     let (RangeChange::Add { name, .. }
     | RangeChange::Split { new: name, .. }
     | RangeChange::Merge { into: name, .. }) = change

@@ -147,10 +147,10 @@ fn impact(plan: &Migration, map: &RangeMap) -> Vec<String> {
     lines
 }
 
-fn warnings(plan: &Migration, figures: &ClusterMetrics) -> Vec<String> {
+fn warnings(plan: &Migration, metrics: &ClusterMetrics) -> Vec<String> {
     let Migration { source, target, .. } = plan;
     let total_bytes = |name: &str| {
-        let group = figures.ranges.iter().find(|group| group.name == name);
+        let group = metrics.ranges.iter().find(|group| group.name == name);
         group.map_or(0, |group| group.bytes)
     };
     let (moved, result) = match &plan.size {
@@ -170,7 +170,8 @@ fn warnings(plan: &Migration, figures: &ClusterMetrics) -> Vec<String> {
             format_size(LARGE_MIGRATION_BYTES)
         ));
     }
-    let quotas = figures.nodes.iter().map(|node| node.quota);
+    // Warn if the target would exceed 80% of the smallest quota.
+    let quotas = metrics.nodes.iter().map(|node| node.quota);
     if let Some(quota) = quotas.filter(|quota| *quota > 0).min()
         && result > quota / 5 * 4
     {

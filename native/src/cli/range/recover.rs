@@ -81,7 +81,7 @@ pub struct RecoverFlags {
 }
 
 /// `range recover NAME`.
-pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Failure> {
+pub async fn recover(endpoints: &Endpoints, flags: &RecoverFlags) -> Result<Output, Failure> {
     let name = &flags.name;
     if name == MAIN {
         let message =
@@ -94,14 +94,14 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         None => RecoverySource::Survivors,
     };
     if let RecoverySource::Backup(file) = &data {
-        let exposure = Exposure::of(to, file).await?;
+        let exposure = Exposure::of(endpoints, file).await?;
         exposure.check(file, flags.allow_public, "--allow-public")?;
     }
-    let view = fetch_ranges(to).await?;
+    let view = fetch_ranges(endpoints).await?;
     let range = range_of(&view, name)?;
     let mut recovery = Recovery {
-        to,
-        named: with_range(to, name)?,
+        endpoints,
+        range_endpoints: with_range(endpoints, name)?,
         flags,
         view: &view,
         range,
@@ -121,10 +121,11 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     Ok(output)
 }
 
+/// Performs the I/O of the recovery procedure: HTTP requests, backup files and terminal prompts.
 struct Recovery<'a> {
-    to: &'a Endpoints,
+    endpoints: &'a Endpoints,
     /// The same endpoints, with the range selected.
-    named: Endpoints,
+    range_endpoints: Endpoints,
     flags: &'a RecoverFlags,
     view: &'a RangesView,
     range: &'a KeyRange,
@@ -137,7 +138,7 @@ struct Recovery<'a> {
 
 impl Recovery<'_> {
     fn url(&self, node: u64) -> &str {
-        let member = self.cluster.members.iter().find(|found| found.id == node);
+        let member = self.cluster.members.iter().find(|member| member.id == node);
         member.expect("it was listed").url.trim_end_matches('/')
     }
 
@@ -160,18 +161,25 @@ impl Driver for Recovery<'_> {
     type Error = Failure;
 
     async fn members(&mut self) -> Result<Vec<u64>, Failure> {
-        self.cluster = status(self.to).await?;
-        Ok(self.cluster.members.iter().map(|found| found.id).collect())
+        self.cluster = status(self.endpoints).await?;
+        Ok(self
+            .cluster
+            .members
+            .iter()
+            .map(|member| member.id)
+            .collect())
     }
 
     async fn is_running(&mut self, node: u64) -> bool {
         let url = format!("{}/v1/cluster", self.url(node));
-        let response = self.to.get_once(&url, PROBE_TIMEOUT).await;
+        let response = self.endpoints.get_once(&url, PROBE_TIMEOUT).await;
         let status = response
             .ok()
-            .and_then(|found| parse_json::<Status>(&found).ok());
-        status.is_some_and(|found| {
-            found.node == node && found.cluster == self.cluster.cluster && found.exclusion.is_none()
+            .and_then(|response| parse_json::<Status>(&response).ok());
+        status.is_some_and(|status| {
+            status.node == node
+                && status.cluster == self.cluster.cluster
+                && status.exclusion.is_none()
         })
     }
 
@@ -192,13 +200,13 @@ impl Driver for Recovery<'_> {
         };
         print_stderr(&format!("Range {name} will be recreated with {source}."));
         if let RecoverySource::Backup(file) = self.data {
-            compare_backup(self.to, name, file, planner, has_survivor).await?;
+            compare_backup(self.endpoints, name, file, planner, has_survivor).await?;
         }
         Ok(())
     }
 
     async fn shared_leases(&mut self, group: u32) -> Vec<Lease> {
-        shared_in(self.to, self.view.map.name_of(group)).await
+        shared_in(self.endpoints, self.view.map.name_of(group)).await
     }
 
     async fn confirm(&mut self) -> Result<(), Failure> {
@@ -233,14 +241,15 @@ impl Driver for Recovery<'_> {
         source_of: Option<&KeyMigration>,
     ) -> Result<Saved<PathBuf>, Failure> {
         let at_node = |endpoints: &Endpoints| endpoints.only(self.url(node), endpoints.timeout());
+        // Save either the lost range's own replica, or the source of a migration into that range.
         let Some(migration) = source_of else {
             let file = file_for(&self.range.name, node, self.flags)?;
-            return Ok(save_one(&at_node(&self.named), node, "", file).await);
+            return Ok(save_replica(&at_node(&self.range_endpoints), node, "", file).await);
         };
         let name = self.view.map.name_of(migration.source);
         let file = file_for(name, node, self.flags)?;
         let query = format!("&hand_over={}", migration.id);
-        let saved = save_one(&at_node(self.to), node, &query, file).await;
+        let saved = save_replica(&at_node(self.endpoints), node, &query, file).await;
         match &saved {
             Ok((head, _)) if head.is_sealed() => print_stderr(&format!(
                 "The keys in {}..{} come from {name}, which has sealed {}.",
@@ -279,15 +288,18 @@ impl Driver for Recovery<'_> {
 
     async fn replace_group(&mut self) -> Result<RangeMap, Failure> {
         let interrupted = |failure: Failure| self.interrupted(&failure.detail);
-        let named = self.named.idempotent();
+        let range_endpoints = self.range_endpoints.idempotent();
         let path = "/v1/restore?do=recover";
-        let (url, _) = match named.request(Method::POST, path, Bytes::new()).await {
+        let (url, _) = match range_endpoints
+            .request(Method::POST, path, Bytes::new())
+            .await
+        {
             Err(failure) if failure.server_error.is_some_and(|kind| kind.status() < 500) => {
                 return Err(failure);
             }
             response => response.map_err(interrupted)?,
         };
-        let view = fetch_ranges(&self.to.only(url, self.to.timeout())).await;
+        let view = fetch_ranges(&self.endpoints.only(url, self.endpoints.timeout())).await;
         Ok(view.map_err(interrupted)?.map)
     }
 
@@ -297,7 +309,7 @@ impl Driver for Recovery<'_> {
         migration: Option<u64>,
     ) -> Result<Output, Failure> {
         let interrupted = |failure: Failure| self.interrupted(&failure.detail);
-        let started = Restore::begin(&self.named, &store, migration).await;
+        let started = Restore::begin(&self.range_endpoints, &store, migration).await;
         let Ok(restore) = started.map_err(interrupted)? else {
             let name = &self.range.name;
             let message =
@@ -336,22 +348,23 @@ async fn compare_backup(
         );
     }
     print_stderr(&line);
-    let theirs = &file.preamble.header.cluster;
-    let ours = status(endpoints).await?.cluster;
-    if !theirs.is_empty() && *theirs != ours {
+    let backup_cluster = &file.preamble.header.cluster;
+    let this_cluster = status(endpoints).await?.cluster;
+    if !backup_cluster.is_empty() && *backup_cluster != this_cluster {
         warn(&format!(
-            "{} is from a different cluster, {theirs}; this cluster is {ours}",
+            "{} is from a different cluster, {backup_cluster}; this cluster is {this_cluster}",
             file.name
         ));
     }
     Ok(())
 }
 
-/// Looks up a range by name. A spare group without a key interval cannot be recovered.
+/// Looks up a range by name. A group that owns no key interval, such as the target of an
+/// unfinished split, cannot be recovered.
 fn range_of<'a>(view: &'a RangesView, name: &str) -> Result<&'a KeyRange, Failure> {
     view.map.named(name).ok_or_else(|| {
-        let spare = view.map.groups().find(|range| range.name == name);
-        let advice = spare.and_then(|spare| view.advice(spare));
+        let boundless = view.map.groups().find(|range| range.name == name);
+        let advice = boundless.and_then(|boundless| view.advice(boundless));
         rejected(advice.unwrap_or_else(|| format!("there is no range {name}")))
     })
 }
@@ -371,9 +384,20 @@ fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Fail
 }
 
 /// Saves the replica on a node with its whole log.
-async fn save_one(at: &Endpoints, node: u64, query: &str, file: PathBuf) -> Saved<PathBuf> {
+async fn save_replica(
+    node_endpoints: &Endpoints,
+    node: u64,
+    query: &str,
+    file: PathBuf,
+) -> Saved<PathBuf> {
     let path = format!("/v1/backup?read=stale&uncommitted=true{query}");
-    let saved = save(&accepting_newest_format(at), &path, &file, false).await;
+    let saved = save(
+        &accepting_newest_format(node_endpoints),
+        &path,
+        &file,
+        false,
+    )
+    .await;
     let (head, ..) = saved.map_err(|failure| ReplicaUnavailable(failure.detail))?;
     if head.node != node {
         // Remove the file, because its name has the wrong node ID.
@@ -419,6 +443,7 @@ fn add_stores<'a>(
 ) -> Result<(), Failure> {
     file.warnings().for_each(|warning| print_stderr(&warning));
     let head = &file.preamble.header;
+    // Older backups of a single range do not record which intervals the range owned.
     let has_no_bounds =
         head.holds.is_none() && (!head.range.is_empty() || older_versions::has_only_keys(file));
     if !head.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
@@ -441,10 +466,10 @@ fn add_stores<'a>(
     Ok(())
 }
 
-fn unreadable(message: &BackupError) -> Failure {
+fn unreadable(err: &BackupError) -> Failure {
     Failure::new(
         "backup",
-        format!("cannot combine the keys: {message}. Nothing was changed"),
+        format!("cannot combine the keys: {err}. Nothing was changed"),
     )
 }
 

@@ -6,38 +6,38 @@ use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
 use std::io::{IsTerminal, stdout};
 
 #[rustfmt::skip]
-const HEAD: [&str; 9] = ["range", "interval", "nodes", "leader", "revision", "keys", "size", "writes/s", "reads/s"];
+const HEADER: [&str; 9] = ["range", "interval", "nodes", "leader", "revision", "keys", "size", "writes/s", "reads/s"];
 
 /// The columns that do not depend on statistics.
 const BASIC_COLUMNS: usize = 6;
 
 /// A cell is `None` if its value is unknown.
-type Row = [Option<String>; HEAD.len()];
+type Row = [Option<String>; HEADER.len()];
 
 /// The rows of all ranges, and of `main` if it has statistics.
-pub fn render(view: &RangesView, measured: &[RangeMetrics]) -> String {
-    let figures = |name: &str| measured.iter().find(|figures| figures.name == name);
+pub fn render(view: &RangesView, all_metrics: &[RangeMetrics]) -> String {
+    let metrics_of = |name: &str| all_metrics.iter().find(|range| range.name == name);
     let ranges = view
         .map
         .ranges
         .iter()
-        .map(|range| range_row(view, range, figures(&range.name)));
-    let rows = Vec::from_iter(ranges.chain(figures(MAIN).map(main_row)));
+        .map(|range| range_row(view, range, metrics_of(&range.name)));
+    let rows = Vec::from_iter(ranges.chain(metrics_of(MAIN).map(main_row)));
     if rows.is_empty() || !stdout().is_terminal() {
         return rows.into_iter().map(labeled).collect();
     }
-    let head = if measured.is_empty() {
-        &HEAD[..BASIC_COLUMNS]
+    let header = if all_metrics.is_empty() {
+        &HEADER[..BASIC_COLUMNS]
     } else {
-        &HEAD[..]
+        &HEADER[..]
     };
     let filled = |row: Row| row.map(|cell| cell.unwrap_or("-".into())).to_vec();
-    table(head, rows.into_iter().map(filled))
+    table(header, rows.into_iter().map(filled))
 }
 
 /// Scripts depend on this format.
 fn labeled(row: Row) -> String {
-    let fields = HEAD.into_iter().zip(row).filter_map(|field| match field {
+    let fields = HEADER.into_iter().zip(row).filter_map(|field| match field {
         ("range" | "interval", cell) => cell,
         ("nodes", Some(nodes)) if nodes == "all" => Some("all nodes".into()),
         ("leader", None) => Some("no leader".into()),
@@ -46,7 +46,7 @@ fn labeled(row: Row) -> String {
     Vec::from_iter(fields).join("\t") + "\n"
 }
 
-fn range_row(view: &RangesView, range: &KeyRange, figures: Option<&RangeMetrics>) -> Row {
+fn range_row(view: &RangesView, range: &KeyRange, metrics: Option<&RangeMetrics>) -> Row {
     let nodes = range.replicas.iter().map(|replica| match replica.node {
         node if replica.arriving => format!("+{node}"),
         node if replica.leaving => format!("-{node}"),
@@ -64,7 +64,7 @@ fn range_row(view: &RangesView, range: &KeyRange, figures: Option<&RangeMetrics>
         )
     });
     let [leader, revision, keys] = state.unwrap_or_default();
-    let [size, writes, reads] = figures.map(load).unwrap_or_default();
+    let [size, writes, reads] = metrics.map(load_cells).unwrap_or_default();
     let interval = format!("{}..{}", range.from.escape_debug(), range.to.escape_debug());
     let [name, interval, nodes] = [
         range.name.clone(),
@@ -81,17 +81,17 @@ fn main_row(main: &RangeMetrics) -> Row {
     let [name, interval, nodes] = [MAIN, "all other keys", "all"].map(|text| Some(text.into()));
     let leader = (main.leader != 0).then(|| main.leader.to_string());
     let keys = Some(main.keys.to_string());
-    let [size, writes, reads] = load(main);
+    let [size, writes, reads] = load_cells(main);
     [
         name, interval, nodes, leader, None, keys, size, writes, reads,
     ]
 }
 
-fn load(figures: &RangeMetrics) -> [Option<String>; 3] {
+fn load_cells(metrics: &RangeMetrics) -> [Option<String>; 3] {
     [
-        format_size(figures.bytes),
-        figures.writes.to_string(),
-        figures.reads.to_string(),
+        format_size(metrics.bytes),
+        metrics.writes.to_string(),
+        metrics.reads.to_string(),
     ]
     .map(Some)
 }

@@ -51,9 +51,9 @@ pub enum NextRevision {
 
 /// A full restore in progress.
 pub struct Restore {
-    to: Endpoints,
+    endpoints: Endpoints,
     id: u64,
-    /// How far the target cluster is ahead of the clock.
+    /// How far the target cluster's revisions are ahead of those derived from the wall clock.
     lead: u64,
 }
 
@@ -67,31 +67,36 @@ pub enum FullRestoreBlocker {
 
 impl Restore {
     /// Starts a full restore if the cluster can accept one, and creates the ranges that it lacks.
-    /// `hand_over` is the ID of a migration in progress whose keys the file includes.
+    /// `migration_id` is the ID of a migration in progress whose keys the file includes.
     pub async fn begin(
-        to: &Endpoints,
+        endpoints: &Endpoints,
         file: &BackupFile,
-        hand_over: Option<u64>,
+        migration_id: Option<u64>,
     ) -> Result<Result<Restore, FullRestoreBlocker>, Failure> {
         let random = generate_id().map_err(|err| Failure::new("runtime", err.to_string()))?;
-        let to = to.idempotent();
+        let endpoints = endpoints.idempotent();
         let head = &file.preamble.header;
         let id = head.restore_id(random);
-        let mut restore = Restore { to, id, lead: 0 };
+        let mut restore = Restore {
+            endpoints,
+            id,
+            lead: 0,
+        };
         let ranges = metadata_chunk(head.ranges.clone(), Vec::new(), 0);
-        let begin = hand_over.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
+        let begin = migration_id.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
         let Err(failure) = restore.step(&begin, ranges).await else {
             return Ok(Ok(restore));
         };
         let message = match failure.server_error {
             Some(ErrorKind::NotEmpty) => return Ok(Err(FullRestoreBlocker::NotEmpty)),
+            // An earlier restore has activated some ranges. Resume it if it used the same backup.
             Some(ErrorKind::NotPossible) => {
-                let earlier = unfinished(&restore.to).await?;
+                let earlier = unfinished(&restore.endpoints).await?;
                 let same_backup = earlier.filter(|id| *id == head.restore_id(*id));
                 restore.id = same_backup.ok_or(failure)?;
                 return Ok(Ok(restore));
             }
-            Some(ErrorKind::NoSuchPath) if has_keys(&restore.to).await? => {
+            Some(ErrorKind::NoSuchPath) if has_keys(&restore.endpoints).await? => {
                 return Ok(Err(FullRestoreBlocker::NotEmpty));
             }
             Some(ErrorKind::NoSuchPath) => {
@@ -119,7 +124,7 @@ impl Restore {
         start: NextRevision,
     ) -> Result<Output, Failure> {
         let prepared = async {
-            self.add_all(file).await?;
+            self.upload_all(file).await?;
             self.highest_known(file).await
         };
         let highest = prepared.await.map_err(|failure| {
@@ -129,6 +134,8 @@ impl Restore {
                 RERUN_ADVICE,
             )
         })?;
+        // Choose the revision at which each store continues. By default it is derived from the wall
+        // clock, so that it exceeds every revision that clients of the lost cluster saw.
         let head = &BackupHeader {
             lead: file.preamble.header.lead.max(self.lead),
             ..file.preamble.header.clone()
@@ -146,6 +153,7 @@ impl Restore {
         for range in &mut ranges {
             range.revision = next(range.revision);
         }
+        // The final step carries the ranges' revisions and the users, and makes the data visible.
         let last = metadata_chunk(ranges, file.preamble.users.clone(), clock.lead_of(head));
         let finish = format!("finish&keys={}&revision={wanted}", head.keys);
         let finished = self.step(&finish, last).await;
@@ -199,7 +207,7 @@ impl Restore {
         if head.range.is_empty() {
             return Ok(saved);
         }
-        let main = self.to.in_range(None);
+        let main = self.endpoints.in_range(None);
         let status: Status = parse_json(
             &main
                 .request(Method::GET, "/v1/cluster", Bytes::new())
@@ -212,11 +220,11 @@ impl Restore {
     }
 
     /// Uploads all stores. Every range is made to reject writes before the first key is sent.
-    async fn add_all(&mut self, file: &BackupFile) -> Result<(), Failure> {
+    async fn upload_all(&mut self, file: &BackupFile) -> Result<(), Failure> {
         let mut ranges = Vec::new();
         for store in &file.ranges {
-            let to = range::with_range(&self.to, &store.preamble.header.range)?;
-            let mut restore = Restore { to, ..*self };
+            let endpoints = range::with_range(&self.endpoints, &store.preamble.header.range)?;
+            let mut restore = Restore { endpoints, ..*self };
             restore.step("begin", Vec::new()).await?;
             ranges.push((restore, store));
         }
@@ -228,8 +236,7 @@ impl Restore {
 
     /// Uploads the leases and keys. Each chunk is encoded as a small backup.
     async fn add(&mut self, file: &BackupFile) -> Result<(), Failure> {
-        let read_error =
-            |message: BackupError| Failure::new("backup", format!("{}: {message}", file.name));
+        let read_error = |err: BackupError| Failure::new("backup", format!("{}: {err}", file.name));
         let mut progress = Progress::new("restore", "keys", file.preamble.header.keys);
         let mut reader = file.read().map_err(read_error)?;
         let mut sent = 0;
@@ -250,8 +257,11 @@ impl Restore {
     /// Executes one step and returns the cluster's revision.
     async fn step(&mut self, step: &str, body: Vec<u8>) -> Result<u64, Failure> {
         let path = format!("/v1/restore?id={}&do={step}", self.id);
-        let (url, response) = self.to.request(Method::POST, &path, body.into()).await?;
-        self.to = self.to.preferring(url);
+        let (url, response) = self
+            .endpoints
+            .request(Method::POST, &path, body.into())
+            .await?;
+        self.endpoints = self.endpoints.preferring(url);
         let number = |name: &str| {
             response
                 .headers

@@ -32,6 +32,7 @@ pub async fn adapt(
     if !is_empty && unfinished(endpoints).await?.is_none() {
         return Ok(file.clone());
     }
+    // Keep each additional range if it fits next to the backup's ranges, and remove it otherwise.
     let mut kept = RangeMap::default();
     for range in additional {
         if saved.len() + kept.ranges.len() < MAX_RANGES && !conflicts(&range, saved) {
@@ -84,6 +85,7 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
         groups.iter().position(|entry| *entry == group).unwrap_or(0)
     };
     let mut stores = vec![Preamble::default(); groups.len()];
+    // Count each store's keys, and collect the `(lease, store)` pairs that have a key.
     let mut used = BTreeSet::new();
     let mut reader = file.read()?;
     while let Some(item) = reader.next_key()? {
@@ -92,6 +94,8 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
         used.insert((item.lease, store));
     }
     let head = &file.preamble.header;
+    // A lease goes to `main` (store 0) and to each store that has one of its keys or anchors. An
+    // anchor is a key by which the other copies of the lease find a group.
     for lease in &file.preamble.leases {
         let with_keys = used.range((lease.id, 0)..=(lease.id, usize::MAX));
         let mut holders = BTreeSet::from_iter(with_keys.map(|(_, store)| *store));
@@ -111,6 +115,7 @@ fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, BackupErro
             stores[store].leases.push(lease.clone());
         }
     }
+    // Write the headers of the new range stores and of the reduced `main`.
     let mut added = Vec::new();
     for (store, range) in stores[1..].iter_mut().zip(&map.ranges) {
         store.header.range.clone_from(&range.name);

@@ -34,8 +34,8 @@ const MAX_EXAMPLES: usize = 5;
 /// What to do with one key of the backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum KeyAction {
-    /// Skip it: the cluster already has this value.
-    Keep,
+    /// Leave the key alone: the cluster already has this value.
+    Skip,
     /// Write it if the key is still at this revision. 0 means that the key must not exist.
     Write(u64),
 }
@@ -57,7 +57,7 @@ pub async fn merge(
     overwrite: bool,
 ) -> Result<Output, Failure> {
     let mut plans = Vec::new();
-    for (to, file) in stores {
+    for (endpoints, file) in stores {
         if key_prefix.len() + file.longest_key > MAX_KEY_BYTES {
             let message = format!(
                 "{}: with the prefix \"{}\", a key has more than {MAX_KEY_BYTES} bytes. Nothing was \
@@ -67,7 +67,7 @@ pub async fn merge(
             );
             return Err(Failure::new("backup", message));
         }
-        plans.push(compare_all(to, file, key_prefix).await?);
+        plans.push(compare_all(endpoints, file, key_prefix).await?);
     }
     let total: usize = plans.iter().map(|plan| plan.steps.len()).sum();
     let conflicts: u64 = plans.iter().map(|plan| plan.conflicts).sum();
@@ -90,15 +90,16 @@ pub async fn merge(
         return Err(Failure::new("exists", message));
     }
     let steps = plans.iter().flat_map(|plan| &plan.steps);
-    let to_write = steps.filter(|step| **step != KeyAction::Keep).count();
+    let to_write = steps.filter(|step| **step != KeyAction::Skip).count();
     let mut writer = Writer {
         progress: Progress::new("restore", "keys", to_write as u64),
         done: 0,
         changed: Vec::new(),
     };
-    for ((to, file), plan) in stores.iter().zip(plans) {
-        if let Err(Failure { detail, .. }) =
-            writer.write_store(to, file, key_prefix, plan.steps).await
+    for ((endpoints, file), plan) in stores.iter().zip(plans) {
+        if let Err(Failure { detail, .. }) = writer
+            .write_store(endpoints, file, key_prefix, plan.steps)
+            .await
         {
             let message = format!(
                 "{detail}\n{} of {to_write} keys were restored, and up to {BATCH_KEYS} more may have \
@@ -145,8 +146,8 @@ pub async fn merge(
     })
 }
 
-fn join_failure(message: tokio::task::JoinError) -> Failure {
-    Failure::new("runtime", message.to_string())
+fn join_failure(err: tokio::task::JoinError) -> Failure {
+    Failure::new("runtime", err.to_string())
 }
 
 /// Warns about the leases and users in the backup, which a merge does not restore.
@@ -176,15 +177,15 @@ async fn compare_all(
     let map = range::fetch_ranges(endpoints).await?.map;
     let mut all = Plan::default();
     for name in map.owners(&raftwerk_kv::Keys::prefix(key_prefix)) {
-        let (map, name, endpoints) = (
-            map.clone(),
-            name.to_string(),
-            range::with_range(endpoints, name)?,
-        );
+        let endpoints = range::with_range(endpoints, name)?;
+        let map = map.clone();
+        let name = name.to_string();
         let owns = move |key: &[u8]| map.range_of(key).map_or(MAIN, |range| &range.name) == name;
         let mut part = compare(endpoints.open(&path).await?, file, key_prefix, owns).await?;
+        // This range's plan skips the keys of other ranges, so take their actions from the earlier
+        // plans.
         for (step, earlier) in part.steps.iter_mut().zip(all.steps) {
-            if *step == KeyAction::Keep {
+            if *step == KeyAction::Skip {
                 *step = earlier;
             }
         }
@@ -259,9 +260,9 @@ fn plan(
         }
         let found = existing.as_ref().filter(|found| found.key[..] == key[..]);
         plan.steps.push(match found {
-            _ if !owns(&key) => KeyAction::Keep,
+            _ if !owns(&key) => KeyAction::Skip,
             None => KeyAction::Write(0),
-            Some(found) if found.value == item.value => KeyAction::Keep,
+            Some(found) if found.value == item.value => KeyAction::Skip,
             Some(found) => {
                 plan.conflicts += 1;
                 if plan.examples.len() < MAX_EXAMPLES {
@@ -293,6 +294,7 @@ struct Writer {
 }
 
 impl Writer {
+    /// Applies one store's planned writes in batches. `steps` has one action per key of `file`.
     async fn write_store(
         &mut self,
         endpoints: &Endpoints,
@@ -300,8 +302,7 @@ impl Writer {
         key_prefix: &[u8],
         steps: Vec<KeyAction>,
     ) -> Result<(), Failure> {
-        let unreadable =
-            |message: BackupError| Failure::new("backup", format!("{}: {message}", file.name));
+        let unreadable = |err: BackupError| Failure::new("backup", format!("{}: {err}", file.name));
         let mut endpoints = endpoints.idempotent();
         let mut reader = file.read().map_err(unreadable)?;
         let mut batch = Vec::new();
@@ -315,6 +316,7 @@ impl Writer {
             };
             let key = [key_prefix, &item.key].concat();
             let value = item.value;
+            // The key appears twice, in the condition and in the put.
             let size = 2 * key.len() + value.len();
             if batch.len() == BATCH_KEYS || bytes + size > BATCH_BYTES {
                 self.write_batch(&mut endpoints, &std::mem::take(&mut batch))
@@ -369,7 +371,8 @@ impl Writer {
                 self.done += 1;
             }
             self.progress.update(self.done as u64);
-            (puts, count) = (rest, rest.len());
+            puts = rest;
+            count = rest.len();
         }
         Ok(())
     }

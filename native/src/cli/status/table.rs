@@ -99,7 +99,7 @@ impl Row {
         match &self.report {
             Ok(status) => json!({
                 "id": id, "url": url, "kind": kind, "level": level, "reachable": true, "status": status,
-                "trouble": self.remarks(),
+                "trouble": self.notes(),
             }),
             Err(err) => json!({
                 "id": id, "url": url, "kind": kind, "level": level, "reachable": false, "error": err.to_string(),
@@ -130,14 +130,14 @@ impl Row {
     }
 
     /// Notes for the member's table row. The role column already shows a node that does not participate.
-    fn remarks(&self) -> Vec<String> {
+    fn notes(&self) -> Vec<String> {
         let problems = self.problems().into_iter();
         problems
-            .filter(|entry| {
-                entry.severity != Severity::Warning && entry.kind != "not_participating"
+            .filter(|problem| {
+                problem.severity != Severity::Warning && problem.kind != "not_participating"
             })
-            .filter(|entry| entry.node == Some(self.member.id) && !entry.concerns_peer())
-            .map(|entry| entry.message)
+            .filter(|problem| problem.node == Some(self.member.id) && !problem.concerns_peer())
+            .map(|problem| problem.message)
             .collect()
     }
 
@@ -160,10 +160,10 @@ impl Row {
                 let numbers = [report.commit, report.applied, report.last, report.revision];
                 cells.extend(numbers.map(|number| number.to_string()));
                 cells.push(level);
-                let remarks = self.remarks().join("; ");
-                cells.push(match remarks.as_str() {
+                let notes = self.notes().join("; ");
+                cells.push(match notes.as_str() {
                     "" => url.clone(),
-                    remarks => format!("{url}  ({remarks})"),
+                    notes => format!("{url}  ({notes})"),
                 });
             }
             Err(err) => {

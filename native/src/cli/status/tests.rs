@@ -64,9 +64,9 @@ async fn non_participating_node_shows_its_reason() {
         ..report(2, 0, None)
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
-    let to = Endpoints::new(&urls, 1).unwrap();
+    let endpoints = Endpoints::new(&urls, 1).unwrap();
     let statuses = [report(1, 7, Some(1)), excluded].map(Ok);
-    let overview = Overview::from(&to, urls.into_iter().zip(statuses).collect()).await;
+    let overview = Overview::from(&endpoints, urls.into_iter().zip(statuses).collect()).await;
     let text = overview.render(false);
     assert!(text.contains("2     voter  outside"), "{text}");
     assert!(
@@ -86,18 +86,18 @@ async fn non_participating_node_shows_its_reason() {
 /// A mixed-version cluster is not an error, but the nodes to upgrade are listed.
 #[tokio::test]
 async fn rolling_upgrade_is_reported() {
-    let to = Endpoints::new(&["http://h:1".to_string()], 1).unwrap();
-    for (levels, named) in [([2, 3], true), ([3, 3], false), ([0, 0], false)] {
+    let endpoints = Endpoints::new(&["http://h:1".to_string()], 1).unwrap();
+    for (levels, expects_notice) in [([2, 3], true), ([3, 3], false), ([0, 0], false)] {
         let mut best = report(1, 7, Some(1));
         best.level = levels[0].min(levels[1]);
         for (member, level) in best.members.iter_mut().zip(levels) {
             member.level = level;
         }
         let statuses = [("http://h:1".to_string(), Ok(best))].into();
-        let overview = Overview::from(&to, statuses).await;
+        let overview = Overview::from(&endpoints, statuses).await;
         let text = overview.render(false);
         let warned = text.contains("above feature level 2 is written") && text.ends_with(": 1\n");
-        assert_eq!(warned, named, "{text}");
+        assert_eq!(warned, expects_notice, "{text}");
     }
 }
 
@@ -106,7 +106,7 @@ async fn rolling_upgrade_is_reported() {
 #[tokio::test]
 async fn warns_when_full_disks_threaten_quorum() {
     let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));
-    let to = Endpoints::new(&urls, 1).unwrap();
+    let endpoints = Endpoints::new(&urls, 1).unwrap();
     for (full, down, warns) in [
         (&[][..], None, false),
         (&[], Some(3), false),
@@ -126,10 +126,12 @@ async fn warns_when_full_disks_threaten_quorum() {
             };
             (url.clone(), response)
         });
-        let text = Overview::from(&to, statuses.collect()).await.render(false);
+        let text = Overview::from(&endpoints, statuses.collect())
+            .await
+            .render(false);
         let ids: Vec<String> = full.iter().map(ToString::to_string).collect();
-        let named = format!("disk reserves: {}. Free", ids.join(", "));
-        assert_eq!(text.contains(&named), warns, "{full:?} {down:?}: {text}");
+        let warning = format!("disk reserves: {}. Free", ids.join(", "));
+        assert_eq!(text.contains(&warning), warns, "{full:?} {down:?}: {text}");
     }
 }
 
@@ -137,7 +139,7 @@ async fn warns_when_full_disks_threaten_quorum() {
 #[tokio::test]
 async fn every_node_counts_toward_fault_tolerance() {
     let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));
-    let to = Endpoints::new(&urls, 1).unwrap();
+    let endpoints = Endpoints::new(&urls, 1).unwrap();
     let kinds = async |change: fn(&mut Status), down: Option<u64>| {
         let reports = (1..).zip(&urls).map(|(id, url)| {
             let mut node_status = report(id, 7, Some(1));
@@ -151,7 +153,9 @@ async fn every_node_counts_toward_fault_tolerance() {
             };
             (url.clone(), report)
         });
-        let problems = Overview::from(&to, reports.collect()).await.problems();
+        let problems = Overview::from(&endpoints, reports.collect())
+            .await
+            .problems();
         let kinds = problems
             .iter()
             .map(|problem| format!("{} {:?}", problem.kind, problem.node));
@@ -173,7 +177,7 @@ async fn every_node_counts_toward_fault_tolerance() {
 /// Endpoints outside the cluster are reported, and their view is ignored.
 #[tokio::test]
 async fn most_up_to_date_node_is_trusted() {
-    let alone = Status {
+    let removed = Status {
         removed: true,
         ..report(3, 99, None)
     };
@@ -183,10 +187,10 @@ async fn most_up_to_date_node_is_trusted() {
     };
     let stale = report(1, 6, Some(1));
     let urls = ["http://h:3", "http://h:1", "http://h:2", "http://h:4"];
-    let to = Endpoints::new(&urls.map(str::to_string), 1).unwrap();
-    let statuses = [alone, stale, report(2, 7, Some(2)), foreign].map(Ok);
+    let endpoints = Endpoints::new(&urls.map(str::to_string), 1).unwrap();
+    let statuses = [removed, stale, report(2, 7, Some(2)), foreign].map(Ok);
     let statuses = urls.map(str::to_string).into_iter().zip(statuses).collect();
-    let overview = Overview::from(&to, statuses).await;
+    let overview = Overview::from(&endpoints, statuses).await;
     assert_eq!(
         (overview.from.as_str(), overview.best.leader),
         ("http://h:2", Some(2))
@@ -206,9 +210,9 @@ async fn node_of_another_cluster_is_not_a_member() {
         ..report(2, 9, Some(2))
     };
     let urls = ["http://h:1", "http://h:2"].map(str::to_string);
-    let to = Endpoints::new(&urls[..1], 1).unwrap();
+    let endpoints = Endpoints::new(&urls[..1], 1).unwrap();
     let statuses = [report(1, 10, Some(1)), foreign].map(Ok);
-    let overview = Overview::from(&to, urls.into_iter().zip(statuses).collect()).await;
+    let overview = Overview::from(&endpoints, urls.into_iter().zip(statuses).collect()).await;
     assert!(
         overview
             .render(false)
@@ -221,28 +225,31 @@ async fn node_of_another_cluster_is_not_a_member() {
 async fn members_are_discovered_through_a_removed_node() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let alone = |status: Status| Status {
+    let with_only_member_1 = |status: Status| Status {
         members: vec![MemberStatus {
             url: url.clone(),
             ..member(1)
         }],
         ..status
     };
-    let leads = serde_json::to_string(&alone(report(1, 7, Some(1)))).unwrap();
+    let leader_json = serde_json::to_string(&with_only_member_1(report(1, 7, Some(1)))).unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let _ = stream.read(&mut [0; 1024]).await;
-            let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", leads.len());
-            let _ = stream.write_all((head + &leads).as_bytes()).await;
+            let head = format!(
+                "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n",
+                leader_json.len()
+            );
+            let _ = stream.write_all((head + &leader_json).as_bytes()).await;
         }
     });
-    let excluded = alone(Status {
+    let excluded = with_only_member_1(Status {
         removed: true,
         ..report(3, 99, None)
     });
-    let to = Endpoints::new(&["http://h:3".to_string()], 5).unwrap();
+    let endpoints = Endpoints::new(&["http://h:3".to_string()], 5).unwrap();
     let statuses = BTreeMap::from([("http://h:3".to_string(), Ok(excluded))]);
-    let overview = Overview::from(&to, statuses).await;
+    let overview = Overview::from(&endpoints, statuses).await;
     assert_eq!(
         (overview.from, overview.best.leader),
         (url.clone(), Some(1))

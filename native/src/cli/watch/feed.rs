@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 /// Yields a watch's revisions in order, each exactly once.
 pub struct Feed<'a> {
-    to: &'a Endpoints,
+    endpoints: &'a Endpoints,
     /// All parameters except `from`.
     query: String,
     /// The next revision, or 0 until a node reports the current one.
@@ -29,9 +29,9 @@ pub struct Feed<'a> {
 
 impl<'a> Feed<'a> {
     /// Creates a watch from revision `from`. 0 means the next revision.
-    pub fn new(to: &'a Endpoints, query: String, from: u64) -> Feed<'a> {
+    pub fn new(endpoints: &'a Endpoints, query: String, from: u64) -> Feed<'a> {
         Feed {
-            to,
+            endpoints,
             query,
             from,
             opened_at: None,
@@ -60,6 +60,7 @@ impl<'a> Feed<'a> {
                 // error.
                 if let WatchEvent::Update(update) = event {
                     self.from = update.revision.saturating_add(1);
+                    // In a multi-range watch, an event without a range marks the end of the replay.
                     self.covered = update
                         .covered
                         .clone()
@@ -85,15 +86,16 @@ impl<'a> Feed<'a> {
 
     async fn open(&mut self) -> Result<(), Failure> {
         let path = format!("/v1/watch?{}&from={}", self.query, self.from);
-        let mut to = self.to.clone();
+        let mut endpoints = self.endpoints.clone();
         // Unlike `from`, an event ID stays valid when the keys migrate to another range.
         let id = self.covered.clone().map(|(id, _)| id);
         let id = id.or(self.opened_at.map(|_| (self.from - 1).to_string()));
         if let Some(id) = id {
-            to.credentials
+            endpoints
+                .credentials
                 .insert(HEADER_LAST_EVENT, id.parse().map_err(invalid_response)?);
         }
-        let mut stream = to.open(&path).await?;
+        let mut stream = endpoints.open(&path).await?;
         if stream
             .headers
             .get("content-type")

@@ -83,7 +83,7 @@ async fn exited_node_is_not_restarted() {
     fleet.restart(1).unwrap();
     assert!(
         fleet
-            .until(KILL_WAIT, |slots| slots[&1].process.is_none())
+            .wait_until(KILL_WAIT, |slots| slots[&1].process.is_none())
             .await
     );
     assert_eq!(condition(&fleet, 1), NodeCondition::Crashed);

@@ -16,6 +16,8 @@ pub fn read(text: &str) -> Result<Entries> {
     for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
         let (event, span) = event.map_err(|err| anyhow!("{err}"))?;
         let wants_key = keys.len() < depth;
+        // Events that only open a structure or name a key continue the loop. The rest complete a
+        // value.
         let value = match (event, &mut list) {
             (Event::Scalar(item, ..), Some(items)) => {
                 items.push(item.into_owned());
