@@ -25,9 +25,9 @@ mod relay;
 mod server;
 pub(crate) mod viewer;
 
-// Parsers of untrusted input are public so that `tests/decoders` can fuzz them.
 use anyhow::{Result, anyhow, bail};
 use data_dir::PlayDir;
+// `Cluster` parses untrusted input, and is public so that `tests/decoders` can fuzz it.
 pub use data_dir::{Cluster, DEFAULT_NODES, MAX_NODES};
 use event_hub::EventHub;
 pub use flags::{DEFAULT_PORT, PlayFlags};
