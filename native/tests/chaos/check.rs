@@ -94,13 +94,13 @@ impl History {
         }
     }
 
-    /// The earliest revision in `floor..=last` that explains a response with no change. The
+    /// The earliest revision in `min_revision..=last` that explains a response with no change. The
     /// earliest one constrains later requests the least.
-    fn earliest(&self, op: &Operation, floor: u64, last: u64) -> Option<u64> {
+    fn earliest(&self, op: &Operation, min_revision: u64, last: u64) -> Option<u64> {
         let Outcome::Completed(_, Reply::Unchanged { store, key, value }) = op.outcome else {
             return None;
         };
-        (floor..=last).find(|at| {
+        (min_revision..=last).find(|at| {
             let (revision, stored) = self.get(op.key, *at);
             store.is_none_or(|store| store == *at)
                 && key.is_none_or(|key| key == revision)
@@ -116,7 +116,9 @@ pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
     let mut history = History(BTreeMap::new());
     for (expected, Event { change, .. }) in (EMPTY + 1..).zip(events) {
         if change.revision != expected {
-            return Err(format!("the watch has {change:?} in place of {expected}"));
+            return Err(format!(
+                "the watch delivered {change:?} instead of revision {expected}"
+            ));
         }
         history.0.insert((change.key, expected), change.value);
     }
@@ -124,35 +126,40 @@ pub fn check(events: &[Event], operations: &[Operation]) -> Result<(), String> {
     operations.sort_by_key(|op| op.sent);
     let written = find_writers(events, &operations)?;
 
-    // Revisions that clients have observed, ordered by time. `floor` is the highest one observed
-    // before the current operation was sent.
+    // Revisions that clients have observed, ordered by time. `min_revision` is the highest one
+    // observed before the current operation was sent.
     let delivered = |event: &Event| (event.at, event.change.revision);
-    let mut known = std::collections::BTreeSet::from_iter(events.iter().map(delivered));
-    let mut floor = EMPTY;
+    let mut observations = std::collections::BTreeSet::from_iter(events.iter().map(delivered));
+    let mut min_revision = EMPTY;
     let last = EMPTY + events.len() as u64;
     for (op, written) in operations.iter().zip(written) {
-        while let Some(&(_, revision)) = known.first().filter(|(at, _)| *at < op.sent) {
-            floor = floor.max(revision);
-            known.pop_first();
+        while let Some(&(_, revision)) = observations.first().filter(|(at, _)| *at < op.sent) {
+            min_revision = min_revision.max(revision);
+            observations.pop_first();
         }
+        // Find the revision at which the operation took effect, its linearization point.
         let revision = match (written, op.outcome) {
-            (Some(revision), _) if revision <= floor => {
-                return Err(format!("{op:?} is {revision}, but was sent after {floor}"));
+            (Some(revision), _) if revision <= min_revision => {
+                return Err(format!(
+                    "{op:?} created revision {revision}, but was sent after revision {min_revision} was seen"
+                ));
             }
             (Some(revision), _) if !history.takes_effect(op, revision - 1) => {
-                return Err(format!("{op:?} is {revision}, against its condition"));
+                return Err(format!(
+                    "{op:?} created revision {revision} although its condition was false"
+                ));
             }
             (Some(revision), _) => revision,
             (None, Outcome::NotExecuted | Outcome::Unknown) => continue,
             (None, Outcome::Completed(_, Reply::Changed(_))) => {
                 return Err(format!("{op:?} was acknowledged and is lost"));
             }
-            (None, _) => history
-                .earliest(op, floor, last)
-                .ok_or_else(|| format!("{op:?} fits no revision from {floor} on"))?,
+            (None, _) => history.earliest(op, min_revision, last).ok_or_else(|| {
+                format!("the response to {op:?} matches no revision from {min_revision} on")
+            })?,
         };
         if let Outcome::Completed(at, _) = op.outcome {
-            known.insert((at, revision));
+            observations.insert((at, revision));
         }
     }
     Ok(())
@@ -181,7 +188,7 @@ fn find_writers(events: &[Event], operations: &[Operation]) -> Result<Vec<Option
     for Event { change, .. } in events {
         let mut take = |at| candidates.get_mut(&(change.key, change.value, at))?.pop();
         let index = take(Some(change.revision)).or_else(|| take(None));
-        let index = index.ok_or_else(|| format!("no request has made {change:?}"))?;
+        let index = index.ok_or_else(|| format!("no request explains {change:?}"))?;
         written[index] = Some(change.revision);
     }
     Ok(written)

@@ -53,14 +53,15 @@ impl Recorder {
             }
             let revision = self.revisions[key as usize];
             let value = self.worker.workload.unique_value();
-            let is_answered = match self.worker.random.below(10) {
-                0 if self.api == Api::Http => self.put_once(key, value).await,
+            // 20% puts, 30% conditional puts, 10% deletes and 40% reads.
+            let has_response = match self.worker.random.below(10) {
+                0 if self.api == Api::Http => self.put_in_session(key, value).await,
                 0..2 => self.execute(key, Action::Put(value)).await,
                 2..5 => self.execute(key, Action::PutIf { revision, value }).await,
                 5 => self.execute(key, Action::Delete).await,
                 _ => self.execute(key, Action::Get).await,
             };
-            if !is_answered || self.worker.random.below(30) == 0 {
+            if !has_response || self.worker.random.below(30) == 0 {
                 self.worker.fail_over().await;
             }
             random_delay(&mut self.worker.random, 10).await;
@@ -77,7 +78,7 @@ impl Recorder {
 
     /// Repeats a put in a session until it is acknowledged. All attempts count as one operation, so the
     /// check notices if two are executed.
-    async fn put_once(&mut self, key: u64, value: u64) -> bool {
+    async fn put_in_session(&mut self, key: u64, value: u64) -> bool {
         let Some((_, sequence)) = &mut self.session else {
             self.session = self
                 .worker
@@ -114,6 +115,7 @@ impl Recorder {
         }
     }
 
+    /// Logs the operation and updates the key's known revision. Returns whether it got a response.
     fn record(&mut self, key: u64, action: Action, sent: Instant, outcome: Outcome) -> bool {
         self.operations.push(Operation {
             key,

@@ -63,9 +63,11 @@ pub async fn inject(
     choice: (Fault, bool),
     has_ranges: bool,
 ) {
-    let ((fault, hits_leader), mut nodes) = (choice, cluster.ids());
+    let (fault, hits_leader) = choice;
+    let mut nodes = cluster.ids();
     let leader = cluster.leader_of(&nodes).await;
     shuffle(&mut nodes, random);
+    // Faults hit the first nodes of the list, so the leader goes first or last.
     nodes.sort_by_key(|id| (*id == leader) != hits_leader);
     println!("{fault:?} from the front of {nodes:?}; node {leader} leads");
     apply_and_repair(cluster, workload, random, fault, &nodes, has_ranges).await;
@@ -90,6 +92,7 @@ async fn apply_and_repair(
         Fault::Kill(count) => {
             nodes[..count].iter().for_each(|id| cluster.kill(*id));
             random_delay(random, 120).await;
+            // Writes can continue only if a majority is left.
             if 2 * count < nodes.len() {
                 workload.wait_for_writes(WRITES).await;
             }
@@ -142,6 +145,7 @@ async fn cut(cluster: &Cluster, workload: &Workload, faults: impl Iterator<Item 
     }
 }
 
+/// Replaces the voter `nodes[0]` with a new node, while `nodes[1]` is briefly paused.
 async fn replace(
     cluster: &mut Cluster,
     workload: &Workload,

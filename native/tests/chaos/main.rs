@@ -83,10 +83,16 @@ async fn run_single_group(cluster: &mut Cluster, random: &mut Rng, duration: Dur
     workload.stop();
     let mut operations = Vec::new();
     for (api, client) in clients {
-        operations.extend(client.await.unwrap().into_iter().map(|entry| (api, entry)));
+        operations.extend(
+            client
+                .await
+                .unwrap()
+                .into_iter()
+                .map(|operation| (api, operation)),
+        );
     }
     assert_enough(&operations);
-    let mut operations = Vec::from_iter(operations.into_iter().map(|(_, entry)| entry));
+    let mut operations = Vec::from_iter(operations.into_iter().map(|(_, operation)| operation));
     operations.extend(read_everything(cluster, &workload).await);
 
     // A write with an unknown outcome may still commit, so the two watches can differ in length.
@@ -103,7 +109,7 @@ async fn run_single_group(cluster: &mut Cluster, random: &mut Rng, duration: Dur
     }
     let digests = cluster.digests().await;
     assert!(
-        digests.iter().all(|entry| *entry == digests[0]),
+        digests.iter().all(|digest| *digest == digests[0]),
         "{digests:?}"
     );
     println!("{} requests, {revision} revisions", operations.len());
@@ -124,7 +130,7 @@ async fn read_everything(cluster: &Cluster, workload: &Arc<Workload>) -> Vec<Ope
 
 /// Fails if the run exercised too few cases to be meaningful.
 fn assert_enough(operations: &[(Api, Operation)]) {
-    let kind = |entry: &Operation| match (entry.action, entry.outcome) {
+    let kind = |operation: &Operation| match (operation.action, operation.outcome) {
         (Action::Put(_), Outcome::Completed(_, _)) => "puts",
         (Action::Get, Outcome::Completed(_, _)) => "reads",
         (Action::Delete, Outcome::Completed(_, Reply::Changed(_))) => "deletions",
@@ -146,12 +152,17 @@ fn assert_enough(operations: &[(Api, Operation)]) {
         let counts = kinds.map(|name| {
             (
                 name,
-                of_api().filter(|entry| kind(&entry.1) == name).count(),
+                of_api()
+                    .filter(|(_, operation)| kind(operation) == name)
+                    .count(),
             )
         });
         println!("{api:?}: {counts:?}");
         let [responses @ .., (_, unknown)] = counts;
         let is_enough = unknown > 0 && responses.iter().all(|(_, count)| *count >= MIN_RESPONSES);
-        assert!(is_enough, "too little has happened over {api:?}");
+        assert!(
+            is_enough,
+            "too few kinds of response were observed over {api:?}"
+        );
     }
 }

@@ -65,72 +65,84 @@ impl SharedState {
 /// Seeds the keys, injects faults while the tasks run, then removes all ranges and checks that no
 /// key was lost.
 pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
-    let scene = Arc::new(SharedState {
+    let shared = Arc::new(SharedState {
         workload: Workload::new(cluster),
         ledger: Ledger::new(),
         counts: Default::default(),
     });
     let node = cluster.ids()[0];
-    for part in PREFIXES {
+    // Keys that never change, so that every range has data to migrate.
+    for prefix in PREFIXES {
         for number in 0..STATIC_KEYS {
             cluster
-                .put_with_retry(node, &format!("{part}/ballast/{number}"), part)
+                .put_with_retry(node, &format!("{prefix}/ballast/{number}"), prefix)
                 .await;
         }
     }
-    for chain in &scene.ledger.chains {
+    for chain in &shared.ledger.chains {
         for (value, key) in chain.keys.iter().enumerate() {
             cluster.put_with_retry(node, key, &value.to_string()).await;
         }
     }
-    let mut caller = || Caller::new(&scene, random.bits());
+    let mut caller = || Caller::new(&shared, random.bits());
     let lease = lease::grant(&mut caller()).await;
     let keys = cluster.all_keys(node).await.len();
+    // Start the background tasks, each with its own client.
     let mut tasks = vec![
         tokio::spawn(lease::keep(caller(), lease)),
         tokio::spawn(backups::take(caller(), keys)),
         tokio::spawn(operator::run(caller())),
     ];
-    let writers = 0..scene.ledger.chains.len();
+    let writers = 0..shared.ledger.chains.len();
     tasks.extend(writers.map(|chain| tokio::spawn(writer::run(caller(), chain))));
     let mirror = mirror::Mirror::start(caller());
-    let mut last = caller();
+    let mut final_caller = caller();
 
     let start = Instant::now();
+    // Inject faults until the time is up and every required event has occurred.
     let mut round = Vec::new();
     loop {
         if start.elapsed() > duration {
-            let Some(event) = scene.missing_event() else {
+            let Some(event) = shared.missing_event() else {
                 break;
             };
             assert!(
                 start.elapsed() < duration + 3 * TIMEOUT,
-                "there is no: {event}"
+                "this required event never occurred: {event}"
             );
         }
         if round.is_empty() {
             round = faults::shuffled(random);
         }
-        faults::inject(cluster, &scene.workload, random, round.pop().unwrap(), true).await;
-        scene.count("faults");
-        scene.ledger.all_keys_are_written().await;
+        faults::inject(
+            cluster,
+            &shared.workload,
+            random,
+            round.pop().unwrap(),
+            true,
+        )
+        .await;
+        shared.count("faults");
+        shared.ledger.all_keys_are_written().await;
         if let Some(finished) = tasks.iter_mut().find(|task| task.is_finished()) {
             panic!("a task has ended early: {:?}", finished.await);
         }
     }
 
-    scene.workload.stop();
+    shared.workload.stop();
     for task in tasks {
         task.await.unwrap();
     }
-    mirror.finish(&mut last).await;
+    mirror.finish(&mut final_caller).await;
+    // Migrating everything back to `main` must not change any key.
     let before = cluster.all_keys(cluster.ids()[0]).await;
-    operator::remove_all(&mut last).await;
+    operator::remove_all(&mut final_caller).await;
     for node in cluster.ids() {
         assert_eq!(cluster.all_keys(node).await, before, "at node {node}");
     }
     assert_eq!(before.len(), keys);
-    lease::revoke(&mut last, lease).await;
+    // The lease has one key under each prefix.
+    lease::revoke(&mut final_caller, lease).await;
     let remaining = cluster.all_keys(cluster.ids()[0]).await;
     assert_eq!(remaining.len(), keys - PREFIXES.len());
     let digests = cluster.digests().await;
@@ -138,5 +150,5 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
         digests.iter().all(|digest| *digest == digests[0]),
         "{digests:?}"
     );
-    println!("{:#?}", scene.counts.lock().unwrap());
+    println!("{:#?}", shared.counts.lock().unwrap());
 }

@@ -29,6 +29,7 @@ async fn any_node_serves_any_client() {
         let response = cluster
             .put(id, "colour", format!("blue{id}").as_bytes())
             .await;
+        // An empty store is at revision 1, so the first write creates revision 2.
         assert_eq!(written(&response).revision, index as u64 + 2);
         assert_eq!(
             number(&response, "raftwerk-node"),
@@ -145,6 +146,7 @@ async fn binary_keys_and_pagination() {
         (1, true, false)
     );
     assert_eq!(keys(&list("").await).len(), 4);
+    // A page is limited to 4 MiB, so it holds only three 1 MiB values with their keys.
     let large = vec![b'x'; 1 << 20];
     for n in 0..6 {
         written(&cluster.put(1, &format!("large/{n}"), &large).await);
@@ -218,6 +220,7 @@ async fn errors_are_problem_json() {
         );
         problem(&response);
     }
+    // Cross-origin requests are rejected, and same-origin ones are not.
     for headers in [
         [("origin", "http://evil.example")].as_slice(),
         &[("origin", "null")],
@@ -270,6 +273,7 @@ async fn session_retries_are_deduplicated() {
         written(&put(2, "2", b"two").await).revision,
         first.revision + 1
     );
+    // Sequence number 1 is obsolete once the session has used 2.
     let stale = put(3, "1", b"one").await;
     assert_eq!(
         (stale.status.as_u16(), problem(&stale).kind.as_str()),
@@ -348,7 +352,8 @@ async fn lease_reads_are_served_by_the_leader() {
     for id in [1, 2, 3] {
         let mut options = cluster.options(id);
         options.api.lease_reads = true;
-        (options.election_ms_min, options.election_ms_max) = (Some(1_000), Some(1_500));
+        options.election_ms_min = Some(1_000);
+        options.election_ms_max = Some(1_500);
         cluster.start_with(options);
     }
     let leader = cluster.leader().await;

@@ -70,13 +70,13 @@ pub async fn assert_rejects_all_requests(cluster: &Cluster, id: u64, kind: &str,
         assert_eq!(message.kind, kind, "{path}: {}", message.detail);
         assert!(message.detail.contains(expected), "{}", message.detail);
     }
-    let outside = cluster.status(id).await.exclusion;
-    assert!(outside.is_some_and(|message| message.contains(expected)));
+    let exclusion = cluster.status(id).await.exclusion;
+    assert!(exclusion.is_some_and(|message| message.contains(expected)));
 }
 
 async fn wipe(cluster: &mut Cluster, id: u64) {
     cluster.stop(id).await;
-    std::fs::remove_dir_all(cluster.data(id)).expect("it was there");
+    std::fs::remove_dir_all(cluster.data(id)).expect("the path should exist");
 }
 
 /// Two of three nodes lose their data and restart with their usual flags, with the third node up
@@ -91,6 +91,8 @@ async fn wiped_majority_does_not_bootstrap_again() {
     for id in [2, 3] {
         wipe(&mut cluster, id).await;
     }
+    // Node 1 remembers their previous disks ("node 1 met it"), so they stay out, also after a
+    // restart.
     for _ in 0..2 {
         for id in [2, 3] {
             cluster.start(id);
@@ -120,6 +122,7 @@ async fn wiped_majority_does_not_bootstrap_again() {
     for id in [2, 3] {
         cluster.start(id);
     }
+    // Wiped again, they have no such record, but bootstrap waits for all initial members.
     assert_pre_votes_ignored(&cluster, [2, 3]).await;
     for id in [2, 3] {
         wait_until_excluded(&cluster, id, "waits for node 1:").await;
@@ -198,7 +201,8 @@ async fn second_cluster_stops_when_the_original_returns() {
     for id in 1..=3 {
         cluster.stop(id).await;
     }
-    std::fs::remove_file(cluster.data(1).join("forgot.json")).expect("it was there");
+    // `forgot.json` records the data loss. Deleting it is the operator's override.
+    std::fs::remove_file(cluster.data(1).join("forgot.json")).expect("the path should exist");
     cluster.start_with(options(&cluster, 1, &[1]));
     cluster.leader_of(&[1]).await;
     assert_eq!(cluster.get(1, "second").await.body, "1");
@@ -248,16 +252,16 @@ async fn bootstrap_waits_for_all_initial_members() {
     }
     // A member that never connected has no known feature level, and must not lower the cluster's.
     let node_status = cluster.status(1).await;
-    let [one, _, three] = &node_status.members[..] else {
+    let [connected, _, never_connected] = &node_status.members[..] else {
         panic!("{node_status:?}");
     };
     assert_eq!(
-        (node_status.level, three.level),
-        (one.level, 0),
+        (node_status.level, never_connected.level),
+        (connected.level, 0),
         "{node_status:?}"
     );
-    let trouble = three.last_error.as_deref().unwrap_or_default();
-    assert!(trouble.starts_with("never connected"), "{trouble}");
+    let last_error = never_connected.last_error.as_deref().unwrap_or_default();
+    assert!(last_error.starts_with("never connected"), "{last_error}");
     assert_pre_votes_ignored(&cluster, [1, 2]).await;
     assert_rejects_all_requests(&cluster, 1, "waiting_for_members", "node 3").await;
     wipe(&mut cluster, 2).await;
@@ -272,7 +276,7 @@ async fn bootstrap_waits_for_all_initial_members() {
         cluster.stop(id).await;
     }
     for id in 1..=3 {
-        std::fs::remove_dir_all(cluster.data(id)).expect("it was there");
+        std::fs::remove_dir_all(cluster.data(id)).expect("the path should exist");
         cluster.start(id);
     }
     cluster.leader().await;

@@ -17,12 +17,13 @@ fn copy(from: &Path, to: &Path) {
             path.strip_prefix(from)
                 .expect("the path should be inside the source"),
         );
-        std::fs::create_dir_all(path.parent().expect("a folder")).expect("writable");
-        std::fs::write(path, bytes).expect("writable");
+        std::fs::create_dir_all(path.parent().expect("a parent directory"))
+            .expect("the path should be writable");
+        std::fs::write(path, bytes).expect("the path should be writable");
     }
 }
 
-fn trouble(status: &Status, id: u64) -> &str {
+fn last_error(status: &Status, id: u64) -> &str {
     let mut members = status.members.iter();
     let member = members.find(|member| member.id == id).expect("a member");
     member.last_error.as_deref().unwrap_or_default()
@@ -40,6 +41,7 @@ async fn clone_of_a_running_node_is_rejected() {
     cluster.start(3);
     cluster.leader().await;
 
+    // Start the copy as a second node 3 on another port. Both peers must reject it.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     options.listen = listener.local_addr().expect("bound");
     let url = format!("http://{}/v1/cluster", options.listen);
@@ -51,9 +53,9 @@ async fn clone_of_a_running_node_is_rejected() {
         let get = axum::http::Method::GET;
         let limits = Limits::default();
         let response = client.request(get, &url, Default::default(), "", limits);
-        let response = response.await.expect("an answer");
+        let response = response.await.expect("a response");
         let status_of_clone: Status = serde_json::from_slice(&response.body).expect("a status");
-        let rejected = |id| trouble(&status_of_clone, id).contains("is already connected");
+        let rejected = |id| last_error(&status_of_clone, id).contains("is already connected");
         if rejected(1) && rejected(2) {
             assert_eq!(status_of_clone.leader, None);
             break;
@@ -84,9 +86,9 @@ async fn rolled_back_data_directory_is_detected() {
     cluster.start(third);
     cluster.leader().await;
     cluster.stop(old).await;
-    std::fs::remove_dir_all(&data).expect("it was there");
+    std::fs::remove_dir_all(&data).expect("the path should exist");
     std::fs::rename(&outdated, &data).expect("it is put back");
     cluster.start(old);
-    let noticed = |status: &Status| trouble(status, old).contains("it has lost entries");
+    let noticed = |status: &Status| last_error(status, old).contains("it has lost entries");
     cluster.wait_for_status(leader, "noticed", noticed).await;
 }

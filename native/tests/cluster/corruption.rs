@@ -29,7 +29,8 @@ pub fn options(cluster: &Cluster, id: u64, initial_members: &[u64]) -> NodeOptio
     options
         .initial_cluster
         .retain(|(id, _)| initial_members.contains(id));
-    (options.snapshot_entries, options.snapshot_keep) = (Some(20), Some(0));
+    options.snapshot_entries = Some(20);
+    options.snapshot_keep = Some(0);
     options
 }
 
@@ -94,7 +95,7 @@ pub async fn write_until_trimmed(cluster: &Cluster, id: u64) {
 pub fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut all = BTreeMap::new();
     for found in std::fs::read_dir(path).into_iter().flatten() {
-        let path = found.expect("readable").path();
+        let path = found.expect("the path should be readable").path();
         if path.is_dir() {
             all.extend(contents(&path));
         } else if let Ok(bytes) = std::fs::read(&path) {
@@ -112,7 +113,7 @@ pub fn corrupt_snapshots(cluster: &Cluster, id: u64) {
     for (path, mut bytes) in snapshots {
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
-        std::fs::write(path, bytes).expect("writable");
+        std::fs::write(path, bytes).expect("the path should be writable");
     }
 }
 
@@ -207,6 +208,7 @@ pub fn corrupt_command(cluster: &Cluster, id: u64, key: &str) {
                     .windows(key.len())
                     .any(|part| part == key.as_bytes());
                 if has_key && Request::is_intact(&command) {
+                    // The command ends in a 4-byte checksum of its own, which stays stale.
                     let last = command.len() - 5;
                     command[last] ^= 1;
                     entry.body = EntryBody::Command(command.into());
@@ -223,7 +225,7 @@ pub fn corrupt_command(cluster: &Cluster, id: u64, key: &str) {
                     record::pad(&mut record, 0, header.padding);
                     assert_eq!(record.len(), header.record_bytes());
                     bytes[offset..offset + record.len()].copy_from_slice(&record);
-                    return std::fs::write(&path, &bytes).expect("writable");
+                    return std::fs::write(&path, &bytes).expect("the path should be writable");
                 }
             }
         }
@@ -298,12 +300,12 @@ async fn sole_voter_with_corrupt_command_does_not_start() {
 /// Appends a membership entry that adds a second voter to a stopped node's log.
 fn append_second_voter(cluster: &Cluster, id: u64) {
     let files = DirFiles::new(&cluster.data(id).join("log")).expect("there");
-    let opening = FileIdentity {
+    let identity = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(0xfeed),
         node: NodeId(id),
     };
-    let (mut wal, _) = Wal::open(files, opening, Sizes::default()).expect("a good log");
+    let (mut wal, _) = Wal::open(files, identity, Sizes::default()).expect("a good log");
     let last = wal.group(MAIN).last_index();
     let members = Members::of_voters([1, 2].map(NodeId));
     let entry = Entry {

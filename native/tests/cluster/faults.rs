@@ -134,7 +134,7 @@ async fn misconfigured_peers_are_rejected_and_reported() {
     wrong_members.initial_cluster[1] = (3, cluster.url(3).to_string());
     cluster.start_with(wrong_members);
     let names_both = |status: &Status| {
-        is_refused(status, 2, "wrong cluster") && is_refused(status, 3, "initial-cluster")
+        is_rejected(status, 2, "wrong cluster") && is_rejected(status, 3, "initial-cluster")
     };
     cluster
         .wait_for_status(1, "both are named", names_both)
@@ -142,7 +142,7 @@ async fn misconfigured_peers_are_rejected_and_reported() {
 }
 
 /// Whether a node reports `reason` for peer `id`. Asserts that the peer is not connected.
-fn is_refused(status: &Status, id: u64, reason: &str) -> bool {
+fn is_rejected(status: &Status, id: u64, reason: &str) -> bool {
     let member = status.members.iter().find(|member| member.id == id);
     let member = member.expect("a member");
     assert!(!member.connected, "{status:?}");
@@ -157,10 +157,10 @@ async fn wiped_node_is_not_mistaken_for_its_old_self() {
     let mut cluster = Cluster::started(3).await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     cluster.stop(3).await;
-    std::fs::remove_dir_all(cluster.path.join("node-3")).expect("it was there");
+    std::fs::remove_dir_all(cluster.path.join("node-3")).expect("the path should exist");
     cluster.start(3);
-    let is_out = |status: &Status| {
-        assert_eq!(status.leader, None, "nobody may talk to it");
+    let is_rejected_by_both = |status: &Status| {
+        assert_eq!(status.leader, None, "no leader may contact the wiped node");
         let knows = |member: &&MemberStatus| {
             member
                 .last_error
@@ -170,17 +170,21 @@ async fn wiped_node_is_not_mistaken_for_its_old_self() {
         status.members.iter().filter(knows).count() == 2
     };
     cluster
-        .wait_for_status(3, "both others refuse it", is_out)
+        .wait_for_status(3, "both others refuse it", is_rejected_by_both)
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_directory_is_validated_at_startup() {
     let mut cluster = Cluster::started(1).await;
-    let taken = cluster.try_start(1).expect_err("it runs").to_string();
+    let taken = cluster
+        .try_start(1)
+        .expect_err("the port is in use")
+        .to_string();
     assert!(taken.contains("cannot listen"), "{taken}");
+    // A second node cannot use the directory while the first one runs.
     let mut other = cluster.options(1);
-    other.listen = "127.0.0.1:0".parse().expect("good");
+    other.listen = "127.0.0.1:0".parse().expect("the value should be valid");
     let listener = std::net::TcpListener::bind(other.listen).expect("free");
     let locked = raftwerk_server::RunningNode::start(other, listener)
         .err()
@@ -189,6 +193,7 @@ async fn data_directory_is_validated_at_startup() {
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     cluster.stop(1).await;
 
+    // A data directory cannot be nested in another, or reused for another cluster.
     let mut inner = cluster.options(1);
     inner.data = cluster.path.join("node-1/inner");
     let message = cluster
@@ -212,10 +217,10 @@ async fn data_directory_is_validated_at_startup() {
     let end = bytes
         .iter()
         .rposition(|b| *b != 0)
-        .expect("not empty")
+        .expect("there should be at least one item")
         .next_multiple_of(8);
     bytes[end + 8] = 7;
-    std::fs::write(&log, &bytes).expect("writable");
+    std::fs::write(&log, &bytes).expect("the path should be writable");
     cluster.start(1);
     cluster.leader().await;
     let status = cluster.status(1).await;
@@ -224,10 +229,14 @@ async fn data_directory_is_validated_at_startup() {
     cluster.stop(1).await;
 
     let mut bytes = std::fs::read(&log).expect("the log");
+    // Corruption in the first record is fatal for a sole voter, which keeps a copy of the file.
     bytes[HEADER_BYTES] ^= 1;
-    std::fs::write(&log, &bytes).expect("writable");
+    std::fs::write(&log, &bytes).expect("the path should be writable");
     for _ in 0..2 {
-        let message = cluster.try_start(1).expect_err("rot").to_string();
+        let message = cluster
+            .try_start(1)
+            .expect_err("the log is corrupt")
+            .to_string();
         assert!(
             message.contains("no other voter") && message.contains("damaged-"),
             "{message}"
@@ -236,7 +245,7 @@ async fn data_directory_is_validated_at_startup() {
     let kept = log.with_file_name("damaged-1-log-0000000000000001.rwl");
     assert_eq!(std::fs::read(&kept).expect("a copy"), bytes);
 
-    std::fs::remove_dir_all(cluster.path.join("node-1/log")).expect("it was there");
+    std::fs::remove_dir_all(cluster.path.join("node-1/log")).expect("the path should exist");
     let message = cluster.try_start(1).expect_err("no log").to_string();
     assert!(message.contains("log"), "{message}");
 }
@@ -255,7 +264,7 @@ fn corrupt_wal_record(cluster: &Cluster, id: u64) {
     }
     assert!(bodies.len() > 10, "{}", bodies.len());
     bytes[bodies[bodies.len() / 2]] ^= 0x20;
-    std::fs::write(&path, &bytes).expect("writable");
+    std::fs::write(&path, &bytes).expect("the path should be writable");
 }
 
 /// An acknowledged record is corrupted while its node is down. The node restarts as suspect and
@@ -288,8 +297,8 @@ async fn node_with_corrupt_log_does_not_vote_until_recovered() {
     assert_eq!(cluster.metric(victim, "suspect").await, 1);
 
     cluster.start(second);
-    let has_refused = async || cluster.messages_sent(victim, "PreVoteReply").await >= 3;
-    wait_for("it is asked for its vote", has_refused).await;
+    let has_replied = async || cluster.messages_sent(victim, "PreVoteReply").await >= 3;
+    wait_for("the suspect node has rejected pre-votes", has_replied).await;
     for id in [victim, second] {
         assert_eq!(cluster.status(id).await.leader, None, "node {id}");
     }
@@ -376,7 +385,8 @@ async fn a_rolling_restart_loses_no_acknowledged_write() {
         writers.wait_for_writes(50).await;
         cluster.stop(id).await;
         let mut options = cluster.options(id);
-        (options.election_ms_min, options.election_ms_max) = (Some(1_500), Some(2_000));
+        options.election_ms_min = Some(1_500);
+        options.election_ms_max = Some(2_000);
         cluster.start_with(options);
     }
     writers.wait_for_writes(50).await;

@@ -7,16 +7,17 @@ use raftwerk_wire::metrics::{ClusterMetrics, LEASE_KEYS, MAX_LISTED};
 const ROOT: (&str, &str) = ("authorization", "Basic cm9vdDpzZWNyZXQ=");
 const ADA: (&str, &str) = ("authorization", "Basic YWRhOnNlY3JldA==");
 
-async fn wait_for_figures(
+/// Polls a node for the cluster's metrics until they satisfy `accept`.
+async fn wait_for_metrics(
     cluster: &Cluster,
     (node, headers): (u64, &[(&str, &str)]),
-    holds: impl Fn(&ClusterMetrics) -> bool,
+    accept: impl Fn(&ClusterMetrics) -> bool,
 ) -> ClusterMetrics {
     let client = cluster.client(node).with_headers(headers);
     let probe =
         async || serde_json::from_slice::<ClusterMetrics>(&client.get("/v1/figures").await.body);
-    let figures = wait_until(probe, |figures| figures.as_ref().is_ok_and(&holds));
-    figures.await.expect("accepted")
+    let metrics = wait_until(probe, |metrics| metrics.as_ref().is_ok_and(&accept));
+    metrics.await.expect("accepted")
 }
 
 async fn post(cluster: &Cluster, node: u64, path: &str, body: &str) {
@@ -24,8 +25,8 @@ async fn post(cluster: &Cluster, node: u64, path: &str, body: &str) {
     assert!(response.status.is_success(), "{:?}", response.body);
 }
 
-fn requests(figures: &ClusterMetrics) -> u64 {
-    figures.seconds.iter().map(|second| second.requests).sum()
+fn requests(metrics: &ClusterMetrics) -> u64 {
+    metrics.seconds.iter().map(|second| second.requests).sum()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -47,27 +48,43 @@ async fn requests_are_counted_once() {
         r#"{"key":"Yg==","value":"Yg=="}"#,
     )
     .await;
-    let all = wait_for_figures(&cluster, (other, &[]), |all| requests(all) >= 21).await;
-    let last = all.seconds.last().expect("a second").at;
+    // Ten puts, ten forwarded gets and one etcd put.
+    let metrics = wait_for_metrics(&cluster, (other, &[]), |metrics| requests(metrics) >= 21).await;
+    let last = metrics.seconds.last().expect("a second").at;
     // By the next second, a duplicate would have been counted.
-    let is_later = |all: &ClusterMetrics| all.seconds.last().is_some_and(|second| second.at > last);
-    let all = wait_for_figures(&cluster, (other, &[]), is_later).await;
-    assert_eq!(requests(&all), 21);
-    assert_eq!((all.ranges[0].keys, all.ranges[0].leader > 0), (11, true));
-    let timed =
+    let is_later = |metrics: &ClusterMetrics| {
+        metrics
+            .seconds
+            .last()
+            .is_some_and(|second| second.at > last)
+    };
+    let metrics = wait_for_metrics(&cluster, (other, &[]), is_later).await;
+    assert_eq!(requests(&metrics), 21);
+    assert_eq!(
+        (metrics.ranges[0].keys, metrics.ranges[0].leader > 0),
+        (11, true)
+    );
+    let has_latencies =
         |second: &raftwerk_wire::metrics::MetricsSample| second.latency.0 > 0 && second.sync.1 > 0;
-    assert!(all.seconds.iter().any(timed), "{all:?}");
-    assert!(all.seconds.iter().any(|it| it.latency_percentiles.0 > 0));
-    assert_eq!(all.spare_voters, Some(1));
-    for (node, (id, url)) in all.nodes.iter().zip(&cluster.urls) {
+    assert!(metrics.seconds.iter().any(has_latencies), "{metrics:?}");
+    assert!(
+        metrics
+            .seconds
+            .iter()
+            .any(|second| second.latency_percentiles.0 > 0)
+    );
+    assert_eq!(metrics.spare_voters, Some(1));
+    for (node, (id, url)) in metrics.nodes.iter().zip(&cluster.urls) {
         assert_eq!((node.id, &node.url), (*id, url));
         assert!(node.disk_used > 0 && node.disk_free > 0, "{node:?}");
     }
 
+    // Without the first node's counts, only the ten gets that the other node received remain.
     cluster.stop(first).await;
-    let lacks_first = |all: &ClusterMetrics| all.nodes[first as usize - 1].version.is_empty();
+    let lacks_first =
+        |metrics: &ClusterMetrics| metrics.nodes[first as usize - 1].version.is_empty();
     assert_eq!(
-        requests(&wait_for_figures(&cluster, (other, &[]), lacks_first).await),
+        requests(&wait_for_metrics(&cluster, (other, &[]), lacks_first).await),
         10
     );
 }
@@ -93,18 +110,18 @@ async fn lists_are_bounded_and_root_only() {
     ] {
         post(&cluster, leader, "/v1/access", change).await;
     }
-    let is_complete = |all: &ClusterMetrics| all.users_enabled && all.lease_count > 0;
-    let all = wait_for_figures(&cluster, (other, &[ROOT]), is_complete).await;
+    let is_complete = |metrics: &ClusterMetrics| metrics.users_enabled && metrics.lease_count > 0;
+    let metrics = wait_for_metrics(&cluster, (other, &[ROOT]), is_complete).await;
     assert_eq!(
-        (all.lease_count, all.leases.len()),
+        (metrics.lease_count, metrics.leases.len()),
         (MAX_LISTED as u64 + 2, MAX_LISTED)
     );
-    let first = &all.leases[0];
+    let first = &metrics.leases[0];
     assert_eq!(
         (first.count, first.keys.len()),
         (LEASE_KEYS as u64 + 1, LEASE_KEYS)
     );
-    assert_eq!(all.users[1], ("root".to_string(), "root".to_string()));
+    assert_eq!(metrics.users[1], ("root".to_string(), "root".to_string()));
 
     for (headers, status) in [(&[][..], 401), (&[ADA], 403)] {
         let response = cluster

@@ -12,7 +12,8 @@ async fn d7_a_follower_without_space_passes_writes_on() {
     let mut full = cluster.options(3);
     full.disk_reserve = Some(u64::MAX);
     // Keep node 3 from becoming the leader.
-    (full.election_ms_min, full.election_ms_max) = (Some(30_000), Some(60_000));
+    full.election_ms_min = Some(30_000);
+    full.election_ms_max = Some(60_000);
     cluster.start_with(full);
     cluster.leader().await;
     let is_low = async || cluster.metric(3, "disk_low").await == 1;

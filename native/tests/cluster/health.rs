@@ -4,6 +4,7 @@ use crate::common::{Cluster, wait_for};
 use crate::members::change;
 use raftwerk_wire::client::Status;
 
+/// Waits until a node reports a problem of this kind, in its status and in its metrics.
 async fn wait_for_problem(cluster: &Cluster, id: u64, kind: &str, text: &str) {
     let is_reported = |status: &Status| {
         let mut problems = status.problems.iter();

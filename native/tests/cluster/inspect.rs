@@ -18,12 +18,13 @@ fn inspect_unchanged(
     entries: Option<RangeInclusive<u64>>,
 ) -> Inspection {
     let before = contents(&cluster.data(id));
-    let found = inspect(&cluster.data(id), entries).expect("readable");
+    let found = inspect(&cluster.data(id), entries).expect("the path should be readable");
     assert_eq!(contents(&cluster.data(id)), before, "nothing was changed");
     found
 }
 
-fn places(found: &Inspection) -> Vec<&str> {
+/// The location of each corruption that was found.
+fn corrupt_locations(found: &Inspection) -> Vec<&str> {
     found
         .damage
         .iter()
@@ -44,7 +45,7 @@ async fn intact_directory_is_described() {
     let leader = cluster.leader().await;
     assert!(
         inspect(&cluster.data(leader), None)
-            .expect("readable")
+            .expect("the path should be readable")
             .in_use
     );
     let status = cluster.status(leader).await;
@@ -93,15 +94,15 @@ async fn corruption_is_reported_with_its_location() {
     fill(&cluster, 1, "value").await;
     cluster.stop(1).await;
     let found = inspect_unchanged(&cluster, 1, None);
-    assert!(places(&found).is_empty(), "{found:?}");
-    let snapshot = found.snapshots.first().expect("one");
+    assert!(corrupt_locations(&found).is_empty(), "{found:?}");
+    let snapshot = found.snapshots.first().expect("a snapshot");
     assert!(snapshot.keys > 10 && snapshot.revision > 10 && snapshot.last > 20);
 
     corrupt_snapshots(&cluster, 1);
-    std::fs::write(cluster.data(1).join("members.json"), "{").expect("writable");
+    std::fs::write(cluster.data(1).join("members.json"), "{").expect("the path should be writable");
     corrupt_command(&cluster, 1, "k30");
     let found = inspect_unchanged(&cluster, 1, None);
-    let all = places(&found);
+    let all = corrupt_locations(&found);
     assert!(all.contains(&"members.json"), "{all:?}");
     let has = |start: &str| all.iter().any(|place| place.starts_with(start));
     assert!(has("snapshots/") && has("log, entry "), "{all:?}");
@@ -112,14 +113,14 @@ async fn corruption_is_reported_with_its_location() {
     let mut bytes = std::fs::read(&path).expect("the log");
     let second = Header::read(&bytes).expect("a record").record_bytes();
     bytes[second + HEADER_BYTES] ^= 1;
-    std::fs::write(&path, &bytes).expect("writable");
+    std::fs::write(&path, &bytes).expect("the path should be writable");
     let corrupted = inspect_unchanged(&cluster, 1, None);
     let place = format!("log/{name}, byte {second}");
     let what = corrupted.damage.iter().find(|entry| entry.place == place);
     let what = &what.unwrap_or_else(|| panic!("{corrupted:?}")).what;
     assert!(what.contains("as suspect"), "{what}");
     assert_eq!((corrupted.term, corrupted.vote), (found.term, found.vote));
-    assert_eq!(corrupted.log.last, 0, "nothing in front of it");
+    assert_eq!(corrupted.log.last, 0, "no entry precedes the corruption");
 }
 
 /// Asserts that `inspect` reports `expected[0]` at `place`, and that startup fails with
@@ -153,7 +154,7 @@ async fn missing_snapshot_is_reported() {
     let found = inspect_unchanged(&cluster, 1, None);
     assert!(found.log.first > 1 && found.damage.is_empty(), "{found:?}");
     let snapshots = cluster.data(1).join("snapshots");
-    std::fs::remove_dir_all(&snapshots).expect("writable");
+    std::fs::remove_dir_all(&snapshots).expect("the path should be writable");
     let expected = ["no usable snapshot", "no other voter"];
     assert_reported_and_fatal(&mut cluster, options, "log", expected);
 }
@@ -166,7 +167,7 @@ async fn inconsistent_files_are_reported() {
     let options = cluster.options(1);
     let dir = cluster.data(1);
     let identity = dir.join("identity.json");
-    let note = dir.join("log").join(SUSPECT_FILE);
+    let suspect_file = dir.join("log").join(SUSPECT_FILE);
 
     // A suspect marker from an earlier term than this log's.
     let foreign = SuspectRecord {
@@ -178,26 +179,26 @@ async fn inconsistent_files_are_reported() {
         hard_state: HardState::default(),
         is_truncated: false,
     };
-    std::fs::write(&note, foreign.encode()).expect("writable");
+    std::fs::write(&suspect_file, foreign.encode()).expect("the path should be writable");
     let expected = ["does not belong to this log", "does not belong to this log"];
     assert_reported_and_fatal(&mut cluster, options.clone(), "log/suspect", expected);
-    std::fs::remove_file(&note).expect("writable");
+    std::fs::remove_file(&suspect_file).expect("the path should be writable");
     assert!(inspect_unchanged(&cluster, 1, None).damage.is_empty());
 
-    let text = std::fs::read_to_string(&identity).expect("readable");
-    std::fs::remove_file(&identity).expect("writable");
+    let text = std::fs::read_to_string(&identity).expect("the path should be readable");
+    std::fs::remove_file(&identity).expect("the path should be writable");
     let expected = ["although there is a log", "identity.json is missing"];
     assert_reported_and_fatal(&mut cluster, options.clone(), "identity.json", expected);
 
     let other = text.replace("\"node\": 1", "\"node\": 2");
     assert_ne!(other, text);
-    std::fs::write(&identity, other).expect("writable");
+    std::fs::write(&identity, other).expect("the path should be writable");
     let expected = ["does not match the log", "belongs to node 2"];
     assert_reported_and_fatal(&mut cluster, options.clone(), "identity.json", expected);
-    std::fs::write(&identity, text).expect("writable");
+    std::fs::write(&identity, text).expect("the path should be writable");
     assert!(inspect_unchanged(&cluster, 1, None).damage.is_empty());
 
-    std::fs::remove_dir_all(dir.join("log")).expect("writable");
+    std::fs::remove_dir_all(dir.join("log")).expect("the path should be writable");
     let expected = ["the log is empty", "the log is empty"];
     assert_reported_and_fatal(&mut cluster, options, "identity.json", expected);
 }
@@ -209,7 +210,7 @@ async fn non_data_directory_is_rejected() {
         .expect_err("nothing is there")
         .to_string();
     assert!(message.contains("is not a directory"), "{message}");
-    std::fs::create_dir_all(&cluster.path).expect("writable");
+    std::fs::create_dir_all(&cluster.path).expect("the path should be writable");
     let message = inspect(&cluster.path, None)
         .expect_err("it is empty")
         .to_string();

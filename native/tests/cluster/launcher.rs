@@ -82,7 +82,7 @@ impl Launcher {
         let mut options = NodeOptions::new(id, data, ClusterId(0xfeed), self.urls.clone());
         options.listen = self.urls[id as usize - 1].1["http://".len()..]
             .parse()
-            .expect("good");
+            .expect("the value should be valid");
         options.api.enable_chaos = true;
         options.heartbeat_ms = Some(30);
         options.election_ms_min = Some(150);

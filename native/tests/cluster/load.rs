@@ -51,7 +51,8 @@ async fn writes_outwait_request_timeout_when_log_is_full() {
     let mut cluster = Cluster::new(2);
     for id in [1, 2] {
         let mut options = cluster.options(id);
-        (options.election_ms_min, options.election_ms_max) = (Some(50_000), Some(60_000));
+        options.election_ms_min = Some(50_000);
+        options.election_ms_max = Some(60_000);
         cluster.start_with(options);
     }
     // Elections fail until both nodes participate. The long timeouts keep node 2 from campaigning.
@@ -70,6 +71,7 @@ async fn writes_outwait_request_timeout_when_log_is_full() {
     let _fillers = join_all((0..1_036).map(|_| nodes[0].begin_put("filler".into(), 16_000))).await;
     wait_for("the log is full", async || last_index().await >= full).await;
 
+    // One more write to each node must keep waiting, even beyond the request timeout.
     let late = [0, 1].map(async |index| {
         let mut responses = nodes[index]
             .begin_put(format!("late-{index}"), 250_000)
@@ -118,13 +120,20 @@ async fn unread_lists_do_not_block_other_clients() {
 }
 
 /// A raw HTTP/2 connection to node 1, and its URL.
-struct Http2(SendRequest<Bytes>, String);
+struct Http2 {
+    sender: SendRequest<Bytes>,
+    url: String,
+}
 
 impl Http2 {
     async fn to(cluster: &Cluster) -> Http2 {
-        Http2(cluster.client(1).http2().await, cluster.url(1).into())
+        Http2 {
+            sender: cluster.client(1).http2().await,
+            url: cluster.url(1).into(),
+        }
     }
 
+    /// Sends a request. Unless `end_of_stream` is set, its body stays incomplete.
     async fn post(
         &self,
         path: &str,
@@ -132,11 +141,17 @@ impl Http2 {
         body: &'static [u8],
         end_of_stream: bool,
     ) -> ResponseFuture {
-        let head = Request::post(format!("{}{path}", self.1)).header("content-type", content_type);
+        let head =
+            Request::post(format!("{}{path}", self.url)).header("content-type", content_type);
         let head = head.header("content-length", body.len());
-        let mut sender = self.0.clone().ready().await.expect("it takes a request");
+        let mut sender = self
+            .sender
+            .clone()
+            .ready()
+            .await
+            .expect("the connection should be ready");
         let sent_head = sender.send_request(head.body(()).expect("a head"), false);
-        let (response, mut request) = sent_head.expect("it begins");
+        let (response, mut request) = sent_head.expect("the headers should be sent");
         request
             .send_data(body.into(), end_of_stream)
             .expect("it is sent");
@@ -148,8 +163,8 @@ impl Http2 {
     async fn write(&self) {
         let put = br#"{"then":[{"do":"put","key":"a","value":"b"}]}"#;
         let response = self.post("/v1/txn", "application/json", put, true).await;
-        let response = timeout(TIMEOUT, response).await.expect("it ends");
-        assert_eq!(response.expect("it answers").status(), 200);
+        let response = timeout(TIMEOUT, response).await.expect("timed out");
+        assert_eq!(response.expect("the request should succeed").status(), 200);
     }
 }
 
@@ -162,6 +177,7 @@ async fn stalled_uploads_do_not_block_other_connections() {
     let mut stalled = Vec::new();
     for _ in 0..1_000 {
         let path = "/etcdserverpb.KV/Put";
+        // A gRPC frame header that announces a 1.5 MiB message, which never follows.
         let prefix = &[0, 0, 0x18, 0, 0];
         stalled.push(stalling.post(path, "application/grpc", prefix, false).await);
     }
@@ -190,11 +206,14 @@ async fn queued_request_is_authorized_when_it_runs() {
     let waiting = connection.post("/v1/ranges", json, add, true).await;
     // This request bypasses the queue, so its response shows that the others have arrived.
     let later = connection.post("/v3/lease/leases", json, b"{}", true).await;
-    assert_eq!(later.await.expect("it answers").status(), 200);
+    assert_eq!(
+        later.await.expect("the request should succeed").status(),
+        200
+    );
     change(json!({"do": "enable"})).await;
     drop(stalled);
-    let response = timeout(TIMEOUT, waiting).await.expect("it ends");
-    assert_eq!(response.expect("it answers").status(), 401);
+    let response = timeout(TIMEOUT, waiting).await.expect("timed out");
+    assert_eq!(response.expect("the request should succeed").status(), 401);
 }
 
 /// The number of waiting calls equals the node's limit of concurrent HTTP requests.
@@ -232,6 +251,7 @@ async fn waiting_campaigns_release_request_memory() {
     let has_keys = async |count| cluster.metric(1, "store_keys").await == count;
     wait_for("all are in the queue", async || has_keys(70).await).await;
 
+    // A second campaign with the same lease still gets through, and replaces the first.
     let grant = br#"{"ID":7,"TTL":600}"#;
     let granted = cluster.client(1).post("/v3/lease/grant", grant).await;
     assert_eq!(granted.status, 200);
@@ -269,6 +289,8 @@ async fn watch_responses_are_batched_by_revision() {
 
     let request = watch_request(key, range_end, 2);
     let mut watch = node.grpc("etcdserverpb.Watch/Watch", request).await;
+    // The first response confirms the watch. Later ones batch four revisions of 20 events each, and
+    // never split a revision, even the delete of 600 keys.
     for events in [0, 80, 80, 80, 80, 80, 80, 80, 40 + 600, 1] {
         let next: pb::WatchResponse = response(&mut watch).await;
         assert_eq!(next.events.len(), events);
@@ -309,6 +331,7 @@ async fn oversized_txn_is_rejected_before_execution() {
         let result = timeout(TIMEOUT, responses.next()).await.unwrap();
         result.map(drop).map_err(|error| format!("{error:?}"))
     };
+    // Store many small keys under `a`, and a few large values under `b`.
     for batch in 0..9 {
         txn((0..128).map(|key| put(format!("a{batch}-{key}"))).collect())
             .await
@@ -323,6 +346,7 @@ async fn oversized_txn_is_rejected_before_execution() {
         (list("a", "b"), "would read 146304"),
         (list("b", "c"), "the response would be"),
     ] {
+        // Repeating the read exceeds a limit. The put in the same transaction must not apply.
         let mut all = vec![read; 128];
         all[0] = put("refused".into());
         let error = txn(all).await.unwrap_err();
@@ -338,7 +362,7 @@ async fn oversized_txn_is_rejected_before_execution() {
 async fn websocket_limits_frame_and_message_sizes() {
     let cluster = Cluster::started(1).await;
     let value = BASE64_STANDARD.encode(vec![7; 200_000]);
-    let ask = async |path: &str, request: Value| {
+    let call = async |path: &str, request: Value| {
         let url = format!("{}/v3/{path}", cluster.url(1).replace("http", "ws"));
         let config = WebSocketConfig::default().max_frame_size(Some(64 << 10));
         let opened = tokio_tungstenite::connect_async_with_config(url, Some(config), false);
@@ -350,9 +374,9 @@ async fn websocket_limits_frame_and_message_sizes() {
             _ => None,
         }
     };
-    let put = ask("kv/put", json!({"key": "YQ==", "value": value})).await;
+    let put = call("kv/put", json!({"key": "YQ==", "value": value})).await;
     assert_eq!(put.unwrap()["header"]["revision"], "2");
-    let found = ask("kv/range", json!({"key": "YQ=="})).await;
+    let found = call("kv/range", json!({"key": "YQ=="})).await;
     assert!(found.unwrap()["kvs"][0]["value"] == value);
-    assert_eq!(ask("kv/range", json!({"key": value})).await, None);
+    assert_eq!(call("kv/range", json!({"key": value})).await, None);
 }

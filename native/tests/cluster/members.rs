@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 async fn three_of_four() -> Cluster {
     let mut cluster = Cluster::new(4);
     for id in 1..=3 {
-        cluster.start_with(first(&cluster, id));
+        cluster.start_with(initial_options(&cluster, id));
     }
     cluster.leader_of(&[1, 2, 3]).await;
     cluster
 }
 
 /// The options of an initial member.
-fn first(cluster: &Cluster, id: u64) -> NodeOptions {
+fn initial_options(cluster: &Cluster, id: u64) -> NodeOptions {
     let mut options = cluster.stable_options(id);
     options.initial_cluster.pop();
     options
@@ -102,7 +102,7 @@ async fn removed_node_cannot_rejoin() {
     // Its ID stays used, across leader changes and restarts.
     for restarted in [1, 2, 3] {
         cluster.stop(restarted).await;
-        cluster.start_with(first(&cluster, restarted));
+        cluster.start_with(initial_options(&cluster, restarted));
         cluster.leader_of(&[1, 2, 3]).await;
         let add = format!(r#"{{"do":"add","id":4,"url":"{}"}}"#, cluster.url(4));
         let path = "/v1/cluster/members";
@@ -135,6 +135,7 @@ async fn joining_node_learns_used_ids() {
         );
     }
     cluster.start_with(joining(&cluster));
+    // Used IDs are listed as inclusive intervals.
     let knows = |status: &Status| status.used_ids == [[1, 4], [9, 9]];
     wait_for_membership(&cluster, 4, knows).await;
 }
@@ -175,6 +176,7 @@ fn addition(id: u64, port: u16) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_two_conflicting_additions_one_is_rejected() {
     let cluster = Cluster::started(3).await;
+    // Each addition is `(ID, port)`. The pairs conflict in their ID and in their URL.
     for (additions, kind) in [
         ([(4, 1), (4, 2)], "id_in_use"),
         ([(5, 3), (6, 3)], "url_in_use"),
@@ -226,10 +228,10 @@ async fn concurrent_etcd_additions_get_different_ids() {
         let body = format!(r#"{{"peerURLs":["http://127.0.0.1:{port}"]}}"#);
         cluster.client(1).post("/v3/cluster/member/add", &body)
     };
-    let (first, second) = tokio::join!(add(1), add(2));
+    let (left, right) = tokio::join!(add(1), add(2));
     assert!(
-        first.status == 200 && second.status == 200,
-        "{first:?} {second:?}"
+        left.status == 200 && right.status == 200,
+        "{left:?} {right:?}"
     );
     assert_eq!(cluster.status(1).await.members.len(), 3);
 }
@@ -263,10 +265,10 @@ async fn of_concurrent_etcd_additions_of_one_url_one_is_rejected() {
         let body = format!(r#"{{"peerURLs":["http://127.0.0.1:1"],"isLearner":{is_learner}}}"#);
         cluster.client(1).post("/v3/cluster/member/add", &body)
     };
-    let (first, second) = tokio::join!(add(true), add(false));
+    let (left, right) = tokio::join!(add(true), add(false));
     assert!(
-        (first.status == 200) != (second.status == 200),
-        "{first:?} {second:?}"
+        (left.status == 200) != (right.status == 200),
+        "{left:?} {right:?}"
     );
     assert_eq!(cluster.status(1).await.members.len(), 2);
 }
@@ -285,6 +287,6 @@ async fn with_expect_a_new_learner_is_not_ready_while_a_voter_is_down() {
         problem(response).detail.contains("voter 3 is unreachable")
     };
     wait_until(|| client.get("/readyz"), names_voter).await;
-    cluster.start_with(first(&cluster, 3));
+    cluster.start_with(initial_options(&cluster, 3));
     wait_until(|| client.get("/readyz"), |response| response.status == 200).await;
 }

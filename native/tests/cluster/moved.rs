@@ -58,8 +58,8 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
     cluster.start(3);
     cluster.leader().await;
     let reports_mismatch = |status: &Status, id| {
-        let trouble = member(status, id).last_error.as_deref();
-        trouble.is_some_and(|reason| reason.contains("--autopilot off, --lease-reads off, not"))
+        let last_error = member(status, id).last_error.as_deref();
+        last_error.is_some_and(|reason| reason.contains("--autopilot off, --lease-reads off, not"))
     };
     for id in [1, 2] {
         let status = cluster
@@ -69,8 +69,8 @@ async fn mismatched_autopilot_flag_is_reported_until_fixed() {
     }
     let differs = |id: u64| {
         move |status: &Status| {
-            let trouble = member(status, id).last_error.as_deref();
-            trouble.is_some_and(|reason| reason.contains("other flags than node 3"))
+            let last_error = member(status, id).last_error.as_deref();
+            last_error.is_some_and(|reason| reason.contains("other flags than node 3"))
         }
     };
     cluster.wait_for_status(3, "named", differs(1)).await;

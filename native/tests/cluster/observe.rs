@@ -29,9 +29,11 @@ async fn open(url: &str, query: &str, origin: Option<&str>) -> Result<Socket, Er
 
 /// Opens a stream and reads its initial state. After that, it reports every new event.
 async fn subscribed(url: &str, query: &str) -> Socket {
-    let mut socket = open(url, query, None).await.expect("open");
-    read_until(&mut socket, |candidate| {
-        matches!(candidate.kind, ReportKind::Cuts { .. })
+    let mut socket = open(url, query, None)
+        .await
+        .expect("the socket should be open");
+    read_until(&mut socket, |report| {
+        matches!(report.kind, ReportKind::Cuts { .. })
     })
     .await;
     socket
@@ -39,8 +41,11 @@ async fn subscribed(url: &str, query: &str) -> Socket {
 
 async fn next(socket: &mut Socket) -> Report {
     loop {
-        let message = timeout(TIMEOUT, socket.next()).await.expect("in time");
-        match message.expect("open").expect("good") {
+        let message = timeout(TIMEOUT, socket.next()).await.expect("timed out");
+        match message
+            .expect("the socket should be open")
+            .expect("the value should be valid")
+        {
             Message::Text(text) => return serde_json::from_str(&text).expect("a report"),
             Message::Ping(_) | Message::Pong(_) => {}
             other => panic!("{other:?}"),
@@ -67,8 +72,12 @@ async fn write_is_traceable_across_nodes() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
-    let mut at_leader = open(cluster.url(leader), "", None).await.expect("open");
-    let mut at_follower = open(cluster.url(follower), "", None).await.expect("open");
+    let mut at_leader = open(cluster.url(leader), "", None)
+        .await
+        .expect("the socket should be open");
+    let mut at_follower = open(cluster.url(follower), "", None)
+        .await
+        .expect("the socket should be open");
     for socket in [&mut at_leader, &mut at_follower] {
         let hello = next(socket).await;
         assert!(
@@ -106,7 +115,7 @@ async fn write_is_traceable_across_nodes() {
     let (appended, index) = appended.get().expect("it was appended first");
     let mut numbers = reported
         .iter()
-        .map(|candidate| candidate.number)
+        .map(|report| report.number)
         .filter(|n| *n > 0);
     let first = numbers.next().expect("numbered");
     assert!(
@@ -133,9 +142,10 @@ async fn write_is_traceable_across_nodes() {
         }
     }
     assert!(reports > 0, "the disk reported the command");
+    // The follower must report receiving the very AppendEntries that the leader reported sending.
     let sent: Vec<(u64, u64)> = reported
         .iter()
-        .filter_map(|candidate| match &candidate.kind {
+        .filter_map(|report| match &report.kind {
             ReportKind::Sent {
                 serial,
                 to,
@@ -162,35 +172,57 @@ async fn resumed_stream_has_no_gap() {
     let mut socket = subscribed(cluster.url(1), "").await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     let reported = read_until(&mut socket, |report| report.number >= 3).await;
-    let last = reported.last().expect("not empty").clone();
+    let last = reported
+        .last()
+        .expect("there should be at least one item")
+        .clone();
     drop(socket);
     for _ in 0..5 {
         assert_eq!(cluster.put(1, "x", b"2").await.status, 200);
     }
     let query = format!("?after={}&boot={}", last.number, last.boot);
-    let mut socket = open(cluster.url(1), &query, None).await.expect("open");
+    let mut socket = open(cluster.url(1), &query, None)
+        .await
+        .expect("the socket should be open");
     let reported = read_until(&mut socket, |report| report.number > 0).await;
-    assert_eq!(reported.last().expect("not empty").number, last.number + 1);
+    assert_eq!(
+        reported
+            .last()
+            .expect("there should be at least one item")
+            .number,
+        last.number + 1
+    );
     assert!(
         !reported
             .iter()
-            .any(|candidate| matches!(candidate.kind, ReportKind::Gap { .. }))
+            .any(|report| matches!(report.kind, ReportKind::Gap { .. }))
     );
 
+    // Resuming from 0 replays the stream from its first report.
     let query = format!("?after=0&boot={}", last.boot);
-    let mut socket = open(cluster.url(1), &query, None).await.expect("open");
+    let mut socket = open(cluster.url(1), &query, None)
+        .await
+        .expect("the socket should be open");
     let reported = read_until(&mut socket, |report| report.number > 0).await;
-    assert_eq!(reported.last().expect("not empty").number, 1);
+    assert_eq!(
+        reported
+            .last()
+            .expect("there should be at least one item")
+            .number,
+        1
+    );
 
     // After a restart, numbering starts again and the first event is `Booted`.
     cluster.stop(1).await;
     cluster.start(1);
     let query = format!("?after={}&boot={}", last.number, last.boot);
-    let mut socket = open(cluster.url(1), &query, None).await.expect("open");
+    let mut socket = open(cluster.url(1), &query, None)
+        .await
+        .expect("the socket should be open");
     let reported = read_until(&mut socket, |report| report.number > 0).await;
-    let first = reported.last().expect("not empty");
+    let first = reported.last().expect("there should be at least one item");
     assert_ne!(first.boot, last.boot);
-    let booted = |candidate: &Report| matches!(&candidate.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Booted { .. }));
+    let booted = |report: &Report| matches!(&report.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Booted { .. }));
     assert!(booted(first), "{first:?}");
 }
 
@@ -208,18 +240,18 @@ async fn cuts_and_drops_are_reported() {
         .await;
     read_until(
         &mut socket,
-        |candidate| matches!(&candidate.kind, ReportKind::Cuts { to } if *to == [other]),
+        |report| matches!(&report.kind, ReportKind::Cuts { to } if *to == [other]),
     )
     .await;
     read_until(
         &mut socket,
-        |candidate| matches!(&candidate.kind, ReportKind::Dropped { to, why, .. } if *to == other && why == "cut"),
+        |report| matches!(&report.kind, ReportKind::Dropped { to, why, .. } if *to == other && why == "cut"),
     )
     .await;
     cluster.chaos(leader, "{\"fault\":\"heal\"}").await;
     read_until(
         &mut socket,
-        |candidate| matches!(&candidate.kind, ReportKind::Cuts { to } if to.is_empty()),
+        |report| matches!(&report.kind, ReportKind::Cuts { to } if to.is_empty()),
     )
     .await;
 }
@@ -236,7 +268,7 @@ async fn cross_origin_subscribers_are_rejected() {
     let same_origin = cluster.url(1).to_string();
     let mut socket = open(cluster.url(1), "", Some(&same_origin))
         .await
-        .expect("open");
+        .expect("the socket should be open");
     assert!(matches!(
         next(&mut socket).await.kind,
         ReportKind::Hello { .. }
@@ -266,13 +298,20 @@ async fn relayed_stream_matches_direct_stream() {
     assert_eq!(numbered(&reported), numbered(&relayed_reports));
 
     // A relayed stream can be resumed like a direct one.
-    let last = relayed_reports.last().expect("not empty").clone();
+    let last = relayed_reports
+        .last()
+        .expect("there should be at least one item")
+        .clone();
     drop(relayed);
     assert_eq!(cluster.put(3, "x", b"2").await.status, 200);
     let query = format!("?node=2&after={}&boot={}", last.number, last.boot);
-    let mut relayed = open(cluster.url(1), &query, None).await.expect("open");
+    let mut relayed = open(cluster.url(1), &query, None)
+        .await
+        .expect("the socket should be open");
     let relayed_reports = read_until(&mut relayed, |report| report.number > 0).await;
-    let resumed = relayed_reports.last().expect("not empty");
+    let resumed = relayed_reports
+        .last()
+        .expect("there should be at least one item");
     assert_eq!((resumed.number, resumed.boot), (last.number + 1, last.boot));
 
     // The relayed stream ends, with a reason, when the source node stops.
@@ -285,7 +324,7 @@ async fn relayed_stream_matches_direct_stream() {
 async fn read_close_frame(socket: &mut Socket) -> (u16, String) {
     loop {
         let item = timeout(TIMEOUT, socket.next()).await;
-        match item.expect("in time") {
+        match item.expect("timed out") {
             Some(Ok(Message::Close(Some(frame)))) => {
                 return (frame.code.into(), frame.reason.to_string());
             }
@@ -303,8 +342,12 @@ async fn relay_preserves_close_reason() {
     for _ in 0..OBSERVE_SUBSCRIBERS {
         all.push(subscribed(cluster.url(2), "").await);
     }
-    let mut direct = open(cluster.url(2), "", None).await.expect("open");
-    let mut relayed = open(cluster.url(1), "?node=2", None).await.expect("open");
+    let mut direct = open(cluster.url(2), "", None)
+        .await
+        .expect("the socket should be open");
+    let mut relayed = open(cluster.url(1), "?node=2", None)
+        .await
+        .expect("the socket should be open");
     let reported = read_close_frame(&mut direct).await;
     assert_eq!(reported, (1_013, "too many subscribers".to_string()));
     assert_eq!(read_close_frame(&mut relayed).await, reported);
@@ -328,6 +371,8 @@ async fn stream_of_unavailable_node_is_rejected() {
         assert!(String::from_utf8_lossy(body).contains(kind), "{query}");
     }
     // A node serves its own stream directly.
-    let mut socket = open(cluster.url(1), "?node=1", None).await.expect("open");
+    let mut socket = open(cluster.url(1), "?node=1", None)
+        .await
+        .expect("the socket should be open");
     assert_eq!(next(&mut socket).await.node, 1);
 }

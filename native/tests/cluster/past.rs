@@ -6,30 +6,31 @@ use raftwerk_wire::observe::{Report, ReportKind, SupervisorEvent};
 use raftwerk_wire::recording::ClusterRecording;
 use std::time::{Duration, Instant};
 
-async fn past(cluster: &Cluster, node: u64, query: &str) -> Vec<(u64, Report)> {
+/// Fetches the event history from a node, as `(age, report)` pairs with the oldest first.
+async fn history(cluster: &Cluster, node: u64, query: &str) -> Vec<(u64, Report)> {
     let path = format!("/v1/past{query}");
     let response = cluster.client(node).get(&path).await;
     assert_eq!(response.status, 200);
-    let past: ClusterRecording = serde_json::from_slice(&response.body).expect("a past");
-    let ages: Vec<u64> = past.items.iter().map(|item| item.age).collect();
+    let recording: ClusterRecording = serde_json::from_slice(&response.body).expect("a recording");
+    let ages: Vec<u64> = recording.items.iter().map(|item| item.age).collect();
     assert!(ages.is_sorted_by(|a, b| a >= b), "oldest first: {ages:?}");
     let report = |item: SupervisorEvent| match item {
         SupervisorEvent::Node(report) => *report,
         other => panic!("{other:?}"),
     };
-    let items = past.items.into_iter();
+    let items = recording.items.into_iter();
     items.map(|entry| (entry.age, report(entry.item))).collect()
 }
 
 /// The `(node, term)` of every election won.
-fn elections(past: &[(u64, Report)]) -> Vec<(u64, u64)> {
+fn elections(history: &[(u64, Report)]) -> Vec<(u64, u64)> {
     let event = |(_, report): &(u64, Report)| match &report.kind {
         ReportKind::Event(event) if matches!(event.event.kind, Kind::BecameLeader { .. }) => {
             Some((report.node, event.event.term.0))
         }
         _ => None,
     };
-    past.iter().filter_map(event).collect()
+    history.iter().filter_map(event).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -45,9 +46,9 @@ async fn history_has_every_leader_without_subscribers() {
             .await;
     }
     let other = first % 3 + 1;
-    let reported = past(&cluster, other, "").await;
+    let reported = history(&cluster, other, "").await;
     assert_eq!(
-        elections(&reported).last().map(|elections| elections.0),
+        elections(&reported).last().map(|(node, _)| *node),
         Some(first)
     );
     let states = |node| {
@@ -70,9 +71,9 @@ async fn history_has_every_leader_without_subscribers() {
     };
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
-        let own = past(&cluster, other, "?own").await;
+        let local_history = history(&cluster, other, "?own").await;
         // Every response includes the current view, which does not count.
-        if own
+        if local_history
             .iter()
             .filter(|(_, report)| names_first_leader(report))
             .count()
@@ -92,17 +93,15 @@ async fn history_has_every_leader_without_subscribers() {
     cluster.stop(first).await;
     let second = cluster.leader().await;
     cluster.start(first);
-    let reported = past(&cluster, other, "").await;
+    let reported = history(&cluster, other, "").await;
     assert!(
-        elections(&reported)
-            .iter()
-            .any(|elections| elections.0 == second),
+        elections(&reported).iter().any(|(node, _)| *node == second),
         "{:?}",
         elections(&reported)
     );
-    let own = past(&cluster, first, "?own").await;
-    assert!(own.iter().all(|(_, report)| report.node == first));
-    assert_eq!(elections(&own), []);
+    let local_history = history(&cluster, first, "?own").await;
+    assert!(local_history.iter().all(|(_, report)| report.node == first));
+    assert_eq!(elections(&local_history), []);
     assert!(
         reported
             .iter()
@@ -115,7 +114,7 @@ async fn stopped_node_is_omitted() {
     let mut cluster = Cluster::started(3).await;
     cluster.leader().await;
     cluster.stop(2).await;
-    let reported = past(&cluster, 1, "").await;
+    let reported = history(&cluster, 1, "").await;
     let nodes = |node| reported.iter().any(|(_, report)| report.node == node);
     assert_eq!([nodes(1), nodes(2), nodes(3)], [true, false, true]);
 }
@@ -125,7 +124,7 @@ async fn a_window_has_the_messages_of_an_unwatched_election() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     assert_eq!(cluster.put(leader, "key", b"secret").await.status, 200);
-    let reports = past(&cluster, leader % 3 + 1, "?max_age_ms=600000").await;
+    let reports = history(&cluster, leader % 3 + 1, "?max_age_ms=600000").await;
     let was_received = |sender: &Report, sent: u64| {
         reports.iter().any(|(_, report)| {
             matches!(report.kind, ReportKind::Received { serial, from, boot }

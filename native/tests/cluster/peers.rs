@@ -39,9 +39,12 @@ async fn handshaken(cluster: &Cluster) -> Socket {
     socket
         .send(Ws::binary(hello().encode()))
         .await
-        .expect("sent");
+        .expect("the send should succeed");
     let response = timeout(Duration::from_secs(10), socket.next()).await;
-    let response = response.expect("in time").expect("open").expect("good");
+    let response = response
+        .expect("timed out")
+        .expect("the socket should be open")
+        .expect("the value should be valid");
     assert!(matches!(response, Ws::Binary(_)), "{response:?}");
     socket
 }
@@ -90,6 +93,7 @@ async fn invalid_handshake_is_rejected_with_a_reason() {
         ..hello()
     };
     let mut old = hello().encode();
+    // The first byte of a frame is the protocol version.
     old[0] = 200;
     for (input, expected) in [
         (Ws::binary(other_cluster.encode()), "wrong cluster"),
@@ -130,7 +134,9 @@ async fn invalid_frame_after_handshake_closes_connection() {
     };
     let valid_frame = |from, group| frame::encode(group, 1, 7, &message(from)).expect("small");
     let mut corrupt = valid_frame(2, 0);
-    *corrupt.last_mut().expect("not empty") ^= 1;
+    *corrupt
+        .last_mut()
+        .expect("there should be at least one item") ^= 1;
     for (input, expected) in [
         (Ws::binary(corrupt), "damaged"),
         (Ws::binary(valid_frame(3, 0)), "from node 3"),

@@ -30,7 +30,7 @@ async fn lone_restarted_node_serves_stale_reads() {
     );
 
     cluster.stop(1).await;
-    std::fs::remove_file(cluster.data(1).join("applied")).expect("it was there");
+    std::fs::remove_file(cluster.data(1).join("applied")).expect("the path should exist");
     cluster.start(1);
     for path in ["cfg/3?read=stale", "cfg/9?read=stale"] {
         let response = cluster.get(1, path).await;

@@ -66,6 +66,7 @@ async fn three_nodes() -> (Cluster, [u64; 3]) {
 async fn every_route_requires_permission_at_every_node() {
     let (cluster, [leader, follower, _]) = three_nodes().await;
     enable_auth(&cluster, follower).await;
+    // Only these API routes work without credentials.
     let open = ["/v1/cluster", "/v1/openapi.json", "/v1/peer", "/v1/tokens"];
     for path in raftwerk_api::paths() {
         let status = send_as(&cluster, follower, "", &format!("GET {path}"))
@@ -94,6 +95,7 @@ async fn every_route_requires_permission_at_every_node() {
     )
     .await;
     send_ok(&cluster, leader, ROOT, "PUT /v1/kv/b?lease=7").await;
+    // Ada's role allows the first three requests, and none of the rest.
     for node in [leader, follower] {
         for request in [
             "PUT /v1/kv/a/1?prev",
@@ -215,13 +217,15 @@ async fn lagging_node_rejects_anonymous_requests() {
     let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
         let mut options = cluster.options(id);
-        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
+        options.election_ms_min = Some(ms);
+        options.election_ms_max = Some(2 * ms);
         cluster.start_with(options);
     }
     let leader = cluster.leader().await;
-    let behind = 3;
-    send_ok(&cluster, behind, "", "PUT /v1/kv/b").await;
-    let cut = json!({"fault": "cut", "from": leader, "to": behind});
+    let lagging = 3;
+    send_ok(&cluster, lagging, "", "PUT /v1/kv/b").await;
+    // Enable authentication while node 3 cannot hear of it.
+    let cut = json!({"fault": "cut", "from": leader, "to": lagging});
     cluster.chaos(leader, &cut.to_string()).await;
     enable_auth(&cluster, leader).await;
     let late = [
@@ -232,7 +236,7 @@ async fn lagging_node_rejects_anonymous_requests() {
     ];
     let completed = Cell::new(0);
     let responses = futures_util::future::join_all(late.map(async |request| {
-        let response = send_as(&cluster, behind, "", request).await;
+        let response = send_as(&cluster, lagging, "", request).await;
         completed.set(completed.get() + 1);
         response
     }));
@@ -240,7 +244,7 @@ async fn lagging_node_rejects_anonymous_requests() {
     // waiting in its Raft core.
     let heal = async {
         let all = late.len() as u64;
-        while completed.get() + cluster.metric(behind, "open_requests").await < all {}
+        while completed.get() + cluster.metric(lagging, "open_requests").await < all {}
         send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
     };
     let (responses, _) = tokio::join!(responses, heal);
@@ -271,7 +275,8 @@ async fn node_without_quorum_still_authenticates() {
 
     // Without this file, the node cannot tell which of its entries are committed.
     cluster.stop(leader).await;
-    std::fs::remove_file(cluster.options(leader).data.join("applied")).expect("it is there");
+    std::fs::remove_file(cluster.options(leader).data.join("applied"))
+        .expect("the file should exist");
     cluster.start(leader);
     assert_eq!(
         send_as(&cluster, leader, "", "GET /v1/past?own")
@@ -298,13 +303,14 @@ async fn authorization_needs_no_extra_read() {
         cluster.metric(leader, "reads_total").await + cluster.metric(follower, "reads_total").await
     };
     for node in [leader, follower] {
-        for (request, own_reads) in KEY_REQUESTS.into_iter().zip([0, 1, 0, 1]) {
+        // A get needs one linearizable read of its own, and a put needs none.
+        for (request, expected_reads) in KEY_REQUESTS.into_iter().zip([0, 1, 0, 1]) {
             let before = reads().await;
             for _ in 0..REQUESTS {
                 send_ok(&cluster, node, ADA, request).await;
             }
             // The first login and background tasks also read.
-            let extra = reads().await - before - own_reads * REQUESTS;
+            let extra = reads().await - before - expected_reads * REQUESTS;
             assert!(extra <= 5, "{request}: {extra} extra reads");
         }
     }
@@ -312,7 +318,7 @@ async fn authorization_needs_no_extra_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lagging_follower_honors_current_permissions() {
-    let (cluster, leader, behind) = with_cached_login().await;
+    let (cluster, leader, lagging) = with_cached_login().await;
     send_ok(
         &cluster,
         leader,
@@ -337,20 +343,20 @@ async fn a_lagging_follower_honors_current_permissions() {
         (same_password, &plain[..], 200),
         ("PUT /v1/kv/b?lease=7", &with_lease[..], 403),
     ] {
-        let cut = json!({"fault": "cut", "from": leader, "to": behind});
+        let cut = json!({"fault": "cut", "from": leader, "to": lagging});
         send_ok(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
         send_ok(&cluster, leader, ROOT, change).await;
         let completed = Cell::new(0);
         let statuses =
             futures_util::future::join_all(requests.iter().copied().map(async |request| {
-                let response = send_as(&cluster, behind, ADA, request).await;
+                let response = send_as(&cluster, lagging, ADA, request).await;
                 completed.set(completed.get() + 1);
                 response.status.as_u16()
             }));
         // Heal only after every request has been checked against the old settings.
         let heal = async {
             let all = requests.len() as u64;
-            while completed.get() + cluster.metric(behind, "open_requests").await < all {}
+            while completed.get() + cluster.metric(lagging, "open_requests").await < all {}
             send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
         };
         assert_eq!(
@@ -367,19 +373,20 @@ async fn with_cached_login() -> (Cluster, u64, u64) {
     let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
         let mut options = cluster.options(id);
-        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
+        options.election_ms_min = Some(ms);
+        options.election_ms_max = Some(2 * ms);
         cluster.start_with(options);
     }
     let leader = cluster.leader().await;
-    let behind = 3;
+    let lagging = 3;
     enable_auth(&cluster, leader).await;
-    send_ok(&cluster, behind, ADA, KEY_REQUESTS[0]).await;
-    (cluster, leader, behind)
+    send_ok(&cluster, lagging, ADA, KEY_REQUESTS[0]).await;
+    (cluster, leader, lagging)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn range_stream_survives_stale_login_cache() {
-    let (cluster, leader, behind) = with_cached_login().await;
+    let (cluster, leader, lagging) = with_cached_login().await;
     // More than one page of the stream.
     let batches = 101;
     let batch_size = 100_usize;
@@ -399,13 +406,13 @@ async fn range_stream_survives_stale_login_cache() {
         };
         response::<pb::TxnResponse>(&mut root.grpc("etcdserverpb.KV/Txn", txn).await).await;
     }
-    let cut = json!({"fault": "cut", "from": leader, "to": behind});
+    let cut = json!({"fault": "cut", "from": leader, "to": lagging});
     send_ok(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
     let same_password = r#"POST /v1/access {"do":"set_password","user":"ada","password":"pw"}"#;
     send_ok(&cluster, leader, ROOT, same_password).await;
 
     let ada = cluster
-        .client(behind)
+        .client(lagging)
         .with_headers(&[("authorization", ADA)]);
     let all = pb::RangeRequest {
         key: "a/x".into(),
@@ -413,7 +420,7 @@ async fn range_stream_survives_stale_login_cache() {
         ..Default::default()
     };
     let mut stream = ada.grpc("etcdserverpb.KV/RangeStream", all).await;
-    let opened = async { while cluster.metric(behind, "open_requests").await == 0 {} };
+    let opened = async { while cluster.metric(lagging, "open_requests").await == 0 {} };
     timeout(TIMEOUT, opened).await.unwrap();
     send_ok(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
     let mut keys = 0;

@@ -41,6 +41,7 @@ fn records_are_compatible_with_coredns() {
     put("post", r#"{"host":"mx.elsewhere.test","mail":true}"#);
     sh(r#"raftwerk put /skydns/arpa/in-addr/192/0/2/1 '{"host":"web.shop.test"}'"#);
     put("stale", r#"{"host":"none.shop.test"}"#);
+    // Queries and their exact records.
     for (question, response) in [
         ("post.shop.test MX", "10 mx.elsewhere.test."),
         ("_etcd-client._tcp.raftwerk.internal A", ""),
@@ -65,6 +66,7 @@ fn records_are_compatible_with_coredns() {
     ] {
         assert_eq!(dig(question), response, "{question}");
     }
+    // Queries and a part of dig's full output: TTLs, flags and response codes.
     for (question, expected) in [
         ("webmail.shop.test", "\t7\tIN"),
         ("web.shop.test SRV", "\t300\tIN\tA\t192.0.2.1"),

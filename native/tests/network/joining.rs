@@ -23,6 +23,7 @@ fn seven_nodes_bootstrap_and_survive_address_changes() {
     );
     assert_eq!(status(1).unwrap().initial_members, [1, 2, 3]);
     sh("raftwerk put city Basel");
+    // Every data directory moves to the next machine, so all addresses change.
     (1..=7).for_each(|n| net.kill(n));
     net.set_dns_hosts(2..=8);
     (1..=7).for_each(|n| net.start(n + 1, n, NODE_FLAGS));
@@ -41,6 +42,7 @@ fn bootstrap_survives_crashes_at_every_stage() {
     sh("raftwerk health");
     assert!(status(1).is_none());
     net.start(5, 5, NODE_FLAGS);
+    // Once the log shows a stage that many times, kill all nodes and move each to the next machine.
     for (stage, times, shift) in [
         ("has proposed", 1, 1),
         ("assigned a node ID", 1, 2),

@@ -130,6 +130,7 @@ async fn exit_status_reflects_the_outcome() {
     let unreachable = run(&down, &["get", "a", "--timeout", "1"]);
     assert_eq!(code(&unreachable), 2, "{unreachable:?}");
 
+    // If the output cannot be written, a write has still succeeded, but a read has failed.
     let full = |args: &[&str]| {
         let full = File::options().write(true).open("/dev/full").unwrap();
         let mut command = command(&cluster, &[1], args);
@@ -140,10 +141,10 @@ async fn exit_status_reflects_the_outcome() {
             .unwrap()
     };
     let written = full(&["put", "a", "2"]);
-    let args = String::from_utf8_lossy(&written.stderr);
+    let stderr = String::from_utf8_lossy(&written.stderr);
     assert!(
-        code(&written) == 0 && args.contains("the command succeeded"),
-        "{args}"
+        code(&written) == 0 && stderr.contains("the command succeeded"),
+        "{stderr}"
     );
     assert_eq!(stdout_of(&cluster, &["get", "a"]), "2");
     assert_eq!(code(&full(&["get", "a"])), 2);
@@ -182,7 +183,8 @@ fn responses_from_other_servers_are_not_trusted() {
         &["member", "promote", "4"],
         &["transfer"],
     ];
-    for (status_line, change) in [("404 Not Found", 1), ("502 Bad Gateway", 2), ("200 OK", 2)] {
+    for (status_line, write_status) in [("404 Not Found", 1), ("502 Bad Gateway", 2), ("200 OK", 2)]
+    {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoint = listener.local_addr().unwrap().to_string();
         let server = std::thread::spawn(move || {
@@ -197,7 +199,7 @@ fn responses_from_other_servers_are_not_trusted() {
             }
         });
         let reads = [(&["get", "a"][..], 2), (&["list"], 1)];
-        let changes = changes.iter().map(|args| (*args, change));
+        let changes = changes.iter().map(|args| (*args, write_status));
         for (args, expected) in reads.into_iter().chain(changes) {
             let mut command = Command::new(PROGRAM);
             let output = command.args(args).args(["--endpoint", &endpoint]).output();
@@ -211,10 +213,10 @@ fn responses_from_other_servers_are_not_trusted() {
 #[test]
 fn usage_does_not_require_an_endpoint() {
     let output = run(&Cluster::new(1, &[]), &["member", "add", "--odd"]);
-    let words = String::from_utf8(output.stderr).unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
     assert!(
-        words.contains("Usage") && !words.contains("--endpoint"),
-        "{words}"
+        stderr.contains("Usage") && !stderr.contains("--endpoint"),
+        "{stderr}"
     );
 }
 
@@ -338,7 +340,7 @@ async fn status_ignores_a_removed_node() {
             .await
             .is_some_and(|status| status.removed)
     };
-    wait_for("node 3 knows that it is out", knows).await;
+    wait_for("node 3 knows that it was removed", knows).await;
     let leader = cluster.leader_of(&[1, 2]).await;
     let output = command(&cluster, &[3, 1, 2], &["status"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();

@@ -35,12 +35,12 @@ type Contract = BTreeMap<String, Observation>;
 /// Lists the path and type of every field in a JSON document, such as `.items[].key: text`, plus
 /// the error kind. Omits IDs used as field names, and fields that appear only during a problem.
 fn fields(text: &[u8]) -> BTreeSet<String> {
-    fn walk(value: &Value, path: &str, all: &mut BTreeSet<String>) {
+    fn walk(value: &Value, path: &str, names: &mut BTreeSet<String>) {
         let json_type = match value {
             Value::Object(fields) => {
                 let is_stable = |name: &str| name != "trouble" && name.parse::<u64>().is_err();
                 for (name, value) in fields.iter().filter(|(name, _)| is_stable(name)) {
-                    walk(value, &format!("{path}.{name}"), all);
+                    walk(value, &format!("{path}.{name}"), names);
                 }
                 ": object"
             }
@@ -48,7 +48,7 @@ fn fields(text: &[u8]) -> BTreeSet<String> {
             Value::Array(_) if path.ends_with(".behind") => ": list",
             Value::Array(items) => {
                 let path = format!("{path}[]");
-                items.iter().for_each(|item| walk(item, &path, all));
+                items.iter().for_each(|item| walk(item, &path, names));
                 ": list"
             }
             Value::String(_) => ": text",
@@ -58,16 +58,16 @@ fn fields(text: &[u8]) -> BTreeSet<String> {
             Value::Null => "",
         };
         if !path.is_empty() {
-            all.insert(format!("{path}{json_type}"));
+            names.insert(format!("{path}{json_type}"));
         }
     }
-    let mut all = BTreeSet::new();
+    let mut names = BTreeSet::new();
     if let Ok(value) = serde_json::from_slice::<Value>(text) {
-        walk(&value, "", &mut all);
+        walk(&value, "", &mut names);
         let kind = value.get("kind").and_then(Value::as_str);
-        all.extend(kind.map(|kind| format!("kind {kind}")));
+        names.extend(kind.map(|kind| format!("kind {kind}")));
     }
-    all
+    names
 }
 
 fn observe_response(response: &Response) -> Observation {
@@ -115,7 +115,7 @@ pub async fn send_with_retry(
 }
 
 /// Runs the part of the script that a release supports against a three-node cluster.
-async fn contract(release: &str, program: Option<String>) -> Contract {
+async fn observe_contract(release: &str, program: Option<String>) -> Contract {
     let flags = [
         "--enable-chaos",
         "--lease-reads",
@@ -132,45 +132,46 @@ async fn contract(release: &str, program: Option<String>) -> Contract {
         cluster.restart(id);
     }
     cluster.leader().await;
-    let mut all = Contract::new();
+    let mut contract = Contract::new();
     for (method, path, body) in REQUESTS {
         let response = send_with_retry(&cluster.url(1), method, path, &[], body).await;
         let name = format!("{method} {path} {body}").trim_end().to_string();
-        all.insert(name, observe_response(&response));
+        contract.insert(name, observe_response(&response));
     }
-    all.insert("metrics".to_string(), metrics(&cluster).await);
-    session(&cluster.url(1), &mut all).await;
-    play(cluster.program(1), &mut all).await;
+    contract.insert("metrics".to_string(), metrics(&cluster).await);
+    session(&cluster.url(1), &mut contract).await;
+    play(cluster.program(1), &mut contract).await;
     for line in COMMANDS {
         let url = cluster.url(1);
         let endpoint = ["--endpoint", url.as_str()];
         let needs_endpoint = !matches!(line, "put" | "odd");
         let endpoint = endpoint.into_iter().filter(|_| needs_endpoint);
         let observed = run(&cluster, line.split(' ').chain(endpoint));
-        all.insert(format!("$ {line}"), observed.0);
+        contract.insert(format!("$ {line}"), observed.0);
     }
     let data_dir = cluster.data(1).display().to_string();
     let observed = run(
         &cluster,
         ["inspect", &data_dir, "--entries", "..9999", "--json"],
     );
-    all.insert("$ inspect".to_string(), observed.0);
-    record_flags(&cluster, "", &mut all);
-    let age = |name| RELEASES.iter().position(|other| *other == name).unwrap();
-    if age(release) > 0 {
+    contract.insert("$ inspect".to_string(), observed.0);
+    record_flags(&cluster, "", &mut contract);
+    let release_index = |name| RELEASES.iter().position(|other| *other == name).unwrap();
+    if release_index(release) > 0 {
         for (_, script) in ADDITIONS
             .iter()
-            .filter(|(since, _)| age(since) <= age(release))
+            .filter(|(since, _)| release_index(since) <= release_index(release))
         {
-            run_script(&cluster, script, &mut all).await;
+            run_script(&cluster, script, &mut contract).await;
         }
-        all.insert("routes".to_string(), routes(&cluster).await);
-        run_script(&cluster, AUTHENTICATION, &mut all).await;
+        contract.insert("routes".to_string(), routes(&cluster).await);
+        run_script(&cluster, AUTHENTICATION, &mut contract).await;
     }
-    all
+    contract
 }
 
-async fn run_script(cluster: &Cluster, script: &str, all: &mut Contract) {
+/// Runs a script whose lines are `$ COMMAND` or `METHOD PATH [BODY]`, and records each result.
+async fn run_script(cluster: &Cluster, script: &str, contract: &mut Contract) {
     let url = cluster.url(1);
     for line in script.trim().lines().map(str::trim) {
         let (method, rest) = line.split_once(' ').unwrap();
@@ -181,7 +182,7 @@ async fn run_script(cluster: &Cluster, script: &str, all: &mut Contract) {
             observe_response(&send_with_retry(&url, method, path, &[], body).await)
         };
         assert!(
-            all.insert(line.to_string(), observed).is_none(),
+            contract.insert(line.to_string(), observed).is_none(),
             "{line} is repeated"
         );
     }
@@ -215,7 +216,7 @@ async fn routes(cluster: &Cluster) -> Observation {
 }
 
 /// Records the flags of a command and of all its subcommands.
-fn record_flags(cluster: &Cluster, command: &str, all: &mut Contract) {
+fn record_flags(cluster: &Cluster, command: &str, contract: &mut Contract) {
     let (mut observed, help) = run(cluster, command.split_whitespace().chain(["--help"]));
     // Descriptions are indented further, and may also begin with a flag.
     let flags = help
@@ -226,42 +227,42 @@ fn record_flags(cluster: &Cluster, command: &str, all: &mut Contract) {
             .find(|token| token.starts_with("--"))
     });
     observed.names = names.map(ToString::to_string).collect();
-    all.insert(format!("flags of{command}"), observed);
+    contract.insert(format!("flags of{command}"), observed);
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     for line in listed.map_while(|line| line.strip_prefix("  ")) {
         let name = line.split(' ').next().unwrap();
         if name.starts_with(char::is_lowercase) && name != "help" {
-            record_flags(cluster, &format!("{command} {name}"), all);
+            record_flags(cluster, &format!("{command} {name}"), contract);
         }
     }
 }
 
 /// Records opening a session, writing in it and closing it.
-async fn session(url: &str, all: &mut Contract) {
+async fn session(url: &str, contract: &mut Contract) {
     let opened = send_with_retry(url, "POST", "/v1/sessions", &[], "").await;
     let SessionOpened { session } = serde_json::from_slice(&opened.body).unwrap();
-    all.insert("POST /v1/sessions".to_string(), observe_response(&opened));
+    contract.insert("POST /v1/sessions".to_string(), observe_response(&opened));
     for (name, sequence) in [("first", 2), ("again", 2), ("too late", 1)] {
         let headers = [
             (HEADER_SESSION, session.to_string()),
             (HEADER_SEQUENCE, sequence.to_string()),
         ];
         let response = send_with_retry(url, "PUT", "/v1/kv/s", &headers, "1").await;
-        all.insert(
+        contract.insert(
             format!("PUT in a session, {name}"),
             observe_response(&response),
         );
     }
     let path = format!("/v1/sessions/{session}");
     let closed = send_with_retry(url, "DELETE", &path, &[], "").await;
-    all.insert(
+    contract.insert(
         "DELETE /v1/sessions/ID".to_string(),
         observe_response(&closed),
     );
 }
 
 /// Records the routes of `raftwerk play`.
-async fn play(program: &str, all: &mut Contract) {
+async fn play(program: &str, contract: &mut Contract) {
     let data = tempfile::tempdir().unwrap();
     let mut command = Command::new(program);
     command.args(["play", "--no-open", "--port", "0", "--nodes", "1"]);
@@ -273,7 +274,7 @@ async fn play(program: &str, all: &mut Contract) {
     for (method, path, body) in TO_PLAY {
         let response = send_with_retry(url, method, path, &[], body).await;
         let name = format!("play: {method} {path} {body}");
-        all.insert(name.trim_end().to_string(), observe_response(&response));
+        contract.insert(name.trim_end().to_string(), observe_response(&response));
     }
 }
 
@@ -342,7 +343,7 @@ fn is_present(name: &str, now: &BTreeSet<String>) -> bool {
 #[tokio::test]
 async fn released_interface_is_still_supported() {
     let has_ui = dist().join("index.html").exists();
-    let now = contract(RELEASES[RELEASES.len() - 1], None).await;
+    let now = observe_contract(RELEASES[RELEASES.len() - 1], None).await;
     let mut missing = Vec::new();
     for release in RELEASES {
         let recorded = std::fs::read(fixture_dir(release).join("contract.json")).unwrap();
@@ -387,10 +388,10 @@ fn missing_ui_is_tolerated_only_if_unbuilt() {
 #[ignore = "records the fixtures of a release"]
 async fn record_fixtures() {
     let (release, binary) = recording();
-    let mut stable = contract(&release, Some(binary.clone())).await;
+    let mut stable = observe_contract(&release, Some(binary.clone())).await;
     // Some fields depend on timing, such as which node leads. Keep those that every run shows.
     for _ in 0..5 {
-        let again = contract(&release, Some(binary.clone())).await;
+        let again = observe_contract(&release, Some(binary.clone())).await;
         for (what, observed) in &mut stable {
             assert_eq!(observed.status, again[what].status, "{what}");
             observed

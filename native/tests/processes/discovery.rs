@@ -62,7 +62,8 @@ async fn cluster_reforms_after_all_addresses_change() {
         cluster.change_port(id);
     }
     let all: Vec<String> = cluster.ids().iter().map(|id| cluster.url(*id)).collect();
-    (cluster.initial_members, cluster.join_urls) = (0, all.join(","));
+    cluster.initial_members = 0;
+    cluster.join_urls = all.join(",");
     for id in [2, 3] {
         cluster.restart(id);
     }

@@ -126,11 +126,12 @@ async fn http_watch_survives_half_close() {
 async fn calls_of_disconnected_clients_have_no_effect() {
     let (cluster, nodes) = cluster_with_held_lock(3).await;
     let [leader, frozen] = [0, 1].map(|index| Contender(cluster.client(nodes[index])));
-    let leader_key = leader.post(CAMPAIGN.1, request(1, "first")).await["leader"].clone();
+    let leader_key = leader.post(CAMPAIGN.gateway, request(1, "first")).await["leader"].clone();
+    // Queue calls at a frozen node and hang up. When it resumes, it must not execute them.
     cluster.signal(nodes[1], Signal::STOP);
     let mut late = Vec::new();
     for (path, body) in [
-        (CAMPAIGN.1, request(1, "old")),
+        (CAMPAIGN.gateway, request(1, "old")),
         (
             "election/proclaim",
             json!({"leader": leader_key, "value": "b2xk"}),
@@ -144,7 +145,7 @@ async fn calls_of_disconnected_clients_have_no_effect() {
         socket.shutdown().await.unwrap();
         late.push(Call::Http(socket));
     }
-    leader.post(CAMPAIGN.1, request(1, "new")).await;
+    leader.post(CAMPAIGN.gateway, request(1, "new")).await;
     cluster.signal(nodes[1], Signal::CONT);
     for call in late {
         assert_eq!(call.code().await, CANCELED);

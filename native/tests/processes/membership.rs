@@ -154,6 +154,7 @@ async fn a_lagging_seed_does_not_fail_a_join_at_a_freed_url() {
     let leader = cluster.leader().await;
     let lagging = leader % 4 + 1;
     let removed = (leader + 1) % 4 + 1;
+    // The seed that the new node contacts misses the removal that frees the URL.
     let others = Vec::from_iter((1..=4).filter(|id| *id != lagging));
     for &id in &others {
         let cut = format!(r#"{{"fault":"cut","from":{id},"to":{lagging}}}"#);
@@ -196,6 +197,8 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
             client.post(MEMBERS, promotion).await;
         }
     };
+    // Add members until a promotion blocks them. The next addition then commits only its URL
+    // reservation.
     let blocked_addition = async {
         let mut id = 10;
         while client.post(MEMBERS, &addition(id, id)).await.status == 200 {
@@ -212,6 +215,7 @@ async fn abandoned_addition_reserves_its_url_until_expiry() {
         () = promotions => {}
         () = blocked_addition => {}
     }
+    // The crash abandons that addition. Its reservation blocks the URL until it expires.
     cluster.kill(1);
     cluster.restart(1);
     cluster.leader().await;

@@ -39,7 +39,12 @@ async fn start_with(count: usize, files: String) -> Cluster {
 }
 
 /// Opens `count` connections that send `request` and then stay idle.
-async fn hold(cluster: &Cluster, id: u64, count: usize, request: &str) -> Vec<TcpStream> {
+async fn open_idle_connections(
+    cluster: &Cluster,
+    id: u64,
+    count: usize,
+    request: &str,
+) -> Vec<TcpStream> {
     let url = cluster.url(id);
     let mut held = Vec::new();
     for _ in 0..count {
@@ -61,8 +66,8 @@ async fn idle_connections_do_not_block_clients() {
     // Leak far more connections than there are permits, some of them after a request.
     let mut held = Vec::new();
     for id in cluster.ids() {
-        held.push(hold(&cluster, id, 100, "").await);
-        held.push(hold(&cluster, id, 60, PROBE).await);
+        held.push(open_idle_connections(&cluster, id, 100, "").await);
+        held.push(open_idle_connections(&cluster, id, 60, PROBE).await);
     }
     for id in cluster.ids() {
         for path in ["/healthz", "/metrics", "/v1/cluster"] {
@@ -82,7 +87,7 @@ async fn idle_connections_do_not_block_clients() {
 async fn overload_rejects_clients_but_not_probes() {
     let cluster = start(1, FILES).await;
     // Far more uploads than there are permits, including the reserved ones.
-    let held = hold(&cluster, 1, FILES, UPLOAD).await;
+    let held = open_idle_connections(&cluster, 1, FILES, UPLOAD).await;
     let rejected = cluster.client(1).get("/v1/kv/key").await;
     assert_eq!(
         (rejected.status.as_u16(), &*problem(&rejected).kind),
@@ -133,7 +138,7 @@ async fn low_file_limit_fails_startup() {
 async fn soft_file_limit_is_raised() {
     let cluster = start_with(1, "-Sn 128".to_string()).await;
     // Twice as many connections as the soft limit would permit.
-    let _held = hold(&cluster, 1, 128, UPLOAD).await;
+    let _held = open_idle_connections(&cluster, 1, 128, UPLOAD).await;
     assert_eq!(get(&cluster, 1, "/v1/kv/key").await, 404);
 }
 
@@ -227,7 +232,7 @@ async fn stalled_uploads_do_not_block_writes() {
     let cluster = start(1, 1_024).await;
     let stalled_upload =
         "PUT /v1/kv/slow HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000000\r\n\r\n";
-    let _held = hold(&cluster, 1, 200, stalled_upload).await;
+    let _held = open_idle_connections(&cluster, 1, 200, stalled_upload).await;
     let value = "x".repeat(1_000_000);
     let written = cluster.client(1).put("/v1/kv/key", &value).await;
     assert_eq!(written.status, 200);

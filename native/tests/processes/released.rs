@@ -81,7 +81,8 @@ async fn first_release_data_is_readable_and_writable() {
     let expected = std::fs::read(released.join("expected.json")).unwrap();
     let expected: Expected = serde_json::from_slice(&expected).unwrap();
     let mut cluster = Cluster::new(2, &["--disk-reserve", "0"]);
-    (cluster.initial_members, cluster.join_urls) = (1, cluster.url(1));
+    cluster.initial_members = 1;
+    cluster.join_urls = cluster.url(1);
     cluster.cluster = "5eed".to_string();
     for id in cluster.ids() {
         copy(&released.join(format!("n{id}")), &cluster.data(id));

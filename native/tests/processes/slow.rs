@@ -111,6 +111,7 @@ async fn a_follower_behind_a_slow_link_catches_up() {
     }
     cluster.restart(3);
     let deadline = Instant::now() + TIMEOUT;
+    // Keep writing until the follower has stayed close behind for 20 writes in a row.
     let mut caught_up_rounds = 0;
     let mut behind = 0;
     while caught_up_rounds < 20 {

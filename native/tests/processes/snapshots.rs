@@ -89,6 +89,8 @@ async fn lagging_and_new_nodes_catch_up_by_snapshot() {
         let log = bytes_in(&cluster.data(leader).join("log"));
         assert!(log <= 8 << 20, "round {round}: a log of {log} bytes");
     }
+    // Kill the follower after varying delays, to interrupt its snapshot transfer at different
+    // points.
     for round in 0..8u64 {
         cluster.restart(lagging);
         tokio::time::sleep(Duration::from_millis(40 + 37 * round)).await;

@@ -96,6 +96,7 @@ async fn promotion_of_unreachable_learner_is_rejected_or_cancelled() {
     let promote = r#"{"do":"promote","id":8}"#;
     let reported = expect_rejection(&cluster, 2, promote).await;
     assert_eq!(reported.kind, "silent_member", "{reported:?}");
+    // A forced promotion waits for the learner, and blocks other changes meanwhile.
     let force_change = async || {
         let path = "/v1/cluster/members";
         let body = r#"{"do":"promote","id":8,"force":true}"#;
@@ -123,6 +124,7 @@ async fn promotion_of_unreachable_learner_is_rejected_or_cancelled() {
     let (forced, ()) = tokio::join!(force_change(), others);
     assert!(!forced.status.is_success(), "{forced:?}");
 
+    // Demoting the learner cancels its pending promotion.
     let cancel = async {
         loop {
             let changed = change(&cluster, 2, r#"{"do":"demote","id":8}"#).await;

@@ -28,6 +28,14 @@ const FLAGS: [&str; 12] = [
     "0",
 ];
 
+/// The binary that a node runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Version {
+    Released,
+    /// This build.
+    New,
+}
+
 struct Upgrade {
     cluster: Cluster,
     writers: Writers,
@@ -54,11 +62,11 @@ impl Upgrade {
         }
     }
 
-    /// Gracefully restarts a node with this build (`new`) or the released binary, and waits until
+    /// Gracefully restarts a node with this build or the released binary, and waits until
     /// it has caught up.
-    async fn restart_as(&mut self, id: u64, new: bool) {
+    async fn restart_as(&mut self, id: u64, version: Version) {
         self.stop(id).await;
-        self.start_as(id, new).await;
+        self.start_as(id, version).await;
     }
 
     async fn stop(&mut self, id: u64) {
@@ -67,8 +75,8 @@ impl Upgrade {
         assert_eq!(status, Some(0), "{last}");
     }
 
-    async fn start_as(&mut self, id: u64, new: bool) {
-        if new {
+    async fn start_as(&mut self, id: u64, version: Version) {
+        if version == Version::New {
             self.cluster.programs.remove(&id);
         } else {
             self.cluster.programs.insert(id, self.released.clone());
@@ -115,12 +123,13 @@ impl Upgrade {
     }
 
     /// Whether `observer` reports the upgrade path for node `id`.
-    async fn refuses(&self, observer: u64, id: u64) -> bool {
+    async fn reports_too_old(&self, observer: u64, id: u64) -> bool {
         let status = self.cluster.try_status(observer).await;
         let mut members = status.into_iter().flat_map(|status| status.members);
         let member = members.find(|member| member.id == id);
-        let trouble = member.and_then(|member| member.last_error);
-        trouble.is_some_and(|reason| reason.contains(&format!("node {id} is too old: upgrade all")))
+        let last_error = member.and_then(|member| member.last_error);
+        last_error
+            .is_some_and(|reason| reason.contains(&format!("node {id} is too old: upgrade all")))
     }
 
     async fn followers(&self) -> Vec<u64> {
@@ -138,17 +147,17 @@ async fn with_the_old_leader_to_the_end() {
     let mut upgrade = Upgrade::start().await;
     let leader = upgrade.cluster.leader_of(&upgrade.cluster.ids()).await;
     for id in upgrade.followers().await {
-        upgrade.restart_as(id, true).await;
+        upgrade.restart_as(id, Version::New).await;
         upgrade.transfer_to(leader).await;
     }
     let rolled_back = upgrade.followers().await[0];
-    upgrade.restart_as(rolled_back, false).await;
-    upgrade.restart_as(rolled_back, true).await;
+    upgrade.restart_as(rolled_back, Version::Released).await;
+    upgrade.restart_as(rolled_back, Version::New).await;
     // While the last old node is down, the others must write nothing that it cannot read.
     upgrade.stop(leader).await;
     upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
-    upgrade.start_as(leader, false).await;
-    upgrade.restart_as(leader, true).await;
+    upgrade.start_as(leader, Version::Released).await;
+    upgrade.restart_as(leader, Version::New).await;
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 
@@ -158,13 +167,13 @@ async fn with_the_old_leader_to_the_end() {
 async fn with_a_new_leader_from_the_start() {
     let mut upgrade = Upgrade::start().await;
     let first = upgrade.followers().await[0];
-    upgrade.restart_as(first, true).await;
+    upgrade.restart_as(first, Version::New).await;
     upgrade.transfer_to(first).await;
-    upgrade.restart_as(first, false).await;
-    upgrade.restart_as(first, true).await;
+    upgrade.restart_as(first, Version::Released).await;
+    upgrade.restart_as(first, Version::New).await;
     upgrade.transfer_to(first).await;
     for id in upgrade.followers().await {
-        upgrade.restart_as(id, true).await;
+        upgrade.restart_as(id, Version::New).await;
         upgrade.transfer_to(first).await;
     }
     upgrade.writers.finish(&upgrade.cluster).await;
@@ -179,7 +188,7 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
         cluster.expect_cli(&format!("{line} --endpoint @1"), "status: 0");
     };
     for id in [1, 2] {
-        upgrade.restart_as(id, true).await;
+        upgrade.restart_as(id, Version::New).await;
     }
     run(&upgrade.cluster, "range add zoo z..zz");
     for is_upgraded in [false, true] {
@@ -192,7 +201,7 @@ async fn with_migrations_no_replica_is_reported_as_diverged() {
             run(&upgrade.cluster, line);
         }
         if is_upgraded {
-            upgrade.restart_as(3, true).await;
+            upgrade.restart_as(3, Version::New).await;
         }
         upgrade.transfer_to(1).await;
         let cluster = &upgrade.cluster;
@@ -227,15 +236,18 @@ async fn older_releases_upgrade_through_the_previous_one() {
     upgrade.stop(1).await;
     upgrade.cluster.programs.remove(&1);
     upgrade.cluster.restart(1);
-    wait_for("node 2 is refused", async || upgrade.refuses(1, 2).await).await;
+    wait_for("node 2 is refused", async || {
+        upgrade.reports_too_old(1, 2).await
+    })
+    .await;
     upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
     assert_eq!(upgrade.cluster.status(1).await.leader, None);
 
     upgrade.released =
         std::env::var("RAFTWERK_PREVIOUS").expect("set by `cargo xtask test upgrade`");
-    for new in [false, true] {
+    for version in [Version::Released, Version::New] {
         for id in upgrade.cluster.ids() {
-            upgrade.restart_as(id, new).await;
+            upgrade.restart_as(id, version).await;
         }
     }
     upgrade.wait_for_level(LEVEL).await;
@@ -255,7 +267,7 @@ async fn older_releases_upgrade_with_a_full_restart() {
     upgrade.cluster.restart(1);
     upgrade.cluster.restart(2);
     upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
-    upgrade.start_as(3, true).await;
+    upgrade.start_as(3, Version::New).await;
     upgrade.wait_for_level(LEVEL).await;
     upgrade.writers.wait_for_writes(WRITES_PER_STEP).await;
 
@@ -270,13 +282,16 @@ async fn older_releases_upgrade_with_a_full_restart() {
     let (status, last) = upgrade.cluster.wait_for_exit(3).await;
     assert_ne!(status, Some(0));
     assert!(last.contains(&format!("layout {LEVEL}")), "{last}");
-    upgrade.start_as(3, true).await;
+    upgrade.start_as(3, Version::New).await;
 
     upgrade.cluster.programs.insert(4, released);
     assert_eq!(upgrade.cluster.join(1), 4);
-    wait_for("node 4 is refused", async || upgrade.refuses(1, 4).await).await;
+    wait_for("node 4 is refused", async || {
+        upgrade.reports_too_old(1, 4).await
+    })
+    .await;
     upgrade.cluster.kill(4);
-    upgrade.start_as(4, true).await;
+    upgrade.start_as(4, Version::New).await;
     upgrade.wait_for_level(LEVEL).await;
     upgrade.writers.finish(&upgrade.cluster).await;
 }

@@ -11,7 +11,7 @@ fn at(second: u64) -> Instant {
     *START + Duration::from_secs(second)
 }
 
-/// An operation on key 0 whose outcome is unknown.
+/// An operation on key 0 that is sent at second `sent` and has an unknown outcome.
 fn unknown(sent: u64, action: Action) -> Operation {
     Operation {
         key: 0,
@@ -21,16 +21,29 @@ fn unknown(sent: u64, action: Action) -> Operation {
     }
 }
 
-/// An operation that completes one second after it is sent.
-fn answered(sent: u64, action: Action, response: Reply) -> Operation {
+/// An operation that is sent at second `sent` and completes one second later.
+fn completed(sent: u64, action: Action, response: Reply) -> Operation {
     let mut op = unknown(sent, action);
     op.outcome = Outcome::Completed(at(sent + 1), response);
     op
 }
 
-fn observed(store: Option<u64>, key: u64, value: Option<u64>) -> Reply {
-    let key = Some(key);
-    Reply::Unchanged { store, key, value }
+/// A response that changed nothing and shows the key at `key_revision`. 0 means that it is missing.
+fn saw(key_revision: u64, value: Option<u64>) -> Reply {
+    Reply::Unchanged {
+        store: None,
+        key: Some(key_revision),
+        value,
+    }
+}
+
+/// Like [`saw`], from an API that also reports the store's revision.
+fn saw_at(store_revision: u64, key_revision: u64, value: Option<u64>) -> Reply {
+    Reply::Unchanged {
+        store: Some(store_revision),
+        key: Some(key_revision),
+        value,
+    }
 }
 
 fn put_if(revision: u64, value: u64) -> Action {
@@ -38,7 +51,14 @@ fn put_if(revision: u64, value: u64) -> Action {
 }
 
 /// A valid history of revisions 2 to 5: two acknowledged writes, then a write and a delete with
-/// unknown outcomes. The watch delivers them late.
+/// unknown outcomes. The watch delivers them late, at second 100.
+///
+/// | sent at second | revision | value   |
+/// |----------------|----------|---------|
+/// | 10             | 2        | 7       |
+/// | 20             | 3        | 8       |
+/// | 30             | 4        | 9       |
+/// | 50             | 5        | deleted |
 fn valid_history() -> (Vec<Event>, Vec<Operation>) {
     let event = |(revision, value)| {
         let key = 0;
@@ -52,14 +72,15 @@ fn valid_history() -> (Vec<Event>, Vec<Operation>) {
     };
     let events = (2..).zip([Some(7), Some(8), Some(9), None]).map(event);
     let operations = vec![
-        answered(10, Put(7), Changed(2)),
-        answered(20, put_if(2, 8), Changed(3)),
+        completed(10, Put(7), Changed(2)),
+        completed(20, put_if(2, 8), Changed(3)),
         unknown(30, Put(9)),
         unknown(50, Delete),
     ];
     (events.collect(), operations)
 }
 
+/// Checks [`valid_history`] together with additional operations.
 fn check_with(more: &[Operation]) -> Result<(), String> {
     let (events, operations) = valid_history();
     check(&events, &[&operations, more].concat())
@@ -74,14 +95,18 @@ fn assert_violation(verdict: Result<(), String>, expected: &str) {
 #[test]
 fn an_unknown_write_may_happen_late_or_never() {
     let more = [
-        answered(5, Delete, observed(Some(1), 0, None)),
-        answered(20, Get, observed(None, 2, Some(7))),
-        answered(20, Get, observed(Some(3), 3, Some(8))),
+        // The key does not exist yet.
+        completed(5, Delete, saw_at(1, 0, None)),
+        // Reads that overlap the write of revision 3 may see the old or the new value.
+        completed(20, Get, saw(2, Some(7))),
+        completed(20, Get, saw_at(3, 3, Some(8))),
+        // This write never took effect.
         unknown(25, Put(1)),
-        answered(40, put_if(2, 2), observed(None, 3, None)),
-        answered(60, Get, observed(None, 4, Some(9))),
+        // The write sent at second 30 has not taken effect yet, but it has by second 60.
+        completed(40, put_if(2, 2), saw(3, None)),
+        completed(60, Get, saw(4, Some(9))),
         unknown(200, Delete),
-        answered(200, Get, observed(None, 0, None)),
+        completed(200, Get, saw(0, None)),
     ];
     assert_eq!(check_with(&more), Ok(()));
 }
@@ -89,54 +114,64 @@ fn an_unknown_write_may_happen_late_or_never() {
 #[test]
 fn detects_stale_or_fabricated_responses() {
     for invalid in [
-        answered(25, Get, observed(None, 2, Some(7))),
-        answered(25, Get, observed(Some(2), 3, Some(8))),
-        answered(25, Get, observed(None, 3, Some(7))),
-        answered(25, Get, observed(Some(6), 0, None)),
-        answered(25, put_if(3, 1), observed(None, 3, None)),
-        answered(25, Delete, observed(Some(3), 3, None)),
+        // At second 25, the key has the value 8 at revision 3. This read is stale.
+        completed(25, Get, saw(2, Some(7))),
+        // The key's revision is ahead of the store's.
+        completed(25, Get, saw_at(2, 3, Some(8))),
+        // The value does not belong to that revision.
+        completed(25, Get, saw(3, Some(7))),
+        // The store never reached revision 6.
+        completed(25, Get, saw_at(6, 0, None)),
+        // These two writes should have taken effect, but report no change.
+        completed(25, put_if(3, 1), saw(3, None)),
+        completed(25, Delete, saw_at(3, 3, None)),
         // Only the watch has observed the delete.
-        answered(200, Get, observed(None, 4, Some(9))),
+        completed(200, Get, saw(4, Some(9))),
     ] {
-        assert_violation(check_with(&[invalid]), "fits no revision");
+        assert_violation(check_with(&[invalid]), "matches no revision");
     }
 }
 
 #[test]
 fn detects_non_monotonic_and_future_reads() {
-    let new = |sent| answered(sent, Get, observed(None, 4, Some(9)));
-    let old = answered(45, Get, observed(None, 3, Some(8)));
-    assert_violation(check_with(&[new(40), old]), "fits no revision");
-    assert_violation(check_with(&[new(25)]), "was sent after 4");
+    let read_new = |sent| completed(sent, Get, saw(4, Some(9)));
+    let read_old = completed(45, Get, saw(3, Some(8)));
+    // A later read must not go back to an earlier revision.
+    assert_violation(check_with(&[read_new(40), read_old]), "matches no revision");
+    // This read saw revision 4 before the write that created it was sent.
+    assert_violation(check_with(&[read_new(25)]), "was sent after revision 4");
 }
 
 #[test]
 fn detects_lost_writes() {
-    assert_violation(check_with(&[answered(60, Put(1), Changed(6))]), "is lost");
-    assert_violation(check_with(&[answered(20, Put(1), Changed(3))]), "is lost");
+    // The watch has no revision 6, and its revision 3 belongs to another write.
+    assert_violation(check_with(&[completed(60, Put(1), Changed(6))]), "is lost");
+    assert_violation(check_with(&[completed(20, Put(1), Changed(3))]), "is lost");
 }
 
+/// Each case alters the valid history so that one of its changes is no longer justified.
 #[test]
 fn detects_writes_that_must_not_have_applied() {
-    let changed = |change: fn(&mut Vec<Event>, &mut Vec<Operation>)| {
-        let (mut events, mut all) = valid_history();
-        change(&mut events, &mut all);
-        check(&events, &all)
+    let check_altered = |change: fn(&mut Vec<Event>, &mut Vec<Operation>)| {
+        let (mut events, mut operations) = valid_history();
+        change(&mut events, &mut operations);
+        check(&events, &operations)
     };
-    let rejected = changed(|_, all| all[2].outcome = Outcome::NotExecuted);
-    assert_violation(rejected, "no request has made");
-    let twice = changed(|events, _| events[3].change.value = Some(9));
-    assert_violation(twice, "no request has made");
-    let unconditional = changed(|_, all| all[1].action = put_if(0, 8));
-    assert_violation(unconditional, "against its condition");
-    let reordered = changed(|_, all| all[0] = answered(25, Put(7), Changed(2)));
-    assert_violation(reordered, "was sent after 3");
+    let rejected = check_altered(|_, operations| operations[2].outcome = Outcome::NotExecuted);
+    assert_violation(rejected, "no request explains");
+    let twice = check_altered(|events, _| events[3].change.value = Some(9));
+    assert_violation(twice, "no request explains");
+    let unconditional = check_altered(|_, operations| operations[1].action = put_if(0, 8));
+    assert_violation(unconditional, "its condition was false");
+    let reordered =
+        check_altered(|_, operations| operations[0] = completed(25, Put(7), Changed(2)));
+    assert_violation(reordered, "was sent after revision 3");
 }
 
 #[test]
 fn detects_skipped_or_repeated_watch_events() {
     let (events, operations) = valid_history();
     for invalid in [[events[0], events[2]], [events[0], events[0]]] {
-        assert_violation(check(&invalid, &operations), "in place of 3");
+        assert_violation(check(&invalid, &operations), "instead of revision 3");
     }
 }

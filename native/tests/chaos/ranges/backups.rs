@@ -17,29 +17,29 @@ const RESTORE_EVERY: usize = 10;
 
 /// Takes and verifies backups until the workload stops. `keys` is the expected key count.
 pub async fn take(mut caller: Caller, keys: usize) {
-    let scene = Arc::clone(&caller.shared);
+    let shared = Arc::clone(&caller.shared);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
     let mut with_ranges = 0;
-    while scene.workload.is_running() {
+    while shared.workload.is_running() {
         random_delay(&mut caller.worker.random, 1_000).await;
         caller.worker.fail_over().await;
-        let before = scene.ledger.done();
+        let before = shared.ledger.done();
         let line = format!("backup {} --force --timeout=3", file.display());
         if !caller.command(&line).await.status.success() {
-            scene.count("backups that failed");
+            shared.count("backups that failed");
             continue;
         }
         let saved = items(&file);
         assert_eq!(saved.len(), keys);
-        for (chain, before) in scene.ledger.chains.iter().zip(before) {
+        for (chain, before) in shared.ledger.chains.iter().zip(before) {
             assert_point_in_time(chain, &saved, before);
         }
-        scene.count("backups");
+        shared.count("backups");
         if saved.values().any(|(range, _)| !range.is_empty()) {
             if with_ranges % RESTORE_EVERY == 0 {
                 assert_eq!(restore(&mut caller, &file).await, saved);
-                scene.count("restored backups");
+                shared.count("restored backups");
             }
             with_ranges += 1;
         }
@@ -49,6 +49,7 @@ pub async fn take(mut caller: Caller, keys: usize) {
 /// Maps each key in a backup to its range name (empty for `main`) and its value.
 type Saved = BTreeMap<String, (String, KeyValue)>;
 
+/// Reads a backup, and checks that each key is stored in the group that owns it.
 fn items(file: &Path) -> Saved {
     let stores = stores(file);
     let mut saved = Saved::new();
@@ -71,6 +72,8 @@ fn items(file: &Path) -> Saved {
     saved
 }
 
+/// Checks that the backup has exactly the writer's latest writes as of one moment, which is no
+/// earlier than its write of the value `before`.
 fn assert_point_in_time(chain: &Chain, saved: &Saved, before: u64) {
     let values = chain.keys.iter().map(|key| number(&saved[key].1.value[..]));
     let values = Vec::from_iter(values);

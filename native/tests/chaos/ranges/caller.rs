@@ -20,10 +20,10 @@ pub struct Caller {
 }
 
 impl Caller {
-    pub fn new(scene: &Arc<SharedState>, seed: u64) -> Caller {
+    pub fn new(shared: &Arc<SharedState>, seed: u64) -> Caller {
         Caller {
-            shared: Arc::clone(scene),
-            worker: scene.workload.worker(seed),
+            shared: Arc::clone(shared),
+            worker: shared.workload.worker(seed),
         }
     }
 

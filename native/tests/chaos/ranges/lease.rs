@@ -19,8 +19,8 @@ pub async fn grant(caller: &mut Caller) -> i64 {
         .await;
     let granted: Value = serde_json::from_slice(&response.body).unwrap();
     let lease = granted["lease"].as_i64().unwrap();
-    for part in PREFIXES {
-        let path = format!("/v1/kv/{part}/leased?lease={lease}");
+    for prefix in PREFIXES {
+        let path = format!("/v1/kv/{prefix}/leased?lease={lease}");
         let response = caller.retry(Method::PUT, &path, &[], "held").await;
         assert_eq!(response.status, 200, "{response:?}");
     }

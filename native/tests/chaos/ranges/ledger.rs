@@ -14,11 +14,15 @@ pub struct Chain {
 }
 
 impl Chain {
-    fn new(parts: &[&str], name: usize, has_sessions: bool) -> Chain {
+    fn new(prefixes: &[&str], name: usize, has_sessions: bool) -> Chain {
         Chain {
-            keys: Vec::from_iter(parts.iter().map(|part| format!("{part}/writer/{name}"))),
+            keys: Vec::from_iter(
+                prefixes
+                    .iter()
+                    .map(|prefix| format!("{prefix}/writer/{name}")),
+            ),
             has_sessions,
-            done: AtomicU64::new(parts.len() as u64 - 1),
+            done: AtomicU64::new(prefixes.len() as u64 - 1),
         }
     }
 

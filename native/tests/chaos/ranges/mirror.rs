@@ -38,6 +38,7 @@ impl Mirror {
     }
 }
 
+/// Lists the keys, then follows the watch from node to node. Starts over when it is compacted.
 async fn run(mut caller: Caller, items: Arc<Mutex<Vec<Item>>>) {
     loop {
         let (page, _) = caller.list(PREFIX).await;

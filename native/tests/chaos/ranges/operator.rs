@@ -16,20 +16,20 @@ const CHANGES: [&str; 6] = ["add", "split", "abort", "merge", "split", "remove"]
 const MAX_RANGES: usize = 4;
 
 pub async fn run(mut caller: Caller) {
-    let scene = Arc::clone(&caller.shared);
+    let shared = Arc::clone(&caller.shared);
     for (number, change) in CHANGES.into_iter().cycle().enumerate() {
         caller.worker.fail_over().await;
         let mut map = caller.view().await.map;
-        while map.migration.is_some() && scene.workload.is_running() {
+        while map.migration.is_some() && shared.workload.is_running() {
             caller.worker.fail_over().await;
             map = caller.view().await.map;
         }
-        if !scene.workload.is_running() {
+        if !shared.workload.is_running() {
             return;
         }
         let new = format!("r{number}");
         if attempt(&mut caller, &map, change, &new).await == Some(true) {
-            scene.count(change);
+            shared.count(change);
         }
         random_delay(&mut caller.worker.random, 200).await;
     }

@@ -23,14 +23,16 @@ struct Session {
     sequence: u64,
 }
 
+/// One key of a writer: its last confirmed state, and the session that writes it.
 struct Key {
     known: Item,
     session: Option<Session>,
 }
 
+/// Runs the writer with this index in the ledger until the workload stops.
 pub async fn run(mut caller: Caller, chain: usize) {
-    let scene = Arc::clone(&caller.shared);
-    let chain = &scene.ledger.chains[chain];
+    let shared = Arc::clone(&caller.shared);
+    let chain = &shared.ledger.chains[chain];
     let mut keys = Vec::new();
     for key in &chain.keys {
         let known = caller.read(key).await.0;
@@ -39,13 +41,14 @@ pub async fn run(mut caller: Caller, chain: usize) {
     }
     // After the workload stops, one more round verifies the last writes.
     let mut last_round = 0..keys.len();
-    while scene.workload.is_running() || last_round.next().is_some() {
+    while shared.workload.is_running() || last_round.next().is_some() {
         let value = chain.done.load(SeqCst) + 1;
         let index = chain.index_of(value);
         let mut was_sent = false;
         let key = &mut keys[index];
         loop {
             let (found, range) = caller.read(&key.known.key).await;
+            // An earlier attempt took effect although its response was lost.
             if was_sent && found == key.after(value, found.mod_revision) {
                 key.known = found;
                 break;
@@ -67,8 +70,8 @@ pub async fn run(mut caller: Caller, chain: usize) {
             }
         }
         chain.done.store(value, SeqCst);
-        scene.workload.acknowledge();
-        scene.count("writes");
+        shared.workload.acknowledge();
+        shared.count("writes");
         random_delay(&mut caller.worker.random, 30).await;
     }
 }
@@ -153,8 +156,8 @@ impl Key {
             .retry(Method::DELETE, &close, &headers[..1], "")
             .await;
         self.session = None;
-        let scene = &caller.shared;
-        scene.count("sessions that a migration ended");
+        let shared = &caller.shared;
+        shared.count("sessions that a migration ended");
         None
     }
 }

@@ -31,6 +31,7 @@ async fn routes_reject_inputs_of_other_routes() {
         }
     }
     routes.retain(|(_, path, _)| path.starts_with("/v1/"));
+    // All inputs of all routes, plus an unknown parameter and a misspelled header.
     let mut all = BTreeSet::from([("query", "dry_run"), ("header", "Raftwerk-Sesion")]);
     all.extend(routes.iter().flat_map(|(.., operation)| inputs(operation)));
     assert!(routes.len() > 25 && all.len() > 20, "{all:?}");
@@ -66,6 +67,7 @@ async fn routes_reject_inputs_of_other_routes() {
             assert_rejected("", &[], "if_revision=5", "not accept a body").await;
         }
     }
+    // The etcd gateway must not silently ignore a session or a range either.
     let session = [("raftwerk-session", "1"), ("raftwerk-sequence", "1")];
     let put = cluster
         .client(1)

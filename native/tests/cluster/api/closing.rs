@@ -14,7 +14,7 @@ async fn close_frame_is_echoed() {
     let cluster = Cluster::started(2).await;
     for path in ["/v1/observe", "/v1/observe?node=2"] {
         let url = format!("{}{path}", cluster.url(1).replace("http://", "ws://"));
-        let (mut socket, _) = connect_async(url).await.expect("open");
+        let (mut socket, _) = connect_async(url).await.expect("the socket should be open");
         let close = CloseFrame {
             code: CloseCode::Normal,
             reason: "seen enough".into(),
@@ -22,7 +22,7 @@ async fn close_frame_is_echoed() {
         socket
             .send(Message::Close(Some(close.clone())))
             .await
-            .expect("sent");
+            .expect("the send should succeed");
         let response = async {
             loop {
                 match socket.next().await {
@@ -34,7 +34,7 @@ async fn close_frame_is_echoed() {
         };
         let response = timeout(Duration::from_secs(10), response)
             .await
-            .expect("in time");
+            .expect("timed out");
         assert_eq!(response, Some(close), "{path}");
     }
 }

@@ -18,6 +18,7 @@ async fn conditional_headers_are_enforced_or_rejected() {
                 .send(method, "/v1/kv/x", body.as_bytes())
                 .await
         };
+        // A key's ETag is its revision. Failed conditions get 412, and unsupported ones 400.
         let tag = format!("\"{revision}\"");
         let stale_tag = format!("\"{}\"", revision - 1);
         for (header, value, status) in [
@@ -64,6 +65,7 @@ async fn conditional_headers_are_enforced_or_rejected() {
             .with_headers(&[("if-none-match", "*")])
             .put("/v1/kv/x", b"new");
         assert_eq!(created.await.status, 200);
+        // This round made three writes: a put, a delete and another put.
         revision += 3;
     }
 }

@@ -13,12 +13,15 @@ use tokio::time::timeout;
 async fn exchange(cluster: &Cluster, bytes: &[u8]) -> String {
     let address = cluster.url(1).trim_start_matches("http://");
     let mut stream = TcpStream::connect(address).await.expect("a connection");
-    stream.write_all(bytes).await.expect("sent");
+    stream
+        .write_all(bytes)
+        .await
+        .expect("the send should succeed");
     stream.shutdown().await.expect("half closed");
     let mut response = Vec::new();
     let read = stream.read_to_end(&mut response);
     let read = timeout(Duration::from_secs(10), read).await;
-    read.expect("it ends").expect("it answers");
+    read.expect("timed out").expect("the read should succeed");
     String::from_utf8(response).expect("text")
 }
 
@@ -147,9 +150,9 @@ async fn rejections_include_allow_or_upgrade_header() {
 /// same-origin.
 #[tokio::test(flavor = "multi_thread")]
 async fn browser_requests_with_foreign_host_are_rejected() {
-    for everywhere in [false, true] {
+    for listens_on_all_addresses in [false, true] {
         let mut cluster = Cluster::new(1);
-        if everywhere {
+        if listens_on_all_addresses {
             cluster.listen_everywhere(1);
         }
         cluster.start(1);

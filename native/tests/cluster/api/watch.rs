@@ -9,41 +9,59 @@ use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::time::Instant;
 
-struct Watch(ResponseStream, EventReader, VecDeque<WatchEvent>);
+/// An open watch.
+struct Watch {
+    stream: ResponseStream,
+    reader: EventReader,
+    /// Events that are parsed but not yet returned.
+    pending: VecDeque<WatchEvent>,
+}
 
 impl Watch {
     async fn open(cluster: &Cluster, node: u64, query: &str) -> Watch {
         let mut stream = cluster.client(node).watch(query).await;
         stream.set_idle_timeout(TIMEOUT);
-        Watch(stream, EventReader::default(), VecDeque::new())
+        Watch {
+            stream,
+            reader: EventReader::default(),
+            pending: VecDeque::new(),
+        }
     }
 
     /// Returns the next update that matches `wanted`, or the error kind that ended the stream.
     async fn find(&mut self, wanted: fn(&WatchUpdate) -> bool) -> Result<WatchUpdate, String> {
         let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
-            match self.2.pop_front() {
+            match self.pending.pop_front() {
                 Some(WatchEvent::Update(update)) if wanted(&update) => return Ok(update),
                 Some(WatchEvent::Update(_)) => {}
                 Some(WatchEvent::End(problem)) => {
-                    assert!(matches!(self.0.next().await, Ok(None)));
+                    assert!(matches!(self.stream.next().await, Ok(None)));
                     return Err(problem.kind);
                 }
                 None => {
-                    let chunk = self.0.next().await.map_err(|_| "broken")?.expect("more");
-                    self.2.extend(self.1.feed(&chunk).expect("events"));
+                    let chunk = self
+                        .stream
+                        .next()
+                        .await
+                        .map_err(|_| "broken")?
+                        .expect("more");
+                    self.pending
+                        .extend(self.reader.feed(&chunk).expect("events"));
                 }
             }
         }
         panic!("timed out waiting for the update");
     }
 
+    /// The revision of the next update that has changes.
     async fn revision(&mut self) -> Result<u64, String> {
         let update = self.find(|update| !update.changes.is_empty()).await;
         update.map(|update| update.revision)
     }
 }
 
+/// Requests past events only, so that the response ends.
 async fn replay(cluster: &Cluster, query: &str, headers: &[(&str, &str)]) -> Response {
     let path = format!("/v1/watch?follow=false&{query}");
     cluster.client(1).with_headers(headers).get(&path).await
@@ -159,6 +177,7 @@ async fn compaction_fails_a_slow_watcher_without_a_gap() {
         (resumed.status.as_u16(), problem(&resumed).kind),
         (410, "compacted".into())
     );
+    // A watch without events of its own keeps up through progress updates, and survives.
     let progress = quiet.find(|update| update.revision == 77).await;
     assert_eq!(progress.unwrap().changes, []);
     cluster.put(1, "quiet", b"").await;
@@ -172,8 +191,10 @@ async fn stale_watch_survives_partition_and_snapshot() {
     let mut cluster = Cluster::new(3);
     for id in 1..=3 {
         let mut options = cluster.options(id);
-        (options.snapshot_entries, options.snapshot_keep) = (Some(10), Some(0));
-        (options.election_ms_min, options.election_ms_max) = (Some(600), Some(900));
+        options.snapshot_entries = Some(10);
+        options.snapshot_keep = Some(0);
+        options.election_ms_min = Some(600);
+        options.election_ms_max = Some(900);
         cluster.start_with(options);
     }
     let leader = cluster.leader().await;
@@ -188,6 +209,7 @@ async fn stale_watch_survives_partition_and_snapshot() {
     }
     assert_eq!(fresh.revision().await, Err("no_leader".into()));
     let deadline = Instant::now() + TIMEOUT;
+    // Write until the leader has discarded the entries that the follower lacks.
     while cluster.metric(leader, "snapshots_taken_total").await < 2 {
         assert!(Instant::now() < deadline, "the leader takes no snapshots");
         cluster.put(leader, "a", b"").await;

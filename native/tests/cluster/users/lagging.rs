@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 /// The node that misses messages. Its long election timeout keeps it following its leaders.
 pub const BEHIND: u64 = 3;
-/// Has the key `secret` in each group.
+/// In each group, this lease has the group's `secret` key attached.
 const LEASE: i64 = 7;
 
 /// A group, with the node that leads it.
@@ -25,6 +25,7 @@ pub struct Group {
     leader: u64,
     /// Bob may use the keys with this prefix.
     pub own: &'static str,
+    /// A key that Bob may not use.
     secret: &'static str,
 }
 
@@ -71,7 +72,7 @@ impl Group {
         for group in &GROUPS {
             let client = group.client(cluster, BEHIND, ROOT);
             let path = format!("/v1/kv?prefix={}&read=follower", group.own);
-            wait_until(|| client.get(&path), |entry| entry.status == 200).await;
+            wait_until(|| client.get(&path), |response| response.status == 200).await;
         }
         let cut = json!({"fault": "cut", "from": self.leader, "to": BEHIND});
         send_ok(cluster, self.leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
@@ -108,7 +109,8 @@ pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (BEHIND, 30_000)] {
         let mut options = cluster.options(id);
-        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
+        options.election_ms_min = Some(ms);
+        options.election_ms_max = Some(2 * ms);
         options.api.lease_reads = true;
         configure(&mut options);
         cluster.start_with(options);
@@ -126,7 +128,7 @@ pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
         let to = json!({"to": group.leader}).to_string();
         wait_until(
             || client.post("/v1/cluster/transfer", &to),
-            |entry| entry.status == 200,
+            |response| response.status == 200,
         )
         .await;
         group.grant(&cluster, LEASE).await;
@@ -227,7 +229,8 @@ fn requests(
     let mut all = Vec::new();
     for group in &GROUPS {
         let client = group.client(cluster, BEHIND, user);
-        for (route, request, modes, _) in ROUTES.iter().filter(|entry| selected.contains(&entry.3))
+        for (route, request, modes, _) in
+            ROUTES.iter().filter(|(.., needs)| selected.contains(needs))
         {
             let request = request
                 .replace("KEY", group.own)
@@ -276,7 +279,7 @@ async fn assert_rejected(
         if outcome == Outcome::Unavailable {
             outcome = wait_until(
                 || request.send(client),
-                |entry| *entry != Outcome::Unavailable,
+                |outcome| *outcome != Outcome::Unavailable,
             )
             .await;
         }
@@ -284,12 +287,17 @@ async fn assert_rejected(
         (outcome != Outcome::Rejected).then(|| format!("{request:?} in {group:?}: {outcome:?}"))
     }));
     let healed = lagging.heal(cluster, requests.len() as u64, &finished);
-    let wrong = Vec::from_iter(tokio::join!(outcomes, healed).0.into_iter().flatten());
-    assert!(wrong.is_empty(), "{when}:\n{}", wrong.join("\n"));
+    let not_rejected = Vec::from_iter(tokio::join!(outcomes, healed).0.into_iter().flatten());
+    assert!(
+        not_rejected.is_empty(),
+        "{when}:\n{}",
+        not_rejected.join("\n")
+    );
 }
 
+/// Fails if the server has a route or an etcd method that this test's tables omit.
 async fn assert_all_are_listed(cluster: &Cluster) {
-    let listed = BTreeSet::from_iter(ROUTES.iter().map(|entry| entry.0.to_string()));
+    let listed = BTreeSet::from_iter(ROUTES.iter().map(|(route, ..)| route.to_string()));
     let mut served = BTreeSet::new();
     for path in raftwerk_api::all_paths() {
         let target = path
@@ -299,7 +307,7 @@ async fn assert_all_are_listed(cluster: &Cluster) {
         let allowed = response
             .headers
             .get("allow")
-            .map_or("ANY", |entry| entry.to_str().unwrap());
+            .map_or("ANY", |value| value.to_str().unwrap());
         let allowed = allowed.split(',').filter(|method| *method != "HEAD");
         served.extend(allowed.map(|method| format!("{method} {path}")));
     }
@@ -308,11 +316,13 @@ async fn assert_all_are_listed(cluster: &Cluster) {
         [""; 0],
         "update ROUTES"
     );
-    let listed = BTreeSet::from_iter(methods("k", 1).iter().map(|entry| path_of(entry.0)));
+    let listed = BTreeSet::from_iter(methods("k", 1).iter().map(|(method, ..)| path_of(method)));
     let missing = raftwerk_api::etcd::method_paths().filter(|path| !listed.contains(path));
     assert_eq!(Vec::from_iter(missing), [""; 0], "update `methods`");
 }
 
+/// Each round cuts the lagging node off, withdraws a permission elsewhere, and sends that node
+/// every request that needed the permission.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_route_or_method_is_authorized_by_outdated_state() {
     use Needs::{LeaseKeys, LocalPermission, Permission, PermissionIfKnown, User};
@@ -355,6 +365,7 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
     );
     assert_rejected(cluster, main, &all, "the user was deleted").await;
 
+    // Diagnostics of an isolated node use its local permissions, which only root has.
     let bob = log_in(cluster, "bob").await;
     main.cut(cluster).await;
     let diagnostics =
@@ -363,6 +374,7 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
     send_ok(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
     assert_rejected(cluster, main, &diagnostics, "the node was cut off").await;
 
+    // Attaching a secret key to a lease must take the lease away from Bob at once.
     for (lagging, lease) in GROUPS.iter().zip(LEASE + 1..) {
         lagging.grant(cluster, lease).await;
         lagging.cut(cluster).await;
@@ -375,7 +387,8 @@ async fn no_route_or_method_is_authorized_by_outdated_state() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed() {
-    let (cluster, [main, range]) = (&sharded().await, &GROUPS);
+    let cluster = &sharded().await;
+    let [main, range] = &GROUPS;
     change(cluster, json!({"do": "enable"})).await;
     let bob = range.client(cluster, BEHIND, &log_in(cluster, "bob").await);
     range.grant(cluster, 8).await;
@@ -400,6 +413,7 @@ async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed
             > 0
     );
 
+    // The node misses the revocation in `main`, but still receives the range's next write.
     main.cut(cluster).await;
     change(
         cluster,
@@ -474,7 +488,7 @@ async fn a_snapshot_of_a_range_does_not_hide_that_authentication_was_enabled() {
     let anonymous = range.client(cluster, BEHIND, "");
     wait_until(
         || anonymous.get("/v1/kv/r/new?read=stale"),
-        |entry| entry.status != 404,
+        |response| response.status != 404,
     )
     .await;
     let response = anonymous.get("/v1/kv/r/new?read=follower").await;
@@ -494,13 +508,13 @@ async fn enabling_waits_for_a_range_that_it_cannot_reach() {
     .await;
     let anonymous = GROUPS[1].client(cluster, BEHIND, "");
     let transfer = || anonymous.post("/v1/cluster/transfer", r#"{"to":3}"#);
-    wait_until(transfer, |entry| entry.status == 200).await;
+    wait_until(transfer, |response| response.status == 200).await;
     for (from, to) in [(1, BEHIND), (BEHIND, 1)] {
         let cut = json!({"fault": "cut", "from": from, "to": to});
         cluster.chaos(from, &cut.to_string()).await;
     }
     let read = || anonymous.get("/v1/kv/r/secret");
-    wait_until(read, |entry| entry.status == 200).await;
+    wait_until(read, |response| response.status == 200).await;
     change(cluster, json!({"do": "enable"})).await;
     let response = read().await;
     assert!(

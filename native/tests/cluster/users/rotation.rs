@@ -31,14 +31,15 @@ async fn running_work_survives_a_password_change() {
         let bob = group.client(cluster, BEHIND, &log_in(cluster, "bob").await);
         let own = group.own;
         let key_path = format!("/v1/kv/{}", group.own);
+        // Bob starts two watches, holds a lock, waits for it with lease 9, and renews that lease.
         let mut http = bob.watch(&format!("key={own}")).await;
         let (mut creations, mut etcd) = bob.try_grpc("etcdserverpb.Watch/Watch").await.unwrap();
         let creation = watch_request(own, "", 0).encode_to_vec();
         creations.send(&creation).await;
         assert!(!response::<pb::WatchResponse>(&mut etcd).await.canceled);
 
-        let (held, token) = grant(&bob).await;
-        let held_path = format!("/v1/leases/{held}");
+        let (held_lease, token) = grant(&bob).await;
+        let held_path = format!("/v1/leases/{held_lease}");
         let holder = group.client(cluster, BEHIND, &token);
         group.grant(cluster, 9).await;
         let lock = |lease| {
@@ -50,7 +51,7 @@ async fn running_work_survives_a_password_change() {
                 },
             )
         };
-        response::<LockResponse>(&mut lock(held).await).await;
+        response::<LockResponse>(&mut lock(held_lease).await).await;
         let mut waiter = lock(9).await;
         let queued = format!("{key_path}/9");
         wait_until(|| bob.get(&queued), |reply| reply.status == 200).await;
@@ -66,6 +67,7 @@ async fn running_work_survives_a_password_change() {
         };
         assert!(renew().await);
 
+        // Setting the password invalidates his login. New requests fail, while open streams go on.
         change(
             cluster,
             json!({"do": "set_password", "user": "bob", "password": "pw"}),
@@ -87,13 +89,14 @@ async fn running_work_survives_a_password_change() {
         );
         while !String::from_utf8_lossy(&http.next().await.unwrap().unwrap()).contains("rotated") {}
 
+        // A lease token covers only its own lease and the current keys of that lock.
         assert_eq!(holder.post(&held_path, "").await.status, 200);
         assert_eq!(holder.post("/v1/leases/9", "").await.status, 401);
         for (path, status) in [
             (key_path.clone(), 401),
             (queued.clone(), 401),
-            (format!("{key_path}/{held:x}"), 200),
-            (format!("{key_path}/{held:x}?revision=2"), 401),
+            (format!("{key_path}/{held_lease:x}"), 200),
+            (format!("{key_path}/{held_lease:x}?revision=2"), 401),
             (format!("/v1/kv?prefix={own}/"), 200),
             (format!("/v1/kv?prefix={own}/&revision=2"), 401),
             (format!("/v1/kv?prefix={own}"), 404),
@@ -101,6 +104,7 @@ async fn running_work_survives_a_password_change() {
         ] {
             assert_eq!(holder.get(&path).await.status, status, "{path}");
         }
+        // Unlike a password change, revoking the role stops the token and the open stream.
         change(
             cluster,
             json!({"do": "revoke", "user": "bob", "role": "own"}),

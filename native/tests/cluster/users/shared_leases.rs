@@ -96,6 +96,8 @@ async fn of_two_conflicting_changes_in_different_groups_one_fails() {
     let bob = main.client(cluster, 1, &log_in(cluster, "bob").await);
     let eve = in_range(cluster, 2, &log_in(cluster, "eve").await);
     for lease in 10..22 {
+        // Bob attaches his key or revokes the lease in `main`, while Eve attaches hers in the
+        // range. Either change forbids the other, so exactly one gets a 2xx status.
         let by_bob = || async {
             match lease % 2 {
                 0 => bob.put(&format!("/v1/kv/m/bob?lease={lease}"), b"").await,
@@ -128,15 +130,19 @@ async fn a_lagging_replica_does_not_approve_a_renewal() {
     let renew = || bob.post("/v1/leases/8", "");
     assert_eq!(wait_until(renew, is_decided).await.status, 200);
 
+    // Bob's node misses that the lease gets a key which he may not write.
     let cut = r#"POST /v1/chaos {"fault":"cut","from":2,"to":3}"#;
     send_ok(cluster, 2, ROOT, cut).await;
     let root = in_range(cluster, 2, ROOT);
     let attached = wait_until(|| root.put("/v1/kv/m/oz?lease=8", b""), is_decided).await;
     assert_eq!(attached.status, 200, "{attached:?}");
-    wait_for("the node hears no leader of a range", async || {
-        let ranges = send_ok(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
-        ranges["reports"].as_array().unwrap().is_empty()
-    })
+    wait_for(
+        "the node has lost contact with the range's leader",
+        async || {
+            let ranges = send_ok(cluster, BEHIND, ROOT, "GET /v1/ranges").await;
+            ranges["reports"].as_array().unwrap().is_empty()
+        },
+    )
     .await;
     let response = renew().await;
     assert!(

@@ -64,6 +64,7 @@ fn a_lock_and_its_waiter_survive_a_password_change_and_migrations() {
     as_root(&cluster, "access set-password ada new");
     as_root(&cluster, "range add jobs j..k");
     as_root(&cluster, "range remove jobs");
+    // A longer lease serves as a timer: once it has expired, the lock has outlived its own TTL.
     let longer = as_root(&cluster, "lease grant 9");
     wait_blocking("the TTL has passed", || {
         let show = ["lease", "show", longer.trim(), "--user", "root:a:b"];
@@ -101,7 +102,8 @@ fn an_election_observer_survives_a_password_change() {
 async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
     let cluster = Cluster::start(1, &[]);
     let run = |line: &str| stdout_of(&cluster, &Vec::from_iter(line.split(' ')));
-    let [own, other] = ["s/9", "t"].map(|key| {
+    // Ada may write the key of the first lease, but not that of the second. Both keys then migrate.
+    let [permitted, forbidden] = ["s/9", "t"].map(|key| {
         let lease = run("lease grant 3600").trim().to_string();
         run(&format!("put {key} v --lease {lease}"));
         lease
@@ -124,7 +126,7 @@ async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
         (Method::PUT, "/v1/kv/s/1?lease=", 200),
         (Method::DELETE, "/v1/leases/", 204),
     ] {
-        for (lease, status) in [(&other, 403), (&own, success)] {
+        for (lease, status) in [(&forbidden, 403), (&permitted, success)] {
             let path = format!("{path}{lease}");
             let response = cluster
                 .client(1)

@@ -303,6 +303,7 @@ fn a_burst_of_connections_is_queued() {
     }
 }
 
+/// Opens an etcd watch through the JSON gateway, and waits until it is created.
 fn watch(cluster: &Cluster, request: &Value) -> Running {
     stdout_of(cluster, &["put", "other", "", "--timeout", "60"]);
     let request = json!({"create_request": request});
@@ -361,6 +362,8 @@ async fn idle_watch_resumes_after_automatic_compaction() {
         cluster.wait_for_exit(1).await;
         cluster.restart(1);
 
+        // Key `a` (`YQ==`) can be watched from its delete, but not from before. The idle prefix had
+        // no events, so its old start revision is still valid.
         let deleted = watch(&cluster, &json!({"key": "YQ==", "start_revision": 4}));
         assert!(deleted.line().contains("DELETE"));
         let missed = watch(&cluster, &json!({"key": "YQ==", "start_revision": 3}));
@@ -369,6 +372,7 @@ async fn idle_watch_resumes_after_automatic_compaction() {
         stdout_of(&cluster, &["put", "k1", ""]);
         assert!(resumed.line().contains("events"), "{flag}");
 
+        // An explicit compaction cancels such a watch, as in etcd.
         let compact = cluster
             .client(1)
             .post("/v3/kv/compaction", r#"{"revision":3}"#);
@@ -392,6 +396,7 @@ async fn resumed_watch_fragments_large_revision() {
             .post("/v3/kv/range", r#"{"key":"YQ==","revision":2}"#)
     };
     wait_for("automatic compaction", async || read().await.status == 400).await;
+    // The revision is too large for one response, and is split only if the client allows that.
     for (fragment, responses) in [(false, 1), (true, 2)] {
         let request =
             json!({"key": "aw==", "range_end": "bA==", "start_revision": 2, "fragment": fragment});

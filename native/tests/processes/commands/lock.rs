@@ -5,17 +5,19 @@ use crate::commands::{code, command, run, stdout_of};
 use crate::common::{Cluster, wait_blocking};
 use rustix::process::{Pid, Signal, kill_process};
 
+/// Starts a cluster and waits until it serves requests.
 pub fn started(nodes: usize) -> Cluster {
     let cluster = Cluster::start(nodes, &[]);
     stdout_of(&cluster, &["list", "--timeout", "60"]);
     cluster
 }
 
-fn start(cluster: &Cluster, words: &str, script: &str) -> Running {
+/// Starts `raftwerk ARGS`, wrapping a shell script unless `script` is empty.
+fn start(cluster: &Cluster, args: &str, script: &str) -> Running {
     let mut command = command(
         cluster,
         &cluster.ids(),
-        &words.split(' ').collect::<Vec<_>>(),
+        &args.split(' ').collect::<Vec<_>>(),
     );
     if !script.is_empty() {
         command.args(["--", "sh", "-c", script]);
@@ -30,10 +32,14 @@ async fn lock_is_fifo_across_leader_crash() {
     let owner = start(&cluster, lock, "");
     owner.line();
     let dir = tempfile::tempdir().unwrap();
-    let turns = dir.path().join("turns");
+    let run_order = dir.path().join("turns");
+    // The watch shows when each contender has joined, which fixes their order.
     let arrivals = start(&cluster, "watch job/ --prefix --from 3", "");
     let contenders = [1, 2, 3].map(|n| {
-        let script = format!("(echo {n}; sleep 0.1; echo {n}) >> '{}'", turns.display());
+        let script = format!(
+            "(echo {n}; sleep 0.1; echo {n}) >> '{}'",
+            run_order.display()
+        );
         let contender = start(&cluster, lock, &script);
         arrivals.line();
         contender
@@ -44,12 +50,12 @@ async fn lock_is_fifo_across_leader_crash() {
         start(&cluster, &format!("{lock} --wait 0"), "echo ran").wait_for_exit(),
         Some(3)
     );
-    assert!(!turns.exists());
+    assert!(!run_order.exists());
     owner.signal(Signal::TERM);
     assert_eq!(owner.wait_for_exit(), Some(0));
     assert_eq!(contenders.map(Running::wait_for_exit), [Some(0); 3]);
     assert_eq!(
-        std::fs::read_to_string(turns).unwrap(),
+        std::fs::read_to_string(run_order).unwrap(),
         "1\n1\n2\n2\n3\n3\n"
     );
     assert_eq!(stdout_of(&cluster, &["list"]), "");
@@ -246,6 +252,8 @@ fn split_inside_queue_preserves_mutual_exclusion() {
             "echo $RAFTWERK_LOCK_REVISION; read end",
         )
     };
+    // After each range change, the lock stays exclusive and the next holder's fencing token is
+    // higher.
     let mut holder = contend();
     let mut token: u64 = holder.line().parse().unwrap();
     for change in [
@@ -266,7 +274,8 @@ fn split_inside_queue_preserves_mutual_exclusion() {
         assert_eq!(holder.wait_for_exit(), Some(128 + 15));
         let next_token = next.line().parse().unwrap();
         assert!(next_token > token, "{change}");
-        (holder, token) = (next, next_token);
+        holder = next;
+        token = next_token;
     }
 }
 

@@ -37,8 +37,8 @@ fn quick_start_works_when_pasted() {
             .into_iter()
             .all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
     };
-    let start = std::process::id() % 200;
-    let ports = (3010 + start..3270).find(free).expect("free ports");
+    let offset = std::process::id() % 200;
+    let ports = (3010 + offset..3270).find(free).expect("free ports");
     let pasted: Vec<&str> = blocks(QUICK_START).chain(blocks(CLI)).collect();
     let pasted = pasted.concat().replace("700", &ports.to_string());
     let script = format!("set -e; trap 'kill $(jobs -p); wait' EXIT\n{pasted}");

@@ -62,6 +62,7 @@ fn a_rejected_retry_does_not_hide_a_lost_response() {
         .cycle();
     for (line, kind) in lines.into_iter().zip(kinds) {
         for is_lost in [true, false] {
+            // The server optionally drops the first write's response, and rejects all later writes.
             let mut drops_next = is_lost;
             let (status, text) =
                 run_against(line, move |request| match request.starts_with("GET") {

@@ -52,6 +52,7 @@ fn run(proxy: &str, args: &[&str]) -> Output {
 async fn prefix_delete_fails_definitely_only_if_nothing_was_deleted() {
     let cluster = Cluster::start(1, &[]);
     let sweep = ["del", "p/", "--prefix", "--json"];
+    // The proxy's status for each of the two deletes (`None` forwards it), and the expected result.
     for (first, second, status, outcome) in [
         (Some(403), Some(403), 1, "failed"),
         (Some(403), Some(502), 2, "unknown"),
@@ -116,6 +117,8 @@ async fn a_partial_restore_exits_with_2_and_can_be_repeated() {
     }
     let file = old.data(9).display().to_string();
     stdout_of(&old, &["backup", &file]);
+    // The proxy forwards `accepted` requests to the route and rejects the rest. `visible` keys
+    // exist afterward.
     for (route, accepted, visible, flags) in [
         ("POST /v1/restore", 1, 0, &[][..]),
         ("POST /v1/restore", 2, 0, &[]),

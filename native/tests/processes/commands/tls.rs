@@ -259,6 +259,7 @@ fn stalled_handshake_times_out() {
     let _node = cluster.launch_node(1, SINGLE_NODE);
     let mut stream = TcpStream::connect(cluster.expand("@1")).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    // Send only the first bytes of a TLS handshake record.
     stream.write_all(&[22, 3, 1]).unwrap();
     assert_eq!(stream.read(&mut [0]).unwrap(), 0);
 }

@@ -15,8 +15,9 @@ use std::process::{Command, Stdio};
 
 const WRAPPERS: [&str; 3] = ["lock job", "elect job me", "register web --port 80"];
 
-fn wrapped(cluster: &Cluster, words: &str, script: &str) -> Command {
-    let mut command = command(cluster, &[1], &Vec::from_iter(words.split(' ')));
+/// A `lock`, `elect` or `register` command line that runs a shell script as its job.
+fn wrapped(cluster: &Cluster, args: &str, script: &str) -> Command {
+    let mut command = command(cluster, &[1], &Vec::from_iter(args.split(' ')));
     command.args(["--", "sh", "-c", script]);
     command
 }
@@ -104,22 +105,24 @@ fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease()
 fn killing_the_holder_kills_the_job() {
     let cluster = started(1);
     let script = "trap '' HUP USR1; sleep 600 & trap 'echo ready' USR1; echo $PPID; wait; wait";
-    for (has_terminal, spares_wrapper) in
+    // The holder is the job's parent process, which renews the lease. If the wrapper dies too, only
+    // the kernel can kill the job.
+    for (has_terminal, wrapper_survives) in
         [(false, true), (false, false), (true, true), (true, false)]
     {
-        let words = format!("lock {has_terminal}-{spares_wrapper}");
-        let (job, _keyboard) = start(wrapped(&cluster, &words, script), has_terminal);
+        let args = format!("lock {has_terminal}-{wrapper_survives}");
+        let (job, _keyboard) = start(wrapped(&cluster, &args, script), has_terminal);
         let holder = pid(&job.line());
         job.signal(Signal::USR1);
         assert_eq!(job.line(), "ready");
-        if !spares_wrapper {
+        if !wrapper_survives {
             job.signal(Signal::STOP);
         }
         process::kill_process(holder, Signal::KILL).unwrap();
-        if !spares_wrapper {
+        if !wrapper_survives {
             job.signal(Signal::KILL);
         }
-        assert_eq!(job.wait_for_exit(), spares_wrapper.then_some(2));
+        assert_eq!(job.wait_for_exit(), wrapper_survives.then_some(2));
     }
 }
 
@@ -180,6 +183,7 @@ fn each_signal_is_forwarded_once() {
             assert_eq!(job.line(), name);
         }
     }
+    // As with `pkill -f`, both processes get the signal, but the job must see it only once.
     for (name, signal) in [("USR1", Signal::USR1), ("USR2", Signal::USR2)] {
         job.signal(signal);
         process::kill_process(holder, signal).unwrap();
@@ -250,6 +254,7 @@ fn interrupts_reach_a_job_on_a_terminal_once() {
                   while true; do read line </dev/tty; done";
     let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
     assert_eq!(job.line(), "started");
+    // Ctrl-C.
     keyboard.write_all(b"\x03").unwrap();
     assert_eq!(job.line(), "interrupted");
     job.signal(Signal::INT);
@@ -275,6 +280,7 @@ fn a_suspended_job_keeps_its_lock() {
                   echo suspended; read line </dev/tty; fg >/dev/null";
     let (job, mut keyboard) = on_terminal(shell(&cluster, script));
     assert_eq!(job.line(), "started");
+    // Ctrl-Z. The contender then waits for longer than the TTL.
     keyboard.write_all(b"\x1a").unwrap();
     assert_eq!(job.line(), "suspended");
     let contender = in_session(wrapped(&cluster, "lock job --wait 6", "echo ran"), None);

@@ -135,6 +135,7 @@ async fn a_value_at_a_raised_request_limit_is_restored() {
 #[tokio::test(flavor = "multi_thread")]
 async fn range_recovery_warns_about_a_foreign_backup() {
     let temp_dir = tempfile::tempdir().unwrap();
+    // Take a backup of an unrelated cluster, and offer it for a range that has lost quorum.
     let mut cluster = Cluster::start(5, &[]);
     let file = temp_dir.path().join("foreign");
     let mut other = Cluster::new(1, &[]);

@@ -87,6 +87,7 @@ async fn interrupted_full_restore_can_be_rerun() {
     let mut new = Cluster::start(3, &["--snapshot-entries", "4"]);
     let leader = new.leader_of(&[1, 2, 3]).await;
     let url = new.url(leader % 3 + 1);
+    // Leave an unfinished restore behind, as an interrupted command would.
     let begin = async || {
         let response = new.client(1).try_post("/v1/restore?do=begin&id=5", "");
         response.await.is_ok_and(|response| response.status == 204)
@@ -106,6 +107,7 @@ async fn interrupted_full_restore_can_be_rerun() {
     let restored = piped(&restore, &bytes);
     assert!(restored.status.success(), "{restored:?}");
 
+    // The restored data is replicated: keys, users and the lease survive the leader's loss.
     new.kill(leader);
     let client_flags = [&["--endpoint", &url, "--timeout", "60"], &ROOT[..]].concat();
     let again = json(&[&["backup", text(&after)], &client_flags[..]].concat());
@@ -239,6 +241,8 @@ async fn scheduled_backups_rotate_but_keep_those_of_lost_data() {
             .path()
             .join(format!("{}-node1-{rest}", cluster.cluster))
     };
+    // These files look like backups of data that the empty node has lost, so rotation must keep
+    // them.
     let kept = [
         file("1-r2.backup"),
         file("3-r99.backup"),
@@ -304,6 +308,7 @@ async fn restore_revision_is_explicit_or_above_later_backups() {
     assert_eq!(too_low.unwrap().status.code(), Some(1));
     assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
 
+    // A scheduled backup next to the file proves that clients saw a higher revision.
     for (seen, warning) in [
         (5 * 10_u64.pow(13), "ahead of this host's clock"),
         (10_u64.pow(15), "above 10^14"),
@@ -364,6 +369,8 @@ async fn revision_lead_is_inherited_by_later_backups() {
     }
 }
 
+/// A backup's `lead` is how far its revisions are ahead of the wall clock. It must not shift a
+/// revision that was requested explicitly.
 #[tokio::test(flavor = "multi_thread")]
 async fn revision_lead_applies_only_to_clock_derived_revisions() {
     const LEAD: u64 = 50_000_000_000_000;
@@ -372,7 +379,9 @@ async fn revision_lead_applies_only_to_clock_derived_revisions() {
         let mut backup = Preamble::default();
         let file = dir.path().join(name);
         let head = &mut backup.header;
-        (head.revision, head.range, head.lead) = (50, range.into(), lead);
+        head.revision = 50;
+        head.range = range.into();
+        head.lead = lead;
         std::fs::write(&file, backup.with_keys(&[])).unwrap();
         file
     };

@@ -13,10 +13,24 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// A method's gRPC path and its JSON gateway path.
-pub type Paths = (&'static str, &'static str);
-pub const LOCK: Paths = ("v3lockpb.Lock/Lock", "lock/lock");
-pub const CAMPAIGN: Paths = ("v3electionpb.Election/Campaign", "election/campaign");
-pub const OBSERVE: Paths = ("v3electionpb.Election/Observe", "election/observe");
+#[derive(Clone, Copy)]
+pub struct Paths {
+    pub grpc: &'static str,
+    pub gateway: &'static str,
+}
+
+pub const LOCK: Paths = Paths {
+    grpc: "v3lockpb.Lock/Lock",
+    gateway: "lock/lock",
+};
+pub const CAMPAIGN: Paths = Paths {
+    grpc: "v3electionpb.Election/Campaign",
+    gateway: "election/campaign",
+};
+pub const OBSERVE: Paths = Paths {
+    grpc: "v3electionpb.Election/Observe",
+    gateway: "election/observe",
+};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Transport {
@@ -67,7 +81,7 @@ impl Contender {
             self.post("lease/grant", json!({"ID": id, "TTL": 600}))
                 .await;
         }
-        self.post(LOCK.1, request(1, "")).await;
+        self.post(LOCK.gateway, request(1, "")).await;
     }
 
     pub async fn unlock(&self, lease: u8) {
@@ -117,13 +131,14 @@ impl Contender {
                     value: value.to_string().into(),
                 };
                 let client = self.0.with_url(&self.0.url);
-                Call::Grpc(Box::new(client.grpc(paths.0, request).await))
+                Call::Grpc(Box::new(client.grpc(paths.grpc, request).await))
             }
-            Transport::Gateway => {
-                Call::Http(self.http(&format!("POST /v3/{}", paths.1), &body).await)
-            }
+            Transport::Gateway => Call::Http(
+                self.http(&format!("POST /v3/{}", paths.gateway), &body)
+                    .await,
+            ),
             Transport::WebSocket => {
-                let mut socket = self.0.websocket(&format!("/v3/{}", paths.1)).await;
+                let mut socket = self.0.websocket(&format!("/v3/{}", paths.gateway)).await;
                 // Send extra messages, which the call must ignore.
                 for _ in 0..4 {
                     socket.feed(body.as_str().into()).await.unwrap();
@@ -147,6 +162,7 @@ impl Contender {
     }
 }
 
+/// The JSON body of a lock or campaign request for the name `cc` (`Y2M=` in base64).
 pub fn request(lease: u8, value: &str) -> Value {
     json!({"name": "Y2M=", "lease": lease, "value": BASE64_STANDARD.encode(value)})
 }

@@ -32,7 +32,7 @@ async fn cluster_survives_leader_crash_and_full_restart() {
     play.cli_ok(&["put", "river", "Rhine"]);
 
     play.fault("restart", first).await;
-    wait_blocking("the answer of the restarted node", || {
+    wait_blocking("the restarted node responds", || {
         let text = play.cli(&["status", "--json"]).stdout;
         let status: Value = serde_json::from_slice(&text).unwrap_or_default();
         let nodes = status["nodes"].as_array().cloned().unwrap_or_default();

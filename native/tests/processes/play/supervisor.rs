@@ -129,6 +129,7 @@ impl Supervisor {
         self.process.signal(signal).unwrap();
     }
 
+    /// Waits for the supervisor to exit.
     pub fn end(&mut self) -> ExitStatus {
         wait_blocking("the supervisor ends", || {
             self.process.exit_status().unwrap()

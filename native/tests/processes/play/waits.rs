@@ -58,7 +58,7 @@ async fn request_to_frozen_node_ends_early() {
         }
         kill_process(stopped, Signal::CONT).unwrap();
         attempts += 1;
-        assert!(attempts < 8, "the last answer: {reply}");
+        assert!(attempts < 8, "the last response: {reply}");
     }
 
     // Freeze the node through the supervisor while a request is waiting for it. The request is

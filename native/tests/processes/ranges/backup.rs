@@ -81,6 +81,7 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
         old.run(1, line).unwrap();
     }
     let stores = old.backup(1);
+    // Simulate a restore that was interrupted after the range `low` had activated its keys.
     let id = stores[0].0.header.restore_id(7);
     let mut begin = Preamble::default();
     begin.header.ranges = stores[0].0.header.ranges.clone();
@@ -95,6 +96,7 @@ async fn partial_restore_resumes_only_with_the_same_backup() {
         let response = client.post(&format!("/v1/restore?id={id}&do={step}"), &chunk);
         assert_eq!(response.await.status, 204, "{range} {step}");
     }
+    // A different backup cannot finish that restore, but the original one can.
     let rejected = new.run(1, &format!("restore {other}")).unwrap_err();
     assert!(rejected.contains("with the original backup"), "{rejected}");
     new.run(1, &format!("restore {}", old.data(9).display()))
@@ -170,6 +172,7 @@ fn range_backup_and_recovery_work_with_auth_and_tls() {
     );
     cluster.expect_cli(&format!("get u {}", root(1)), "kept");
 
+    // A new cluster gets the users together with the keys.
     let _new = cluster.launch_node(
         4,
         "--listen https://@4 --tls-dir n1/tls --initial-cluster 4=@4",

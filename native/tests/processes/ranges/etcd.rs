@@ -82,6 +82,7 @@ async fn path_or_header_selects_range_at_non_replica_node() {
             Value::Null
         );
     }
+    // The user `app` may access only the key `b` (`Yg==`), and not `c` (`Yw==`).
     let login = post(
         "/v3/auth/authenticate",
         &[],
@@ -198,10 +199,10 @@ async fn new_range_cancels_only_watches_of_its_keys() {
 #[tokio::test]
 async fn cancelled_waiter_leaves_queue_at_non_replica_node() {
     let (cluster, view) = Cluster::sharded().await;
-    let outside = Contender(cluster.client(non_replica_node(&view, "low")))
+    let contender = Contender(cluster.client(non_replica_node(&view, "low")))
         .with_header("raftwerk-range", "low");
-    outside.hold().await;
-    crate::locks::waiters_give_up(&outside).await;
+    contender.hold().await;
+    crate::locks::waiters_give_up(&contender).await;
 }
 
 fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {
@@ -217,16 +218,19 @@ fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {
 async fn etcdctl_reaches_a_range_through_its_listener() {
     let (mut cluster, view) = Cluster::sharded().await;
     let node = non_replica_node(&view, "low");
-    let spare = Cluster::new(1, &[]).url(1);
+    let listener_url = Cluster::new(1, &[]).url(1);
     cluster.kill(node);
-    let range = format!("--etcd-range={}=low", spare.rsplit(':').next().unwrap());
+    let range = format!(
+        "--etcd-range={}=low",
+        listener_url.rsplit(':').next().unwrap()
+    );
     cluster
         .flags
-        .extend([format!("--etcd-listen={spare}"), range]);
+        .extend([format!("--etcd-listen={listener_url}"), range]);
     cluster.restart(node);
     cluster.wait_until_settled(node, 5).await;
     let etcdctl = |line: &str| {
-        let output = run_etcdctl(&spare, line);
+        let output = run_etcdctl(&listener_url, line);
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
@@ -238,5 +242,5 @@ async fn etcdctl_reaches_a_range_through_its_listener() {
         etcdctl("lock zoo sleep 1");
     });
     assert_eq!(etcdctl("get --prefix "), "b\nv\n");
-    assert_eq!(etcdctl("member list").matches(&spare).count(), 5);
+    assert_eq!(etcdctl("member list").matches(&listener_url).count(), 5);
 }

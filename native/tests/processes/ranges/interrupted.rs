@@ -25,13 +25,14 @@ impl Cluster {
         self.ids().into_iter().for_each(|id| self.kill(id));
         let dirs = self.ids().into_iter().map(|id| self.data(id));
         let dirs = dirs.map(|dir| Survivor::read(&dir).unwrap());
-        let best =
+        let newest =
             dirs.max_by_key(|candidate| (candidate.main.last.term, candidate.main.last.index));
-        let mut settings = Settings::of(&best.unwrap().main.store);
+        // Start the migration in the newest range map, and commit that map to `main` (group 0).
+        let mut settings = Settings::of(&newest.unwrap().main.store);
         view.map = settings.ranges;
         let begin = view.request(&serde_json::from_str(change).unwrap());
         view.map.apply(&begin.unwrap().unwrap());
-        let state = view.map.migration.clone().unwrap();
+        let migration = view.map.migration.clone().unwrap();
         if switched {
             let keys = 1;
             let revision = SWITCHED_AT;
@@ -44,12 +45,13 @@ impl Cluster {
         let expect = settings.revision;
         let value = serde_json::to_vec(&settings).unwrap().into();
         self.commit(0, Command::SetSettings { expect, value });
-        let id = state.id;
-        let parts = state.intervals();
-        let whole = state.spare.is_none();
-        let home = view.map.key_of(state.source);
+        let id = migration.id;
+        // The source stops serving the migrating key intervals by sealing them.
+        let parts = migration.intervals();
+        let whole = migration.spare.is_none();
+        let home = view.map.key_of(migration.source);
         let step = MigrationStep::Seal { parts, whole, home };
-        self.commit(state.source, Command::Migration { id, step });
+        self.commit(migration.source, Command::Migration { id, step });
         view
     }
 
@@ -58,33 +60,34 @@ impl Cluster {
     fn commit(&self, group: u32, command: Command) {
         let logs = self.ids().into_iter().filter_map(|node| {
             let identity = Survivor::read(&self.data(node)).unwrap().identity;
-            let opening = FileIdentity {
+            let file_identity = FileIdentity {
                 format: record::FORMAT,
                 cluster: identity.cluster_id().unwrap(),
                 node: NodeId(node),
             };
             let files = DirFiles::new(&self.data(node).join("log")).unwrap();
-            let (log, _) = Wal::open(files, opening, Sizes::default()).unwrap();
+            let (log, _) = Wal::open(files, file_identity, Sizes::default()).unwrap();
             let is_live = log
                 .groups()
-                .any(|(candidate, state)| candidate == group && !state.replica.destroyed);
+                .any(|(id, state)| id == group && !state.replica.destroyed);
             let entries = is_live.then(|| log.group(group).entries.clone())?;
             Some((log, entries))
         });
         let logs = Vec::from_iter(logs);
         let all = logs.iter().map(|(_, entries)| entries);
-        let best =
+        let newest =
             all.max_by_key(|candidate| candidate.last().map(|last| (last.id.term, last.id.index)));
-        let mut best = best.unwrap().clone();
-        let last = best.last().unwrap().id;
-        best.push(Entry {
+        let mut newest = newest.unwrap().clone();
+        let last = newest.last().unwrap().id;
+        newest.push(Entry {
             id: LogId::new(last.term.0, last.index.0 + 1),
             body: EntryBody::Command(Request::from(command).encode().into()),
         });
         for (mut log, replica_entries) in logs {
+            // Replace whatever follows the common prefix, as AppendEntries would.
             let common_prefix = replica_entries
                 .iter()
-                .zip(&best)
+                .zip(&newest)
                 .take_while(|(a, b)| a.id == b.id)
                 .count();
             let mut hard_state = log.group(group).hard_state;
@@ -96,7 +99,7 @@ impl Cluster {
                 cut_from: replica_entries
                     .get(common_prefix)
                     .map(|entry| entry.id.index),
-                append: best[common_prefix..].to_vec().into(),
+                append: newest[common_prefix..].to_vec().into(),
                 trim_to: None,
                 must_sync: true,
             };
@@ -112,7 +115,7 @@ impl Cluster {
             cluster.run(1, &format!("range add {range}")).unwrap();
         }
         let view = cluster.wait_until_settled(1, 5).await;
-        for line in ["put c own", "put e handed"] {
+        for line in ["put c unmoved", "put e migrated"] {
             cluster.run(1, line).unwrap();
         }
         (cluster, view)
@@ -121,14 +124,16 @@ impl Cluster {
     /// Restarts all nodes except two replicas of the range `name`. Returns the third replica's node
     /// once it has detected the loss of quorum.
     async fn restart_without_quorum(&mut self, view: &RangesView, name: &str, source: &str) -> u64 {
-        let mut holders = nodes(view, name);
-        let others = nodes(view, source);
-        holders.sort_by_key(|node| others.contains(node));
-        let left = self
+        let mut target_nodes = nodes(view, name);
+        let source_nodes = nodes(view, source);
+        // Prefer to lose nodes without a replica of the source, so that the source keeps its
+        // quorum.
+        target_nodes.sort_by_key(|node| source_nodes.contains(node));
+        let surviving = self
             .ids()
             .into_iter()
-            .filter(|id| !holders[..2].contains(id));
-        left.for_each(|id| self.restart(id));
+            .filter(|id| !target_nodes[..2].contains(id));
+        surviving.for_each(|id| self.restart(id));
         let has_lost_quorum = |view: &RangesView| {
             let range = |name: &str| view.map.groups().find(|candidate| candidate.name == name);
             let source = range(source).and_then(|candidate| view.report(candidate.group));
@@ -136,14 +141,14 @@ impl Cluster {
             view.map.migration.is_some()
                 && source.is_some_and(|report| report.revision > 5)
                 && range(name).is_some_and(|candidate| view.advice(candidate).is_some())
-                && others
+                && source_nodes
                     .iter()
                     .filter(|id| view.health(**id).is_alive())
                     .count()
                     > 1
         };
-        self.wait_for_ranges(holders[2], has_lost_quorum).await;
-        holders[2]
+        self.wait_for_ranges(target_nodes[2], has_lost_quorum).await;
+        target_nodes[2]
     }
 }
 
@@ -177,8 +182,8 @@ async fn target_lost_after_switch_recovers_keys_from_source() {
     cluster
         .wait_for_ranges(node, |view| view.map.migration.is_none())
         .await;
-    assert_eq!(cluster.run(node, "get c").unwrap(), "own");
-    assert_eq!(cluster.run(node, "get e").unwrap(), "handed");
+    assert_eq!(cluster.run(node, "get c").unwrap(), "unmoved");
+    assert_eq!(cluster.run(node, "get e").unwrap(), "migrated");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -202,14 +207,14 @@ async fn split_with_lost_target_allows_backup_and_abort() {
             .contains(remedy)
     );
     assert!(cluster.run(node, "range abort").unwrap().starts_with("low"));
-    assert_eq!(cluster.run(node, "get e").unwrap(), "handed");
+    assert_eq!(cluster.run(node, "get e").unwrap(), "migrated");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_recovery_keeps_sealed_keys_for_missing_target() {
     let mut cluster = Cluster::start(1, &[]);
     cluster.leader_of(&[1]).await;
-    for line in ["range add low b..f", "put c own", "put e handed"] {
+    for line in ["range add low b..f", "put c unmoved", "put e migrated"] {
         cluster.run(1, line).unwrap();
     }
     let view = cluster
@@ -228,12 +233,12 @@ async fn cluster_recovery_keeps_sealed_keys_for_missing_target() {
             .is_some_and(|candidate| view.awaits_keys(candidate))
     };
     cluster.wait_for_ranges(1, waits).await;
-    assert_eq!(cluster.run(1, "get c").unwrap(), "own");
+    assert_eq!(cluster.run(1, "get c").unwrap(), "unmoved");
     cluster.recover(1, "top --empty").unwrap();
     cluster
         .wait_for_ranges(1, |view| view.map.migration.is_none())
         .await;
-    assert_eq!(cluster.run(1, "get e").unwrap(), "handed");
+    assert_eq!(cluster.run(1, "get e").unwrap(), "migrated");
     let rejected = cluster.run(1, "put e unseen --range low").unwrap_err();
     assert!(rejected.contains("handed over"), "{rejected}");
 }

@@ -116,6 +116,7 @@ async fn lease_with_missing_copy_is_not_renewed_but_keeps_keys() {
             .unwrap_err()
             .contains("same id, 7;")
     );
+    // etcd reports a failed renewal as a response without a TTL.
     let path = "/v3/lease/keepalive";
     let id = json!({"ID": 7});
     let renewal = new.json_in("high", Method::POST, path, id).await;
@@ -214,9 +215,10 @@ async fn lease_survives_loss_of_a_range_without_its_keys() {
         .await;
     cluster.run_all(&SPREAD_LEASE);
     let map = cluster.wait_for_ranges(1, |_| true).await.map;
-    let holds = |name, node| map.named(name).unwrap().replica_on(node).is_some();
+    // Kill the two nodes that have a replica of `low` but none of `high`. Only `low` loses quorum.
+    let has_replica = |name, node| map.named(name).unwrap().replica_on(node).is_some();
     let (lost, alive): (Vec<u64>, _) =
-        (1..=5).partition(|id| holds("low", *id) && !holds("high", *id));
+        (1..=5).partition(|id| has_replica("low", *id) && !has_replica("high", *id));
     assert_eq!(lost.len(), 2);
     lost.into_iter().for_each(|id| cluster.kill(id));
     for range in ["main", "low", "high"] {

@@ -40,6 +40,7 @@ async fn migration_preserves_revisions_and_leases() {
             .await
     };
     assert_eq!(put_in_session().await.status, 200);
+    // Migrate all keys to a new range, and split it at `m`. No key may change.
     let before = cluster.all_keys(1).await;
 
     assert!(run("range add all .. --dry-run").contains("Watches on these keys end"));
@@ -58,6 +59,7 @@ async fn migration_preserves_revisions_and_leases() {
     let saved = crate::common::backup::stores(&file);
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([1, 1, 2]));
     assert_eq!(cluster.all_keys(1).await, before);
+    // The session stays in `main`, and old owners redirect requests for the migrated keys.
     assert_eq!(problem(&put_in_session().await).kind, "stale_sequence");
     let next = [session[0].clone(), (HEADER_SEQUENCE, "2".to_string())];
     let next = cluster
@@ -85,10 +87,12 @@ async fn migration_preserves_revisions_and_leases() {
     assert!(run("range add all ..m --dry-run").contains("nothing changes"));
     assert!(!run("range split all-2 --dry-run").contains("snapshot save"));
 
+    // A key outside the range's bounds has no owner to migrate to, so it blocks a merge.
     assert!(run_failing("put b outside --range all-2").contains("are in range all,"));
     run("put /skydns/b outside --range all-2");
     assert!(run_failing("range merge all-2 all").contains("/skydns/b"));
     run("del /skydns/b --range all-2");
+    // Merging and removing the ranges brings the keys back unchanged, and deletes their files.
     let snapshots = || std::fs::read_dir(cluster.data(1).join("ranges")).map_or(0, Iterator::count);
     wait_for("both ranges have snapshots", async || snapshots() == 2).await;
     run("range merge all all-2");
@@ -111,8 +115,8 @@ async fn a_recovery_aborts_a_migration_whose_source_is_lost() {
     let node = replicas[2].node;
     cluster.run(node, "get c --read follower").unwrap();
     lost.into_iter().for_each(|id| cluster.kill(id));
-    let left = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
-    cluster.leader_of(&left).await;
+    let surviving = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
+    cluster.leader_of(&surviving).await;
 
     cluster.begin(node, r#"{"do":"remove","name":"low"}"#).await;
     let error = cluster.run(node, "range add high m..").unwrap_err();

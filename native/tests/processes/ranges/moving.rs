@@ -127,7 +127,7 @@ async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
         format!("--disk-reserve={}", 1_u64 << 60),
     ];
     let full = cluster.join(1);
-    let held = cluster
+    let replicas_on_full = cluster
         .wait_for_ranges(1, |view| view.map.label(full).full)
         .await
         .map
@@ -138,7 +138,9 @@ async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
     // A replica may have moved to the full node before it reported its disk. That replica stays
     // there.
     let view = cluster
-        .wait_for_ranges(1, |view| view.map.groups_on(west).count() >= 4 - held)
+        .wait_for_ranges(1, |view| {
+            view.map.groups_on(west).count() >= 4 - replicas_on_full
+        })
         .await;
-    assert_eq!(view.map.groups_on(full).count(), held);
+    assert_eq!(view.map.groups_on(full).count(), replicas_on_full);
 }

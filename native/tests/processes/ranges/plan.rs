@@ -17,6 +17,7 @@ async fn a_rejected_change_prints_no_notice() {
     ] {
         run(line);
     }
+    // Any two of these values together exceed the quota of one group.
     for key in ["a", "m", "t"] {
         put(key, 55_000);
     }

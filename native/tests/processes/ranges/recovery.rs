@@ -118,6 +118,7 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     events.next().unwrap().unwrap();
     let survivor = cluster.lose_quorum_of_low(&view).await;
     let lost = &nodes(&view, "low")[1..];
+    // Every operation that the lost quorum blocks must name the command that fixes it.
     let remedy = "`raftwerk range recover low`";
 
     let rejected = cluster
@@ -139,11 +140,12 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     });
     let write = cluster.client(survivor).put("/v1/kv/d", "").await;
     assert!(problem(&write).detail.contains(remedy));
-    let figures = cluster.client(survivor).get("/v1/figures").await;
-    let figures: ClusterMetrics = serde_json::from_slice(&figures.body).unwrap();
-    assert!(figures.ranges[1].stopped && figures.ranges[1].name == "low");
+    let metrics = cluster.client(survivor).get("/v1/figures").await;
+    let metrics: ClusterMetrics = serde_json::from_slice(&metrics.body).unwrap();
+    assert!(metrics.ranges[1].stopped && metrics.ranges[1].name == "low");
     cluster.write(survivor, "a");
 
+    // Recovery needs confirmation and a directory for the survivor's backup.
     let dir = tempfile::tempdir().unwrap();
     let line = format!("range recover low --save-to {}", dir.path().display());
     let unconfirmed = cluster.run(survivor, &line).unwrap_err();
@@ -156,6 +158,7 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
     cluster.run(survivor, &format!("{line} --yes")).unwrap();
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     assert_eq!(cluster.run(survivor, "get c").unwrap(), "kept");
+    // After a recovery, revisions jump to a value derived from the clock.
     assert!(cluster.write(survivor, "e") > 1_000_000_000);
     // A watch must not continue past writes that may be lost.
     cluster.write(survivor, "b");
@@ -405,6 +408,7 @@ async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
         .recover(node, &format!("low --from {file}"))
         .unwrap();
     cluster.wait_for_leader_of_low(node).await;
+    // The expected HTTP status of a renewal in each group.
     for (lease, in_main, in_low) in [(6, 200, 200), (7, 404, 200), (8, 404, 404), (9, 200, 404)] {
         for (range, expected) in [("low", in_low), ("main", in_main)] {
             let status = cluster.renewal_status(node, range, lease).await;
@@ -421,12 +425,15 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     cluster.leader().await;
     cluster.run_all(&["range add low b..f", "put c kept"]);
     let view = cluster.wait_until_settled(1, 5).await;
-    let holders = nodes(&view, "low");
+    let replica_nodes = nodes(&view, "low");
     let node = super::non_replica_node(&view, "low");
-    cluster.run(holders[0], "get c --read follower").unwrap();
-    cluster.kill(holders[0]);
     cluster
-        .wait_for_ranges(node, |view| !view.health(holders[0]).is_alive())
+        .run(replica_nodes[0], "get c --read follower")
+        .unwrap();
+    // The future survivor is down while the lease's key migrates into `low`.
+    cluster.kill(replica_nodes[0]);
+    cluster
+        .wait_for_ranges(node, |view| !view.health(replica_nodes[0]).is_alive())
         .await;
     for line in [
         "lease grant 3600 --id 7",
@@ -440,12 +447,14 @@ async fn lease_missing_on_survivor_is_not_renewed() {
     cluster
         .wait_for_ranges(node, |view| view.map.migration.is_none())
         .await;
-    holders[1..].iter().for_each(|node| cluster.kill(*node));
-    cluster.restart(holders[0]);
+    replica_nodes[1..]
+        .iter()
+        .for_each(|node| cluster.kill(*node));
+    cluster.restart(replica_nodes[0]);
     let has_lost_quorum = |view: &RangesView| {
         view.leader
-            .is_some_and(|node| !holders[1..].contains(&node))
-            && holders
+            .is_some_and(|node| !replica_nodes[1..].contains(&node))
+            && replica_nodes
                 .iter()
                 .map(|node| view.health(*node).is_alive())
                 .eq([true, false, false])
@@ -473,11 +482,18 @@ async fn only_root_revokes_lease_shared_with_lost_range() {
     }
     cluster.run_all(&["range add low 0..f", "del 7", "del 8"]);
     let view = cluster.wait_until_settled(1, 5).await;
-    let holders = nodes(&view, "low");
-    cluster.run(holders[0], "get 9 --read follower").unwrap();
+    let replica_nodes = nodes(&view, "low");
+    cluster
+        .run(replica_nodes[0], "get 9 --read follower")
+        .unwrap();
     cluster.add_users().await;
-    holders[1..].iter().for_each(|node| cluster.kill(*node));
-    for (id, node) in [(7, holders[0]), (8, super::non_replica_node(&view, "low"))] {
+    replica_nodes[1..]
+        .iter()
+        .for_each(|node| cluster.kill(*node));
+    for (id, node) in [
+        (7, replica_nodes[0]),
+        (8, super::non_replica_node(&view, "low")),
+    ] {
         let run = |line: &str| cluster.run(node, &format!("{line} --user app:a"));
         run(&format!("get n{id}")).unwrap();
         // The surviving replica may lack a key, so it cannot approve a renewal or a revocation.

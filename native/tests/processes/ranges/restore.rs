@@ -53,40 +53,50 @@ async fn additional_ranges_get_their_keys_and_share_their_leases() {
 async fn protected_keys_become_public_only_on_request() {
     let old = Cluster::with_commands(&["put a secret", "put n secret", "range add high m.."]).await;
     old.add_users().await;
-    let whole = backup(&old, "whole", ROOT);
+    let full_backup = backup(&old, "whole", ROOT);
     let prefix = backup(&old, "prefix", &format!("--prefix a {ROOT}"));
     let range = backup(&old, "range", &format!("--range high {ROOT}"));
 
-    let open = Cluster::with_commands(&["range add high m.."]).await;
+    // This cluster has no authentication. Every restore that brings no users is rejected.
+    let public_cluster = Cluster::with_commands(&["range add high m.."]).await;
     let assert_rejected = async |arguments: &str, keys| {
-        let error = open.run(1, &format!("restore {arguments}")).unwrap_err();
+        let error = public_cluster
+            .run(1, &format!("restore {arguments}"))
+            .unwrap_err();
         assert!(error.contains("--keys-only"), "{arguments}: {error}");
-        assert_eq!(open.all_keys(1).await.len(), keys);
+        assert_eq!(public_cluster.all_keys(1).await.len(), keys);
     };
     assert_rejected(&prefix, 0).await;
     assert_rejected(&range, 0).await;
-    assert_rejected(&format!("{whole} --range high"), 0).await;
-    assert_rejected(&format!("{whole} --range main"), 0).await;
-    let recover = format!("range recover high --from {whole} --yes");
-    let error = open.run(1, &recover).unwrap_err();
+    assert_rejected(&format!("{full_backup} --range high"), 0).await;
+    assert_rejected(&format!("{full_backup} --range main"), 0).await;
+    let recover = format!("range recover high --from {full_backup} --yes");
+    let error = public_cluster.run(1, &recover).unwrap_err();
     assert!(error.contains("--allow-public"), "{error}");
-    open.run_all(&["put stray 1"]);
-    assert_rejected(&whole, 1).await;
-    assert_rejected(&format!("{whole} --overwrite"), 1).await;
-    assert_rejected(&format!("{whole} --below new/"), 1).await;
+    public_cluster.run_all(&["put stray 1"]);
+    assert_rejected(&full_backup, 1).await;
+    assert_rejected(&format!("{full_backup} --overwrite"), 1).await;
+    assert_rejected(&format!("{full_backup} --below new/"), 1).await;
     // A restore that fails has already warned.
-    open.run_all(&["put old/a other"]);
-    let error = open
-        .run(1, &format!("restore {whole} --below old/ --keys-only"))
+    public_cluster.run_all(&["put old/a other"]);
+    let error = public_cluster
+        .run(
+            1,
+            &format!("restore {full_backup} --below old/ --keys-only"),
+        )
         .unwrap_err();
     assert!(error.starts_with("warning: these keys required"), "{error}");
-    open.run_all(&[&format!("restore {whole} --below new/ --allow-public")]);
-    open.run_all(&[&format!("restore {whole} --keys-only")]);
-    assert_eq!(open.run(1, "get n").unwrap(), "secret");
-    open.add_users().await;
-    open.run_all(&[&format!("restore {whole} {ROOT}")]);
+    public_cluster.run_all(&[&format!(
+        "restore {full_backup} --below new/ --allow-public"
+    )]);
+    public_cluster.run_all(&[&format!("restore {full_backup} --keys-only")]);
+    assert_eq!(public_cluster.run(1, "get n").unwrap(), "secret");
+    // No consent is needed if the cluster has authentication, or gets the backup's users.
+    public_cluster.add_users().await;
+    public_cluster.run_all(&[&format!("restore {full_backup} {ROOT}")]);
 
-    let empty = Cluster::with_commands(&["range add low a..f", &format!("restore {whole}")]).await;
+    let empty =
+        Cluster::with_commands(&["range add low a..f", &format!("restore {full_backup}")]).await;
     assert_eq!(empty.get(1, "a").await.status, 401);
     assert_eq!(empty.run(1, "get a --user app:a").unwrap(), "secret");
 }
@@ -94,6 +104,8 @@ async fn protected_keys_become_public_only_on_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_partial_backup_needs_consent_in_an_open_cluster() {
     let cluster = Cluster::with_commands(&["put a 1", "put n 1", "range add high m.."]).await;
+    // Rewrites a backup as if `version` had made it, and returns whether restoring it needs
+    // consent.
     let is_rejected = |flags: &str, version: &str| {
         let file = backup(
             &cluster,

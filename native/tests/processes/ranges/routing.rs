@@ -38,6 +38,7 @@ async fn any_node_serves_keys_of_all_ranges() {
             );
         }
         assert_eq!(cluster.run(node, "get x --range low").unwrap(), "hidden");
+        // Pagination crosses range boundaries without skipping or repeating a key.
         for limit in [1, 4, 5, 100] {
             let mut next = Some(String::new());
             let mut listed = Vec::new();
@@ -60,6 +61,7 @@ async fn any_node_serves_keys_of_all_ranges() {
 
     let node = non_replica_node(&view, "low");
     let file = cluster.data(9);
+    // A transaction must stay within one range.
     let txn = r#"{"if":[{"key":"b1","value":"1"}],"then":[{"do":"put","key":"m1","value":"2"}]}"#;
     let rejected = problem(&cluster.client(node).post("/v1/txn", txn).await);
     assert!(rejected.kind == "across_ranges" && rejected.detail.contains("low and high"));
@@ -150,7 +152,8 @@ async fn range_leadership_transfer_pins_the_leader() {
         };
         wait_for("leadership is transferred", is_transferred).await;
         let is_pinned = |view: &RangesView| {
-            let (low, report) = (view.map.named("low").unwrap(), view.report(low.group));
+            let report = view.report(low.group);
+            let low = view.map.named("low").unwrap();
             low.leader_pinned
                 && low.preferred == to.id
                 && report.is_some_and(|leader_report| leader_report.replica == to.id)
@@ -167,6 +170,7 @@ async fn multi_range_watch_survives_move_but_not_new_range() {
         .await;
     let view = cluster.wait_until_settled(1, 5).await;
     let node = view.map.named("low").unwrap().replicas[0].node;
+    // The two spaces pass an empty prefix, which matches the keys of all groups.
     let mut watch = cluster
         .command(node, "watch --prefix  --from 1 --count 6")
         .stderr(std::process::Stdio::piped())
@@ -190,13 +194,13 @@ async fn multi_range_watch_survives_move_but_not_new_range() {
         .unwrap();
     put("c", "low:3");
     put("g", "main:3");
-    let past = cluster
+    let replayed = cluster
         .run(3, "watch --prefix  --from 1 --no-follow")
         .unwrap();
-    let mut past: Vec<&str> = past.lines().collect();
-    past.sort_unstable();
+    let mut replayed: Vec<&str> = replayed.lines().collect();
+    replayed.sort_unstable();
     all.sort();
-    assert_eq!(past, all);
+    assert_eq!(replayed, all);
 
     cluster.run(1, "range add last x..").unwrap();
     let error = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();

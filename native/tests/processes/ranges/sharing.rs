@@ -14,7 +14,7 @@ fn files(dir: impl AsRef<Path>) -> Vec<PathBuf> {
 }
 
 /// Flips a bit `after` bytes past the first occurrence of `text` in a file.
-fn damage(file: &Path, text: &str, after: usize) {
+fn flip_bit(file: &Path, text: &str, after: usize) {
     let mut bytes = std::fs::read(file).unwrap();
     let mut slices = bytes.windows(text.len());
     let offset = slices
@@ -94,6 +94,8 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
         "{printed}"
     );
 
+    // Without its log or its identity, the directory is reported as corrupt and the node does not
+    // start.
     for (part, expected) in [
         ("log", "its files were deleted"),
         ("identity.json", "identity.json is missing"),
@@ -111,8 +113,9 @@ async fn directory_with_ranges_is_inspected_and_must_be_complete() {
         assert_eq!(cluster.run(1, &format!("get {key}")).unwrap(), value);
     }
     cluster.kill(1);
+    // `RWL1` starts a WAL record. Corrupting the first one is fatal for a sole voter.
     let log = data.join("log").join(&shared.files[0].0);
-    damage(&log, "RWL1", HEADER_BYTES);
+    flip_bit(&log, "RWL1", HEADER_BYTES);
     let found = inspect(&data, None).unwrap();
     assert!(found.damage[0].place.starts_with("log/"), "{found:?}");
     cluster.restart(1);
@@ -167,7 +170,7 @@ async fn corrupt_range_record_is_repaired_without_voting() {
     cluster.kill(1);
     cluster.kill(2);
     let before = inspect(&data, None).unwrap();
-    damage(&data.join("log").join(&before.log.files[0].0), "early", 0);
+    flip_bit(&data.join("log").join(&before.log.files[0].0), "early", 0);
 
     cluster.restart(3);
     cluster.restart(2);

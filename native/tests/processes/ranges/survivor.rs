@@ -31,7 +31,7 @@ impl Cluster {
     }
 
     /// Waits until the node serves a stale list, and returns its key count.
-    async fn listed(&self, node: u64, prefix: &str) -> usize {
+    async fn stale_key_count(&self, node: u64, prefix: &str) -> usize {
         let path = format!("/v1/kv?read=stale&prefix={prefix}");
         let send = || self.client(node).try_get(&path);
         let response = wait_until(send, |sent| {
@@ -43,7 +43,7 @@ impl Cluster {
 
     /// Waits until a node lists at least `keys` keys.
     async fn until_listed(&self, node: u64, keys: usize) {
-        wait_until(|| self.listed(node, ""), |listed| *listed >= keys).await;
+        wait_until(|| self.stale_key_count(node, ""), |count| *count >= keys).await;
     }
 
     /// Takes a stale backup. Returns its key count and the number of log entries that it reports as
@@ -82,7 +82,7 @@ async fn survivor_serves_the_same_data_after_restart() {
     cluster.signal(3, Signal::TERM);
     cluster.wait_for_exit(3).await;
     cluster.restart(3);
-    assert_eq!(cluster.listed(3, "").await, 20);
+    assert_eq!(cluster.stale_key_count(3, "").await, 20);
     for (range, prefix) in GROUPS {
         let get = format!("get {prefix}9 --read stale");
         assert_eq!(cluster.run(3, &get).unwrap(), "v");
@@ -106,16 +106,21 @@ async fn stale_backup_reports_or_includes_uncommitted_entries() {
     for node in cluster.ids().into_iter().filter(|node| *node != leader) {
         cluster.kill(node);
     }
+    // The isolated leader appends this write, but cannot commit it.
     let write = cluster.client(leader).put("/v1/kv/u2", "v").await;
     assert_eq!(write.status, 504);
     cluster.kill(leader);
     cluster.restart(leader);
-    assert_eq!(cluster.listed(leader, "u").await, 2);
+    assert_eq!(cluster.stale_key_count(leader, "u").await, 2);
     assert_eq!(
         cluster.stale_backup(leader, "users", " --uncommitted"),
         (3, 0)
     );
-    assert_eq!(cluster.listed(leader, "u").await, 2, "only the copy has it");
+    assert_eq!(
+        cluster.stale_key_count(leader, "u").await,
+        2,
+        "only the copy has it"
+    );
     assert_eq!(cluster.stale_backup(leader, "users", ""), (2, 1));
 
     let warning = |cluster: &Cluster, node, line: &str| {

@@ -231,6 +231,8 @@ async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorde
     let paths = ["shop", "user"].map(|prefix| names.map(|name| format!("/v1/kv/{prefix}/{name}")));
     let mut paths = paths.concat();
     let mut history = Vec::new();
+    // Overwrite every key twelve times. Ranges are changed near the end, and some revisions from
+    // before and after that are recorded for historical reads.
     for round in 0..12 {
         if round == 10 && is_sharded && can_split {
             node.run("range add users u..v", None);
