@@ -257,8 +257,8 @@ impl Browser {
     /// Saves a screenshot as a PNG.
     pub async fn screenshot(&self, path: &Path) -> Result<()> {
         let png = self.client.screenshot().await?;
-        if let Some(folder) = path.parent() {
-            std::fs::create_dir_all(folder)?;
+        if let Some(dir) = path.parent() {
+            std::fs::create_dir_all(dir)?;
         }
         std::fs::write(path, png).with_context(|| format!("cannot write {}", path.display()))
     }

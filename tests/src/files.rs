@@ -34,7 +34,7 @@ pub struct FileServer {
 struct Site {
     dir: PathBuf,
     prefix: String,
-    flaw: ServerFault,
+    fault: ServerFault,
 }
 
 impl FileServer {
@@ -44,7 +44,7 @@ impl FileServer {
     }
 
     /// Serves a directory under a path prefix such as `/a/b/`.
-    pub fn start_at(dir: &Path, prefix: &str, flaw: ServerFault) -> Result<Self> {
+    pub fn start_at(dir: &Path, prefix: &str, fault: ServerFault) -> Result<Self> {
         let index = dir.join("index.html");
         index.metadata().with_context(|| {
             format!(
@@ -56,7 +56,7 @@ impl FileServer {
         let site = Site {
             dir: dir.to_path_buf(),
             prefix: prefix.to_owned(),
-            flaw,
+            fault,
         };
         let server = Server::start(listener, move |request| {
             let file = site.find(request);
@@ -75,7 +75,7 @@ impl FileServer {
 impl Site {
     fn find(&self, request: &Request) -> Option<Response> {
         let name = request.path.strip_prefix(&self.prefix)?;
-        match self.flaw {
+        match self.fault {
             ServerFault::Missing(suffix) if name.ends_with(suffix) => None,
             ServerFault::Garbled(suffix) if name.ends_with(suffix) => Some(Response {
                 body: b"not what you wanted".to_vec(),

@@ -13,6 +13,7 @@ const MAX_EXPANSION: usize = 16;
 /// Decodes a backup, both unchanged and with its checksum repaired.
 pub fn backup(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
+    // A backup ends with the SHA-256 of everything before it.
     if let Some(end) = bytes.len().checked_sub(32) {
         repaired[end..].copy_from_slice(&Sha256::digest(&bytes[..end]));
     }
@@ -31,6 +32,7 @@ pub fn etcd(bytes: &[u8]) -> bool {
         let mut backup = Vec::new();
         to_backup(Cursor::new(bytes), &mut backup, &mut |_, _| ()).map(|_| backup)
     };
+    // etcd appends the checksum to a database whose size is a multiple of 512 bytes.
     let database = &bytes[..bytes.len() - bytes.len() % 512];
     let converted = [bytes, database].map(|bytes| bounded(bytes, MAX_EXPANSION, convert));
     converted[1]

@@ -18,6 +18,7 @@ const MAX_EXPANSION: usize = 2 * size_of::<raftwerk_core::Entry>();
 /// Decodes a peer frame and checks that it round-trips.
 pub fn frame(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
+    // A frame starts with its version, its kind, and a CRC of the kind and the body.
     if let Some((head, body)) = repaired.split_at_mut_checked(6) {
         let mut sum = crc32fast::Hasher::new();
         sum.update(&head[1..2]);
@@ -40,7 +41,7 @@ fn encode(incoming: &Incoming) -> Vec<u8> {
     match incoming {
         Incoming::Hello(hello) => hello.encode(),
         Incoming::Chunk(chunk) => chunk.encode(),
-        Incoming::ChunkAck(got) => got.encode(),
+        Incoming::ChunkAck(ack) => ack.encode(),
         Incoming::Leaders(reports) => frame::encode_leaders(reports),
         Incoming::Message(frame) => {
             let group = frame.group;
@@ -114,6 +115,7 @@ fn is_older(kind: RecordKind, body: &[u8]) -> bool {
 /// Decodes a snapshot file's header and checks that it round-trips.
 pub fn snapshot(bytes: &[u8]) -> bool {
     let mut repaired = bytes.to_vec();
+    // Bytes 8 to 11 hold the header's length, and bytes 12 to 15 its CRC.
     let length = bytes.get(8..12).map_or(0, |length| {
         u32::from_le_bytes([length[0], length[1], length[2], length[3]]) as usize
     });
@@ -141,6 +143,8 @@ pub fn snapshot(bytes: &[u8]) -> bool {
 /// Repairs the checksums of the first record. Returns its length if it is complete.
 pub fn repair_record(bytes: &mut [u8]) -> Option<usize> {
     let (head, rest) = bytes.split_at_mut_checked(HEADER_BYTES)?;
+    // The record header has the body's length at byte 12, the body's CRC at 32 and its own CRC at
+    // 36.
     let length = u32::from_le_bytes([head[12], head[13], head[14], head[15]]) as usize;
     if let Some(body) = rest.get(..length) {
         head[32..36].copy_from_slice(&crc32fast::hash(body).to_le_bytes());
@@ -155,8 +159,8 @@ pub fn repair_record(bytes: &mut [u8]) -> Option<usize> {
 /// identically.
 pub fn request(bytes: &[u8]) -> bool {
     let payload = &bytes[..bytes.len().saturating_sub(4)];
-    let sealed = check_request(&Request::with_checksum(payload.to_vec()));
-    check_request(bytes) | sealed
+    let with_valid_checksum = check_request(&Request::with_checksum(payload.to_vec()));
+    check_request(bytes) | with_valid_checksum
 }
 
 fn check_request(bytes: &[u8]) -> bool {
@@ -168,9 +172,9 @@ fn check_request(bytes: &[u8]) -> bool {
     };
     assert!(Request::is_intact(bytes));
     let encoded = request.encode_with(detail);
-    let raised = Request::upgrade_format(&encoded, bytes[0].max(4));
+    let upgraded = Request::upgrade_format(&encoded, bytes[0].max(4));
     assert!(
-        encoded == bytes || raised.as_deref() == Some(bytes) || bytes[0] == 1,
+        encoded == bytes || upgraded.as_deref() == Some(bytes) || bytes[0] == 1,
         "the first version is still read"
     );
     assert_eq!(Request::decode(&request.encode()), Ok(request));

@@ -84,12 +84,12 @@ pub fn connection(bytes: &[u8]) -> bool {
     };
     let mut output = Vec::new();
     let socket = join(input, &mut output);
-    let (ended, held) =
+    let (ended, peak_bytes) =
         measure_peak(|| runtime.block_on(serve(socket, PREFACE.into(), Echo, pending())));
     // One HPACK byte can reference a 4 KiB header, which the echo repeats.
     assert!(
-        held <= (1 << 20) + 16_384 * bytes.len(),
-        "{held} bytes held"
+        peak_bytes <= (1 << 20) + 16_384 * bytes.len(),
+        "the peak memory was {peak_bytes} bytes"
     );
     check_frames(&output);
     ended.is_ok()

@@ -11,22 +11,22 @@ pub struct Meter;
 
 thread_local! {
     /// This thread's current and peak allocated bytes.
-    static HELD: Cell<(usize, usize)> = const { Cell::new((0, 0)) };
+    static ALLOCATED: Cell<(usize, usize)> = const { Cell::new((0, 0)) };
 }
 
 fn record_alloc(bytes: usize) {
     // Thread-locals are unavailable while a thread exits. Nothing is measured then.
-    let _ = HELD.try_with(|held| {
-        let (now, peak) = held.get();
+    let _ = ALLOCATED.try_with(|allocated| {
+        let (now, peak) = allocated.get();
         let now = now.saturating_add(bytes);
-        held.set((now, peak.max(now)));
+        allocated.set((now, peak.max(now)));
     });
 }
 
 fn record_free(bytes: usize) {
-    let _ = HELD.try_with(|held| {
-        let (now, peak) = held.get();
-        held.set((now.saturating_sub(bytes), peak));
+    let _ = ALLOCATED.try_with(|allocated| {
+        let (now, peak) = allocated.get();
+        allocated.set((now.saturating_sub(bytes), peak));
     });
 }
 
@@ -53,13 +53,16 @@ unsafe impl GlobalAlloc for Meter {
 
 /// Runs `work` and returns its result with its peak additional memory.
 pub fn measure_peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
-    let before = HELD.with(|held| {
-        let now = held.get().0;
-        held.set((now, now));
+    let before = ALLOCATED.with(|allocated| {
+        let now = allocated.get().0;
+        allocated.set((now, now));
         now
     });
     let result = work();
-    (result, HELD.with(|held| held.get().1) - before)
+    (
+        result,
+        ALLOCATED.with(|allocated| allocated.get().1) - before,
+    )
 }
 
 /// A fixed allowance for error messages and small buffers, whatever the input size.

@@ -79,6 +79,8 @@ fn all_stored_samples_are_still_read() {
     for target in TARGETS {
         let files = stored_samples(target);
         for (name, bytes) in (target.samples)() {
+            // Stored samples are named `NAME.1`, `NAME.2` and so on. The current encoding must be
+            // among them.
             let versions = files
                 .iter()
                 .filter(|(file, _)| file.rsplit_once('.').is_some_and(|(stem, _)| stem == name));
@@ -92,8 +94,8 @@ fn all_stored_samples_are_still_read() {
             }
             assert!(
                 rewrite,
-                "{}: the sample {name} is not kept as it is written today. If the format is to \
-                 change, raise its version, and keep the new sample with RAFTWERK_REWRITE=1",
+                "{}: the sample {name} differs from every stored version. If the format change is \
+                 intended, raise its version, and store the new sample with RAFTWERK_REWRITE=1",
                 target.name
             );
             fs::create_dir_all(samples_dir(target)).unwrap();

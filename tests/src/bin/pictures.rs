@@ -10,11 +10,11 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-const FRAMES_A_SECOND: usize = 20;
+const FRAMES_PER_SECOND: usize = 20;
 /// How long each result stays on screen.
-const SECONDS_AT_A_STOP: usize = 2;
+const RESULT_SECONDS: usize = 2;
 /// A step that takes longer is stuck.
-const MOST_FRAMES: usize = 30 * FRAMES_A_SECOND;
+const MAX_FRAMES: usize = 30 * FRAMES_PER_SECOND;
 
 /// The buttons to press, each with the condition that ends its step.
 type Steps = [(&'static str, &'static str)];
@@ -46,6 +46,7 @@ const TWO_LEADERS: &Steps = &[
     ),
     ("write", "count('.cell.pending:not(.conflict)') >= 2"),
 ];
+/// The JavaScript helpers that the step conditions use.
 const QUERIES: &str = "const count = css => document.querySelectorAll(css).length,
     holding = value => [...document.querySelectorAll('.log-state')]
         .filter(state => state.textContent === value).length;";
@@ -71,7 +72,7 @@ const KEYS: [(&str, &str); 6] = [
 const LOAD_TIME: Duration = Duration::from_secs(12);
 
 /// The page's time passes only when `advance` is called, so the animation is smooth on any machine.
-const CLOCK: &str = "let now = 0, waiting = [];
+const FAKE_CLOCK: &str = "let now = 0, waiting = [];
     performance.now = () => now;
     window.requestAnimationFrame = frame => waiting.push(frame);
     window.advance = passed => {
@@ -79,23 +80,31 @@ const CLOCK: &str = "let now = 0, waiting = [];
         waiting.splice(0).forEach(frame => frame(now));
     };";
 
-/// Transitions and animations would run by the real clock.
-const STILL: &str = "* { transition: none !important; animation: none !important } .ghost { display: none !important }";
-/// Leaves the stage, the logs and the feed.
-const BARE: &str =
+/// Disables CSS transitions and animations, which would run on the real clock.
+const NO_ANIMATIONS_CSS: &str = "* { transition: none !important; animation: none !important } .ghost { display: none !important }";
+/// Hides everything except the cluster diagram, the logs and the event feed.
+const HIDE_CONTROLS_CSS: &str =
     ".topbar, footer, .rule-sets, .tab-rows, .ask-why, .advice, .replay-controls, #live-notice { display: none !important }
     .workspace .tab-rows + .pane { border: 0 }";
 /// Marks the last button pressed, instead of the suggested one.
-const PRESSED: &str = ".action-bar button { background: var(--paper) !important; color: var(--ink) !important; outline: none }
+const PRESSED_BUTTON_CSS: &str = ".action-bar button { background: var(--paper) !important; color: var(--ink) !important; outline: none }
     .action-bar button[data-pressed] { background: var(--ink) !important; color: var(--paper) !important }";
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let playground = server.url() + "?mode=playground";
-    record(&open(&playground, (1120, 600), &[BARE, PRESSED]).await?).await?;
+    record(
+        &open(
+            &playground,
+            (1120, 600),
+            &[HIDE_CONTROLS_CSS, PRESSED_BUTTON_CSS],
+        )
+        .await?,
+    )
+    .await?;
     for (path, size, styles) in [
-        ("static/social.png", (1200, 630), &[BARE][..]),
+        ("static/social.png", (1200, 630), &[HIDE_CONTROLS_CSS][..]),
         ("docs/images/playground.png", (1280, 800), &[]),
     ] {
         let browser = open(&playground, size, styles).await?;
@@ -180,12 +189,12 @@ fn desktop((width, height): (u32, u32)) -> Viewport {
 /// Opens the UI with a stopped clock and additional styles.
 async fn open(url: &str, size: (u32, u32), styles: &[&str]) -> Result<Browser> {
     let browser = Browser::open(desktop(size)).await?;
-    let clock = json!({ "source": CLOCK });
+    let clock = json!({ "source": FAKE_CLOCK });
     browser
         .devtools("Page.addScriptToEvaluateOnNewDocument", clock)
         .await?;
     browser.goto(url).await?;
-    let css = json!([&[STILL], styles].concat().join("\n"));
+    let css = json!([&[NO_ANIMATIONS_CSS], styles].concat().join("\n"));
     browser
         .script(&format!(
             "document.head.appendChild(document.createElement('style')).textContent = {css}"
@@ -204,9 +213,9 @@ async fn record(browser: &Browser) -> Result<()> {
         "mpdecimate=hi=1:lo=1:frac=0,split[a][b];[a]palettegen=96[p];[b][p]paletteuse=dither=none";
     let mut ffmpeg = Command::new("ffmpeg")
         .args(["-y", "-loglevel", "error", "-f", "image2pipe"])
-        .args(["-framerate", &FRAMES_A_SECOND.to_string(), "-i", "-"])
+        .args(["-framerate", &FRAMES_PER_SECOND.to_string(), "-i", "-"])
         .args(["-vf", filter, "-fps_mode", "vfr"])
-        .args(["-final_delay", &(SECONDS_AT_A_STOP * 100).to_string()])
+        .args(["-final_delay", &(RESULT_SECONDS * 100).to_string()])
         .arg(root().join("docs/leader-dies.gif"))
         .stdin(Stdio::piped())
         .spawn()
@@ -214,7 +223,7 @@ async fn record(browser: &Browser) -> Result<()> {
     let mut frames = ffmpeg.stdin.take().context("no pipe to ffmpeg")?;
     let mut on_frame = async |is_last: bool| {
         let copies = if is_last {
-            SECONDS_AT_A_STOP * FRAMES_A_SECOND
+            RESULT_SECONDS * FRAMES_PER_SECOND
         } else {
             1
         };
@@ -236,8 +245,8 @@ async fn play_failover(
     browser
         .wait_for("advance(1); return !!document.querySelector('#replay-title')")
         .await?;
-    let advance = format!("advance({})", 2 * 1000 / FRAMES_A_SECOND);
-    for _ in 0..MOST_FRAMES {
+    let advance = format!("advance({})", 2 * 1000 / FRAMES_PER_SECOND);
+    for _ in 0..MAX_FRAMES {
         browser.script(&advance).await?;
         let is_last = browser.script("return play.textContent === 'Play'").await? == true;
         on_frame(is_last).await?;
@@ -258,13 +267,14 @@ async fn perform(
     for _ in 0..5 {
         browser.press("=").await?;
     }
-    let advance = format!("advance({})", 1000 / FRAMES_A_SECOND);
+    let advance = format!("advance({})", 1000 / FRAMES_PER_SECOND);
     for (action, condition) in steps {
         let press = format!(
             "document.querySelector('[data-action={action}]').click(); \
              document.querySelector('[data-pressed]')?.removeAttribute('data-pressed')"
         );
         browser.script(&press).await?;
+        // `cut-off` is the second step of a partition, so the partition button stays highlighted.
         let label = if *action == "cut-off" {
             "partition"
         } else {
@@ -275,7 +285,7 @@ async fn perform(
         );
         browser.script(&mark).await?;
         for count in 0.. {
-            ensure!(count < MOST_FRAMES, "{action} never led to {condition}");
+            ensure!(count < MAX_FRAMES, "{action} never led to {condition}");
             browser.script(&advance).await?;
             let is_last = browser
                 .script(&format!("{QUERIES} return !!({condition})"))

@@ -129,7 +129,7 @@ pub fn frames() -> Samples {
         offset: 300,
         bytes: b"some of the state".to_vec(),
     };
-    let got = ChunkAck {
+    let ack = ChunkAck {
         group: 0,
         lane: LANE,
         last: LogId::new(6, 190),
@@ -139,7 +139,7 @@ pub fn frames() -> Samples {
     let mut samples = vec![
         ("hello", hello.encode()),
         ("chunk", chunk.encode()),
-        ("got", got.encode()),
+        ("got", ack.encode()),
         (
             "leaders",
             frame::encode_leaders(&[raftwerk_wire::ranges::LeaderReport {

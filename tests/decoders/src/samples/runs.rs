@@ -15,7 +15,7 @@ pub fn runs() -> Samples {
     let key = || "x".to_string();
     let value = key;
     let get = |mode| Op::Get { key: key(), mode };
-    let ask = |op| Action::Request {
+    let request = |op| Action::Request {
         client: 1,
         node: 2,
         op,
@@ -52,14 +52,14 @@ pub fn runs() -> Samples {
             voters: vec![1, 2, 3],
             learners: vec![4],
         },
-        ask(put),
-        ask(get(ReadMode::Follower)),
-        ask(Op::Delete { key: key() }),
-        ask(cas),
+        request(put),
+        request(get(ReadMode::Follower)),
+        request(Op::Delete { key: key() }),
+        request(cas),
     ];
     let actions = (0u64..)
         .zip(all_actions)
-        .map(|(at, what)| TimedAction { at, action: what });
+        .map(|(at, action)| TimedAction { at, action });
     let manual = Run {
         setup: Setup::playground(5, 1),
         actions: actions.collect(),

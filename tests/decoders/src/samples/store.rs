@@ -61,6 +61,7 @@ fn import(step: ImportStep) -> Command {
     Command::Import { id: 9, step }
 }
 
+/// The migration step in which the source stops serving the keys with the prefix `a`.
 fn seal() -> Command {
     let parts = vec![Keys::prefix(b"a")];
     let whole = false;
@@ -72,6 +73,7 @@ fn seal() -> Command {
     Command::Migration { id: 3, step }
 }
 
+/// A step that expires two leases which are shared between groups.
 fn expire() -> Command {
     let step = raftwerk_kv::LeaseStep::Expire { seen: 2 };
     let leases = [-4, 9]
@@ -98,6 +100,7 @@ fn migrated() -> Store {
     store
 }
 
+/// A store that is the source of a migration in progress.
 fn sealed() -> Store {
     let mut store = versions(Store::new());
     store.apply(store.applied() + 1, 0, &Request::from(seal()).encode());
@@ -257,11 +260,9 @@ pub fn backups() -> Samples {
     }
     let items = store.range(b"", None, 9).items;
     let mut preamble = Preamble::default();
-    (
-        preamble.header.cluster,
-        preamble.header.node,
-        preamble.header.revision,
-    ) = ("feed".into(), 1, 4);
+    preamble.header.cluster = "feed".into();
+    preamble.header.node = 1;
+    preamble.header.revision = 4;
     let mut whole = Vec::new();
     whole_backup()
         .write(&mut whole)
