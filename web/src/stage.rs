@@ -1,7 +1,7 @@
 //! The stage: a headline, the cluster with its clients, and the action bar.
 //!
 //! It draws a [`ClusterView`](raftwerk_wire::view::ClusterView), whether simulated or live. Yew renders
-//! after each event, and [`Layer`] moves messages and timers on each frame. Gestures leave as actions.
+//! after each event, and [`Layer`] moves messages and timers on each frame. User input is dispatched as actions.
 
 mod action_bar;
 mod board;
@@ -59,7 +59,7 @@ use yew::prelude::*;
 /// A narrower stage has a smaller headline and smaller buttons.
 const NARROW: f64 = 640.0;
 
-/// The layer of moving things, shared with the frame loop.
+/// The animated layer (messages and timers), shared with the frame loop.
 #[derive(Clone, Default)]
 pub struct SharedLayer(pub Rc<RefCell<Layer>>);
 
@@ -89,7 +89,7 @@ pub struct StageProps {
     pub display: DisplayOptions,
     pub selection: Selection,
     pub caps: Capabilities,
-    /// Whether it has the action bar.
+    /// Whether to show the action bar.
     pub actions: bool,
     /// Whether tapping a node crashes or restarts it, instead of opening its menu.
     #[prop_or_default]
@@ -100,20 +100,20 @@ pub struct StageProps {
     /// The nodes chosen for one side of a partition, while the user is choosing.
     #[prop_or_default]
     pub picked: Option<Vec<u64>>,
-    /// Whether it shows the history of a live cluster.
+    /// Whether the view is a historical state of a live cluster.
     pub past: bool,
-    /// Reduced motion.
+    /// Whether the user prefers reduced motion.
     pub reduced_motion: bool,
     /// Where the user has moved nodes.
     pub layout: Rc<Layout>,
     /// Whether dragging moves nodes instead of cutting links.
     pub move_tool: bool,
-    /// The number of keyboard nudges of the selected node, and the direction of the last one.
+    /// The last Shift+arrow press, as (press count, x direction, y direction). A new count moves the selected node.
     pub nudge: (u32, i8, i8),
     pub layer: SharedLayer,
     /// Incremented to open the selection's menu.
     pub menu: u32,
-    /// Whether it is drawn for an audience, without tools.
+    /// Presentation mode: larger text and no toolbar.
     #[prop_or_default]
     pub large: bool,
     pub dispatch: Callback<Action>,
@@ -153,29 +153,37 @@ pub enum Msg {
 }
 
 pub struct Stage {
+    /// The container of the SVG drawings.
     board: NodeRef,
+    /// The SVG element in which [`Layer`] draws messages.
     flights: NodeRef,
+    /// The path that follows the pointer during a drag.
     trail: NodeRef,
+    /// The action bar.
     bar: NodeRef,
+    /// The board's width and height in CSS pixels.
     size: (f64, f64),
     /// CSS pixels per unit of the drawing.
     scale: f64,
+    /// The sides of a network partition. Empty if there is no partition.
     islands: Vec<PartitionView>,
     contents: Contents,
-    /// The layout to settle in.
+    /// The final layout, which a slide animates toward.
     target: Geometry,
     /// The layout on screen, which differs from `target` during a slide.
     geometry: Geometry,
     /// The layout at the start of a slide, and its start time.
     slide: Option<(Geometry, f64)>,
+    /// The open context menu: its target and position.
     menu: Option<(Target, (f64, f64))>,
     menu_takes_focus: bool,
     gesture: Gesture,
     long_press: Option<Timeout>,
     draft: Draft,
     tried: Tried,
+    /// Whether the user was choosing a partition side at the previous render.
     was_picking: bool,
-    watch: Option<SizeWatch>,
+    size_watch: Option<SizeWatch>,
 }
 
 impl Component for Stage {
@@ -202,7 +210,7 @@ impl Component for Stage {
             draft: Draft::default(),
             tried: Tried::default(),
             was_picking: false,
-            watch: None,
+            size_watch: None,
         };
         stage.lay_out(ctx, true);
         stage
@@ -220,10 +228,11 @@ impl Component for Stage {
         if props.caps.demo_key != old.caps.demo_key {
             self.draft = Draft::default();
         }
+        // Close a menu that no longer matches the selection, the cluster or the input mode.
         if let Some((target, _)) = self.menu {
-            let moved_on =
+            let selection_moved =
                 props.selection != old.selection && props.selection != target.selection();
-            if moved_on && target != Target::Stage
+            if selection_moved && target != Target::Stage
                 || props.caps != old.caps
                 || props.picked.is_some()
             {
@@ -237,9 +246,10 @@ impl Component for Stage {
         let props = ctx.props();
         match msg {
             Msg::Resized(width, height) => {
-                let is_new = std::mem::replace(&mut self.size, (width, height)) != (width, height);
-                self.lay_out(ctx, is_new);
-                return is_new;
+                let size_changed =
+                    std::mem::replace(&mut self.size, (width, height)) != (width, height);
+                self.lay_out(ctx, size_changed);
+                return size_changed;
             }
             Msg::Slide => self.advance_slide(ctx),
             Msg::Down(event) => return self.on_pointer_down(ctx, &event),
@@ -276,7 +286,7 @@ impl Component for Stage {
 
     fn view(&self, ctx: &Context<Self>) -> Html {
         let props = ctx.props();
-        let look = &props.display;
+        let display = &props.display;
         let class = classes!(
             "stage",
             props.reduced_motion.then_some("calm"),
@@ -286,10 +296,12 @@ impl Component for Stage {
             self.slide.is_some().then_some("sliding"),
             self.geometry.is_compact().then_some("compact"),
             (self.size.0 < NARROW).then_some("slim"),
-            look.highlights(&Mention::Timer).then_some("names-timer"),
-            look.highlights(&Mention::Majority)
+            display.highlights(&Mention::Timer).then_some("names-timer"),
+            display
+                .highlights(&Mention::Majority)
                 .then_some("names-majority"),
         );
+        // Do not suggest a crash where crashing a node is not allowed.
         let tried = Tried {
             crash: self.tried.crash || !action_bar::can_crash(props),
             ..self.tried
@@ -298,19 +310,19 @@ impl Component for Stage {
             .summary
             .as_ref()
             .map(|view| Headline::of(view, props.caps.reported, &props.repair, tried));
-        let advises = look.suggestions && props.has_action_bar() && !props.past;
+        let shows_advice = display.suggestions && props.has_action_bar() && !props.past;
         let suggestion = headline
             .as_ref()
-            .and_then(|it| it.suggestion)
-            .filter(|_| advises);
+            .and_then(|headline| headline.suggestion)
+            .filter(|_| shows_advice);
         html! {
-            <div {class} lang={look.lang} style={format!("--scale:{:.2}", self.scale)}>
-                if let Some(headline) = &headline { { heading(props, headline, advises) } }
+            <div {class} lang={display.lang} style={format!("--scale:{:.2}", self.scale)}>
+                if let Some(headline) = &headline { { heading(props, headline, shows_advice) } }
                 <div class="scene">
                     { self.board(ctx) }
                     { self.clients(props) }
                     if !props.large {
-                        <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} lang={look.lang} dispatch={&props.dispatch} />
+                        <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} lang={display.lang} dispatch={&props.dispatch} />
                     }
                     { self.menu(ctx) }
                 </div>
@@ -323,7 +335,7 @@ impl Component for Stage {
         let props = ctx.props();
         if first && let Some(board) = self.board.cast::<Element>() {
             let link = ctx.link().clone();
-            self.watch = SizeWatch::new(&board, move |(width, height)| {
+            self.size_watch = SizeWatch::new(&board, move |(width, height)| {
                 link.send_message(Msg::Resized(width, height))
             });
         }
@@ -336,12 +348,14 @@ impl Component for Stage {
             });
             layer.sync(&root, &props.view, &self.geometry);
         }
+        // Record which faults have occurred, so that the headline stops suggesting them.
         self.tried.crash |= props
             .view
             .nodes
             .iter()
             .any(|card| card.condition == NodeCondition::Crashed);
         self.tried.partition |= !props.view.cuts.is_empty();
+        // The action bar swaps its buttons while a side is being picked, so restore the focus.
         let is_picking = props.picked.is_some();
         if std::mem::replace(&mut self.was_picking, is_picking) != is_picking {
             self.focus_button(if is_picking { "cut-off" } else { "partition" });
@@ -349,6 +363,7 @@ impl Component for Stage {
     }
 }
 
+/// Dispatches a button's actions. In a simulation, injecting a fault also resumes playback.
 fn press(props: &StageProps, actions: Vec<Action>) {
     // A user who has opened the inspector is stepping through the run.
     let resumes = props.caps.replay
@@ -362,7 +377,8 @@ fn press(props: &StageProps, actions: Vec<Action>) {
     }
 }
 
-fn heading(props: &StageProps, headline: &Headline, advises: bool) -> Html {
+/// Renders the caption if there is one, and otherwise the headline with its detail and advice.
+fn heading(props: &StageProps, headline: &Headline, shows_advice: bool) -> Html {
     if let Some(caption) = props.caption.clone() {
         return html! { <div class="stage-head"><div class="situation">{ caption }</div>{ props.toolbar.clone() }</div> };
     }
@@ -374,7 +390,7 @@ fn heading(props: &StageProps, headline: &Headline, advises: bool) -> Html {
                 if props.picked.is_some() {
                     <p>{ t!("stage.hint_pick") }</p>
                 } else {
-                    <p><span class="detail">{ &headline.detail }</span>if advises { { " " }<span class="advice">{ &headline.advice }</span> }</p>
+                    <p><span class="detail">{ &headline.detail }</span>if shows_advice { { " " }<span class="advice">{ &headline.advice }</span> }</p>
                 }
             </div>
             { props.toolbar.clone() }

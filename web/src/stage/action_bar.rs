@@ -29,6 +29,7 @@ impl Stage {
         }
     }
 
+    /// The key and value fields, with Write and Read buttons that target the likely leader.
     fn request_controls(&self, ctx: &Context<Self>, suggestion: Option<Suggestion>) -> Html {
         let props = ctx.props();
         let link = ctx.link();
@@ -83,6 +84,7 @@ fn button(
     html! { <button data-action={id} class={is_primary.then_some("primary")} {disabled} {onclick}>{ label }</button> }
 }
 
+/// The Crash, Partition and Heal buttons. The suggested button is highlighted.
 fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
     let props = ctx.props();
     let view = &ctx.props().view;
@@ -97,8 +99,8 @@ fn fault_buttons(ctx: &Context<Stage>, suggestion: Option<Suggestion>) -> Html {
     } else {
         t!("stage.partition")
     };
-    let is_broken = !view.cuts.is_empty() || !view.clogs.is_empty();
-    let heal = Vec::from_iter(is_broken.then_some(Action::Intervene(SimAction::Heal)));
+    let has_link_faults = !view.cuts.is_empty() || !view.clogs.is_empty();
+    let heal = Vec::from_iter(has_link_faults.then_some(Action::Intervene(SimAction::Heal)));
     html! { <>
         if can_crash(props) { { button(ctx, "crash", &label, suggestion == Some(Suggestion::Crash), crash) } }
         { button(ctx, "partition", split, suggestion == Some(Suggestion::Partition), partition) }
@@ -127,6 +129,7 @@ fn picking_buttons(ctx: &Context<Stage>, picked: &[u64]) -> Html {
     </> }
 }
 
+/// Whether the cluster and the current challenge allow crashes. The node ID is arbitrary.
 pub(super) fn can_crash(props: &StageProps) -> bool {
     props.faults == FaultSupport::All
         && props

@@ -33,18 +33,19 @@ impl Stage {
             Selection::Link(from, to) => Some((from, to)),
             _ => None,
         };
-        let waiting = view
+        let pending_requests = view
             .clients
             .iter()
             .filter_map(|client| Some((client.id, client.current.as_ref()?.node)));
-        let outside = membership::non_members(view);
+        let non_members = membership::non_members(view);
+        // The voter sets of a pending membership change are outlined, except during a partition.
         let mut halves = membership::pending_voter_sets(view);
         let confirmed = membership::confirmed(&halves);
         halves.retain(|_| self.islands.is_empty());
         let nodes = geometry
             .slots
             .iter()
-            .filter_map(|slot| self.node(props, *slot, &outside, &confirmed));
+            .filter_map(|slot| self.node(props, *slot, &non_members, &confirmed));
         let size = format!("0 0 {:.1} {:.1}", geometry.width, geometry.height);
         html! {
             <div class="board" ref={&self.board} role="group" aria-label={t!("stage.cluster")}
@@ -56,7 +57,7 @@ impl Stage {
                     <Quorums geometry={geometry.clone()} {halves} {lang} />
                     <Links geometry={geometry.clone()} cuts={view.cuts.clone()} clogs={view.clogs.clone()}
                         settings={view.settings.clone()} islands={self.contents.islands.clone()}
-                        used={links::used(view, &outside)} down={links::down(view)} requests={Vec::from_iter(waiting)} {selected} {lang} />
+                        used={links::used(view, &non_members)} down={links::down(view)} requests={Vec::from_iter(pending_requests)} {selected} {lang} />
                 </svg>
                 <svg class="flights" viewBox={size.clone()} ref={&self.flights}
                     onpointerover={link.callback(|event| Msg::Hover(event, true))}
@@ -69,31 +70,32 @@ impl Stage {
         }
     }
 
+    /// Renders one node. `confirmed` lists the nodes that have persisted a pending membership change.
     fn node(
         &self,
         props: &StageProps,
         slot: Slot,
-        outside: &[u64],
+        non_members: &[u64],
         confirmed: &[u64],
     ) -> Option<Html> {
         let id = slot.id;
         let card = props.view.nodes.iter().find(|card| card.id == id)?;
         let mut model = NodeModel::of(card, props.caps.reported, &props.display);
-        model.is_non_member = outside.contains(&id);
+        model.is_non_member = non_members.contains(&id);
         // A new learner has not received the configuration that adds it yet.
         let is_new = card
             .view
             .as_ref()
-            .is_some_and(|own| !own.voters.contains(&id));
+            .is_some_and(|node| !node.voters.contains(&id));
         if is_new
             && membership::authoritative_view(&props.view)
-                .is_some_and(|it| it.learners.contains(&id))
+                .is_some_and(|config| config.learners.contains(&id))
         {
             model.is_learner = true;
             model.has_timer = false;
         }
-        let newest = menus::newest_leader(&props.view);
-        model.is_superseded = newest.is_some_and(|leader| leader.term > model.term);
+        let newest_leader = menus::newest_leader(&props.view);
+        model.is_superseded = newest_leader.is_some_and(|leader| leader.term > model.term);
         model.has_pending_config = confirmed.contains(&id);
         model.can_restart = (props.actions || props.tap_crashes)
             && props.faults == FaultSupport::All

@@ -28,7 +28,7 @@ pub fn visible(view: &ClusterView, is_lesson: bool) -> Vec<(u64, Option<u64>)> {
         .collect()
 }
 
-/// Exactly what is drawn of a client, so that nothing else causes a render.
+/// The displayed state of a client. It omits everything else to avoid needless renders.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientModel {
     id: u64,
@@ -37,12 +37,12 @@ pub struct ClientModel {
     outcome: String,
     status: String,
     tooltip: String,
-    is_named: bool,
+    is_highlighted: bool,
 }
 
 impl ClientModel {
     #[must_use]
-    pub fn of(client: &ClientView, rect: Rect, look: &DisplayOptions) -> ClientModel {
+    pub fn of(client: &ClientView, rect: Rect, display: &DisplayOptions) -> ClientModel {
         let id = client.id;
         let op = client.current.as_ref().or(client.done.last());
         let leader_hint = match client.leader {
@@ -68,11 +68,12 @@ impl ClientModel {
                 truncate(&status(op), MAX_CHARS)
             }),
             tooltip: truncate(&tooltip, 4 * MAX_CHARS),
-            is_named: look.highlights(&Mention::Client(id)),
+            is_highlighted: display.highlights(&Mention::Client(id)),
         }
     }
 }
 
+/// A one-line summary of an operation. Only reads have a `mode`, and a pending operation has no outcome.
 fn status(op: &OperationView) -> String {
     let label = &op.label;
     let node = op.node;
@@ -120,7 +121,7 @@ pub fn Clients(props: &ClientsProps) -> Html {
             _ => format!("{} {id}", t!("client.name")),
         };
         html! {
-            <button key={id} class={classes!("client", client.is_named.then_some("named"))}
+            <button key={id} class={classes!("client", client.is_highlighted.then_some("named"))}
                 style={format!("left:{left:.0}px;top:{top:.0}px;width:{width:.0}px;height:{height:.0}px")}
                 data-client={id.to_string()} data-outcome={client.outcome.clone()} title={client.tooltip.clone()}
                 aria-pressed={is_selected.to_string()}

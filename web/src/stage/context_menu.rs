@@ -9,6 +9,7 @@ use raftwerk_wire::view::NodeCondition;
 use yew::prelude::*;
 
 impl Stage {
+    /// Renders the open menu, without the actions that the cluster or the challenge forbids.
     pub(super) fn menu(&self, ctx: &Context<Self>) -> Option<Html> {
         let props = ctx.props();
         let (target, (x, y)) = self.menu?;

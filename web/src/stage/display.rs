@@ -1,5 +1,5 @@
-//! What the stage and the logs show: only what a lesson has explained, with the things that its caption
-//! names highlighted.
+//! Display options for the stage and the logs. A lesson hides the concepts that it has not explained
+//! yet, and highlights the elements that its caption mentions.
 //!
 //! `lesson` derives these options from a lesson's file, `mentions` finds what a caption names, and
 //! `sentence` emphasizes those names in the text.
@@ -88,14 +88,15 @@ impl DisplayOptions {
 
     /// Whether this element is highlighted.
     #[must_use]
-    pub fn highlights(&self, name: &Mention) -> bool {
-        self.highlighted.contains(name)
+    pub fn highlights(&self, mention: &Mention) -> bool {
+        self.highlighted.contains(mention)
     }
 
     /// Whether a `key=value` pair is highlighted.
     #[must_use]
     pub fn highlights_value(&self, pair: &str) -> bool {
-        let is_match = |name: &Mention| matches!(name, Mention::Value(named) if named == pair);
+        let is_match =
+            |mention: &Mention| matches!(mention, Mention::Value(value) if value == pair);
         self.highlighted.iter().any(is_match)
     }
 

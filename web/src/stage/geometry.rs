@@ -1,4 +1,5 @@
-//! Positions on the stage, as a pure function of its size and contents.
+//! Positions on the stage, as a pure function of its size and contents. An island is one side of a
+//! network partition.
 //!
 //! ```text
 //! +--island--+ > +------island------+
@@ -150,22 +151,24 @@ impl Geometry {
             height,
             ..Geometry::default()
         };
+        // The row of clients (the dock) takes the bottom of the stage, and the nodes get the rest.
         let (client, margin) = geometry.dock_size();
-        let dock = if contents.clients.is_empty() {
+        let client_row_height = if contents.clients.is_empty() {
             0.0
         } else {
             client + margin
         };
-        let field = Rect {
+        let node_area = Rect {
             width,
-            height: height - dock,
+            height: height - client_row_height,
             ..Rect::default()
         };
-        geometry.place_nodes(&[(field, &contents.nodes[..])]);
+        // Start with one ring even in a partition, because `split` orders islands by ring position.
+        geometry.place_nodes(&[(node_area, &contents.nodes[..])]);
         if contents.islands.is_empty() {
             geometry.apply(layout);
         } else {
-            geometry.split(field, &contents.islands);
+            geometry.split(node_area, &contents.islands);
         }
         geometry.place_clients(&contents.clients);
         geometry
@@ -183,7 +186,7 @@ impl Geometry {
     }
 
     /// Moves the nodes from their ring into islands, each on the side where its nodes were.
-    fn split(&mut self, field: Rect, islands: &[Vec<u64>]) {
+    fn split(&mut self, node_area: Rect, islands: &[Vec<u64>]) {
         let mean_x = |nodes: &[u64]| {
             let sum: f64 = nodes
                 .iter()
@@ -194,6 +197,7 @@ impl Geometry {
         };
         let mut order = Vec::from_iter(0..islands.len());
         order.sort_by_key(|index| (mean_x(&islands[*index]), islands[*index].len()));
+        // An island's relative width depends on how many nodes its ring must fit.
         let weight = |nodes: &Vec<u64>| match nodes.len() {
             0..=2 => 1.0,
             3 | 4 => 2.0,
@@ -204,15 +208,20 @@ impl Geometry {
         } else {
             44.0
         };
-        let usable_width = field.width - gap * (islands.len() - 1) as f64;
+        let usable_width = node_area.width - gap * (islands.len() - 1) as f64;
         let unit = usable_width.max(0.0) / islands.iter().map(weight).sum::<f64>();
-        let (mut x, mut areas) = (0.0, Vec::new());
+        let mut x = 0.0;
+        let mut areas = Vec::new();
         for index in order {
             let width = unit * weight(&islands[index]);
-            let island = Rect { x, width, ..field };
+            let island = Rect {
+                x,
+                width,
+                ..node_area
+            };
             let inner = Rect {
                 y: self.heading(),
-                height: field.height - self.heading() - 2.0,
+                height: node_area.height - self.heading() - 2.0,
                 ..island
             };
             self.islands.push((index, island));
@@ -224,12 +233,13 @@ impl Geometry {
 
     /// Applies the positions to which the user has dragged nodes, clamped to the stage.
     fn apply(&mut self, layout: &Layout) {
-        let within = |value: f64, margin: f64, size: f64| value.min(size - margin).max(margin);
+        let clamp_with_margin =
+            |value: f64, margin: f64, size: f64| value.min(size - margin).max(margin);
         for slot in &mut self.slots {
             if let Some((x, y)) = layout.of(slot.id) {
                 slot.at = Point {
-                    x: within(x * self.width, self.radius + PADDING, self.width),
-                    y: within(y * self.height, self.radius + PADDING, self.height),
+                    x: clamp_with_margin(x * self.width, self.radius + PADDING, self.width),
+                    y: clamp_with_margin(y * self.height, self.radius + PADDING, self.height),
                 };
                 // Keeps the label on the stage.
                 slot.label_above = slot.at.y > self.radius + self.labels.height();
@@ -285,6 +295,7 @@ mod tests {
 
     #[test]
     fn nodes_stay_apart_and_on_the_stage() {
+        // Desktop to phone sizes, each with every cluster size and every two-way partition.
         for size in [
             (820.0, 560.0),
             (760.0, 370.0),

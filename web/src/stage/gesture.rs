@@ -18,11 +18,12 @@ const MAX_POINTS: usize = 2_000;
 /// The gesture in progress while a pointer is down.
 #[derive(Default)]
 pub struct Gesture {
+    /// The pressed element and the position of the press.
     from: Option<(Target, Point)>,
     path: Vec<Point>,
     is_drag: bool,
     /// Set if the gesture moves a node: the offset from the press to the node's center.
-    carry: Option<Point>,
+    grab_offset: Option<Point>,
 }
 
 /// The meaning of a finished gesture.
@@ -48,13 +49,13 @@ impl Gesture {
         self.path.clear();
         self.path.push(at.into());
         self.is_drag = false;
-        self.carry = None;
+        self.grab_offset = None;
     }
 
     /// Makes this gesture move the pressed node.
     pub fn carry(&mut self, geometry: &Geometry) {
         if let Some((Target::Node(id), at)) = self.from {
-            self.carry = geometry.node_center(id).map(|center| Point {
+            self.grab_offset = geometry.node_center(id).map(|center| Point {
                 x: center.x - at.x,
                 y: center.y - at.y,
             });
@@ -64,7 +65,7 @@ impl Gesture {
     /// The node being moved, and its center for this pointer position.
     #[must_use]
     pub fn dragged_node(&self, at: (f64, f64)) -> Option<(u64, Point)> {
-        match (self.from, self.carry) {
+        match (self.from, self.grab_offset) {
             (Some((Target::Node(id), _)), Some(offset)) if self.is_drag => {
                 let to = Point {
                     x: at.0 + offset.x,
@@ -136,7 +137,7 @@ impl Gesture {
             return Outcome::Click(target);
         }
         match target {
-            Target::Node(_) if self.carry.is_some() => Outcome::Moved,
+            Target::Node(_) if self.grab_offset.is_some() => Outcome::Moved,
             Target::Node(from) => node_near(geometry, at.into())
                 .filter(|to| *to != from)
                 .map_or(Outcome::Nothing, |to| Outcome::NodeToNode(from, to)),
@@ -162,12 +163,16 @@ impl Gesture {
 
 /// The nodes on one side of a stroke, if it is straight and long enough to be deliberate.
 fn swiped(path: &[Point], geometry: &Geometry) -> Option<Vec<u64>> {
-    let (from, to) = (path.first()?, path.last()?);
-    let (dx, dy) = (to.x - from.x, to.y - from.y);
+    let from = path.first()?;
+    let to = path.last()?;
+    let dx = to.x - from.x;
+    let dy = to.y - from.y;
     let step = |pair: &[Point]| (pair[1].x - pair[0].x).hypot(pair[1].y - pair[0].y);
     let length: f64 = path.windows(2).map(step).sum();
     let slots = geometry.slots.iter();
+    // The sign of the cross product gives the side of the stroke that a node is on.
     let side = slots.filter(|Slot { at, .. }| dx * (at.y - from.y) < dy * (at.x - from.x));
+    // The endpoints must be 35% of the stage apart, and at least 80% of the traced length.
     let min_length = 0.35 * geometry.width.min(geometry.height);
     (dx.hypot(dy) > min_length.max(0.8 * length)).then(|| side.map(|slot| slot.id).collect())
 }
@@ -219,11 +224,11 @@ pub fn target_of(target: Option<web_sys::EventTarget>) -> Target {
     }
 }
 
-/// Converts viewport coordinates to stage coordinates. The stage is scaled by `unit`.
+/// Converts viewport coordinates to stage coordinates. The stage is scaled by `scale`.
 #[must_use]
 pub fn to_stage_coordinates(
     board: &NodeRef,
-    unit: f64,
+    scale: f64,
     client_x: i32,
     client_y: i32,
 ) -> (f64, f64) {
@@ -232,5 +237,5 @@ pub fn to_stage_coordinates(
         .map(|board| board.get_bounding_client_rect());
     let (left, top) = rect.map_or((0.0, 0.0), |rect| (rect.left(), rect.top()));
     let at = (f64::from(client_x) - left, f64::from(client_y) - top);
-    (at.0 / unit, at.1 / unit)
+    (at.0 / scale, at.1 / scale)
 }

@@ -1,4 +1,4 @@
-//! What a message in flight looks like.
+//! The glyph of a message in flight: its shape, label and color.
 
 use super::geometry::{Endpoints, Point};
 use crate::export::escape;
@@ -33,15 +33,16 @@ pub enum Shape {
 pub struct Glyph {
     pub shape: Shape,
     pub label: String,
-    /// The term that gives it its color.
+    /// The term that determines the color.
     pub term: u64,
 }
 
 impl Glyph {
-    /// `is_compact` selects short labels.
+    /// Chooses a message's shape and label from its type and outcome. `is_compact` selects short labels.
     #[must_use]
     pub fn of(message: &Message, view: &ClusterView, is_compact: bool) -> Glyph {
-        let (content, response) = (message.content, Shape::Response(message.content.accepted));
+        let content = message.content;
+        let response = Shape::Response(content.accepted);
         let is_rejection = content.accepted == Some(false);
         let (shape, label) = match (message.endpoints, content.kind.as_str()) {
             (Endpoints::Request(..), "OpenSession") => {
@@ -60,7 +61,9 @@ impl Glyph {
             }
             (_, "Append") if content.entries == 0 => (Shape::Dot, String::new()),
             (_, "Append") => return Glyph::entries(message),
-            (Endpoints::Link(from, to), "AppendReply") if is_receipt(message, view, from, to) => {
+            (Endpoints::Link(from, to), "AppendReply")
+                if is_unsynced_ack(message, view, from, to) =>
+            {
                 let label = if is_compact { "" } else { t!("glyph.received") };
                 (response, label.to_string())
             }
@@ -89,6 +92,7 @@ impl Glyph {
         }
     }
 
+    /// An AppendEntries request, labeled with its only entry or with the number of entries.
     fn entries(message: &Message) -> Glyph {
         let count = message.content.entries;
         let (label, term) = match message.content.last_entry.as_deref() {
@@ -106,6 +110,7 @@ impl Glyph {
     /// The width in CSS pixels, estimated from the label.
     #[must_use]
     pub fn width(&self) -> f64 {
+        // An average character is 7.7 pixels wide. The other numbers are padding and minimum widths.
         let text = 7.7 * self.label.chars().count() as f64;
         match self.shape {
             Shape::Dot => 10.0,
@@ -144,7 +149,7 @@ impl Glyph {
             Shape::Dot => {
                 return format!(
                     r#"<circle class="hit" r="12"/>{TAIL}<circle class="beat" r="4.5"/>{}"#,
-                    dropped(0.0)
+                    drop_marker(0.0)
                 );
             }
             Shape::Entry => ("carried", 7),
@@ -156,6 +161,7 @@ impl Glyph {
             r#"{TAIL}<rect class="{class}" x="{left:.1}" y="-13" width="{width:.1}" height="26" rx="{corner}"/>"#
         );
         let mut text_x = 0.0;
+        // A response starts with a check mark, a cross, or a dash for an unknown outcome.
         if let Shape::Response(accepted) = self.shape {
             let mark = match accepted {
                 Some(true) => "M-4.5.5-1.5 3.8 4.5-3.8",
@@ -172,12 +178,12 @@ impl Glyph {
         let _ = write!(svg, r#"<text x="{text_x}" y="4.5">"#);
         // The label may be a user's key and value.
         escape(&mut svg, &self.label);
-        svg + "</text>" + &dropped(1.0)
+        svg + "</text>" + &drop_marker(1.0)
     }
 }
 
 /// The red cross on a message that has been dropped. `offset` moves it to the upper edge.
-fn dropped(offset: f64) -> String {
+fn drop_marker(offset: f64) -> String {
     let y = -13.0 * offset;
     format!(
         r#"<g class="drop" transform="translate(0 {y})"><circle r="7"/><path d="M-2.8-2.8 2.8 2.8M2.8-2.8-2.8 2.8"/></g>"#
@@ -204,18 +210,18 @@ fn rejection_label(message: &Message) -> String {
 
 /// Whether a response reports new entries that are not on disk yet. A second response follows the
 /// fsync, and takes over the label.
-fn is_receipt(message: &Message, view: &ClusterView, follower: u64, leader: u64) -> bool {
+fn is_unsynced_ack(message: &Message, view: &ClusterView, follower: u64, leader: u64) -> bool {
     let received = message.content.received_index;
     let mut flights = view.flights.iter();
     let is_superseded = flights.any(|flight| {
         (flight.from, flight.to) == (follower, leader) && flight.content.match_index >= received
     });
-    !is_superseded && received.is_some_and(|index| is_news(view, follower, leader, index))
+    !is_superseded && received.is_some_and(|index| is_unacknowledged(view, follower, leader, index))
 }
 
 /// Whether a leader still waits for a follower to acknowledge `index`. The stage's view of a simulated
 /// node has no peers, so its commitIndex stands in for matchIndex.
-fn is_news(view: &ClusterView, follower: u64, leader: u64, index: u64) -> bool {
+fn is_unacknowledged(view: &ClusterView, follower: u64, leader: u64, index: u64) -> bool {
     let card = view.nodes.iter().find(|card| card.id == leader);
     card.and_then(|card| card.view.as_ref())
         .is_some_and(|node| {
@@ -235,13 +241,13 @@ fn is_heartbeat_response(
         view.nodes.iter().find(|card| card.id == id)?.view.as_ref()
     };
     let peer = node(leader).and_then(|leader| leader.peers.iter().find(|peer| peer.id == follower));
-    let is_old = match (message.content.match_index, peer) {
-        (Some(index), _) => !is_news(view, follower, leader, index),
+    let is_acknowledged = match (message.content.match_index, peer) {
+        (Some(index), _) => !is_unacknowledged(view, follower, leader, index),
         // Real nodes do not report the index, so the follower's log stands in for it.
         (None, Some(peer)) => node(follower).is_some_and(|node| node.log.last <= peer.matched),
         (None, None) => false,
     };
-    is_old && message.content.accepted == Some(true)
+    is_acknowledged && message.content.accepted == Some(true)
 }
 
 #[cfg(test)]

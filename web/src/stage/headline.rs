@@ -65,9 +65,11 @@ impl Headline {
     }
 }
 
+/// Queries on a cluster view, from which the headline is built.
 #[derive(Clone, Copy)]
 struct Situation<'a> {
     view: &'a ClusterView,
+    /// Whether the view comes from a live cluster's reports instead of the simulator.
     reported: bool,
 }
 
@@ -83,12 +85,12 @@ impl<'a> Situation<'a> {
 
     /// Members that have crashed or are frozen.
     fn down(self) -> Vec<u64> {
-        let outside = membership::non_members(self.view);
+        let non_members = membership::non_members(self.view);
         let cards = self
             .view
             .nodes
             .iter()
-            .filter(|card| !outside.contains(&card.id));
+            .filter(|card| !non_members.contains(&card.id));
         let down = cards.filter(|card| {
             matches!(
                 card.condition,
@@ -100,7 +102,7 @@ impl<'a> Situation<'a> {
 
     /// The voters that a node can exchange messages with, including itself.
     fn reachable(self, node: &NodeView, voters: &[u64]) -> usize {
-        // A real node that does not report to this page may still be running.
+        // A live node that does not report to the web UI may still be running.
         let responds = |id: u64| {
             matches!(
                 condition(self.view, id),
@@ -113,6 +115,7 @@ impl<'a> Situation<'a> {
             .count()
     }
 
+    /// Whether the link between two nodes works in both directions.
     fn is_open(self, from: u64, to: u64) -> bool {
         !is_cut(self.view, from, to) && !is_cut(self.view, to, from)
     }
@@ -123,6 +126,7 @@ impl<'a> Situation<'a> {
             .filter(move |node| self.is_open(leader.id, node.id))
     }
 
+    /// Whether a node can reach a majority, of both voter sets during joint consensus.
     fn has_quorum(self, node: &NodeView) -> bool {
         let sets = [&node.voters, &node.outgoing];
         sets.iter()
@@ -141,7 +145,7 @@ impl<'a> Situation<'a> {
             .collect()
     }
 
-    /// The last write in a node's log that it knows, or does not know, to be committed.
+    /// The last committed, or the last uncommitted, write in a node's log, according to its commitIndex.
     fn last_write(self, node: &'a NodeView, committed: bool) -> Option<&'a EntryView> {
         let entries = node.log.entries.iter().filter(|_| !self.reported);
         entries
@@ -164,6 +168,7 @@ impl<'a> Situation<'a> {
 
     /// The title and detail when no node leads: no quorum, an election, or a wait for a timeout.
     fn without_leader(self) -> (String, String) {
+        // A node whose state is unknown may be the leader.
         if self
             .view
             .nodes
@@ -173,10 +178,11 @@ impl<'a> Situation<'a> {
         {
             return (t!("bar.leader-unknown").to_string(), self.outage());
         }
+        // No election can succeed if no node reaches a majority.
         if !self
             .running()
             .any(|node| !node.voters.is_empty() && self.has_quorum(node))
-            && !self.reported_without_voters()
+            && !self.voters_unknown()
         {
             let title = if self.view.cuts.is_empty() {
                 t!("headline.too_few")
@@ -196,6 +202,7 @@ impl<'a> Situation<'a> {
             };
             return (title, votes_needed(first));
         }
+        // No election has started yet. Mention the previous leader if it has failed.
         let newest = self.running().max_by_key(|node| node.term);
         let title = match newest
             .and_then(|node| node.leader)
@@ -208,37 +215,39 @@ impl<'a> Situation<'a> {
         (title, t!("headline.timers").to_string())
     }
 
-    /// Whether nodes are running, but none has said who the voters are.
-    fn reported_without_voters(self) -> bool {
+    /// Whether nodes are running, but none has reported a configuration.
+    fn voters_unknown(self) -> bool {
         self.running().next().is_some() && self.running().all(|node| node.voters.is_empty())
     }
 
     /// A write that the leader is about to overwrite on a node that it can reach.
-    fn doomed_write(self, leader: &'a NodeView) -> Option<EntryView> {
+    fn conflicting_write(self, leader: &'a NodeView) -> Option<EntryView> {
         let committed = CommittedLog::of(self.view);
         let is_connected =
             |id: u64| !self.reported && self.connected(leader).any(|node| node.id == id);
         let cards = self.view.nodes.iter().filter(|card| is_connected(card.id));
         let mut entries =
             cards.flat_map(|card| committed.statuses(card, &DisplayOptions::default()));
-        let doomed = entries
+        let conflicting = entries
             .find(|(entry, status)| *status == Status::Conflicting && entry::is_write(entry));
-        doomed.map(|(entry, _)| entry.clone())
+        conflicting.map(|(entry, _)| entry.clone())
     }
 
     /// Describes a step-down and the overwrite that follows it.
     fn repairing(self, leader: &'a NodeView, repair: &Repair) -> Option<(String, String)> {
         let node = leader.id;
         let term = leader.term;
-        if let Some(doomed) = self.doomed_write(leader) {
-            let entry = entry::label(&doomed);
-            let index = doomed.index;
+        // Before the overwrite: a connected node still has a conflicting write.
+        if let Some(conflicting) = self.conflicting_write(leader) {
+            let entry = entry::label(&conflicting);
+            let index = conflicting.index;
             let title = match repair.deposed {
                 Some(node) => t!("headline.deposed_entry", node, entry),
                 None => t!("headline.will_overwrite", node, term, entry),
             };
             return Some((title, t!("headline.conflict", node, term, index)));
         }
+        // After the overwrite: nodes have truncated an uncommitted write.
         let lost = self.view.lost.as_ref().filter(|lost| !lost.committed);
         if let Some(lost) = lost.filter(|_| !repair.truncated.is_empty()) {
             let nodes = node_list(&repair.truncated);
@@ -250,6 +259,7 @@ impl<'a> Situation<'a> {
                 sentences([t!("headline.never_committed", entry), self.outage()]),
             ));
         }
+        // No write was lost, so report only the step-down.
         let old = repair.deposed.filter(|old| *old != node)?;
         Some((t!("headline.deposed", old, node, term), self.outage()))
     }
@@ -301,7 +311,8 @@ impl<'a> Situation<'a> {
             };
             return (title, sentences([self.outage(), self.stragglers(leader)]));
         };
-        let holds = |log: &&NodeView| {
+        // A write is being replicated. Count its copies and explain what its commit waits for.
+        let has_entry = |log: &&NodeView| {
             log.log
                 .entries
                 .iter()
@@ -312,7 +323,7 @@ impl<'a> Situation<'a> {
             .nodes
             .iter()
             .filter_map(|card| card.view.as_ref())
-            .filter(holds)
+            .filter(has_entry)
             .count();
         let all = leader.voters.len();
         let needed = leader.voters.len() / 2 + 1;
@@ -340,21 +351,21 @@ impl<'a> Situation<'a> {
         let count = self.reachable(leader, &leader.voters);
         let all = leader.voters.len();
         let needed = all / 2 + 1;
-        let reach = match count {
+        let detail = match count {
             0 | 1 => t!("headline.alone", node, all, needed),
             _ => t!("headline.reaches", node, others = count - 1, all, needed),
         };
         if let Some(candidate) = self.candidates().first() {
             return (
                 t!("headline.challenged", node, candidate = candidate.id),
-                reach,
+                detail,
             );
         }
         let title = match self.last_write(leader, false) {
             Some(write) => t!("headline.stuck_entry", node, entry = entry::label(write)),
             None => t!("headline.stuck", node),
         };
-        (title, reach)
+        (title, detail)
     }
 
     /// The title and detail when several nodes consider themselves leader.
@@ -408,6 +419,7 @@ mod tests {
         let mut setup = Setup::playground(5, 1);
         setup.switches = crate::app::settings::preset(setup.switches, false);
         let mut history = History::new(setup);
+        // `play_until` steps the simulation until the title contains the expected text.
         let headline = |history: &History| {
             let repair = Repair::of(&history.recent_events(400), &history.recent_faults(1));
             Headline::of(
@@ -440,6 +452,7 @@ mod tests {
         play_until(&mut history, "is replicating x=1");
         play_until(&mut history, "x=1 is committed");
         history.run_until(history.now() + 100_000, u64::MAX);
+        // The isolated leader cannot commit, and the majority elects a second leader.
         history.act(Action::Isolate(node), history.now()).unwrap();
         write(&mut history, 1, "2");
         play_until(
@@ -451,6 +464,7 @@ mod tests {
             headline(&history).advice,
             "Press Heal to see what happens to x=2."
         );
+        // After healing, the old leader steps down and loses its uncommitted write.
         history.run_until(history.now() + 100_000, u64::MAX);
         history.act(Action::Heal, history.now()).unwrap();
         play_until(

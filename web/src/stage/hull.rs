@@ -25,6 +25,7 @@ fn half_hull<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Point> {
     let mut side: Vec<Point> = Vec::new();
     for point in points {
         while let [.., before, last] = side.as_slice() {
+            // The cross product is positive for a clockwise turn. Any other turn is not convex.
             let turn = (last.x - before.x) * (point.y - before.y)
                 - (last.y - before.y) * (point.x - before.x);
             if turn > 0.0 {
@@ -42,6 +43,7 @@ fn half_hull<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Point> {
 pub fn outline(corners: &[Point], margin: f64) -> String {
     let mut d = String::new();
     // Writing to a String cannot fail.
+    // A single point gets a circle, drawn as two arcs.
     if let [only] = corners {
         let _ = write!(
             d,
@@ -54,10 +56,12 @@ pub fn outline(corners: &[Point], margin: f64) -> String {
         );
         return d;
     }
+    // Shift each edge outward, then join the edges with arcs around the corners.
     let count = corners.len();
     let mut lines = Vec::with_capacity(count);
     for i in 0..count {
-        let (a, b) = (corners[i], corners[(i + 1) % count]);
+        let a = corners[i];
+        let b = corners[(i + 1) % count];
         let along = a.direction(b);
         let outward = Point {
             x: along.y,

@@ -30,6 +30,7 @@ pub fn of(view: &ClusterView) -> Vec<PartitionView> {
         })
     };
     let mut islands: Vec<PartitionView> = Vec::new();
+    // Merge each group with every island that it can send to or receive from.
     for group in membership::sides(view) {
         let mut joined: Vec<PartitionView>;
         (joined, islands) = islands
@@ -77,6 +78,7 @@ pub fn Islands(props: &IslandsProps) -> Html {
         .first()
         .map_or(0.0, |(_, rect)| rect.height);
     let cut = |x: f64| {
+        // A zigzag line with one tooth per 24 pixels, centered vertically.
         let teeth = "l7 12l-7 12".repeat((height / 24.0) as usize);
         let top = height % 24.0 / 2.0;
         html! {
@@ -101,7 +103,8 @@ fn px(value: f64) -> String {
 
 /// The longest heading that fits, such as "2 of 5, needs 3".
 fn heading(group: &PartitionView, width: f64, is_compact: bool) -> String {
-    let (count, all) = (group.voters, group.of);
+    let count = group.voters;
+    let all = group.of;
     let size = if count < group.nodes.len() {
         t!("island.running", count, all)
     } else {

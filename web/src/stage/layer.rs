@@ -16,7 +16,7 @@ use web_sys::Element;
 /// A healthy cluster has far fewer messages in flight.
 const MAX_SPRITES: usize = 600;
 /// The number of unused sprites that are kept for reuse.
-const MAX_SPARES: usize = 256;
+const MAX_POOLED: usize = 256;
 /// Smaller changes of a timer are not written.
 const MIN_TIMER_STEP: f64 = 0.003;
 /// A real node's timer is drawn only beyond this fraction, which regular heartbeats prevent.
@@ -28,26 +28,29 @@ const COMPACT_RADIUS: f64 = 30.0;
 struct Timer {
     node: u64,
     element: Element,
-    set: f64,
-    due: f64,
-    /// The node's clock minus the host's.
-    offset: f64,
-    /// Its fixed value, if it must not run.
-    fixed: Option<f64>,
-    shown: f64,
+    /// When the timer was last reset, on the node's clock.
+    started: f64,
+    deadline: f64,
+    /// The node's clock minus the view's clock.
+    clock_offset: f64,
+    /// Set for a live node, whose ring shows the reported fraction instead of advancing.
+    fixed_fraction: Option<f64>,
+    drawn_fraction: f64,
 }
 
 #[derive(Default)]
 pub struct Layer {
     root: Option<Element>,
+    /// The messages on screen, by message ID.
     sprites: BTreeMap<u64, Sprite>,
-    /// Least recently used first.
-    spares: VecDeque<Sprite>,
+    /// Unused sprites that are kept for reuse, least recently used first.
+    pool: VecDeque<Sprite>,
     timers: Vec<Timer>,
     is_compact: bool,
     motion: Motion,
     selected: Option<u64>,
     hovered: Option<u64>,
+    /// Incremented by each `sync`, to find the sprites whose message is gone.
     generation: u64,
     now: f64,
 }
@@ -56,12 +59,12 @@ impl Layer {
     /// Updates the messages and timers after a render.
     pub fn sync(&mut self, root: &Element, view: &ClusterView, geometry: &Geometry) {
         let is_compact = geometry.radius < COMPACT_RADIUS || geometry.is_compact();
+        // Sprites are built for one root element and one size, so discard them if either changes.
         if is_compact != self.is_compact || self.root.as_ref() != Some(root) {
-            (self.root, self.is_compact) = (Some(root.clone()), is_compact);
+            self.root = Some(root.clone());
+            self.is_compact = is_compact;
             let sprites = std::mem::take(&mut self.sprites).into_values();
-            sprites
-                .chain(self.spares.drain(..))
-                .for_each(Sprite::remove);
+            sprites.chain(self.pool.drain(..)).for_each(Sprite::remove);
         }
         self.generation += 1;
         let mut queues =
@@ -90,6 +93,7 @@ impl Layer {
                 self.sync_message(root, &message, glyph, route);
             }
         }
+        // Recycle the sprites of messages that are no longer in flight.
         for (id, sprite) in std::mem::take(&mut self.sprites) {
             if sprite.generation == self.generation {
                 self.sprites.insert(id, sprite);
@@ -135,6 +139,7 @@ impl Layer {
         self.selected = message;
     }
 
+    /// Updates a message's sprite, taking one from the pool or creating one if necessary.
     fn sync_message(
         &mut self,
         root: &Element,
@@ -146,14 +151,14 @@ impl Layer {
             Some(sprite) if sprite.endpoints == message.endpoints && sprite.glyph == glyph => {
                 sprite
             }
-            // Another branch may use the same ID for a different message.
+            // After a rewind, a different message may have the same ID.
             stale => {
                 if let Some(stale) = stale {
                     self.recycle(stale);
                 }
                 let scale = if self.is_compact { 0.8 } else { 1.0 };
-                let mut sprite = match self.spares.iter().rposition(|spare| spare.glyph == glyph) {
-                    Some(at) => self.spares.remove(at)?,
+                let mut sprite = match self.pool.iter().rposition(|pooled| pooled.glyph == glyph) {
+                    Some(at) => self.pool.remove(at)?,
                     None => Sprite::new(glyph, route, root, scale)?,
                 };
                 sprite.assign(message);
@@ -169,18 +174,18 @@ impl Layer {
 
     fn recycle(&mut self, mut sprite: Sprite) {
         sprite.park();
-        self.spares.push_back(sprite);
-        if self.spares.len() > MAX_SPARES
-            && let Some(oldest) = self.spares.pop_front()
+        self.pool.push_back(sprite);
+        if self.pool.len() > MAX_POOLED
+            && let Some(oldest) = self.pool.pop_front()
         {
             oldest.remove();
         }
     }
 
     fn sync_timers(&mut self, root: &Element, view: &ClusterView) {
-        let mut before = std::mem::take(&mut self.timers);
+        let mut previous = std::mem::take(&mut self.timers);
         // Yew may have replaced an element.
-        before.retain(|timer| timer.element.is_connected());
+        previous.retain(|timer| timer.element.is_connected());
         for card in &view.nodes {
             let Some((clock, deadline)) = card
                 .view
@@ -189,16 +194,17 @@ impl Layer {
             else {
                 continue;
             };
-            let known = before.iter().position(|timer| timer.node == card.id);
-            let known = known.map(|at| before.swap_remove(at));
-            let Some(mut timer) = known.or_else(|| Timer::find(root, card.id)) else {
+            let existing = previous.iter().position(|timer| timer.node == card.id);
+            let existing = existing.map(|at| previous.swap_remove(at));
+            let Some(mut timer) = existing.or_else(|| Timer::find(root, card.id)) else {
                 continue;
             };
-            timer.offset = clock as f64 + card.age as f64 - view.now as f64;
-            (timer.set, timer.due) = (deadline.set as f64, deadline.due as f64);
-            // A real timer is reset many times between two reports, so the UI must not run it.
+            timer.clock_offset = clock as f64 + card.age as f64 - view.now as f64;
+            timer.started = deadline.set as f64;
+            timer.deadline = deadline.due as f64;
+            // A live timer is reset many times between two reports, so the UI must not advance it.
             let reported = timer.elapsed(clock as f64);
-            timer.fixed = self.motion.live.then_some(if reported >= OVERDUE_FRACTION {
+            timer.fixed_fraction = self.motion.live.then_some(if reported >= OVERDUE_FRACTION {
                 reported
             } else {
                 0.0
@@ -211,9 +217,11 @@ impl Layer {
     pub fn place(&mut self, now: f64) {
         self.now = now;
         for timer in &mut self.timers {
-            let elapsed = timer.fixed.unwrap_or(timer.elapsed(now + timer.offset));
-            if (elapsed - timer.shown).abs() >= MIN_TIMER_STEP {
-                timer.shown = elapsed;
+            let elapsed = timer
+                .fixed_fraction
+                .unwrap_or(timer.elapsed(now + timer.clock_offset));
+            if (elapsed - timer.drawn_fraction).abs() >= MIN_TIMER_STEP {
+                timer.drawn_fraction = elapsed;
                 let _ = timer
                     .element
                     .set_attribute("stroke-dashoffset", &format!("{:.3}", elapsed));
@@ -234,7 +242,7 @@ impl Layer {
 impl Timer {
     /// The fraction of the timeout that has elapsed, given the node's clock.
     fn elapsed(&self, clock: f64) -> f64 {
-        ((clock - self.set) / (self.due - self.set).max(1.0)).clamp(0.0, 1.0)
+        ((clock - self.started) / (self.deadline - self.started).max(1.0)).clamp(0.0, 1.0)
     }
 
     /// Searches only this layer's stage, because the story has several.
@@ -243,11 +251,11 @@ impl Timer {
         Some(Timer {
             node,
             element: layer.parent_element()?.query_selector(&selector).ok()??,
-            set: 0.0,
-            due: 0.0,
-            offset: 0.0,
-            fixed: None,
-            shown: -1.0,
+            started: 0.0,
+            deadline: 0.0,
+            clock_offset: 0.0,
+            fixed_fraction: None,
+            drawn_fraction: -1.0,
         })
     }
 }

@@ -51,8 +51,9 @@ impl Layout {
     pub fn parse(text: &str) -> Layout {
         let parse_node = |part: &str| {
             let mut numbers = part.split('.').map(str::parse::<u16>);
-            let (node, x, y) = (numbers.next()?, numbers.next()?, numbers.next()?);
-            let (node, x, y) = (node.ok()?, x.ok()?, y.ok()?);
+            let node = numbers.next()?.ok()?;
+            let x = numbers.next()?.ok()?;
+            let y = numbers.next()?.ok()?;
             let is_valid = numbers.next().is_none() && x <= FULL && y <= FULL;
             is_valid.then_some((u64::from(node), (x, y)))
         };

@@ -6,7 +6,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, LinkQuality, NodeCondition, RunSettings, StalledLink};
 use yew::prelude::*;
 
-/// Where the plug of a clogged link is, as a fraction of its length.
+/// The position of the bar that marks a clogged (stalled) link, as a fraction of the link's length.
 pub const CLOG_POSITION: f64 = 0.45;
 
 #[derive(Properties, PartialEq)]
@@ -20,9 +20,9 @@ pub struct LinksProps {
     pub selected: Option<(u64, u64)>,
     /// The nodes on each side of a partition.
     pub islands: Vec<Vec<u64>>,
-    /// See [`used`].
+    /// The links that carry messages, from [`used`].
     pub used: Vec<(u64, u64)>,
-    /// See [`down`].
+    /// The nodes that do not respond, from [`down`].
     pub down: Vec<u64>,
     /// The clients that are waiting, each with the node that it contacted.
     pub requests: Vec<(u64, u64)>,
@@ -33,12 +33,16 @@ pub struct LinksProps {
 /// Pairs each leader or candidate with every member, so that links do not flicker with every heartbeat,
 /// and adds the ends of any other message in flight.
 #[must_use]
-pub fn used(view: &ClusterView, outside: &[u64]) -> Vec<(u64, u64)> {
+pub fn used(view: &ClusterView, non_members: &[u64]) -> Vec<(u64, u64)> {
     let running = view
         .nodes
         .iter()
         .filter(|card| card.condition == NodeCondition::Up);
-    let members = || view.nodes.iter().filter(|card| !outside.contains(&card.id));
+    let members = || {
+        view.nodes
+            .iter()
+            .filter(|card| !non_members.contains(&card.id))
+    };
     let mut pairs: Vec<(u64, u64)> = running
         .filter_map(|card| card.view.as_ref())
         .filter(|node| node.role != Role::Follower)
@@ -63,7 +67,7 @@ pub fn down(view: &ClusterView) -> Vec<u64> {
     down.map(|card| card.id).collect()
 }
 
-/// Each direction owns the half of the line that is next to its sender.
+/// Draws all links. Each direction is drawn as the half of the line that is next to its sender.
 #[function_component]
 pub fn Links(props: &LinksProps) -> Html {
     let ids = || props.geometry.slots.iter().map(|slot| slot.id);
@@ -72,27 +76,29 @@ pub fn Links(props: &LinksProps) -> Html {
         let segment = props.geometry.segment(Endpoints::Request(*client, *node))?;
         Some(html! { <path class="request-line" d={segment.path(1.0)} /> })
     };
-    let mut dead_ends = Vec::from_iter(
+    // Links across a partition end at its dividing line.
+    let mut paths_to_cut = Vec::from_iter(
         props
             .used
             .iter()
             .filter_map(|(from, to)| props.geometry.to_cut(*from, *to)),
     );
-    dead_ends.dedup();
+    paths_to_cut.dedup();
     html! {
         <g class="links">
-            <g>{ for dead_ends.iter().map(|segment| html! { <path class="dead-end" d={segment.path(1.0)} /> }) }</g>
+            <g>{ for paths_to_cut.iter().map(|segment| html! { <path class="dead-end" d={segment.path(1.0)} /> }) }</g>
             <g>{ for props.requests.iter().filter_map(request) }</g>
             <g>{ for pairs.filter(|(from, to)| from != to).filter_map(|(from, to)| link(props, from, to)) }</g>
         </g>
     }
 }
 
+/// Draws one direction of a link. CSS classes convey its state, and `grip` is its click target.
 fn link(props: &LinksProps, from: u64, to: u64) -> Option<Html> {
     let segment = props.geometry.segment(Endpoints::Link(from, to))?;
     let is_cut = props.cuts.contains(&(from, to));
     let is_cut_back = props.cuts.contains(&(to, from));
-    let is_across = props
+    let crosses_partition = props
         .islands
         .iter()
         .any(|nodes| nodes.contains(&from) != nodes.contains(&to));
@@ -108,7 +114,7 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Option<Html> {
         .settings
         .as_ref()
         .map(|settings| settings.link(from, to));
-    let usual_delay = props
+    let default_delay = props
         .settings
         .as_ref()
         .map_or(0, |settings| settings.links.delay_max);
@@ -119,13 +125,13 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Option<Html> {
     let class = classes!(
         "link",
         is_visible.then_some("used"),
-        is_across.then_some("across"),
+        crosses_partition.then_some("across"),
         (props.down.contains(&from) || props.down.contains(&to)).then_some("unanswered"),
         is_cut.then_some("cut"),
         (is_cut && is_cut_back).then_some("both"),
         clog.map(|_| "clogged"),
         quality
-            .is_some_and(|quality| quality.delay_max > usual_delay)
+            .is_some_and(|quality| quality.delay_max > default_delay)
             .then_some("slow"),
         quality
             .is_some_and(|quality| quality.loss_per_million > 0)
@@ -137,7 +143,7 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Option<Html> {
         <g key={format!("{from}-{to}")} {class} data-link={format!("{from}-{to}")}>
             <path class="line" d={segment.path(0.5)} />
             <path class="rest" d={segment.path(1.0)} />
-            if is_cut && !is_across {
+            if is_cut && !crosses_partition {
                 <path class="break" d={if is_cut_back { CROSS } else { BLOCKED }} transform={segment.transform(0.5)} />
             }
             if let Some(clog) = clog { { plug(segment, clog.held) } }

@@ -20,11 +20,11 @@ pub struct Item {
 
 impl Item {
     #[must_use]
-    pub fn new(label: impl Into<String>, key: Option<Shortcut>, does: Vec<Action>) -> Item {
+    pub fn new(label: impl Into<String>, key: Option<Shortcut>, actions: Vec<Action>) -> Item {
         Item {
             label: label.into(),
             key,
-            actions: does,
+            actions,
         }
     }
 }
@@ -78,7 +78,7 @@ pub fn Menu(props: &MenuProps) -> Html {
     }
     let (x, y) = props.at;
     let (width, height) = props.stage;
-    // It must not open under the finger: the click that follows a tap would press one of its buttons.
+    // The menu must not open under the finger: the click that follows a tap would press a button.
     let space_left = x - props.clearance;
     let space_right = width - x - props.clearance;
     let menu_width = WIDTH.min(space_left.max(space_right) - 4.0);
@@ -87,11 +87,13 @@ pub fn Menu(props: &MenuProps) -> Html {
     } else {
         space_left - menu_width
     };
+    // Move the menu up if it would extend below the stage. Each button is 33 pixels high.
     let needed = estimated_height(&props.content) + 33.0 * props.requests.len() as f64;
     let top = (y - 30.0).min(height - needed).max(0.0);
     let style = format!("left:{left:.0}px;top:{top:.0}px;width:{menu_width:.0}px");
     let onkeydown = {
-        let (menu, close) = (menu.clone(), props.close.clone());
+        let menu = menu.clone();
+        let close = props.close.clone();
         Callback::from(move |event: KeyboardEvent| match event.key().as_str() {
             "Escape" => {
                 event.stop_propagation();
@@ -105,13 +107,13 @@ pub fn Menu(props: &MenuProps) -> Html {
     };
     let content = &props.content;
     let item_button = |item: &Item| {
-        let act = props.dispatch.clone();
+        let dispatch = props.dispatch.clone();
         let close = props.close.clone();
         let actions = item.actions.clone();
         let onclick = Callback::from(move |_| {
             close.emit(());
             for action in actions.clone() {
-                act.emit(action);
+                dispatch.emit(action);
             }
         });
         html! {
@@ -122,7 +124,8 @@ pub fn Menu(props: &MenuProps) -> Html {
         }
     };
     let request = |(label, send): &(&'static str, Callback<()>)| {
-        let (send, close) = (send.clone(), props.close.clone());
+        let send = send.clone();
+        let close = props.close.clone();
         let onclick = move |_| {
             close.emit(());
             send.emit(());
@@ -175,6 +178,7 @@ fn move_focus(menu: &NodeRef, event: &KeyboardEvent, delta: i32) {
         let button = u32::try_from(*i).ok().and_then(|i| buttons.item(i));
         button.as_ref() == focused.as_ref().map(AsRef::as_ref)
     });
+    // Wrap around at the ends. If no button has the focus, start at the first or last one.
     let next = at.map_or(if delta > 0 { 0 } else { count - 1 }, |at| {
         (at + delta).rem_euclid(count)
     });

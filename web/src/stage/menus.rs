@@ -210,6 +210,7 @@ fn is_isolated(view: &ClusterView, id: u64) -> bool {
         && others.all(|other| is_cut(view, id, other.id) && is_cut(view, other.id, id))
 }
 
+/// A node's menu: its role and term, the faults that apply to its condition, and membership changes.
 fn node_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let card = view.nodes.iter().find(|card| card.id == id)?;
     let role = match (&card.view, membership::member_kind(view, id)) {
@@ -281,6 +282,7 @@ fn node_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content>
     })
 }
 
+/// A link's menu: the state of both directions, and actions that cut, restore or clog them.
 fn link_menu(view: &ClusterView, from: u64, to: u64, caps: Capabilities) -> Content {
     let forward_cut = is_cut(view, from, to);
     let backward_cut = is_cut(view, to, from);
@@ -346,10 +348,12 @@ fn clog_note(view: &ClusterView, from: u64, to: u64) -> Option<String> {
     Some(t!("stage.link_queue", from, to, count = clog.held))
 }
 
+/// A message's menu: its fields and, in the simulator, actions that deliver, drop or delay it.
 fn message_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let flight = message::find(view, id)?;
     let content = flight.content;
-    let (name, route) = (flight.title(), flight.route());
+    let name = flight.title();
+    let route = flight.route();
     let title = match (content.reply, content.accepted) {
         (true, Some(true)) => format!("{name}, {}", t!("common.yes")),
         (true, Some(false)) => format!("{name}, {}", t!("common.no")),
@@ -399,6 +403,7 @@ fn message_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Conte
     })
 }
 
+/// The background's menu, with the actions that affect the whole cluster.
 fn stage_menu(view: &ClusterView, caps: Capabilities) -> Content {
     let mut items = vec![Item::new(
         t!("stage.choose_partition"),
@@ -419,21 +424,25 @@ fn stage_menu(view: &ClusterView, caps: Capabilities) -> Content {
             membership::add_node(view),
         ));
     }
-    let nodes = |down: bool| {
-        let wanted = move |card: &&NodeCard| (card.condition == NodeCondition::Crashed) == down;
+    let nodes = |crashed: bool| {
+        let wanted = move |card: &&NodeCard| (card.condition == NodeCondition::Crashed) == crashed;
         view.nodes.iter().filter(wanted).map(|card| card.id)
     };
-    let up: Vec<Action> = nodes(false)
+    let crash_all: Vec<Action> = nodes(false)
         .map(|id| Action::Intervene(SimAction::Crash(id)))
         .collect();
-    let down: Vec<Action> = nodes(true)
+    let restart_all: Vec<Action> = nodes(true)
         .map(|id| Action::Intervene(SimAction::Restart(id)))
         .collect();
-    if !up.is_empty() {
-        items.push(Item::new(t!("stage.crash_all_nodes"), None, up));
+    if !crash_all.is_empty() {
+        items.push(Item::new(t!("stage.crash_all_nodes"), None, crash_all));
     }
-    if !down.is_empty() {
-        items.push(Item::new(t!("stage.restart_all_crashed_nodes"), None, down));
+    if !restart_all.is_empty() {
+        items.push(Item::new(
+            t!("stage.restart_all_crashed_nodes"),
+            None,
+            restart_all,
+        ));
     }
     Content {
         title: t!("stage.cluster").to_string(),

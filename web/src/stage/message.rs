@@ -101,7 +101,8 @@ impl<'a> From<&'a InFlightMessage> for Message<'a> {
 
 impl<'a> From<&'a InFlightClientMessage> for Message<'a> {
     fn from(flight: &'a InFlightClientMessage) -> Message<'a> {
-        let (client, node) = (flight.client, flight.node);
+        let client = flight.client;
+        let node = flight.node;
         Message {
             id: flight.id,
             endpoints: if flight.content.reply {

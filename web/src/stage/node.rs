@@ -21,7 +21,7 @@ const RESTART_TEXT_RADIUS: f64 = 36.0;
 /// From this radius on, a term that is not in the label is printed inside the node.
 const INNER_TERM_RADIUS: f64 = 23.0;
 
-/// Exactly what is drawn of a node, so that nothing else causes a render.
+/// The displayed state of a node. It omits everything else to avoid needless renders.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeModel {
     pub id: u64,
@@ -33,7 +33,7 @@ pub struct NodeModel {
     pub commit: u64,
     pub last_index: u64,
     pub is_learner: bool,
-    /// It is not a member.
+    /// The node is not in the current configuration.
     pub is_non_member: bool,
     /// Another node leads a later term.
     pub is_superseded: bool,
@@ -50,33 +50,35 @@ pub struct NodeModel {
     pub shows_term: bool,
     pub has_timer: bool,
     pub can_restart: bool,
-    /// The caption names it.
+    /// The lesson's caption mentions this node.
     pub is_highlighted: bool,
 }
 
 impl NodeModel {
-    /// `reported` is true for a real node.
+    /// Builds the model from a node's state. `reported` is true for a live node.
     #[must_use]
-    pub fn of(card: &NodeCard, reported: bool, look: &DisplayOptions) -> NodeModel {
+    pub fn of(card: &NodeCard, reported: bool, display: &DisplayOptions) -> NodeModel {
         let mut model = NodeModel {
             id: card.id,
             condition: card.condition,
-            shows_term: look.terms,
-            is_highlighted: look.highlights(&Mention::Node(card.id)),
+            shows_term: display.terms,
+            is_highlighted: display.highlights(&Mention::Node(card.id)),
             ..NodeModel::default()
         };
         let Some(view) = &card.view else {
             return model;
         };
-        (model.term, model.commit, model.last_index) = (view.term, view.commit, view.log.last);
-        let vote = view.disk.vote.filter(|_| look.votes);
+        model.term = view.term;
+        model.commit = view.commit;
+        model.last_index = view.log.last;
+        let vote = view.disk.vote.filter(|_| display.votes);
         model.note = vote.map(|node| t!("node.voted", node));
         if card.condition == NodeCondition::Crashed {
             return model;
         }
         let leads = view.role == Role::Leader;
-        // A first lesson asks how many votes are needed, so it counts them out of all voters.
-        let needed = if look.terms {
+        // An introductory lesson asks how many votes are needed, so do not give the answer away.
+        let needed = if display.terms {
             view.votes_needed
         } else {
             view.voters.len()
@@ -88,19 +90,19 @@ impl NodeModel {
             is_learner: view.learners.contains(&card.id),
             votes: matches!(view.role, Role::Candidate | Role::PreCandidate)
                 .then(|| (granted.count(), needed)),
-            value: look.value(card).filter(|_| look.values),
+            value: display.value(card).filter(|_| display.values),
             note: model
                 .note
                 .clone()
-                .or_else(|| note(view, look.details && !reported)),
+                .or_else(|| note(view, display.details && !reported)),
             age: (reported && card.age > STALE_AFTER).then(|| age_text(card.age)),
-            has_timer: look.timers
+            has_timer: display.timers
                 && !leads
                 && view.election.is_some()
                 && card.condition != NodeCondition::Unknown,
             is_highlighted: model.is_highlighted
-                || leads && look.highlights(&Mention::Leader)
-                || look.highlights(&Mention::Term(view.term)),
+                || leads && display.highlights(&Mention::Leader)
+                || display.highlights(&Mention::Term(view.term)),
             ..model
         }
     }
@@ -126,7 +128,7 @@ impl NodeModel {
         }
     }
 
-    fn tally(&self) -> Option<String> {
+    fn vote_count(&self) -> Option<String> {
         // Programs under `raftwerk check` do not report their votes.
         let (count, needed) = self.votes.filter(|(_, needed)| *needed > 0)?;
         Some(t!("node.tally", count, needed))
@@ -142,9 +144,10 @@ impl NodeModel {
     fn label(&self, size: LabelSize) -> (String, bool) {
         let status = self.status();
         // The dots inside a candidate already count its votes.
-        let tally = self.tally().filter(|_| !self.shows_term);
-        let detail = self.age.clone().or(tally).or(self.note.clone());
+        let vote_count = self.vote_count().filter(|_| !self.shows_term);
+        let detail = self.age.clone().or(vote_count).or(self.note.clone());
         let with_status = |text: &String| format!("{status}, {text}");
+        // Each option is (text, whether it includes the term), in order of preference.
         let options = [
             (detail.as_ref().map(with_status), false),
             (detail, false),
@@ -177,7 +180,7 @@ impl NodeModel {
         let parts = [
             Some(format!("S{}", self.id)),
             Some(self.status().to_string()),
-            self.tally(),
+            self.vote_count(),
             self.term_text(),
             self.role.filter(|_| self.shows_term).map(|_| progress),
             leader,
@@ -189,7 +192,7 @@ impl NodeModel {
     }
 }
 
-/// The most important thing that a node is busy with. Transient states are only shown on request.
+/// A note on the node's most important state. Short-lived states are included only if `transient`.
 fn note(view: &NodeView, transient: bool) -> Option<String> {
     let reads: usize = view.reads.iter().map(|read| read.count).sum();
     let note = match () {
@@ -205,6 +208,7 @@ fn note(view: &NodeView, transient: bool) -> Option<String> {
     Some(note.to_string())
 }
 
+/// Formats an age in microseconds as seconds, with tenths below ten seconds.
 fn age_text(age: u64) -> String {
     match age / 1_000 {
         ms @ ..10_000 => t!(
@@ -232,18 +236,18 @@ pub struct NodeProps {
 /// A node on the stage, with its label.
 #[function_component]
 pub fn Node(props: &NodeProps) -> Html {
-    let (
-        model,
-        Slot {
-            at, label_above, ..
-        },
-        radius,
-    ) = (&props.model, props.slot, props.radius);
+    let model = &props.model;
+    let Slot {
+        at, label_above, ..
+    } = props.slot;
+    let radius = props.radius;
     let (label, has_term) = model.label(props.labels);
+    // If the label omits the term, print the term inside the node or on a badge.
     let term = model
         .term_text()
         .filter(|_| !has_term && model.role.is_some());
-    let has_room = radius >= INNER_TERM_RADIUS && model.value.is_none() && model.votes.is_none();
+    let term_fits_inside =
+        radius >= INNER_TERM_RADIUS && model.value.is_none() && model.votes.is_none();
     let height = props.labels.height();
     let baseline = if label_above {
         16.0 - radius - height
@@ -265,7 +269,7 @@ pub fn Node(props: &NodeProps) -> Html {
             <g aria-hidden="true">
                 <circle class="halo" r={px(radius + 4.0)} />
                 { outline(model, radius) }
-                if let Some(term) = term.as_ref().filter(|_| has_room) {
+                if let Some(term) = term.as_ref().filter(|_| term_fits_inside) {
                     { name_and_term(model, term, radius) }
                 } else {
                     { contents(model, radius) }
@@ -324,6 +328,7 @@ fn outline(model: &NodeModel, radius: f64) -> Html {
     } else {
         radius - 1.0
     };
+    // A flag sits on the upper right (x = 1) or upper left (x = -1) of the circle.
     let corner = |x: f64| format!("translate({:.1} {:.1})", x * 0.72 * radius, -0.72 * radius);
     html! { <>
         if model.has_timer {
@@ -352,6 +357,7 @@ fn outline(model: &NodeModel, radius: f64) -> Html {
 
 /// The name, and the crown above it or the value, votes or Restart button below it.
 fn contents(model: &NodeModel, radius: f64) -> Html {
+    // `middle` is a line's vertical offset from the center, as a fraction of the radius.
     let text = |class, middle: f64, size, label| text(class, middle * radius, size, label);
     let name = |middle: f64, size: f64| text("name", middle, size, format!("S{}", model.id));
     let value = |middle: f64, value: &str| {
@@ -397,7 +403,7 @@ fn text(class: &'static str, y: f64, size: f64, label: String) -> Html {
     html! { <text {class} y={px(y + 0.36 * size)} style={format!("font-size:{size:.1}px")}>{ label }</text> }
 }
 
-/// `middle` is a fraction of the radius.
+/// The leader's crown. `middle` is its vertical offset as a fraction of the radius.
 fn crown(middle: f64, size: f64, radius: f64) -> Html {
     let transform = format!(
         "translate(0 {:.1}) scale({:.2})",
@@ -444,7 +450,8 @@ fn term_badge(term: u64, radius: f64) -> Html {
     let text = t!("common.term_short", term);
     let width = 6.0 * text.len() as f64 + 7.0;
     let scale = (radius / INNER_TERM_RADIUS).clamp(0.75, 1.0);
-    let (x, y) = (0.62 * radius + 7.0 * scale, 0.62 * radius + 3.0);
+    let x = 0.62 * radius + 7.0 * scale;
+    let y = 0.62 * radius + 3.0;
     let transform = format!("translate({x:.1} {y:.1}) scale({scale:.2})");
     html! {
         <g class="term-badge" {transform}>

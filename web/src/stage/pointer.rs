@@ -13,6 +13,7 @@ use yew::prelude::*;
 const LONG_PRESS_MS: u32 = 500;
 
 impl Stage {
+    /// Starts a gesture, or selects a message at once.
     pub(super) fn on_pointer_down(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
         if event.button() != 0 {
             return false;
@@ -50,6 +51,7 @@ impl Stage {
         had_menu
     }
 
+    /// During a drag, moves the grabbed node or extends the pointer's trail.
     pub(super) fn on_pointer_move(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
         if !self.gesture.is_active() {
             return false;
@@ -78,6 +80,7 @@ impl Stage {
         false
     }
 
+    /// Finishes the gesture and dispatches its actions.
     pub(super) fn on_pointer_up(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
         self.long_press = None;
         let at = gesture::to_stage_coordinates(
@@ -88,7 +91,7 @@ impl Stage {
         );
         self.draw_trail("");
         let props = ctx.props();
-        let act = &ctx.props().dispatch;
+        let dispatch = &ctx.props().dispatch;
         match self.gesture.end(at, &self.geometry) {
             Outcome::Nothing | Outcome::Moved => false,
             Outcome::Click(Target::Restart(id)) if props.picked.is_none() => {
@@ -102,11 +105,11 @@ impl Stage {
             }
             Outcome::Click(_) if props.picked.is_some() => false,
             Outcome::Click(Target::Cut) => {
-                act.emit(Action::Intervene(SimAction::Heal));
+                dispatch.emit(Action::Intervene(SimAction::Heal));
                 false
             }
             Outcome::Click(target) => {
-                act.emit(Action::Select(target.selection()));
+                dispatch.emit(Action::Select(target.selection()));
                 if matches!(target, Target::Link(..)) {
                     self.menu = Some((target, at));
                 }
@@ -114,20 +117,20 @@ impl Stage {
             }
             Outcome::Swipe(side) => {
                 if let Some(cut) = partition::cut_off(&props.view, &side) {
-                    act.emit(Action::PickPartitionSide(None));
-                    act.emit(Action::Intervene(cut));
+                    dispatch.emit(Action::PickPartitionSide(None));
+                    dispatch.emit(Action::Intervene(cut));
                 }
                 false
             }
             Outcome::NodeToNode(from, to) => {
                 for action in menus::toggle_link(&ctx.props().view, from, to) {
-                    act.emit(action);
+                    dispatch.emit(action);
                 }
                 true
             }
             Outcome::Lasso(mut enclosed) => {
                 enclosed.sort_unstable();
-                act.emit(Action::PickPartitionSide(Some(enclosed)));
+                dispatch.emit(Action::PickPartitionSide(Some(enclosed)));
                 false
             }
         }
@@ -165,6 +168,7 @@ impl Stage {
         self.menu = Some((target, at));
     }
 
+    /// Performs the target's main action: crash or restart, cut or restore, or deliver.
     pub(super) fn on_double_click(&mut self, ctx: &Context<Self>, event: &MouseEvent) -> bool {
         let props = ctx.props();
         let actions = match gesture::target_of(event.target()) {

@@ -17,24 +17,25 @@ pub struct QuorumsProps {
 #[function_component]
 pub fn Quorums(props: &QuorumsProps) -> Html {
     let geometry = &props.geometry;
-    let outline = |(index, half): (usize, &VoterSet)| {
-        let points: Vec<Point> = half
+    let outline = |(index, voter_set): (usize, &VoterSet)| {
+        let points: Vec<Point> = voter_set
             .nodes
             .iter()
             .filter_map(|id| geometry.node_center(*id))
             .collect();
+        // In joint consensus, nest the second outline inside the first and label it on the right.
         let margin = geometry.radius + 7.0 - 4.0 * index as f64;
-        let (x, sample, anchor) = match index {
+        let (x, legend_line, anchor) = match index {
             0 => (2.0, "M0 16H56", "start"),
             _ => (geometry.width - 2.0, "M0 16H-56", "end"),
         };
         html! {
-            <g key={half.name} class={classes!("hull", half.is_reached().then_some("quorum"))}
-                data-half={half.name} data-quorum={half.is_reached().to_string()}>
+            <g key={voter_set.name} class={classes!("hull", voter_set.is_reached().then_some("quorum"))}
+                data-half={voter_set.name} data-quorum={voter_set.is_reached().to_string()}>
                 <path class="outline" d={hull::outline(&hull::corners(&points), margin)} />
                 <g class={classes!("sum", anchor)} transform={format!("translate({x:.0} 4)")}>
-                    <text y="9">{ half.to_string() }</text>
-                    <path d={sample} />
+                    <text y="9">{ voter_set.to_string() }</text>
+                    <path d={legend_line} />
                 </g>
             </g>
         }

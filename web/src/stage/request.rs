@@ -80,7 +80,8 @@ impl Draft {
         let number = value.parse();
         let action = send(view, node, Op::Put { key, value });
         if let (Action::Intervene(_), Ok(number)) = (&action, number) {
-            (self.value, self.last_number) = (None, number);
+            self.value = None;
+            self.last_number = number;
         }
         action
     }

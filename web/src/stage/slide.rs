@@ -42,6 +42,7 @@ impl Stage {
         if !force && contents == self.contents {
             return;
         }
+        // Animate only a change of partition. A running slide has already requested its next frame.
         if !force && !props.reduced_motion && contents.islands != self.contents.islands {
             let was_sliding = self
                 .slide
@@ -69,6 +70,7 @@ impl Stage {
         }
     }
 
+    /// Sets the on-screen layout from the slide's progress, with smoothstep easing.
     fn blend(&mut self) {
         self.geometry = match &self.slide {
             Some((from, start)) => {

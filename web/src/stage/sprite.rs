@@ -9,9 +9,10 @@ use wasm_bindgen::JsCast;
 use web_sys::{Element, SvgGraphicsElement, SvgTransform};
 
 const SVG: &str = "http://www.w3.org/2000/svg";
-/// How far an unconfirmed message travels, and the time constant of its approach (microseconds).
+/// A live message whose delivery is unconfirmed approaches this fraction of its path exponentially.
 const UNCONFIRMED_REACH: f64 = 0.42;
-const UNCONFIRMED_PACE: f64 = 400_000.0;
+/// The time constant of that approach, in microseconds.
+const UNCONFIRMED_TIME_CONSTANT: f64 = 400_000.0;
 /// Where unused elements wait. Hiding them with a style would cost a layout.
 const PARKED: (f32, f32) = (-4_000.0, -4_000.0);
 /// Smaller movements are not written (CSS pixels).
@@ -36,7 +37,7 @@ pub struct Sprite {
     scaling: SvgTransform,
     at: (f32, f32),
     scale: f32,
-    /// Its scale where it has enough room.
+    /// The scale at which it is drawn when it overlaps no other message.
     full_scale: f64,
     /// The trail that shows its direction.
     tail: Option<Element>,
@@ -48,7 +49,7 @@ pub struct Sprite {
     route: Route,
     sent: f64,
     due: Option<f64>,
-    /// Its position while it is held.
+    /// The progress at which the message is frozen while the user holds it back.
     held: Option<f64>,
     is_dropped: bool,
 }
@@ -100,8 +101,10 @@ impl Sprite {
         let _ = self
             .group
             .set_attribute("data-flight", &message.id.to_string());
-        (self.endpoints, self.is_dropped) = (message.endpoints, false);
+        self.endpoints = message.endpoints;
+        self.is_dropped = false;
         self.held = message.held.then_some(0.5);
+        // The class above lacks `unconfirmed`, so make `update` treat the message as confirmed so far.
         self.due = Some(0.0);
     }
 
@@ -115,6 +118,7 @@ impl Sprite {
             self.set_class("unconfirmed", due.is_none() && !message.held);
         }
         let direction = route.segment.start.direction(route.segment.end);
+        // Rotate the tail only when the direction changes.
         if let Some(tail) = self.tail.as_ref().filter(|_| direction != self.direction) {
             self.direction = direction;
             let angle = direction.y.atan2(direction.x).to_degrees();
@@ -122,7 +126,9 @@ impl Sprite {
             let transform = format!("rotate({angle:.0}) translate({offset:.1} 0)");
             let _ = tail.set_attribute("transform", &transform);
         }
-        (self.route, self.sent, self.due) = (route, message.sent as f64, due);
+        self.route = route;
+        self.sent = message.sent as f64;
+        self.due = due;
     }
 
     pub fn set_class(&self, class: &str, on: bool) {
@@ -144,7 +150,7 @@ impl Sprite {
         self.group.append_child(&title).ok().map(drop)
     }
 
-    /// Puts the elements aside for reuse.
+    /// Moves the elements off screen until they are reused.
     pub fn park(&mut self) {
         self.move_to(PARKED);
         let _ = self.group.remove_attribute("data-flight");
@@ -155,14 +161,15 @@ impl Sprite {
         self.mover.remove();
     }
 
-    /// Moves it to its position at `now`.
+    /// Moves the sprite to its position at `now`.
     pub fn place(&mut self, now: f64, motion: Motion) {
-        // The next view comes too late to add or remove it on time.
+        // Live views arrive too rarely to add or remove a sprite on time, so hide it outside its flight.
         if motion.live && (now < self.sent || self.due.is_some_and(|due| now > due)) {
             return self.move_to(PARKED);
         }
         let mut t = self.progress(now);
         if motion.reduced {
+            // Snap to the middle of the current quarter of the path.
             t = (t * 4.0).floor().min(3.0) / 4.0 + 0.125;
         }
         let pose = self.route.pose(t);
@@ -190,7 +197,9 @@ impl Sprite {
         match (self.held, self.due) {
             (Some(t), _) => t,
             (None, Some(due)) => (elapsed / (due - self.sent).max(1.0)).min(1.0),
-            (None, None) => UNCONFIRMED_REACH * (1.0 - f64::exp(-elapsed / UNCONFIRMED_PACE)),
+            (None, None) => {
+                UNCONFIRMED_REACH * (1.0 - f64::exp(-elapsed / UNCONFIRMED_TIME_CONSTANT))
+            }
         }
     }
 }

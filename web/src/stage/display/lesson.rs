@@ -15,11 +15,12 @@ impl DisplayOptions {
     #[must_use]
     pub fn of_lesson(lesson: &LessonView) -> DisplayOptions {
         let file = lessons::find(&lesson.id);
-        let mut look = file.as_ref().map_or_else(
+        let mut options = file.as_ref().map_or_else(
             |_| DisplayOptions::default(),
             |file| DisplayOptions::of_file(file, lesson.caption_number.0),
         );
-        look.challenge = lesson.challenge.and(file.ok());
+        options.challenge = lesson.challenge.and(file.ok());
+        // Captions describe the scripted run, so highlight nothing once the user has left it.
         if lesson.is_on_branch && lesson.challenge.is_none() {
             let unanswered = lesson
                 .question
@@ -30,10 +31,10 @@ impl DisplayOptions {
                 unanswered.map(|question| &question.text),
                 lesson.task.as_ref().map(|task| &task.text),
             ];
-            let names = texts.into_iter().flatten().flat_map(|text| find(text));
-            look.highlighted = Rc::new(names.map(|(_, name)| name).collect());
+            let mentions = texts.into_iter().flatten().flat_map(|text| find(text));
+            options.highlighted = Rc::new(mentions.map(|(_, mention)| mention).collect());
         }
-        look
+        options
     }
 
     /// The options once this many of the scenario's captions have been read.
@@ -60,22 +61,22 @@ impl DisplayOptions {
 mod tests {
     use super::*;
 
-    fn look(id: &str, captions_read: usize) -> DisplayOptions {
+    fn options(id: &str, captions_read: usize) -> DisplayOptions {
         DisplayOptions::of_file(&lessons::find(id).unwrap(), captions_read)
     }
 
     #[test]
     fn terms_appear_when_they_are_explained() {
-        let first = look("agreement", usize::MAX);
+        let first = options("agreement", usize::MAX);
         assert!(first.values && !first.terms && !first.details);
         assert_eq!(first.key.as_deref(), Some("x"));
-        assert!(!look("cold-start", 1).terms && look("cold-start", usize::MAX).terms);
-        assert!(look("two-leaders", 1).terms);
+        assert!(!options("cold-start", 1).terms && options("cold-start", usize::MAX).terms);
+        assert!(options("two-leaders", 1).terms);
     }
 
     #[test]
     fn paper_figures_hide_values_and_clients() {
-        let figure = look("figure-7", 1);
+        let figure = options("figure-7", 1);
         assert!(!figure.values && !figure.clients);
     }
 }

@@ -57,16 +57,17 @@ impl<'a> Words<'a> {
 
     /// The word at this index as a number, if no punctuation precedes it.
     fn number(&self, at: usize) -> Option<u64> {
-        let (gap, word) = self.at(at);
-        word.parse().ok().filter(|_| gap.is_empty())
+        let (punctuation, word) = self.at(at);
+        word.parse().ok().filter(|_| punctuation.is_empty())
     }
 
     /// The mention that starts at this word, and the index of its last word.
-    fn name(&self, at: usize) -> Option<(Mention, usize)> {
+    fn mention(&self, at: usize) -> Option<(Mention, usize)> {
         let (_, word) = self.at(at);
         let id_after = |ch| word.strip_prefix(ch)?.parse().ok();
-        let numbered = |name: fn(u64) -> Mention| Some((name(self.number(at + 1)?), at + 1));
-        let single_word = |name| Some((name, at));
+        let numbered = |mention: fn(u64) -> Mention| Some((mention(self.number(at + 1)?), at + 1));
+        let single_word = |mention| Some((mention, at));
+        // Each `look.*` catalog entry is a space-separated list of words for one concept.
         let is_in = |terms: &str| terms.split(' ').any(|term| term.eq_ignore_ascii_case(word));
         match word {
             _ if is_in(t!("look.leader")) => single_word(Mention::Leader),
@@ -86,8 +87,9 @@ impl<'a> Words<'a> {
     /// Parses a mention such as `x = 2`.
     fn value(&self, at: usize) -> Option<(Mention, usize)> {
         let (_, key) = self.at(at);
-        let (gap, value) = self.at(at + 1);
-        gap.starts_with('=')
+        let (punctuation, value) = self.at(at + 1);
+        punctuation
+            .starts_with('=')
             .then(|| (Mention::Value(format!("{key}={value}")), at + 1))
     }
 }
@@ -99,11 +101,11 @@ pub fn find(text: &str) -> Vec<(Range<usize>, Mention)> {
     let mut found: Vec<(Range<usize>, Mention)> = Vec::new();
     let mut at = 0;
     while at < words.ranges.len() {
-        if let Some((name, last)) = words.name(at) {
+        if let Some((mention, last)) = words.mention(at) {
             let end = words.ranges[last].end;
             // Include the closing quote of a value such as `x = 'old'`.
             let quoted = words.at(last).0.ends_with('\'') && text[end..].starts_with('\'');
-            found.push((words.ranges[at].start..end + usize::from(quoted), name));
+            found.push((words.ranges[at].start..end + usize::from(quoted), mention));
             at = last;
         }
         at += 1;

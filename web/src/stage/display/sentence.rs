@@ -1,4 +1,4 @@
-//! Emphasis for the things that a sentence names.
+//! Emphasizes the nodes, clients, values and terms that a sentence mentions.
 
 use super::Mention;
 use super::mentions::find;

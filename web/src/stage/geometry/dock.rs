@@ -3,8 +3,10 @@
 use super::paths::outward;
 use super::{Geometry, Rect};
 
-/// The width of a client, and the same on a compact stage.
-const WIDTH: (f64, f64) = (248.0, 190.0);
+/// The preferred width of a client.
+const WIDTH: f64 = 248.0;
+/// The preferred width of a client on a compact stage.
+const COMPACT_WIDTH: f64 = 190.0;
 /// The distance between two clients.
 const GAP: f64 = 12.0;
 
@@ -21,7 +23,12 @@ impl Geometry {
     /// Puts each client where a straight line reaches its node without crossing a cut or another node.
     pub(super) fn place_clients(&mut self, clients: &[(u64, Option<u64>)]) {
         let (height, _) = self.dock_size();
-        let preferred = if self.is_compact() { WIDTH.1 } else { WIDTH.0 };
+        let preferred = if self.is_compact() {
+            COMPACT_WIDTH
+        } else {
+            WIDTH
+        };
+        // The distance between the left edges of adjacent clients.
         let pitch = ((self.width + GAP) / clients.len() as f64).min(preferred + GAP);
         let y = self.height - height;
         let center = |node: Option<u64>| {
@@ -32,9 +39,11 @@ impl Geometry {
         order.sort_by(|a, b| a.1.total_cmp(&b.1));
         let width = (pitch - GAP).max(0.0);
         let mut x = 0.0_f64;
+        // From left to right, center each client below its node, but do not overlap the previous
+        // client, and leave space for the remaining ones.
         for (rank, (id, center)) in order.iter().enumerate() {
-            let last = self.width + GAP - (order.len() - rank) as f64 * pitch;
-            x = (center - width / 2.0).min(last).max(x);
+            let max_x = self.width + GAP - (order.len() - rank) as f64 * pitch;
+            x = (center - width / 2.0).min(max_x).max(x);
             self.clients.push((
                 *id,
                 Rect {

@@ -10,7 +10,7 @@ const CLEARANCE: f64 = 8.0;
 const STEP: f64 = 14.0;
 
 impl Geometry {
-    /// The x coordinates of the cuts between islands, from left to right.
+    /// The x coordinates of the cuts (the dividing lines between islands), from left to right.
     pub fn cuts(&self) -> impl Iterator<Item = f64> {
         let pairs = self.islands.windows(2);
         pairs.map(|pair| (pair[0].1.x + pair[0].1.width).midpoint(pair[1].1.x))
@@ -40,15 +40,15 @@ impl Geometry {
 
     /// The path of a message, from the edge of its sender to the edge of its receiver.
     #[must_use]
-    pub fn segment(&self, way: Endpoints) -> Option<Segment> {
-        match way {
+    pub fn segment(&self, endpoints: Endpoints) -> Option<Segment> {
+        match endpoints {
             Endpoints::None => None,
             Endpoints::Link(from, to) => {
                 let from = self.node_center(from)?;
                 let to = self.node_center(to)?;
                 Some(Segment {
-                    start: self.leaving(from, to).start,
-                    end: self.leaving(to, from).start,
+                    start: self.path_from_edge(from, to).start,
+                    end: self.path_from_edge(to, from).start,
                 })
             }
             Endpoints::Request(client, node) => {
@@ -59,7 +59,7 @@ impl Geometry {
                 let (left, right) = self.between_cuts(node)?;
                 let min = rect.x.max(left) + STEP;
                 let max = (rect.x + rect.width).min(right) - STEP;
-                // Other clients may have pushed it away from its island.
+                // Neighboring clients may have pushed this client away from its node's island.
                 let xs = outward(self.node_center(node)?.x, min, max)
                     .map(|x| x.clamp(rect.x, rect.x + rect.width));
                 self.clearest_path(node, xs.map(|x| (x, rect.y).into()))
@@ -89,7 +89,7 @@ impl Geometry {
     ) -> Option<Segment> {
         let center = self.node_center(node)?;
         let mut best: Option<(f64, Segment)> = None;
-        for path in ends.map(|end| self.leaving(center, end)) {
+        for path in ends.map(|end| self.path_from_edge(center, end)) {
             let obstruction = self.obstruction(node, path);
             if obstruction == 0.0 {
                 return Some(path);
@@ -102,7 +102,7 @@ impl Geometry {
     }
 
     /// The path from the edge of the node at `center` to a point.
-    fn leaving(&self, center: Point, end: Point) -> Segment {
+    fn path_from_edge(&self, center: Point, end: Point) -> Segment {
         let start = center.toward(center.direction(end), self.radius);
         Segment { start, end }
     }

@@ -39,13 +39,16 @@ impl Geometry {
             let (_, radius, aspect) = options.max_by(|a, b| a.0.total_cmp(&b.0))?;
             Some((labels, radius, aspect))
         };
+        // Use the largest label size for which some arrangement fits.
         let sizes = [LabelSize::Full, LabelSize::Short, LabelSize::Hidden];
         let fallback = (LabelSize::Hidden, MIN_RADIUS, ASPECTS[3]);
         let (labels, radius, aspect) = sizes.into_iter().find_map(best).unwrap_or(fallback);
         let rings = arrange(labels, radius, aspect);
         let mut slots = Vec::from_iter(rings.into_iter().flat_map(|ring| self.rotated(ring)));
         slots.sort_by_key(|slot| slot.id);
-        (self.labels, self.radius, self.slots) = (labels, radius, slots);
+        self.labels = labels;
+        self.radius = radius;
+        self.slots = slots;
     }
 
     /// Rotates the nodes around their ring so that they travel least from where they are now.
@@ -67,6 +70,7 @@ impl Geometry {
 
 /// Puts nodes clockwise on an ellipse that is centered in `area`.
 fn ring(area: Rect, nodes: &[u64], labels: LabelSize, radius: f64, aspect: f64) -> Vec<Slot> {
+    // The first node's angle, clockwise from the top, in radians.
     let start = match nodes.len() {
         2 if area.width > 1.5 * area.height => -PI / 2.0,
         // Tilted, so that a client can reach the upper node in a straight line.
@@ -75,23 +79,25 @@ fn ring(area: Rect, nodes: &[u64], labels: LabelSize, radius: f64, aspect: f64) 
         _ => 0.0,
     };
     let angle = |at: usize| start + TAU * at as f64 / nodes.len() as f64;
+    // Place the nodes on the unit circle, then stretch their bounding box to fill the area.
     let unit = Vec::from_iter((0..nodes.len()).map(|at| (angle(at).sin(), -angle(at).cos())));
+    // The midpoint and length of the bounding box along one axis.
     let extent = |axis: fn(&(f64, f64)) -> f64| {
         let min = unit.iter().map(axis).fold(f64::MAX, f64::min);
         let max = unit.iter().map(axis).fold(f64::MIN, f64::max);
         (min.midpoint(max), (max - min).max(1e-6))
     };
-    let ((mid_x, span_x), (mid_y, span_y)) = (extent(|at| at.0), extent(|at| at.1));
+    let (mid_x, span_x) = extent(|point| point.0);
+    let (mid_y, span_y) = extent(|point| point.1);
     let usable_width = area.width - 2.0 * (radius.max(labels.width() / 2.0) + PADDING);
     let usable_height = area.height - 2.0 * (radius + labels.height() + PADDING);
     // Few nodes on a large stage stay near each other.
     let limit = radius * (1.0 + 0.75 * nodes.len() as f64);
-    let (max_x, max_y) = (
-        usable_width.max(0.0) / span_x,
-        usable_height.max(0.0) / span_y,
-    );
+    // The ellipse's semi-axes `rx` and `ry` are bounded by the area and by the aspect ratio.
+    let max_x = usable_width.max(0.0) / span_x;
+    let max_y = usable_height.max(0.0) / span_y;
     let ry = max_y.min(limit).min(max_x * 1.5);
-    // A stage without room for labels is low, so messages need its width.
+    // A stage that is too short for labels needs a wide ring to leave space for messages.
     let min_aspect = if labels == LabelSize::Hidden {
         ASPECTS[1]
     } else {

@@ -74,7 +74,7 @@ impl Rect {
     }
 }
 
-/// A straight path between the edges of two things.
+/// A directed line segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Segment {
     pub start: Point,

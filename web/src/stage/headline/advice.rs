@@ -19,13 +19,14 @@ impl<'a> Situation<'a> {
     pub(super) fn next_step(self, tried: Tried) -> (String, Option<Suggestion>) {
         let leaders = menus::leaders(self.view);
         let latest = self.latest_operation();
-        let is_down = !self.down().is_empty();
+        let has_down_nodes = !self.down().is_empty();
         let has_majority = self.running().any(|node| self.has_quorum(node));
         let (advice, suggestion) = if !self.view.cuts.is_empty() {
-            let doomed = leaders
+            // An uncommitted write on the older of two leaders will be overwritten after healing.
+            let stale_write = leaders
                 .get(1)
                 .and_then(|older| self.last_write(older, false));
-            match (doomed, &leaders[..]) {
+            match (stale_write, &leaders[..]) {
                 (Some(write), _) => {
                     return (
                         t!("advice.heal_entry", entry = entry::label(write)),
@@ -47,9 +48,10 @@ impl<'a> Situation<'a> {
         } else if !has_majority {
             (t!("advice.restart"), None)
         } else if leaders.len() != 1
-            || self.doomed_write(leaders[0]).is_some()
+            || self.conflicting_write(leaders[0]).is_some()
             || latest.is_some_and(|op| op.ended.is_none() || self.is_committing_no_op(leaders[0]))
         {
+            // An election, a log repair or a request is in progress, so let the user watch it.
             ("", None)
         } else if latest.is_none() && !self.view.clients.is_empty() {
             (t!("advice.write"), Some(Suggestion::Write))
@@ -58,8 +60,9 @@ impl<'a> Situation<'a> {
         } else if !tried.partition {
             (t!("advice.partition"), Some(Suggestion::Partition))
         } else if latest.is_some_and(|op| op.mode.is_none()) {
+            // The latest operation was a write, since only reads have a mode.
             (t!("advice.read"), Some(Suggestion::Read))
-        } else if is_down {
+        } else if has_down_nodes {
             (t!("advice.restart"), None)
         } else {
             (t!("advice.explore"), None)

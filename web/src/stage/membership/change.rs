@@ -7,7 +7,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_sim::{Action as SimAction, MAX_NODES};
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 
-/// A node's place in the configuration.
+/// A node's role in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberKind {
     /// Votes and counts toward the quorum.
@@ -83,7 +83,7 @@ pub fn add_node(view: &ClusterView) -> Vec<Action> {
         let text = t!("members.not-added", id);
         return vec![join, Action::Toast(text)];
     };
-    let learners = with(&config.learners, id);
+    let learners = with_node(&config.learners, id);
     vec![
         join,
         propose_configuration(view, config.voters.clone(), learners),
@@ -93,30 +93,38 @@ pub fn add_node(view: &ClusterView) -> Vec<Action> {
 /// The membership changes available for a node, each as a button label and its actions.
 #[must_use]
 pub fn available_changes(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action>)> {
-    let (Some(config), Some(part)) = (authoritative_view(view), member_kind(view, id)) else {
+    let (Some(config), Some(kind)) = (authoritative_view(view), member_kind(view, id)) else {
         return Vec::new();
     };
     let voters = &config.voters;
     let learners = &config.learners;
-    let other_voters = without(voters, id);
-    let other_learners = without(learners, id);
+    let other_voters = without_node(voters, id);
+    let other_learners = without_node(learners, id);
     let offer = |label: &str, voters: &[u64], learners: &[u64]| {
         let request = propose_configuration(view, voters.to_vec(), learners.to_vec());
         (label.to_string(), vec![request])
     };
     let remove = offer(t!("members.remove"), &other_voters, &other_learners);
-    match part {
+    match kind {
         MemberKind::NonMember => vec![offer(
             t!("members.add-learner"),
             voters,
-            &with(learners, id),
+            &with_node(learners, id),
         )],
         MemberKind::Learner => vec![
-            offer(t!("members.promote"), &with(voters, id), &other_learners),
+            offer(
+                t!("members.promote"),
+                &with_node(voters, id),
+                &other_learners,
+            ),
             remove,
         ],
         MemberKind::Voter => {
-            let demote = offer(t!("members.demote"), &other_voters, &with(learners, id));
+            let demote = offer(
+                t!("members.demote"),
+                &other_voters,
+                &with_node(learners, id),
+            );
             let mut offers = vec![demote, remove];
             offers.extend(replace(view, id));
             offers
@@ -127,18 +135,18 @@ pub fn available_changes(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action
 /// Offers to replace voter `id` with a learner, or else a non-member, or else a new node.
 fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
     let config = authoritative_view(view)?;
-    let spare = |wanted: MemberKind| {
+    let find_running = |wanted: MemberKind| {
         let mut cards = view.nodes.iter().map(|card| card.id);
         cards.find(|other| is_up(view, *other) && member_kind(view, *other) == Some(wanted))
     };
-    let (new, join) = match spare(MemberKind::Learner).or_else(|| spare(MemberKind::NonMember)) {
-        Some(spare) => (spare, None),
-        None => {
-            next_node_id(view).map(|new| (new, Some(Action::Intervene(SimAction::Join(new)))))?
-        }
-    };
-    let voters = with(&without(&config.voters, id), new);
-    let change = propose_configuration(view, voters, without(&config.learners, new));
+    let (new, join) =
+        match find_running(MemberKind::Learner).or_else(|| find_running(MemberKind::NonMember)) {
+            Some(existing) => (existing, None),
+            None => next_node_id(view)
+                .map(|new| (new, Some(Action::Intervene(SimAction::Join(new)))))?,
+        };
+    let voters = with_node(&without_node(&config.voters, id), new);
+    let change = propose_configuration(view, voters, without_node(&config.learners, new));
     let actions = join.filter(|_| leader(view).is_some()).into_iter();
     Some((
         t!("members.replace", new),
@@ -146,14 +154,14 @@ fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
     ))
 }
 
-fn with(nodes: &[u64], id: u64) -> Vec<u64> {
-    let mut nodes = without(nodes, id);
+fn with_node(nodes: &[u64], id: u64) -> Vec<u64> {
+    let mut nodes = without_node(nodes, id);
     nodes.push(id);
     nodes.sort_unstable();
     nodes
 }
 
-fn without(nodes: &[u64], id: u64) -> Vec<u64> {
+fn without_node(nodes: &[u64], id: u64) -> Vec<u64> {
     nodes.iter().copied().filter(|other| *other != id).collect()
 }
 

@@ -31,7 +31,8 @@ impl fmt::Display for VoterSet {
             "new" => t!("members.new"),
             _ => t!("members.voters"),
         };
-        let (yes, all) = (self.confirmed.len(), self.nodes.len());
+        let yes = self.confirmed.len();
+        let all = self.nodes.len();
         f.write_str(&t!("members.confirmed", name, yes, all))
     }
 }
@@ -46,7 +47,7 @@ pub fn pending_voter_sets(view: &ClusterView) -> Vec<VoterSet> {
     else {
         return Vec::new();
     };
-    let half = |name, nodes: &Vec<u64>| VoterSet {
+    let voter_set = |name, nodes: &Vec<u64>| VoterSet {
         name,
         nodes: nodes.clone(),
         confirmed: nodes
@@ -56,17 +57,20 @@ pub fn pending_voter_sets(view: &ClusterView) -> Vec<VoterSet> {
             .collect(),
     };
     if leader.outgoing.is_empty() {
-        return vec![half("voters", &leader.voters)];
+        return vec![voter_set("voters", &leader.voters)];
     }
-    vec![half("old", &leader.outgoing), half("new", &leader.voters)]
+    vec![
+        voter_set("old", &leader.outgoing),
+        voter_set("new", &leader.voters),
+    ]
 }
 
 /// The nodes that have persisted the change, sorted and deduplicated.
 #[must_use]
-pub fn confirmed(halves: &[VoterSet]) -> Vec<u64> {
-    let mut all: Vec<u64> = halves
+pub fn confirmed(voter_sets: &[VoterSet]) -> Vec<u64> {
+    let mut all: Vec<u64> = voter_sets
         .iter()
-        .flat_map(|half| half.confirmed.clone())
+        .flat_map(|voter_set| voter_set.confirmed.clone())
         .collect();
     all.sort_unstable();
     all.dedup();
