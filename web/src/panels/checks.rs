@@ -31,6 +31,7 @@ pub fn Checks(props: &PanelProps) -> Html {
     }
 }
 
+/// One check with its state. A violated check links to the offending event.
 fn check_item(props: &PanelProps, check: &CheckView) -> Html {
     let violation = props
         .view

@@ -25,7 +25,9 @@ const MAX_LINES: usize = 160;
 enum Line<'a> {
     Term(u64),
     Event(&'a EventView),
+    /// An injected fault. `Landmark` is the simulator's type for a timeline marker.
     Fault(&'a Landmark),
+    /// The number of consecutive routine events that this line replaces.
     Collapsed(usize),
 }
 
@@ -180,6 +182,7 @@ fn is_routine(event: &EventView) -> bool {
     }
 }
 
+/// Renders the lines as one ordered list per term.
 fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
     let mut groups: Vec<(u64, Vec<Html>)> = Vec::new();
     for (at, line) in lines.iter().enumerate() {
@@ -189,7 +192,7 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
                 continue;
             }
             Line::Event(event) => event_item(props, event),
-            Line::Fault(mark) => fault(props, mark),
+            Line::Fault(marker) => fault_item(props, marker),
             Line::Collapsed(count) => {
                 let text = t!("events.folded", count);
                 html! { <li key={format!("f{at}")} class="folded">{ text }</li> }
@@ -213,17 +216,18 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
 }
 
 fn event_item(props: &PanelProps, event: &EventView) -> Html {
-    let act = props.dispatch.clone();
-    let (step, node) = (event.step, event.event.node.0);
-    let landmark = event.event.kind.is_landmark();
+    let dispatch = props.dispatch.clone();
+    let step = event.step;
+    let node = event.event.node.0;
+    let is_landmark = event.event.kind.is_landmark();
     let time = format_event_time(props, event.event.at.0);
     let onclick = Callback::from(move |_: MouseEvent| {
-        act.emit(Action::Seek(step));
-        act.emit(Action::Select(Selection::Node(node)));
+        dispatch.emit(Action::Seek(step));
+        dispatch.emit(Action::Select(Selection::Node(node)));
     });
     html! {
         <li key={event.id}>
-            <button class={classes!("step", landmark.then_some("landmark"))} {onclick}
+            <button class={classes!("step", is_landmark.then_some("landmark"))} {onclick}
                 data-step={step.to_string()}>
                 <span>{ explain(&event.event).what }</span><span class="when">{ time }</span>
             </button>
@@ -237,27 +241,28 @@ pub fn format_event_time(props: &PanelProps, time: u64) -> String {
 }
 
 /// Renders an injected fault, with an explanation if it has one.
-fn fault(props: &PanelProps, mark: &Landmark) -> Html {
-    let link = match mark.action {
+fn fault_item(props: &PanelProps, fault: &Landmark) -> Html {
+    let link = match fault.action {
         Some(SimAction::Clog { from, to } | SimAction::Unclog { from, to }) => {
             Some(Selection::Link(from, to))
         }
         _ => None,
     };
-    let (act, step) = (props.dispatch.clone(), mark.position);
+    let dispatch = props.dispatch.clone();
+    let step = fault.position;
     let onclick = Callback::from(move |_: MouseEvent| {
-        act.emit(Action::Seek(step));
+        dispatch.emit(Action::Seek(step));
         if let Some(link) = link {
-            act.emit(Action::Select(link));
+            dispatch.emit(Action::Select(link));
         }
     });
-    let meaning = mark.action.as_ref().and_then(SimAction::explanation);
+    let explanation = fault.action.as_ref().and_then(SimAction::explanation);
     html! {
         <li key={format!("x{step}")}>
             <button class="step fault" {onclick} data-step={step.to_string()}>
-                <span>{ sentence(&mark.text) }
-                    if let Some(meaning) = meaning { <small>{ meaning }</small> }</span>
-                <span class="when">{ format_event_time(props, mark.time) }</span>
+                <span>{ sentence(&fault.text) }
+                    if let Some(explanation) = explanation { <small>{ explanation }</small> }</span>
+                <span class="when">{ format_event_time(props, fault.time) }</span>
             </button>
         </li>
     }
@@ -277,7 +282,8 @@ mod tests {
     use raftwerk_core::{Index, NodeId, Term, Time, WriteSeq};
 
     fn event(id: u64, node: u64, term: u64, kind: Kind) -> EventView {
-        let (node, term) = (NodeId(node), Term(term));
+        let node = NodeId(node);
+        let term = Term(term);
         let event = Event {
             node,
             at: Time(id),
@@ -295,17 +301,17 @@ mod tests {
 
     #[test]
     fn routine_events_collapse_under_term_headings() {
-        let disk = || Kind::Persisted {
+        let persisted = || Kind::Persisted {
             seq: WriteSeq(1),
             durable: Index(1),
         };
-        let won = || Kind::BecameLeader {
+        let elected = || Kind::BecameLeader {
             votes: vec![NodeId(1)],
         };
         let events = [
-            event(1, 1, 1, won()),
-            event(2, 1, 2, disk()),
-            event(3, 2, 2, disk()),
+            event(1, 1, 1, elected()),
+            event(2, 1, 2, persisted()),
+            event(3, 2, 2, persisted()),
         ];
         let listed = lines(&events, &[], None, Filter::Collapsed);
         assert!(matches!(
@@ -327,7 +333,7 @@ mod tests {
 
     #[test]
     fn faults_are_interleaved_with_events() {
-        let won = |id, term| {
+        let elected = |id, term| {
             let votes = vec![NodeId(1)];
             event(id, 1, term, Kind::BecameLeader { votes })
         };
@@ -339,7 +345,8 @@ mod tests {
             text: clog.to_string(),
             action: Some(clog),
         };
-        let (events, faults) = ([won(1, 1), won(3, 2)], [fault]);
+        let events = [elected(1, 1), elected(3, 2)];
+        let faults = [fault];
         let listed = lines(&events, &faults, None, Filter::Collapsed);
         assert!(matches!(
             listed.as_slice(),

@@ -29,15 +29,16 @@ pub fn WhyPanel(props: &PanelProps) -> Html {
     }
     // In the playground, a pinned event is explained only while the playhead is on it.
     let current_step = props.events.last().map(|event| event.step);
-    let chosen = (*pinned)
+    let pinned_event = (*pinned)
         .clone()
         .filter(|event| !props.caps.replay || current_step == Some(event.step));
-    let is_chosen = chosen.is_some();
+    let is_pinned = pinned_event.is_some();
+    // A fault that is more recent than the latest event is explained instead.
     let since = newest.as_ref().map_or(0, |event| event.step);
-    if let Some(fault) = fault_after(props, since).filter(|_| !is_chosen) {
+    if let Some(fault) = fault_after(props, since).filter(|_| !is_pinned) {
         return fault_panel(props, fault);
     }
-    let Some(event) = chosen.or(newest) else {
+    let Some(event) = pinned_event.or(newest) else {
         return html! {
             <section class="why panel" aria-labelledby="why-title">
                 <h2 id="why-title">{ t!("why.why") }</h2>
@@ -53,9 +54,9 @@ pub fn WhyPanel(props: &PanelProps) -> Html {
     html! {
         <section class="why panel" aria-labelledby="why-title" data-event={event.id.to_string()}>
             <div class="head">
-                <h2 id="why-title">{ title(props, is_chosen) }</h2>
+                <h2 id="why-title">{ title(props, is_pinned) }</h2>
                 <span class="when">{ format_event_time(props, event.event.at.0) }</span>
-                if is_chosen {
+                if is_pinned {
                     <button class="quiet small" onclick={unpin}>{ t!("why.latest") }</button>
                 }
             </div>
@@ -80,7 +81,7 @@ pub fn Causes(props: &CausesProps) -> Html {
 }
 
 /// The selected node, or the node that holds the selected entry.
-fn subject(props: &PanelProps) -> Option<u64> {
+fn selected_node(props: &PanelProps) -> Option<u64> {
     match props.selection {
         Selection::Node(node) | Selection::Entry { node, .. } => Some(node),
         _ => None,
@@ -89,7 +90,7 @@ fn subject(props: &PanelProps) -> Option<u64> {
 
 /// The event to explain: the selected node's latest, or else the latest overall.
 fn newest(props: &PanelProps) -> Option<EventView> {
-    let node = subject(props);
+    let node = selected_node(props);
     // On a running live cluster, routine events change too fast to read, so skip them.
     let is_notable = |EventView { event, .. }: &&EventView| {
         node.is_none_or(|node| event.node.0 == node) && !live::is_routine(&event.kind)
@@ -106,17 +107,17 @@ fn newest(props: &PanelProps) -> Option<EventView> {
 
 /// The last fault after `step` that affects the selected node, if any. Faults are not trace events.
 fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
-    let concerns = |fault: &&Landmark| match (subject(props), fault.action.clone()) {
+    let affects_selection = |fault: &&Landmark| match (selected_node(props), fault.action.clone()) {
         (Some(node), Some(mut action)) => nodes_of(&mut action).iter().any(|id| **id == node),
         (node, _) => node.is_none(),
     };
-    let fault = props.faults.iter().rfind(concerns);
+    let fault = props.faults.iter().rfind(affects_selection);
     fault.filter(|fault| fault.position > step)
 }
 
 /// Explains a fault. It has no chain of causes, because the user or a lesson injected it.
 fn fault_panel(props: &PanelProps, fault: &Landmark) -> Html {
-    let meaning = fault.action.as_ref().and_then(SimAction::explanation);
+    let explanation = fault.action.as_ref().and_then(SimAction::explanation);
     html! {
         <section class="why panel" aria-labelledby="why-title">
             <div class="head">
@@ -124,7 +125,7 @@ fn fault_panel(props: &PanelProps, fault: &Landmark) -> Html {
                 <span class="when">{ format_event_time(props, fault.time) }</span>
             </div>
             <p class="what">{ sentence(&fault.text) }</p>
-            if let Some(meaning) = meaning { <p class="compared">{ meaning }</p> }
+            if let Some(explanation) = explanation { <p class="compared">{ explanation }</p> }
             if props.caps.replay {
                 <p class="rule">{ t!("why.injected") }</p>
             }
@@ -159,6 +160,7 @@ fn chain(
     event: &EventView,
     pinned: &UseStateHandle<Option<EventView>>,
 ) -> Html {
+    // Follow the `cause` links backward until a root cause, the limit, or an expired event.
     let mut steps = Vec::new();
     let mut current = event.clone();
     let mut truncation_note = None;
@@ -201,7 +203,8 @@ fn is_root_cause(event: &EventView, before: impl FnOnce() -> Option<EventView>) 
         Cause::Timer(_) | Cause::Client(_) | Cause::Boot
     );
     let same_input = |before: EventView| {
-        let (before, event) = (before.event, &event.event);
+        let before = before.event;
+        let event = &event.event;
         (before.node, before.at, before.cause) == (event.node, event.at, event.cause)
     };
     is_external && !before().is_some_and(same_input)
@@ -214,7 +217,7 @@ fn cause_item(
     pinned: &UseStateHandle<Option<EventView>>,
 ) -> Html {
     let text = explain(&event.event).what;
-    let act = props.dispatch.clone();
+    let dispatch = props.dispatch.clone();
     let caps = props.caps;
     let pinned = pinned.clone();
     let key = event.id;
@@ -227,7 +230,7 @@ fn cause_item(
     let onclick = Callback::from(move |_: MouseEvent| {
         pinned.set(Some(event.clone()));
         if caps.replay {
-            act.emit(Action::Seek(step));
+            dispatch.emit(Action::Seek(step));
         }
     });
     html! {

@@ -96,6 +96,7 @@ pub fn Figure2Panel(props: &PanelProps) -> Html {
         Selection::Node(node) if props.display.details => Some(node),
         _ => None,
     };
+    // A violated safety property is listed before the rules that just fired.
     let violation = props.view.violation.iter().map(|violation| RuleHighlight {
         rule: crate::panels::checks::title(&violation.check).to_string(),
         detail: violation.detail.clone(),
@@ -142,7 +143,7 @@ pub struct Figure2Props {
     pub history: Html,
 }
 
-/// The marks with their values, above the list of all rules.
+/// The highlighted rules with their values, above the list of all rules.
 #[function_component]
 pub fn Figure2(props: &Figure2Props) -> Html {
     let list = use_node_ref();
@@ -204,6 +205,7 @@ fn with_code(text: &str) -> Html {
 fn scroll_to_first(list: &NodeRef) -> Option<()> {
     let list = list.cast::<Element>()?;
     let rule: HtmlElement = list.query_selector(".first").ok()??.dyn_into().ok()?;
+    // The rule is fully visible if its offset in the viewport is between zero and `slack`.
     let slack = list.client_height() - rule.offset_height();
     let visible = (0..=slack).contains(&(rule.offset_top() - list.scroll_top()));
     (!visible && !list.matches(":hover, :focus-visible").ok()?)

@@ -115,16 +115,17 @@ fn actions(
     key: impl Into<Option<Shortcut>>,
     interventions: Vec<SimAction>,
 ) -> Html {
-    let rejected = |step: &SimAction| {
+    let rejected = |intervention: &SimAction| {
         props
             .supported
-            .rejects(&Action::Intervene(step.clone()))
+            .rejects(&Action::Intervene(intervention.clone()))
             .is_some()
     };
     if interventions.iter().any(rejected) {
         return html! {};
     }
     let key = key.into();
+    // The tooltip explains why the button is locked, or else what it does to a live cluster.
     let title = match (props.caps.requires_unlock, props.lock()) {
         (_, Some(reason)) => reason.to_string(),
         (true, None) => interventions
@@ -133,10 +134,10 @@ fn actions(
         (false, None) => label.to_string(),
     };
     let title = key.map_or(title.clone(), |key| shortcuts::tooltip(&title, key));
-    let act = props.dispatch.clone();
+    let dispatch = props.dispatch.clone();
     let onclick = Callback::from(move |_: MouseEvent| {
-        for step in &interventions {
-            act.emit(Action::Intervene(step.clone()));
+        for intervention in &interventions {
+            dispatch.emit(Action::Intervene(intervention.clone()));
         }
     });
     html! {

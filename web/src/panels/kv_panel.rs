@@ -135,7 +135,7 @@ fn use_form(shown: bool) -> Rc<Form> {
 #[function_component]
 pub fn KvPanel(props: &PanelProps) -> Html {
     let form = use_form(!props.view.clients.is_empty());
-    let chosen = use_selectors(props.selection);
+    let selected = use_selectors(props.selection);
     let error = use_state(|| None::<String>);
     if props.view.clients.is_empty() {
         return html! {
@@ -144,11 +144,11 @@ pub fn KvPanel(props: &PanelProps) -> Html {
             </section>
         };
     }
-    let op = &chosen.op;
-    let client = chosen.client(&props.view);
+    let op = &selected.op;
+    let client = selected.client(&props.view);
     let mut clients = props.view.clients.iter();
     let is_busy = clients.any(|other| other.id == client && other.current.is_some());
-    let onsubmit = submit(props, &form, &chosen, &error);
+    let onsubmit = submit(props, &form, &selected, &error);
     let oninput = {
         let form = form.clone();
         Callback::from(move |_: InputEvent| save_draft(&form))
@@ -156,7 +156,7 @@ pub fn KvPanel(props: &PanelProps) -> Html {
     html! {
         <section class="kv panel" aria-label={t!("panel.clients")}>
             <form {onsubmit} {oninput} autocomplete="off">
-                { selectors(props, &form, &chosen) }
+                { selectors(props, &form, &selected) }
                 { text_fields(&form, op) }
                 <div class="send">
                     <button id="kv-send" class="primary" type="submit" disabled={is_busy || props.past}>
@@ -180,22 +180,22 @@ pub fn KvPanel(props: &PanelProps) -> Html {
 fn submit(
     props: &PanelProps,
     form: &Rc<Form>,
-    chosen: &Selectors,
+    selected: &Selectors,
     error: &UseStateHandle<Option<String>>,
 ) -> Callback<SubmitEvent> {
     let form = form.clone();
-    let op = chosen.op.clone();
+    let op = selected.op.clone();
     let error = error.clone();
-    let act = props.dispatch.clone();
+    let dispatch = props.dispatch.clone();
     let view = props.view.clone();
-    let client = chosen.client(&view);
+    let client = selected.client(&view);
     let caps = props.caps;
     Callback::from(move |event: SubmitEvent| {
         event.prevent_default();
         match parse_form(&form, &op, client, &view, caps) {
             Ok(action) => {
                 error.set(None);
-                act.emit(Action::Intervene(action));
+                dispatch.emit(Action::Intervene(action));
                 increment_value(&form);
                 save_draft(&form);
             }
@@ -204,9 +204,10 @@ fn submit(
     })
 }
 
-/// The dropdowns for client, operation, node and read mode.
-fn selectors(props: &PanelProps, form: &Form, chosen: &Selectors) -> Html {
-    let (op, client) = (chosen.op.as_str(), chosen.client(&props.view));
+/// The dropdowns for client, operation, node and read mode. Class `cN` spans N grid columns.
+fn selectors(props: &PanelProps, form: &Form, selected: &Selectors) -> Html {
+    let op = selected.op.as_str();
+    let client = selected.client(&props.view);
     let clients = props.view.clients.iter().map(|other| {
         html! {
             <option value={other.id.to_string()} selected={other.id == client}>
@@ -231,12 +232,12 @@ fn selectors(props: &PanelProps, form: &Form, chosen: &Selectors) -> Html {
         .join(", ");
     html! { <>
         <label class="c2">{ "Client" }
-            <select id="kv-client" ref={form.client.clone()} onchange={chosen.on_client_change.clone()}>
+            <select id="kv-client" ref={form.client.clone()} onchange={selected.on_client_change.clone()}>
                 { for clients }
             </select>
         </label>
         <label class="c4">{ "Operation" }
-            <select id="kv-op" onchange={chosen.on_op_change.clone()} title={shortcuts}>
+            <select id="kv-op" onchange={selected.on_op_change.clone()} title={shortcuts}>
                 { for ops.iter().map(|(value, name)| html! {
                     <option value={*value} selected={*value == op}>{ *name }</option>
                 }) }
@@ -261,8 +262,9 @@ fn selectors(props: &PanelProps, form: &Form, chosen: &Selectors) -> Html {
     </> }
 }
 
+/// The key, expected value and value fields. Those that `op` does not use are hidden.
 fn text_fields(form: &Form, op: &str) -> Html {
-    let (width, no_value) = match op {
+    let (width_class, hide_value) = match op {
         "put" => ("c2", false),
         "cas" => ("c6", false),
         _ => ("c2", true),
@@ -275,7 +277,7 @@ fn text_fields(form: &Form, op: &str) -> Html {
         <label class="c2" hidden={op != "cas"}>{ t!("kv.expect") }
             <input id="kv-expect" ref={form.expect.clone()} placeholder={t!("kv.absent")} spellcheck="false" autocapitalize="off" />
         </label>
-        <label class={width} hidden={no_value}>{ t!("kv.value") }
+        <label class={width_class} hidden={hide_value}>{ t!("kv.value") }
             <input id="kv-value" ref={form.value.clone()}
                 spellcheck="false" autocapitalize="off" />
         </label>
@@ -319,7 +321,8 @@ fn parse_form(
             .cast::<HtmlSelectElement>()
             .map_or_else(String::new, |select| select.value())
     };
-    let (key, value) = (text(&form.key), text(&form.value));
+    let key = text(&form.key);
+    let value = text(&form.value);
     let expect = Some(text(&form.expect)).filter(|text| !text.is_empty());
     let op = match op {
         "get" => {

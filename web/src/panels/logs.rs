@@ -43,6 +43,7 @@ pub fn Logs(props: &PanelProps) -> Html {
     let size = use_size(&frame);
     // The scroll offset that the user chose. `None` follows the newest entry.
     let scrolled = use_state_eq(|| None::<f64>);
+    // Ghosts are entries that were just truncated. They stay visible for a short animation.
     let ghosts = use_mut_ref(Ghosts::default)
         .borrow_mut()
         .update(&props.view, real_now());
@@ -65,11 +66,13 @@ pub fn Logs(props: &PanelProps) -> Html {
         move |event: Event| {
             let left = event.target_unchecked_into::<Element>().scroll_left();
             let is_by_user = scrolled.is_some() || left != *auto_scroll_offset.borrow();
+            // Scrolling back to within half a column of the end resumes following.
             scrolled.set(
                 Some(f64::from(left)).filter(|left| is_by_user && end - left > grid.pitch / 2.0),
             );
         }
     };
+    // nextIndex and matchIndex come from the selected leader, or else from the newest one.
     let leaders = leaders(&props.view);
     let selected = leaders
         .iter()
@@ -86,25 +89,26 @@ pub fn Logs(props: &PanelProps) -> Html {
             ghosts
         },
     };
-    let look = &props.display;
+    let display = &props.display;
     let cards = || props.view.nodes.iter();
     let mut entries = cards()
         .filter_map(|card| card.view.as_ref())
         .flat_map(|node| &node.log.entries);
-    // As in the paper's figures, where a cell is little more than its term.
-    let is_about_terms = look.is_lesson
-        && look.terms
-        && look.key.is_none()
+    // Lessons on the paper's figures show little more than each entry's term.
+    let emphasizes_terms = display.is_lesson
+        && display.terms
+        && display.key.is_none()
         && entries.all(|entry| entry.kind != "members");
     let class = classes!(
         "logs",
         props.large.then_some("large"),
-        is_about_terms.then_some("by-term"),
+        emphasizes_terms.then_some("by-term"),
         (props.reduced_motion || props.caps.reported).then_some("still"),
         (grid.row < TWO_LINE_MIN_HEIGHT).then_some("one-line"),
         (grid.pitch < FULL_TERM_MIN_WIDTH).then_some("short-term"),
-        (look.terms
-            && (grid.pitch < LABEL_MIN_WIDTH || is_about_terms && grid.row < TWO_LINE_MIN_HEIGHT))
+        (display.terms
+            && (grid.pitch < LABEL_MIN_WIDTH
+                || emphasizes_terms && grid.row < TWO_LINE_MIN_HEIGHT))
             .then_some("term-only"),
     );
     let style = format!(
@@ -120,13 +124,13 @@ pub fn Logs(props: &PanelProps) -> Html {
         .lost
         .as_ref()
         .map(|lost| lost_note(lost, &props.events));
-    let follow = scrolled.is_some().then(|| {
+    let jump_to_latest = scrolled.is_some().then(|| {
         let scrolled = scrolled.clone();
         html! { <button id="logs-latest" onclick={move |_| scrolled.set(None)}>{ t!("logs.jump_latest") }</button> }
     });
     html! {
-        <section {class} {style} role="group" aria-label={t!("logs.logs")} lang={look.lang}>
-            if !props.large { <div class="logs-head"><h2>{ t!("logs.logs") }</h2>{ lost.clone() }{ follow }</div> }
+        <section {class} {style} role="group" aria-label={t!("logs.logs")} lang={display.lang}>
+            if !props.large { <div class="logs-head"><h2>{ t!("logs.logs") }</h2>{ lost.clone() }{ jump_to_latest }</div> }
             <div class="log-table">
                 <div class="log-names"><span class="log-ruler" />{ Html::from_iter(cards().map(|card| rows.name(card))) }</div>
                 <div class="log-frame" ref={frame}>
@@ -136,7 +140,7 @@ pub fn Logs(props: &PanelProps) -> Html {
                     </div>
                 </div>
                 // Live clusters, and lessons that only fill logs, have too many keys to list.
-                if !props.caps.reported && look.clients {
+                if !props.caps.reported && display.clients {
                     <div class="log-states">
                         <span class="log-ruler">{ t!("logs.state") }</span>{ Html::from_iter(cards().map(|card| rows.state(card))) }
                     </div>
@@ -153,8 +157,9 @@ fn marks_unsynced(props: &PanelProps) -> bool {
     props.display.commits && (props.display.details || props.display.is_lesson)
 }
 
+/// A single click handler for all cells, which identifies the entry from its data attributes.
 fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
-    let act = props.dispatch.clone();
+    let dispatch = props.dispatch.clone();
     let entry = |event: MouseEvent| {
         let cell = event
             .target_dyn_into::<Element>()?
@@ -167,22 +172,22 @@ fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
     };
     Callback::from(move |event| {
         if let Some(selection) = entry(event) {
-            act.emit(Action::Select(selection));
+            dispatch.emit(Action::Select(selection));
         }
     })
 }
 
 fn legend(props: &PanelProps) -> Html {
-    let look = &props.display;
+    let display = &props.display;
     let key = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
     html! {
         <div class={classes!("legend", term_class(0))} aria-hidden="true">
-            { key("key committed", if look.commits { t!("logs.known_committed") } else { t!("logs.agreed") }) }
+            { key("key committed", if display.commits { t!("logs.known_committed") } else { t!("logs.agreed") }) }
             { key("key", t!("logs.not_yet")) }
             { key("key conflict", t!("logs.conflict")) }
-            if look.commits { { key("commit-index", "commitIndex") } }
+            if display.commits { { key("commit-index", "commitIndex") } }
             if marks_unsynced(props) { { key("wavy", t!("logs.not_disk")) } }
-            if look.details {
+            if display.details {
                 { key("marker applied", "lastApplied") }{ key("marker match", "matchIndex") }{ key("marker next", "nextIndex") }
             }
         </div>

@@ -28,7 +28,7 @@ const MAX_RESULT_CHARS: usize = 80;
 /// One sentence of the feed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Line {
-    /// Where [`Action::Seek`](crate::app::action::Action::Seek) finds it.
+    /// The event number to which [`Action::Seek`](crate::app::action::Action::Seek) goes.
     pub position: u64,
     pub time: u64,
     pub text: String,
@@ -70,6 +70,7 @@ pub fn is_narrated(kind: &Kind) -> bool {
 #[must_use]
 pub fn narrate(sources: &Sources) -> Vec<Line> {
     let narrator = Narrator::new(sources);
+    // Collect actions, events and results, each with its position in the run.
     let mut items = Vec::new();
     items.extend(
         sources
@@ -89,7 +90,7 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
             results.map(|(op, ended)| ((sources.position_at)(ended), Item::Result(client.id, op))),
         );
     }
-    // Older actions would appear to have had no effect.
+    // Drop items that precede the oldest available event, because their effects would be missing.
     let oldest = sources.events.first().filter(|event| event.id > 1);
     items.retain(|(position, _)| {
         oldest.is_none_or(|event| *position >= event.step) || sources.events.len() < MAX_LINES
@@ -101,6 +102,7 @@ pub fn narrate(sources: &Sources) -> Vec<Line> {
     let trailing_commits = items.split_off(latest.map_or(0, |at| at + 1));
     items.retain(|(_, item)| !is_routine(item));
     items.extend(trailing_commits);
+    // Merge adjacent events that share a sentence.
     let is_same = |(_, a): &(u64, Item), (_, b): &(u64, Item)| match (a, b) {
         (Item::Event(a), Item::Event(b)) => {
             shares_sentence(&sources.events[*a].event, &sources.events[*b].event)
@@ -128,11 +130,13 @@ fn join(mut names: Vec<String>) -> String {
     }
 }
 
+/// The subject of a sentence.
 #[derive(Clone, Copy)]
 enum Item<'a> {
     Action(&'a Landmark),
     /// An index into [`Sources::events`].
     Event(usize),
+    /// A client's ID and its finished operation.
     Result(u64, &'a OperationView),
 }
 
@@ -149,13 +153,15 @@ fn is_follower_commit(kind: &Kind) -> bool {
 /// Whether two events report the same fact about different nodes, and so can be merged.
 fn shares_sentence(a: &Event, b: &Event) -> bool {
     use Kind::{AcceptedAppend, Committed, GrantedVote};
-    let is_alike = match (&a.kind, &b.kind) {
+    let is_same_fact = match (&a.kind, &b.kind) {
         (
             AcceptedAppend { last, new, .. },
             AcceptedAppend {
-                last: l, new: n, ..
+                last: other_last,
+                new: other_new,
+                ..
             },
-        ) => (last, new) == (l, n),
+        ) => (last, new) == (other_last, other_new),
         (
             GrantedVote { to, pre: false, .. },
             GrantedVote {
@@ -170,9 +176,10 @@ fn shares_sentence(a: &Event, b: &Event) -> bool {
         }
         _ => false,
     };
-    is_alike && a.term == b.term && a.node != b.node
+    is_same_fact && a.term == b.term && a.node != b.node
 }
 
+/// Turns items into sentences. Its methods identify an event by `at`, an index into the events.
 struct Narrator<'a> {
     sources: &'a Sources<'a>,
     /// Every entry whose label is known, by index and term.
@@ -293,6 +300,7 @@ impl<'a> Narrator<'a> {
                 }
             }
             Some(SimAction::Partition(groups)) => {
+                // Nodes that no group lists form one more side.
                 let listed = groups.concat();
                 let all = self.sources.view.nodes.iter().map(|card| card.id);
                 let rest = Vec::from_iter(all.filter(|id| !listed.contains(id)));
@@ -405,6 +413,7 @@ impl<'a> Narrator<'a> {
                 self.replication_progress(at, last.0)
                     .map_or(stored.clone(), |copies| format!("{stored} {copies}"))
             }
+            // A truncation. `mine` is the term of the first deleted entry.
             Kind::CutLog {
                 at: index,
                 mine,
@@ -429,6 +438,7 @@ impl<'a> Narrator<'a> {
             Kind::Committed { from, to, reason } => match reason {
                 CommitReason::Quorum { matched } => {
                     let entries = self.entry_names(at, from.0 + 1, to.0);
+                    // List the acknowledging followers first, and the leader ("itself") last.
                     let holders = matched.iter().filter(|(_, index)| index >= to);
                     let (leader_ack, others): (Vec<u64>, _) =
                         holders.map(|(id, _)| id.0).partition(|id| *id == node);

@@ -35,7 +35,7 @@ pub struct PanelProps {
     /// Whether a live cluster is shown at an earlier time.
     #[prop_or_default]
     pub past: bool,
-    /// Reduced motion.
+    /// Whether the user prefers reduced motion.
     #[prop_or_default]
     pub reduced_motion: bool,
     /// Whether the panel is enlarged for a presentation.
@@ -93,8 +93,8 @@ impl PanelProps {
     /// A click handler that emits `action`.
     #[must_use]
     pub fn on_click(&self, action: Action) -> Callback<MouseEvent> {
-        let act = self.dispatch.clone();
-        Callback::from(move |_| act.emit(action.clone()))
+        let dispatch = self.dispatch.clone();
+        Callback::from(move |_| dispatch.emit(action.clone()))
     }
 }
 

@@ -46,7 +46,7 @@ pub struct SpaceTimeProps {
     pub dispatch: Callback<Action>,
 }
 
-/// The elements that the diagram writes to.
+/// References to the diagram's DOM elements. [`Elements`] describes most of them.
 #[derive(Clone, Default, PartialEq)]
 struct Refs {
     frame: NodeRef,
@@ -88,13 +88,17 @@ impl Refs {
 #[hook]
 fn use_diagram(diagram: &Diagram, refs: &Refs) -> UseStateHandle<Vec<Line>> {
     let lines = use_state_eq(Vec::new);
-    let (diagram, refs, list) = (diagram.clone(), refs.clone(), lines.clone());
+    let diagram = diagram.clone();
+    let refs = refs.clone();
+    let list = lines.clone();
     use_effect_with((), move |()| {
         if let Some(elements) = refs.elements() {
             diagram.open(elements, Callback::from(move |lines| list.set(lines)));
         }
+        // Listen on the whole document, so that hovering in any other view highlights the diagram.
         let on_pointer_over = {
-            let (diagram, frame) = (diagram.clone(), refs.frame.clone());
+            let diagram = diagram.clone();
+            let frame = refs.frame.clone();
             Closure::<dyn Fn(PointerEvent)>::new(move |event: PointerEvent| {
                 let target = event
                     .target()
@@ -155,7 +159,7 @@ pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
     };
     html! {
         <section class={classes!("spacetime", props.large.then_some("large"))}
-            aria-label={t!("spacetime.title")} onkeydown={keys(props, &refs)}>
+            aria-label={t!("spacetime.title")} onkeydown={key_handler(props, &refs)}>
             if !props.large { { tools(props, &refs) } }
             <div class="heads" style={format!("--lanes:{};--unit:{unit:.2}", lanes.max(1))}>
                 { for props.nodes.iter().map(lane_heading) }
@@ -179,11 +183,12 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
         })
     };
     let jump = {
-        let (diagram, act) = (diagram.clone(), props.dispatch.clone());
+        let diagram = diagram.clone();
+        let dispatch = props.dispatch.clone();
         move |forward: bool| {
             if let Some(hit) = diagram.with(|state| state.next_hit(forward)).flatten() {
-                act.emit(Action::Seek(hit.step));
-                act.emit(Action::Select(Selection::Node(
+                dispatch.emit(Action::Seek(hit.step));
+                dispatch.emit(Action::Select(Selection::Node(
                     crate::ranges::replicas::current_replicas().node(hit.node),
                 )));
             }
@@ -230,32 +235,38 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
 
 /// The canvas, the overlay that dims the future, and the transparent scroller above both.
 fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
-    let with = |handler: fn(&mut diagram::DiagramState, (f64, f64))| {
-        let (diagram, refs) = (props.diagram.clone(), refs.clone());
+    // Adapts a handler that takes a position to one that takes a mouse event.
+    let with_position = |handler: fn(&mut diagram::DiagramState, (f64, f64))| {
+        let diagram = props.diagram.clone();
+        let refs = refs.clone();
         move |event: &MouseEvent| {
             let at = refs.at(event);
             diagram.with(|state| handler(state, at));
         }
     };
     let seek_to_pointer = {
-        let (diagram, refs, act) = (props.diagram.clone(), refs.clone(), props.dispatch.clone());
+        let diagram = props.diagram.clone();
+        let refs = refs.clone();
+        let dispatch = props.dispatch.clone();
         move |event: &PointerEvent| {
             let time = diagram
                 .with(|state| state.drag_to(refs.at(event).1))
                 .flatten();
             time.into_iter()
-                .for_each(|time| act.emit(Action::SeekTime(time)));
+                .for_each(|time| dispatch.emit(Action::SeekTime(time)));
         }
     };
     // A drag seeks. It starts on the grip, or with a mouse on the line that marks the current time.
-    let (diagram, elements) = (props.diagram.clone(), refs.clone());
-    let down = {
+    let diagram = props.diagram.clone();
+    let pointer_refs = refs.clone();
+    let on_press = {
         let seek_to_pointer = seek_to_pointer.clone();
         move |from_grip: bool| {
-            let (diagram, elements, seek_to_pointer) =
-                (diagram.clone(), elements.clone(), seek_to_pointer.clone());
+            let diagram = diagram.clone();
+            let pointer_refs = pointer_refs.clone();
+            let seek_to_pointer = seek_to_pointer.clone();
             Callback::from(move |event: PointerEvent| {
-                let y = elements.at(&event).1;
+                let y = pointer_refs.at(&event).1;
                 let starts_drag = event.button() == 0
                     && (from_grip || event.pointer_type() == "mouse")
                     && diagram.with(|state| from_grip || state.is_on_playhead(y)) == Some(true);
@@ -270,7 +281,10 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
         }
     };
     let onpointermove = {
-        let (diagram, hover) = (props.diagram.clone(), with(diagram::DiagramState::hover));
+        let (diagram, hover) = (
+            props.diagram.clone(),
+            with_position(diagram::DiagramState::hover),
+        );
         Callback::from(move |event: PointerEvent| {
             if diagram.with(|state| state.is_dragged()) == Some(true) {
                 seek_to_pointer(&event);
@@ -279,18 +293,20 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             }
         })
     };
-    let stop = {
+    let on_release = {
         let diagram = props.diagram.clone();
         Callback::from(move |_: PointerEvent| {
             diagram.with(diagram::DiagramState::release);
         })
     };
     let onclick = {
-        let (diagram, refs, act) = (props.diagram.clone(), refs.clone(), props.dispatch.clone());
+        let diagram = props.diagram.clone();
+        let refs = refs.clone();
+        let dispatch = props.dispatch.clone();
         Callback::from(move |event: MouseEvent| {
             let at = refs.at(&event);
             let actions = diagram.with(|state| state.click(at)).unwrap_or_default();
-            actions.into_iter().for_each(|action| act.emit(action));
+            actions.into_iter().for_each(|action| dispatch.emit(action));
         })
     };
     let onwheel = {
@@ -303,7 +319,7 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             }
         })
     };
-    let leave = {
+    let on_leave = {
         let diagram = props.diagram.clone();
         Callback::from(move |_: PointerEvent| {
             diagram.with(|state| state.set_hovered(None));
@@ -322,12 +338,12 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             <div class="scroller" ref={refs.scroller.clone()} tabindex="0" role="group"
                 aria-label={t!("spacetime.keys")}
                 {onscroll} {onwheel} {onclick}
-                onpointerdown={down(false)} onpointermove={onpointermove.clone()} onpointerleave={leave}
-                onpointerup={stop.clone()} onpointercancel={stop.clone()}>
+                onpointerdown={on_press(false)} onpointermove={onpointermove.clone()} onpointerleave={on_leave}
+                onpointerup={on_release.clone()} onpointercancel={on_release.clone()}>
                 <div ref={refs.sheet.clone()} />
             </div>
-            <div class="grip" title={t!("spacetime.drag")} onpointerdown={down(true)} {onpointermove}
-                onpointerup={stop.clone()} onpointercancel={stop} />
+            <div class="grip" title={t!("spacetime.drag")} onpointerdown={on_press(true)} {onpointermove}
+                onpointerup={on_release.clone()} onpointercancel={on_release} />
         </div>
     }
 }
@@ -335,17 +351,18 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
 /// The visible items as a list of buttons, for keyboard and screen reader users.
 fn accessible_list(props: &SpaceTimeProps, refs: &Refs, lines: &[Line]) -> Html {
     let item = |line: &Line| {
-        let thing = line.target;
-        let (diagram, act) = (props.diagram.clone(), props.dispatch.clone());
+        let target = line.target;
+        let diagram = props.diagram.clone();
+        let dispatch = props.dispatch.clone();
         let onclick = Callback::from(move |_: MouseEvent| {
             let actions = diagram
-                .with(|state| state.actions_for(thing, None))
+                .with(|state| state.actions_for(target, None))
                 .unwrap_or_default();
-            actions.into_iter().for_each(|action| act.emit(action));
+            actions.into_iter().for_each(|action| dispatch.emit(action));
         });
         let diagram = props.diagram.clone();
         let onfocus = Callback::from(move |_: FocusEvent| {
-            diagram.with(|state| state.set_hovered(Some(thing)));
+            diagram.with(|state| state.set_hovered(Some(target)));
         });
         html! {
             <li><button tabindex="-1" {onclick} {onfocus}>{ &line.text }</button></li>
@@ -360,8 +377,9 @@ fn accessible_list(props: &SpaceTimeProps, refs: &Refs, lines: &[Line]) -> Html 
 
 /// The key handler: arrows move through the list, Page Up and Page Down scroll, and plus and minus
 /// zoom.
-fn keys(props: &SpaceTimeProps, refs: &Refs) -> Callback<KeyboardEvent> {
-    let (diagram, list) = (props.diagram.clone(), refs.list.clone());
+fn key_handler(props: &SpaceTimeProps, refs: &Refs) -> Callback<KeyboardEvent> {
+    let diagram = props.diagram.clone();
+    let list = refs.list.clone();
     Callback::from(move |event: KeyboardEvent| {
         if is_typing(&event) || event.ctrl_key() || event.meta_key() || event.alt_key() {
             return;
@@ -371,8 +389,8 @@ fn keys(props: &SpaceTimeProps, refs: &Refs) -> Callback<KeyboardEvent> {
             "-" => diagram.with(|state| state.zoom(1.0 / ZOOM_STEP)),
             "PageDown" => diagram.with(|state| state.scroll_pages(1.0)),
             "PageUp" => diagram.with(|state| state.scroll_pages(-1.0)),
-            "ArrowDown" => step(&list, true),
-            "ArrowUp" => step(&list, false),
+            "ArrowDown" => move_focus(&list, true),
+            "ArrowUp" => move_focus(&list, false),
             _ => return,
         };
         event.prevent_default();
@@ -381,11 +399,11 @@ fn keys(props: &SpaceTimeProps, refs: &Refs) -> Callback<KeyboardEvent> {
 }
 
 /// Moves the focus to the next or previous list item, or to the first if none has it.
-fn step(list: &NodeRef, down: bool) -> Option<()> {
+fn move_focus(list: &NodeRef, forward: bool) -> Option<()> {
     let list = list.cast::<Element>()?;
     let focused = list.query_selector("li:focus-within").ok()?;
     let line = match focused {
-        Some(focused) if down => focused.next_element_sibling(),
+        Some(focused) if forward => focused.next_element_sibling(),
         Some(focused) => focused.previous_element_sibling(),
         None => list.first_element_child(),
     };

@@ -11,11 +11,12 @@ use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{ClusterView, EventView};
 
 /// Heartbeats do not displace another rule until it is this old (microseconds).
-const LINGER: u64 = 100_000;
+const MIN_DISPLAY_TIME: u64 = 100_000;
 
 /// The rules that fired in the latest step that fired any, optionally on one node only.
 pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Vec<RuleHighlight> {
     let leader = newest_leader(view).filter(|leader| node.is_none_or(|node| node == leader.id));
+    // Walk backward through the steps. `start` is the index of the current step's first event.
     let mut start = events.len();
     for step in events
         .chunk_by(|a, b| (a.step, a.event.node) == (b.step, b.event.node))
@@ -23,7 +24,7 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
     {
         start -= step.len();
         let first = &step[0].event;
-        if leader.is_some() && view.now.saturating_sub(first.at.0) > LINGER {
+        if leader.is_some() && view.now.saturating_sub(first.at.0) > MIN_DISPLAY_TIME {
             break;
         }
         if node.is_some_and(|node| node != first.node.0) {
@@ -34,9 +35,10 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
             .iter()
             .position(|view| matches!(view.event.kind, Kind::StartedPreVote { .. }));
         let step = &step[pre_vote.unwrap_or(0)..];
-        let marks = Vec::from_iter(step.iter().filter_map(|view| mark(view, &events[..start])));
-        if !marks.is_empty() {
-            return marks;
+        let highlights =
+            Vec::from_iter(step.iter().filter_map(|view| mark(view, &events[..start])));
+        if !highlights.is_empty() {
+            return highlights;
         }
     }
     // Heartbeats leave no trace events.
@@ -70,17 +72,18 @@ pub fn history(
     })
 }
 
-/// The rule that an event applied, given the events before it.
+/// The Figure 2 rule that an event applied, with its values. `earlier` holds the preceding events.
 pub fn mark(
     EventView { event, cause, .. }: &EventView,
     earlier: &[EventView],
 ) -> Option<RuleHighlight> {
-    let (node, term) = (event.node, event.term);
-    let what = || explain(event).what;
-    let compared = || explain(event).compared.unwrap_or_default();
-    let what_and_compared = || format!("{} {}", what(), compared());
+    let node = event.node;
+    let term = event.term;
+    let summary = || explain(event).what;
+    let comparison = || explain(event).compared.unwrap_or_default();
+    let summary_and_comparison = || format!("{} {}", summary(), comparison());
     let (rule, detail) = match &event.kind {
-        Kind::Booted { .. } => ("Persistent state", what()),
+        Kind::Booted { .. } => ("Persistent state", summary()),
         Kind::Applying { to, .. } => ("All Servers 1", format!("{node}: lastApplied = {to}")),
         Kind::BecameFollower {
             reason: FollowerReason::HigherTerm { mine, theirs, .. },
@@ -92,10 +95,12 @@ pub fn mark(
         Kind::BecameFollower {
             was: Role::Candidate,
             reason: FollowerReason::LeaderSpoke { .. },
-        } => ("Candidates 3", what()),
-        Kind::FoundLeader { .. } => ("Followers 1", what()),
-        Kind::ElectionTimedOut { .. } if was_candidate(event, earlier) => ("Candidates 4", what()),
-        Kind::ElectionTimedOut { .. } => ("Followers 2", what()),
+        } => ("Candidates 3", summary()),
+        Kind::FoundLeader { .. } => ("Followers 1", summary()),
+        Kind::ElectionTimedOut { .. } if was_candidate(event, earlier) => {
+            ("Candidates 4", summary())
+        }
+        Kind::ElectionTimedOut { .. } => ("Followers 2", summary()),
         Kind::StartedElection { last, .. } => (
             "Candidates 1",
             format!(
@@ -109,31 +114,31 @@ pub fn mark(
             yes,
             need,
             ..
-        } if yes < need && *from != node => ("Candidates 2", what_and_compared()),
-        Kind::BecameLeader { .. } => ("Candidates 2", what()),
+        } if yes < need && *from != node => ("Candidates 2", summary_and_comparison()),
+        Kind::BecameLeader { .. } => ("Candidates 2", summary()),
         Kind::GrantedVote { pre: false, to, .. } => (
             "RequestVote 2",
-            format!("{node}: votedFor = {to}. {}", compared()),
+            format!("{node}: votedFor = {to}. {}", comparison()),
         ),
         Kind::RefusedVote {
             pre: false, reason, ..
         } => match reason {
-            VoteRefusal::OlderTerm { .. } => ("RequestVote 1", what()),
+            VoteRefusal::OlderTerm { .. } => ("RequestVote 1", summary()),
             VoteRefusal::VotedFor(_) | VoteRefusal::LogBehind { .. } | VoteRefusal::Leading => {
-                ("RequestVote 2", what_and_compared())
+                ("RequestVote 2", summary_and_comparison())
             }
-            _ => (t!("figure2.extension"), what()),
+            _ => (t!("figure2.extension"), summary()),
         },
         Kind::Ignored {
             from,
             reason: IgnoreReason::StaleTerm { theirs, .. },
         } => (
             stale_rule(*from, *theirs, *cause, earlier)?,
-            format!("{from} → {node}: {}", compared()),
+            format!("{from} → {node}: {}", comparison()),
         ),
-        Kind::RefusedAppend { .. } => ("AppendEntries 2", compared()),
-        Kind::CutLog { .. } => ("AppendEntries 3", what_and_compared()),
-        Kind::AcceptedAppend { .. } => ("AppendEntries 4", what_and_compared()),
+        Kind::RefusedAppend { .. } => ("AppendEntries 2", comparison()),
+        Kind::CutLog { .. } => ("AppendEntries 3", summary_and_comparison()),
+        Kind::AcceptedAppend { .. } => ("AppendEntries 4", summary_and_comparison()),
         Kind::Committed {
             from,
             to,
@@ -142,22 +147,24 @@ pub fn mark(
             "AppendEntries 5",
             format!("{node}: commitIndex {from} → {to}"),
         ),
-        Kind::AppendedCommand { .. } => ("Leaders 2", what()),
+        Kind::AppendedCommand { .. } => ("Leaders 2", summary()),
         Kind::Matched { peer, to } => ("Leaders 3", format!("{node}: matchIndex[{peer}] = {to}")),
-        Kind::Backtracked { .. } => ("Leaders 3", what()),
+        Kind::Backtracked { .. } => ("Leaders 3", summary()),
         Kind::Committed {
             from,
             to,
             reason: CommitReason::Quorum { .. },
         } => (
             "Leaders 4",
-            format!("{node}: commitIndex {from} → {to}. {}", compared()),
+            format!("{node}: commitIndex {from} → {to}. {}", comparison()),
         ),
-        Kind::CommitWithheld { .. } => ("Leaders 4", what()),
+        Kind::CommitWithheld { .. } => ("Leaders 4", summary()),
+        // The initial configuration has term 0 and is not the result of any rule.
         Kind::MembershipInForce { id, .. } | Kind::MembershipCommitted { id } if id.term.0 == 0 => {
             return None;
         }
-        kind if kind.is_landmark() => (t!("figure2.extension"), what()),
+        // Other notable events come from extensions, such as pre-vote or snapshots.
+        kind if kind.is_landmark() => (t!("figure2.extension"), summary()),
         _ => return None,
     };
     Some(RuleHighlight {
@@ -215,19 +222,20 @@ mod tests {
     use super::*;
     use raftwerk_sim::scenario::{Advance, Lesson};
 
-    fn marks_of(id: &str) -> Vec<RuleHighlight> {
+    /// Plays a lesson to its end, and collects the rules that fire.
+    fn highlights_of(id: &str) -> Vec<RuleHighlight> {
         let (mut lesson, mut history) =
             Lesson::begin(crate::learn::lessons::find(id).unwrap()).unwrap();
-        let mut marks = Vec::new();
+        let mut highlights = Vec::new();
         while lesson.advance(&mut history, u64::MAX) != Advance::Uncontrolled {
             lesson.perform_task();
-            marks.extend(latest(
+            highlights.extend(latest(
                 &history.view(history.now()),
                 &history.recent_events(200),
                 None,
             ));
         }
-        marks
+        highlights
     }
 
     /// An election in which these nodes time out at once.
@@ -239,7 +247,7 @@ mod tests {
             .unwrap()
             .switches;
         let mut history = raftwerk_sim::History::new(setup);
-        let mut marks = Vec::new();
+        let mut highlights = Vec::new();
         for &node in nodes {
             history.act(raftwerk_sim::Action::TimeOut(node), 0).unwrap();
         }
@@ -251,13 +259,13 @@ mod tests {
             .act(raftwerk_sim::Action::Cut { from: 2, to: 3 }, 0)
             .unwrap();
         while history.run_until(500_000, 1) == 1 {
-            marks.extend(latest(
+            highlights.extend(latest(
                 &history.view(history.now()),
                 &history.recent_events(200),
                 None,
             ));
         }
-        marks
+        highlights
     }
 
     #[test]
@@ -269,28 +277,29 @@ mod tests {
             "cried-term",
             "long-log-high-term",
         ];
-        let marks = [
-            lessons.map(marks_of).concat(),
+        let highlights = [
+            lessons.map(highlights_of).concat(),
             election(&[1, 2, 2]),
             election(&[1, 2]),
         ]
         .concat();
+        // Every rule must fire somewhere, except the two that only describe fields.
         let rules = super::super::BOXES.iter().flat_map(|(_, rules)| *rules);
         let unseen = rules
             .map(|rule| rule.0)
-            .filter(|name| marks.iter().all(|mark| mark.rule != *name));
+            .filter(|name| highlights.iter().all(|mark| mark.rule != *name));
         assert_eq!(Vec::from_iter(unseen), ["State", "Arguments"]);
         let denied = |mark: &RuleHighlight| {
             mark.rule == "RequestVote 2" && mark.detail.contains("lastLogTerm 1 (S1) < 2 (S3)")
         };
-        assert!(marks.iter().any(denied));
+        assert!(highlights.iter().any(denied));
     }
 
     #[test]
     fn pre_votes_are_not_attributed_to_the_figure() {
-        let mut marks = marks_of("pre-vote");
-        marks.retain(|mark| mark.detail.contains("pre-vote"));
-        assert!(!marks.is_empty());
-        assert!(marks.iter().all(|mark| mark.rule == "Not in Figure 2"));
+        let mut highlights = highlights_of("pre-vote");
+        highlights.retain(|mark| mark.detail.contains("pre-vote"));
+        assert!(!highlights.is_empty());
+        assert!(highlights.iter().all(|mark| mark.rule == "Not in Figure 2"));
     }
 }

@@ -103,7 +103,7 @@ fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
     let cells = match &card.view {
         None => ["?".to_string(), "?".into(), "?".into(), "?".into()],
         Some(view) => {
-            let has = if index > view.log.last {
+            let presence = if index > view.log.last {
                 t!("common.no").to_string()
             } else if index < view.log.first_shown {
                 t!("inspector.not_shown").to_string()
@@ -114,9 +114,11 @@ fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
                     None => t!("common.no").to_string(),
                 }
             };
-            let same = index < view.log.first_shown
+            // An entry before the visible part of the log is assumed to match.
+            let is_same_entry = index < view.log.first_shown
                 || entry_at(card, index).is_some_and(|other| other.term == entry.term);
             let is_running = card.condition != NodeCondition::Crashed;
+            // A crashed node has lost commitIndex and lastApplied, so show a dash.
             let volatile = |value: bool| {
                 if is_running {
                     yes_or_no(value).to_string()
@@ -125,10 +127,10 @@ fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
                 }
             };
             [
-                has,
-                yes_or_no(same && index <= view.disk.durable).to_string(),
-                volatile(same && index <= view.commit),
-                volatile(same && index <= view.applied),
+                presence,
+                yes_or_no(is_same_entry && index <= view.disk.durable).to_string(),
+                volatile(is_same_entry && index <= view.commit),
+                volatile(is_same_entry && index <= view.applied),
             ]
         }
     };

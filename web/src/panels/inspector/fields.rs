@@ -205,7 +205,7 @@ fn votes(view: &NodeView) -> String {
     )
 }
 
-/// A field's group and name, and its value.
+/// A field as ((group index, name), value). The groups are persistent, volatile and configuration.
 type FieldValue = ((u8, &'static str), String);
 
 /// Remembers a node's fields before its last event, so that changes can be highlighted.
@@ -214,7 +214,7 @@ pub struct ChangeTracker {
     node: u64,
     step: u64,
     before: Vec<FieldValue>,
-    now: Vec<FieldValue>,
+    current: Vec<FieldValue>,
 }
 
 impl ChangeTracker {
@@ -226,15 +226,15 @@ impl ChangeTracker {
                 .iter()
                 .map(move |field| ((group, field.name), field.value.clone()))
         });
-        let shown: Vec<FieldValue> = fields.collect();
+        let displayed: Vec<FieldValue> = fields.collect();
         if node != self.node || step < self.step {
-            self.before = shown.clone();
+            self.before = displayed.clone();
         } else if step > self.step {
-            self.before = std::mem::take(&mut self.now);
+            self.before = std::mem::take(&mut self.current);
         }
         self.node = node;
         self.step = step;
-        self.now = shown;
+        self.current = displayed;
     }
 
     /// A field's value before the node's last event, if it changed.
@@ -254,34 +254,39 @@ mod tests {
 
     #[test]
     fn highlights_only_changes_of_the_last_event() {
-        let at = |commit: u64| [field("commitIndex", commit.to_string())];
-        let mut memory = ChangeTracker::default();
-        let take = |memory: &mut ChangeTracker, step, commit| {
-            memory.record(1, step, [&[], &at(commit), &[]])
+        // All fields are in group 1. `record` takes the event's step and the commitIndex after it.
+        let fields = |commit: u64| [field("commitIndex", commit.to_string())];
+        let mut tracker = ChangeTracker::default();
+        let record = |tracker: &mut ChangeTracker, step, commit| {
+            tracker.record(1, step, [&[], &fields(commit), &[]])
         };
-        take(&mut memory, 5, 1);
-        assert_eq!(memory.previous_value(1, &at(1)[0]), None);
-        take(&mut memory, 6, 2);
-        assert_eq!(memory.previous_value(1, &at(2)[0]), Some("1"));
-        take(&mut memory, 6, 2);
+        record(&mut tracker, 5, 1);
+        assert_eq!(tracker.previous_value(1, &fields(1)[0]), None);
+        record(&mut tracker, 6, 2);
+        assert_eq!(tracker.previous_value(1, &fields(2)[0]), Some("1"));
+        record(&mut tracker, 6, 2);
         assert_eq!(
-            memory.previous_value(1, &at(2)[0]),
+            tracker.previous_value(1, &fields(2)[0]),
             Some("1"),
             "re-rendering keeps the highlight"
         );
-        take(&mut memory, 7, 2);
+        record(&mut tracker, 7, 2);
         assert_eq!(
-            memory.previous_value(1, &at(2)[0]),
+            tracker.previous_value(1, &fields(2)[0]),
             None,
             "the next event changed nothing"
         );
-        take(&mut memory, 3, 1);
+        record(&mut tracker, 3, 1);
         assert_eq!(
-            memory.previous_value(1, &at(1)[0]),
+            tracker.previous_value(1, &fields(1)[0]),
             None,
             "going back marks nothing"
         );
-        memory.record(2, 9, [&[], &at(8), &[]]);
-        assert_eq!(memory.previous_value(1, &at(8)[0]), None, "another node");
+        tracker.record(2, 9, [&[], &fields(8), &[]]);
+        assert_eq!(
+            tracker.previous_value(1, &fields(8)[0]),
+            None,
+            "another node"
+        );
     }
 }

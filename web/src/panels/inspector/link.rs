@@ -53,6 +53,7 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
         (false, true) => t!("inspector.clogged"),
         (false, false) => t!("inspector.open"),
     };
+    // In a live cluster, only the sender reports that a direction is cut.
     let source = match props.caps.reported {
         true if cut => format!(", {}", t!("inspector.according", from)),
         _ => String::new(),
@@ -81,9 +82,10 @@ fn cut(props: &PanelProps, from: u64, to: u64, key: Option<Shortcut>) -> Html {
     action(props, &menus::cut_label(&props.view, from, to), key, fault)
 }
 
+/// A button that cuts both directions, or restores them if both are cut.
 fn cut_both(props: &PanelProps, from: u64, to: u64) -> Html {
-    let toggle = menus::toggle_link(&props.view, from, to).into_iter();
-    let fault: Vec<SimAction> = toggle
+    let toggle_actions = menus::toggle_link(&props.view, from, to).into_iter();
+    let fault: Vec<SimAction> = toggle_actions
         .filter_map(|action| match action {
             Action::Intervene(fault) => Some(fault),
             _ => None,

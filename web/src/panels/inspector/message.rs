@@ -47,8 +47,8 @@ pub fn pane(props: &PanelProps, id: u64) -> Html {
     </> }
 }
 
-fn endpoints(props: &PanelProps, way: Endpoints) -> Html {
-    let (from, to) = match way {
+fn endpoints(props: &PanelProps, endpoints: Endpoints) -> Html {
+    let (from, to) = match endpoints {
         Endpoints::None => return html! {},
         Endpoints::Link(from, to) => (node_link(props, from), node_link(props, to)),
         Endpoints::Request(client, node) => (client_link(props, client), node_link(props, node)),
@@ -57,6 +57,7 @@ fn endpoints(props: &PanelProps, way: Endpoints) -> Html {
     html! { <>{ from }{ " \u{2192} " }{ to }</> }
 }
 
+/// The send and arrival times of a simulated message, or the age and delivery state of a live one.
 fn timing(props: &PanelProps, flight: &Message) -> Html {
     let now = props.view.now;
     match (props.caps.reported, flight.due) {

@@ -121,18 +121,19 @@ fn source_line(card: &NodeCard) -> String {
     }
 }
 
+/// Renders one group of fields. A changed field also shows its previous value, struck through.
 fn list(changes: &ChangeTracker, group: u8, fields: &[Field]) -> Html {
     let row = |field: &Field| {
-        let was = changes
+        let previous = changes
             .previous_value(group, field)
             .map(ToString::to_string);
         let is_long = field.name.len() > MAX_INLINE_NAME || field.value.len() > MAX_INLINE_VALUE;
         let long = is_long.then_some("below");
         html! { <>
             <dt class={long}>{ field.name }</dt>
-            <dd data-field={field.name} class={classes!(was.is_some().then_some("changed"), long)}>
-                if let Some(was) = was {
-                    <s>{ was }</s><span aria-label={t!("inspector.now")}>{ " \u{2192} " }</span>
+            <dd data-field={field.name} class={classes!(previous.is_some().then_some("changed"), long)}>
+                if let Some(previous) = previous {
+                    <s>{ previous }</s><span aria-label={t!("inspector.now")}>{ " \u{2192} " }</span>
                 }
                 { &field.value }
             </dd>
@@ -142,7 +143,8 @@ fn list(changes: &ChangeTracker, group: u8, fields: &[Field]) -> Html {
 }
 
 fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
-    let (view, id) = (&*props.view, card.id);
+    let view = &*props.view;
+    let id = card.id;
     let crash = menus::crash_or_restart(view, id);
     let freeze = menus::freeze_or_thaw(view, id);
     let isolate = menus::isolate_or_reconnect(view, id);
@@ -186,9 +188,11 @@ fn membership_buttons(props: &PanelProps, id: u64) -> Html {
         return html! {};
     }
     let button = |(label, actions): (String, Vec<Action>)| {
-        let act = props.dispatch.clone();
+        let dispatch = props.dispatch.clone();
         let onclick = Callback::from(move |_: MouseEvent| {
-            actions.iter().for_each(|action| act.emit(action.clone()));
+            actions
+                .iter()
+                .for_each(|action| dispatch.emit(action.clone()));
         });
         html! { <button {onclick}>{ label }</button> }
     };

@@ -6,6 +6,7 @@ use raftwerk_core::trace::{Pace, Role};
 use raftwerk_wire::view::{NodeCondition, NodeView, PeerView};
 use yew::prelude::*;
 
+/// The name of a peer's replication mode, which the core calls its pace.
 fn pace_name(pace: Pace) -> &'static str {
     match pace {
         Pace::Probe => t!("inspector.probe"),

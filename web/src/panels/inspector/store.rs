@@ -63,18 +63,20 @@ pub fn StorePane(props: &StoreProps) -> Html {
 
 /// If a live node truncated this value, returns a callback that fetches all of it.
 fn fetch(props: &StoreProps, item: &ItemView) -> Option<Callback<Callback<AttrValue>>> {
-    let (key, node) = (item.key.clone(), props.node);
+    let key = item.key.clone();
+    let node = props.node;
     let is_truncated = props.live && item.value_truncated;
     let is_key_truncated = item.key_truncated;
     is_truncated.then(|| {
-        Callback::from(move |done: Callback<AttrValue>| {
+        Callback::from(move |on_loaded: Callback<AttrValue>| {
+            // The full value cannot be requested without the full key.
             if is_key_truncated {
                 let message = t!("inspector.key_truncated");
-                return done.emit(message.into());
+                return on_loaded.emit(message.into());
             }
             let key = key.clone();
             wasm_bindgen_futures::spawn_local(async move {
-                done.emit(http::value(key, node).await.into());
+                on_loaded.emit(http::value(key, node).await.into());
             });
         })
     })

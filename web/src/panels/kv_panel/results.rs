@@ -48,6 +48,7 @@ pub fn operations(client: &ClientView, now: u64, caps: Capabilities) -> Html {
     html! { <>{ for lines }</> }
 }
 
+/// The outcome's name, as the `data-outcome` attribute reports it.
 fn outcome(op: &OperationView) -> String {
     match (&op.outcome, op.ended) {
         (Some(outcome), _) => outcome.clone(),
@@ -56,6 +57,7 @@ fn outcome(op: &OperationView) -> String {
     }
 }
 
+/// One operation: its request, target node, outcome, latency and response.
 fn operation(op: &OperationView, now: u64, caps: Capabilities) -> Html {
     let outcome = outcome(op);
     let label = match outcome.as_str() {
@@ -64,11 +66,11 @@ fn operation(op: &OperationView, now: u64, caps: Capabilities) -> Html {
         "waiting" => t!("kv.waiting"),
         _ => "ok",
     };
-    let read = op
+    let read_mode = op
         .mode
         .as_ref()
         .map_or(String::new(), |mode| t!("kv.mode", mode));
-    let (latency, when) = match op.ended {
+    let (latency, timestamp) = match op.ended {
         None => (
             format_duration(now.saturating_sub(op.started)),
             String::new(),
@@ -79,10 +81,13 @@ fn operation(op: &OperationView, now: u64, caps: Capabilities) -> Html {
         ),
     };
     // Use non-breaking spaces inside the timestamp, but allow a break before it.
-    let when = when.replace(' ', "\u{a0}").replacen('\u{a0}', " ", 1);
-    let where_and_when = format!(" {}{read}{when}", t!("kv.at-node", node = op.node));
+    let timestamp = timestamp.replace(' ', "\u{a0}").replacen('\u{a0}', " ", 1);
+    let details = format!(
+        " {}{read_mode}{timestamp}",
+        t!("kv.at-node", node = op.node)
+    );
     html! { <>
-        <span class="asked"><span translate="no">{ &op.text }</span><small>{ where_and_when }</small></span>
+        <span class="asked"><span translate="no">{ &op.text }</span><small>{ details }</small></span>
         <span class="outcome">{ label }<small>{ latency }</small></span>
         if let Some(answer) = &op.answer { <span class="answer"><ExpandableText text={answer.clone()} /></span> }
     </> }

@@ -26,6 +26,7 @@ pub fn is_write(entry: &EntryView) -> bool {
     entry.kind == "command" && entry.command != Some(CommandView::Session)
 }
 
+/// Whether an entry is committed, from the point of view of the node that stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     /// The node knows that the entry is committed.
@@ -74,9 +75,9 @@ impl CommittedLog {
         }
         // Crashes erase commitIndex, but a committed entry is still in a majority of the logs.
         for entry in nodes().flat_map(|node| &node.log.entries) {
-            let holds = |node: &&NodeView| node.log.entries.contains(entry);
+            let has_entry = |node: &&NodeView| node.log.entries.contains(entry);
             let is_unknown = entry.index <= view.committed && !terms.contains_key(&entry.index);
-            if is_unknown && 2 * nodes().filter(holds).count() > view.nodes.len() {
+            if is_unknown && 2 * nodes().filter(has_entry).count() > view.nodes.len() {
                 terms.insert(entry.index, entry.term);
             }
         }
@@ -87,10 +88,10 @@ impl CommittedLog {
     pub fn statuses<'a>(
         &'a self,
         card: &'a NodeCard,
-        look: &DisplayOptions,
+        display: &DisplayOptions,
     ) -> impl Iterator<Item = (&'a EntryView, Status)> + use<'a> {
-        // A crashed node has no commitIndex, and a first lesson has not introduced it.
-        let uses_cluster_commit = card.condition == NodeCondition::Crashed || !look.commits;
+        // Use cluster-wide knowledge for a crashed node, and in lessons that hide commitIndex.
+        let uses_cluster_commit = card.condition == NodeCondition::Crashed || !display.commits;
         let commit = card.view.as_ref().map_or(0, |node| node.commit);
         let mut has_diverged = false;
         card.view
@@ -170,6 +171,7 @@ pub mod tests {
     #[test]
     fn isolated_leader_write_conflicts() {
         use Status::{Committed, Conflicting, Pending};
+        // Arguments are (ID, commitIndex, entry terms). S3 kept appending in term 1 while isolated.
         let view = ClusterView {
             nodes: vec![
                 node(1, 2, &[1, 2, 2]),

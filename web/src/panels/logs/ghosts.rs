@@ -1,4 +1,5 @@
-//! Entries that a conflict or a crash has just removed, found by comparing each view with the previous one.
+//! Ghosts: entries that a conflict or a crash has just removed, which stay visible for a short
+//! animation. They are found by comparing each view with the previous one.
 
 use raftwerk_wire::view::{ClusterView, EntryView};
 use std::rc::Rc;
@@ -28,6 +29,7 @@ impl Ghosts {
         self.list
             .retain(|ghost| now - ghost.removed_at < LIFETIME_MS);
         match self.previous.replace(view.clone()) {
+            // Three cases: the same view again, the next view during playback, or a seek.
             Some(previous) if Rc::ptr_eq(&previous, view) => {}
             Some(previous) if (previous.now..previous.now + SEEK_THRESHOLD).contains(&view.now) => {
                 for ghost in removed(&previous, view, now) {
@@ -58,6 +60,7 @@ fn removed(before: &ClusterView, after: &ClusterView, removed_at: f64) -> Vec<Gh
             let Some(offset) = entry.index.checked_sub(new.log.first_shown) else {
                 break;
             };
+            // By log matching, all entries before the first match are unchanged too.
             if new
                 .log
                 .entries

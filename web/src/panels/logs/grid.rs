@@ -4,21 +4,21 @@ use crate::stage::display::DisplayOptions;
 use raftwerk_wire::view::{ClusterView, NodeView};
 use std::ops::RangeInclusive;
 
-/// The preferred distance between columns, and the same where the logs are narrow.
+/// The preferred distance between columns, and the distance in a panel below `NARROW_WIDTH`.
 const PITCH: f64 = 57.0;
 const NARROW_PITCH: f64 = 54.0;
-const NARROW: f64 = 300.0;
+const NARROW_WIDTH: f64 = 300.0;
 /// A lesson's columns shrink this far before its logs scroll: with labels, and with terms only.
 const MIN_PITCH: f64 = 47.0;
 const MIN_TERM_PITCH: f64 = 22.0;
 /// The range of row heights at scale 1.
-const ROW: (f64, f64) = (17.0, 50.0);
+const ROW_HEIGHT_RANGE: (f64, f64) = (17.0, 50.0);
 /// The height of the ruler and the scroll bar together.
-const CHROME: f64 = 24.0;
-/// Logs for an audience are scaled up from this width.
+const RULER_AND_SCROLLBAR_HEIGHT: f64 = 24.0;
+/// A wider panel, as in a presentation, scales up its cells and text.
 const NATURAL_WIDTH: f64 = 440.0;
 /// Columns rendered on each side of the visible ones.
-const MARGIN: u64 = 6;
+const OVERSCAN_COLUMNS: u64 = 6;
 /// Browsers limit the width of an element.
 const MAX_COLUMNS: u64 = 20_000;
 
@@ -41,9 +41,10 @@ pub struct Grid {
 impl Grid {
     /// Fits a whole number of columns, and all rows, into a width and height.
     #[must_use]
-    pub fn new(view: &ClusterView, look: &DisplayOptions, (width, height): (f64, f64)) -> Grid {
+    pub fn new(view: &ClusterView, display: &DisplayOptions, (width, height): (f64, f64)) -> Grid {
         let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
         let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
+        // The first column is the earliest entry or snapshot boundary that any node shows.
         let starts = nodes()
             .filter(|node| !node.log.entries.is_empty())
             .map(|node| node.log.first_shown);
@@ -52,16 +53,18 @@ impl Grid {
             .min()
             .unwrap_or(1);
         let first = first.max(last.saturating_sub(MAX_COLUMNS)).clamp(1, last);
-        let row = (height - CHROME) / view.nodes.len().max(1) as f64;
-        let scale = (width / NATURAL_WIDTH).min(row / ROW.1).clamp(1.0, 2.0);
+        let row = (height - RULER_AND_SCROLLBAR_HEIGHT) / view.nodes.len().max(1) as f64;
+        let scale = (width / NATURAL_WIDTH)
+            .min(row / ROW_HEIGHT_RANGE.1)
+            .clamp(1.0, 2.0);
         // The last commitIndex marker is to the right of the last column.
         let width = (width - 4.0).max(NARROW_PITCH);
-        let preferred = if width < NARROW {
+        let preferred = if width < NARROW_WIDTH {
             NARROW_PITCH
         } else {
             PITCH * scale
         };
-        let smallest = match (look.is_lesson, &look.key) {
+        let smallest = match (display.is_lesson, &display.key) {
             (false, _) => preferred,
             (true, Some(_)) => MIN_PITCH,
             (true, None) => MIN_TERM_PITCH,
@@ -75,7 +78,9 @@ impl Grid {
             last,
             visible,
             pitch: width / visible as f64,
-            row: row.clamp(ROW.0, ROW.1 * scale).floor(),
+            row: row
+                .clamp(ROW_HEIGHT_RANGE.0, ROW_HEIGHT_RANGE.1 * scale)
+                .floor(),
             scale,
         }
     }
@@ -102,8 +107,8 @@ impl Grid {
     #[must_use]
     pub fn window(self, offset: f64) -> RangeInclusive<u64> {
         let left = self.index_at(offset);
-        let right = (left + self.visible + MARGIN).min(self.first + self.columns() - 1);
-        left.saturating_sub(MARGIN).max(self.first)..=right
+        let right = (left + self.visible + OVERSCAN_COLUMNS).min(self.first + self.columns() - 1);
+        left.saturating_sub(OVERSCAN_COLUMNS).max(self.first)..=right
     }
 
     /// The style that puts an element in an index's column.
@@ -131,11 +136,11 @@ mod tests {
             nodes: vec![node(1, 0, &vec![1; entries])],
             ..ClusterView::default()
         };
-        let look = DisplayOptions {
+        let display = DisplayOptions {
             is_lesson,
             ..DisplayOptions::default()
         };
-        Grid::new(&view, &look, (400.0, 280.0))
+        Grid::new(&view, &display, (400.0, 280.0))
     }
 
     #[test]

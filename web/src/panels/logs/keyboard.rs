@@ -9,29 +9,29 @@ use yew::prelude::*;
 /// Handles keys while the logs have the focus.
 #[must_use]
 pub fn onkeydown(props: &PanelProps) -> Callback<KeyboardEvent> {
-    let act = props.dispatch.clone();
+    let dispatch = props.dispatch.clone();
     let view = props.view.clone();
     let selection = props.selection;
     Callback::from(move |event: KeyboardEvent| {
         if event.ctrl_key() || event.meta_key() || event.alt_key() {
             return;
         }
-        let Some((node, index)) = step(&view, selection, &event.key()) else {
+        let Some((node, index)) = move_selection(&view, selection, &event.key()) else {
             return;
         };
         event.prevent_default();
-        act.emit(Action::Select(Selection::Entry { node, index }));
+        dispatch.emit(Action::Select(Selection::Entry { node, index }));
         let target = event
             .current_target()
             .and_then(|target| target.dyn_into::<web_sys::Element>().ok());
         if let Some(target) = target {
-            reveal(&target, node, index);
+            scroll_into_view(&target, node, index);
         }
     })
 }
 
 /// The node and index that an arrow key moves to. `None` for other keys.
-fn step(view: &ClusterView, selection: Selection, key: &str) -> Option<(u64, u64)> {
+fn move_selection(view: &ClusterView, selection: Selection, key: &str) -> Option<(u64, u64)> {
     if !matches!(key, "ArrowLeft" | "ArrowRight" | "ArrowUp" | "ArrowDown") {
         return None;
     }
@@ -44,6 +44,7 @@ fn step(view: &ClusterView, selection: Selection, key: &str) -> Option<(u64, u64
         .map(|node| (node.id, node.log.first_shown, node.log.last))
         .collect();
     let row = |id: u64| rows.iter().position(|(node, _, _)| *node == id);
+    // If no entry is selected yet, any arrow key selects the last entry of a log.
     let (row_index, index) = match selection {
         Selection::Entry { node, index } => (row(node)?, index),
         Selection::Node(node) => {
@@ -63,7 +64,7 @@ fn step(view: &ClusterView, selection: Selection, key: &str) -> Option<(u64, u64
 }
 
 /// Scrolls as little as needed to show the entry.
-fn reveal(scroller: &web_sys::Element, node: u64, index: u64) {
+fn scroll_into_view(scroller: &web_sys::Element, node: u64, index: u64) {
     let selector = format!("[data-log=\"{node}\"][data-entry=\"{index}\"]");
     let Ok(Some(cell)) = scroller.query_selector(&selector) else {
         return;
@@ -97,11 +98,17 @@ mod tests {
     fn arrows_stay_inside_the_logs() {
         let at = |node, index| Selection::Entry { node, index };
         let view = view();
-        assert_eq!(step(&view, at(1, 5), "ArrowRight"), Some((1, 5)));
-        assert_eq!(step(&view, at(1, 5), "ArrowDown"), Some((2, 3)));
-        assert_eq!(step(&view, at(2, 1), "ArrowLeft"), Some((2, 1)));
-        assert_eq!(step(&view, Selection::Nothing, "ArrowUp"), Some((1, 5)));
-        assert_eq!(step(&view, Selection::Node(2), "ArrowUp"), Some((2, 3)));
-        assert_eq!(step(&view, at(1, 1), "x"), None);
+        assert_eq!(move_selection(&view, at(1, 5), "ArrowRight"), Some((1, 5)));
+        assert_eq!(move_selection(&view, at(1, 5), "ArrowDown"), Some((2, 3)));
+        assert_eq!(move_selection(&view, at(2, 1), "ArrowLeft"), Some((2, 1)));
+        assert_eq!(
+            move_selection(&view, Selection::Nothing, "ArrowUp"),
+            Some((1, 5))
+        );
+        assert_eq!(
+            move_selection(&view, Selection::Node(2), "ArrowUp"),
+            Some((2, 3))
+        );
+        assert_eq!(move_selection(&view, at(1, 1), "x"), None);
     }
 }

@@ -44,7 +44,8 @@ impl Rows<'_> {
 
     /// The row's label: the node's name, with a crown if it is the leader.
     pub fn name(&self, card: &NodeCard) -> Html {
-        let (props, id) = (self.props, card.id);
+        let props = self.props;
+        let id = card.id;
         let leader = card
             .view
             .as_ref()
@@ -94,22 +95,23 @@ impl Rows<'_> {
 
     /// One node's log: its visible entries, snapshot, index markers and just-removed entries.
     pub fn entries(&self, card: &NodeCard) -> Html {
-        let (grid, look) = (self.grid, &self.props.display);
+        let grid = self.grid;
+        let display = &self.props.display;
         let window = grid.window(self.offset);
         let slot = |index: u64| {
-            let is_highlighted = look.highlights(&Mention::Index(index));
+            let is_highlighted = display.highlights(&Mention::Index(index));
             html! { <i key={index} class={classes!("slot", is_highlighted.then_some("named"))} style={grid.at(index)} /> }
         };
         let entries = self
             .committed
-            .statuses(card, look)
+            .statuses(card, display)
             .filter(|(entry, _)| window.contains(&entry.index));
         let ghost = |ghost: &Ghost| {
             let removed = &ghost.entry;
             html! {
                 <span key={format!("{}-{}", removed.index, removed.term)} aria-hidden="true"
                     class={classes!(entry::class(removed, Status::Conflicting), "ghost")} style={grid.at(removed.index)}>
-                    { entry::contents(removed, look.terms) }</span>
+                    { entry::contents(removed, display.terms) }</span>
             }
         };
         // New entries slide in from the row of the node's leader.
@@ -133,11 +135,13 @@ impl Rows<'_> {
         }
     }
 
+    /// One entry's cell, with classes for its status and a tooltip.
     fn cell(&self, node: &NodeView, entry: &EntryView, status: Status) -> Html {
         let props = self.props;
         let index = entry.index;
         let term = entry.term;
         let is_unsynced = index > node.disk.durable && super::marks_unsynced(props);
+        // Flag an entry that replaced a committed one, which only a broken rule can cause.
         let lost = props.view.lost.as_ref().filter(|lost| lost.committed);
         let replaces_lost =
             lost.is_some_and(|lost| lost.entry.index == index && lost.entry.term != term);
@@ -193,7 +197,7 @@ impl Rows<'_> {
     /// commitIndex and, with details, lastApplied and the leader's nextIndex and matchIndex.
     fn markers(&self, card: &NodeCard, node: &NodeView) -> Html {
         let grid = self.grid;
-        let look = &self.props.display;
+        let display = &self.props.display;
         let id = card.id;
         let is_running = card.condition != NodeCondition::Crashed;
         let peer = self
@@ -203,11 +207,11 @@ impl Rows<'_> {
             html! { if index >= grid.first { <i class={classes!("marker", class)} style={grid.at(index)} {title} /> } }
         };
         html! { <>
-            if is_running && look.commits && node.commit + 1 >= grid.first {
+            if is_running && display.commits && node.commit + 1 >= grid.first {
                 <i class="commit-index" style={grid.at(node.commit + 1)} data-commit={node.commit.to_string()}
                     title={t!("logs.commit_index", node = id, index = node.commit)} />
             }
-            if look.details {
+            if display.details {
                 if is_running { { marker("applied", node.applied, t!("logs.last_applied", node = id, index = node.applied)) } }
                 if let Some(peer) = peer {
                     { marker("match", peer.matched, t!("logs.match_index", node = id, index = peer.matched)) }
@@ -219,7 +223,8 @@ impl Rows<'_> {
 
     /// A note for a log that ends left of the visible columns, where an empty row would look like data loss.
     fn scrolled_away_note(&self, card: &NodeCard, node: &NodeView) -> Option<Html> {
-        let (left, last) = (self.grid.index_at(self.offset), node.log.last);
+        let left = self.grid.index_at(self.offset);
+        let last = node.log.last;
         (1..left).contains(&last).then(|| {
             let text = match self.props.caps.reported {
                 true => t!("logs.last_report", last, age = format_coarse(card.age)),

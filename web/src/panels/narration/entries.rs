@@ -41,13 +41,20 @@ impl Narrator<'_> {
     /// The term of the entry that the node of event `at` had at `index` just after that event.
     fn term_at_event(&self, at: usize, index: u64) -> Option<u64> {
         let Event { node, term, .. } = self.sources.events[at].event;
-        let later = self.sources.events[at + 1..]
+        // The node's current log is only valid evidence if it was not truncated after the event.
+        let later_events = self.sources.events[at + 1..]
             .iter()
             .filter(|view| view.event.node == node);
-        let truncation = later.into_iter().find_map(|view| match view.event.kind {
-            Kind::CutLog { at, mine, .. } if at.0 <= index => Some((at.0, mine.0)),
-            _ => None,
-        });
+        let truncation = later_events
+            .into_iter()
+            .find_map(|view| match view.event.kind {
+                Kind::CutLog {
+                    at,
+                    mine: deleted_term,
+                    ..
+                } if at.0 <= index => Some((at.0, deleted_term.0)),
+                _ => None,
+            });
         let card = self
             .sources
             .view
@@ -62,9 +69,9 @@ impl Narrator<'_> {
             .find(|entry| entry.index == index)
             .map(|entry| entry.term);
         match (truncation, current_term) {
-            (Some((from, mine)), _) if from == index => Some(mine),
+            (Some((from, deleted_term)), _) if from == index => Some(deleted_term),
             (None, Some(current_term)) if current_term <= term.0 => Some(current_term),
-            // The entry is gone. It can only be named if no other was ever at its index.
+            // The entry has been deleted. Its term is known only if this index had a single entry.
             _ => {
                 let mut known = self
                     .labels
@@ -91,7 +98,7 @@ impl Narrator<'_> {
     pub(super) fn replication_progress(&self, at: usize, index: u64) -> Option<String> {
         let events = self.sources.events;
         let Event { node, term, .. } = events[at].event;
-        let mut holders = BTreeSet::new();
+        let mut stored_on = BTreeSet::new();
         // Walk back to the leader's append, collecting the followers that have accepted the entry.
         for event in events[..=at]
             .iter()
@@ -106,11 +113,12 @@ impl Narrator<'_> {
                     ..
                 } if to.0 >= index => return None,
                 Kind::AcceptedAppend { last, .. } if last.0 >= index => {
-                    _ = holders.insert(event.node)
+                    _ = stored_on.insert(event.node)
                 }
                 Kind::AppendedCommand { id, .. } | Kind::AppendedNoop { id }
                     if id.index.0 == index =>
                 {
+                    // Prefer this node's own configuration to that of any other node.
                     let views = self
                         .sources
                         .view
@@ -120,10 +128,10 @@ impl Narrator<'_> {
                     let config = views
                         .filter(|view| !view.voters.is_empty())
                         .max_by_key(|view| view.id == node.0)?;
-                    holders.insert(event.node);
-                    let count = holders
+                    stored_on.insert(event.node);
+                    let count = stored_on
                         .iter()
-                        .filter(|holder| config.voters.contains(&holder.0))
+                        .filter(|id| config.voters.contains(&id.0))
                         .count();
                     let all = config.voters.len();
                     let needed = config.voters.len() / 2 + 1;
@@ -150,6 +158,7 @@ impl Narrator<'_> {
                 && matches!(&action.action, Some(SimAction::Request { op, .. }) if *label == Label::Text(&op.label()))
         };
         let mut requests = self.sources.actions.iter().filter(is_request);
+        // With several identical requests, a retry cannot be told from a new request.
         let (Some(request), None) = (requests.next(), requests.next()) else {
             return false;
         };

@@ -31,10 +31,12 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
             .as_ref()
             .is_some_and(|event| *opened == Some(event.id));
         let toggle = line.event.as_ref().map(|event| {
-            let (opened, act, id) = (opened.clone(), panel.dispatch.clone(), event.id);
+            let opened = opened.clone();
+            let dispatch = panel.dispatch.clone();
+            let id = event.id;
             move |_| {
                 // Otherwise the explanation would scroll away while it is being read.
-                act.emit(Action::Play(false));
+                dispatch.emit(Action::Play(false));
                 opened.set((!is_open).then_some(id));
             }
         });
@@ -68,7 +70,8 @@ pub fn NarrationFeed(props: &FeedProps) -> Html {
     }
 }
 
-/// Whether the line is an election of a real cluster. Nodes record only those of `main`.
+/// Whether the line is a live election that can be replayed. Nodes record elections only for the
+/// `main` Raft group, not for ranges.
 fn has_replay(line: &Line, panel: &PanelProps) -> bool {
     let is_win = |view: &EventView| matches!(view.event.kind, Kind::BecameLeader { .. });
     panel.caps == Capabilities::LIVE
@@ -78,6 +81,7 @@ fn has_replay(line: &Line, panel: &PanelProps) -> bool {
             .is_none()
 }
 
+/// The Figure 2 rule behind a line, or the event's general rule if the figure has none.
 fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {
     let explanation = explain(&event.event);
     let figure = line

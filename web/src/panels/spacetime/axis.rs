@@ -30,7 +30,7 @@ pub struct Segment {
 pub struct Axis {
     /// The periods around notable events, sorted and disjoint.
     busy: Vec<(u64, u64)>,
-    parts: Vec<Segment>,
+    segments: Vec<Segment>,
 }
 
 /// The period around the playhead that is never collapsed.
@@ -63,13 +63,15 @@ impl Axis {
 
     /// Lays out the axis up to `end`, at `scale` pixels per microsecond.
     pub fn lay_out(&mut self, now: u64, end: u64, scale: f64) {
+        // Merge the period around the playhead into the busy periods, keeping them sorted.
         let now = around(now);
         let at = self.busy.partition_point(|interval| interval.0 < now.0);
         let mut expanded = Vec::with_capacity(self.busy.len() + 1);
         for interval in self.busy[..at].iter().chain([&now]).chain(&self.busy[at..]) {
             push_interval(&mut expanded, *interval);
         }
-        self.parts.clear();
+        self.segments.clear();
+        // Alternate between a collapsed gap and a period at full scale.
         for (from, to) in expanded {
             self.push_segment(from, true, scale);
             self.push_segment(to, false, scale);
@@ -78,68 +80,77 @@ impl Axis {
     }
 
     /// Appends the segment from the end of the last one to `to`.
-    fn push_segment(&mut self, to: u64, quiet: bool, scale: f64) {
-        let last = self.parts.last();
-        let (from, top) = last.map_or((0, 0.0), |part| (part.time.1, part.extent.1));
+    fn push_segment(&mut self, to: u64, is_collapsed: bool, scale: f64) {
+        let last = self.segments.last();
+        let (from, top) = last.map_or((0, 0.0), |segment| (segment.time.1, segment.extent.1));
         if to <= from {
             return;
         }
         let height = (to - from) as f64 * scale;
-        let height = if quiet {
+        let height = if is_collapsed {
             height.min(COLLAPSED_HEIGHT)
         } else {
             height
         };
-        self.parts.push(Segment {
+        self.segments.push(Segment {
             time: (from, to),
             extent: (top, top + height),
-            is_collapsed: quiet,
+            is_collapsed,
         });
     }
 
     /// The segments that overlap a vertical range.
     pub fn between(&self, top: f64, bottom: f64) -> impl Iterator<Item = &Segment> {
-        let first = self.parts.partition_point(|part| part.extent.1 < top);
-        let parts = self.parts[first..].iter();
-        parts.take_while(move |part| part.extent.0 <= bottom)
+        let first = self
+            .segments
+            .partition_point(|segment| segment.extent.1 < top);
+        let segments = self.segments[first..].iter();
+        segments.take_while(move |segment| segment.extent.0 <= bottom)
     }
 
     /// The total height in pixels.
     #[must_use]
     pub fn height(&self) -> f64 {
-        self.parts.last().map_or(0.0, |part| part.extent.1)
+        self.segments.last().map_or(0.0, |segment| segment.extent.1)
     }
 
     /// The vertical position of a time.
     #[must_use]
     pub fn position(&self, time: f64) -> f64 {
         let at = self
-            .parts
-            .partition_point(|part| (part.time.1 as f64) < time);
-        let Some(part) = self.parts.get(at) else {
+            .segments
+            .partition_point(|segment| (segment.time.1 as f64) < time);
+        let Some(segment) = self.segments.get(at) else {
             return self.height();
         };
-        let (from, to) = (part.time.0 as f64, part.time.1 as f64);
-        part.extent.0 + (time - from) / (to - from) * (part.extent.1 - part.extent.0)
+        let from = segment.time.0 as f64;
+        let to = segment.time.1 as f64;
+        segment.extent.0 + (time - from) / (to - from) * (segment.extent.1 - segment.extent.0)
     }
 
     /// The time at a vertical position.
     #[must_use]
     pub fn time(&self, y: f64) -> u64 {
-        let at = self.parts.partition_point(|part| part.extent.1 < y);
-        let Some(part) = self.parts.get(at) else {
-            return self.parts.last().map_or(0, |part| part.time.1);
+        let at = self
+            .segments
+            .partition_point(|segment| segment.extent.1 < y);
+        let Some(segment) = self.segments.get(at) else {
+            return self.segments.last().map_or(0, |segment| segment.time.1);
         };
-        let (top, bottom) = part.extent;
+        let (top, bottom) = segment.extent;
         let fraction = ((y - top) / (bottom - top)).clamp(0.0, 1.0);
-        part.time.0 + (fraction * (part.time.1 - part.time.0) as f64) as u64
+        segment.time.0 + (fraction * (segment.time.1 - segment.time.0) as f64) as u64
     }
 
     /// Whether a time is in a collapsed period.
     #[must_use]
     pub fn is_collapsed(&self, time: u64) -> bool {
-        let at = self.parts.partition_point(|part| part.time.1 < time);
-        self.parts.get(at).is_some_and(|part| part.is_collapsed)
+        let at = self
+            .segments
+            .partition_point(|segment| segment.time.1 < time);
+        self.segments
+            .get(at)
+            .is_some_and(|segment| segment.is_collapsed)
     }
 }
 
@@ -185,10 +196,10 @@ mod tests {
         let axis = axis(HOUR / 2);
         let mut before = -1.0;
         for time in [0, 100_000, 260_000, HOUR / 2, HOUR - 9, HOUR, 2 * HOUR] {
-            let place = axis.position(time as f64);
-            assert!(place > before);
-            before = place;
-            let error = axis.time(place).abs_diff(time);
+            let position = axis.position(time as f64);
+            assert!(position > before);
+            before = position;
+            let error = axis.time(position).abs_diff(time);
             assert!(error < 1_000, "{time} is off by {error}");
         }
     }

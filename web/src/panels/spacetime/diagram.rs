@@ -99,7 +99,7 @@ pub struct DiagramState {
     has_seeked: bool,
     now: u64,
     /// The scrollable height.
-    sheet: f64,
+    sheet_height: f64,
     /// The overlay's last offset and the height of its dimmed part.
     last_cover: (f64, f64),
     frames: u32,
@@ -185,7 +185,7 @@ impl Diagram {
             dragged: false,
             has_seeked: false,
             now: 0,
-            sheet: 0.0,
+            sheet_height: 0.0,
             last_cover: (f64::NAN, 0.0),
             frames: 0,
             stale: true,
@@ -206,10 +206,10 @@ impl Diagram {
         }
     }
 
-    /// Updates a mounted diagram. `spent` is the milliseconds that this frame has already used.
-    pub fn frame(&self, driver: &Driver, spent: f64) {
+    /// Updates a mounted diagram. `frame_ms_used` is the milliseconds that this frame has already used.
+    pub fn frame(&self, driver: &Driver, frame_ms_used: f64) {
         if let Some(state) = self.0.borrow_mut().as_mut() {
-            state.frame(driver, spent);
+            state.frame(driver, frame_ms_used);
         }
     }
 
@@ -228,12 +228,14 @@ impl DiagramState {
         self.stale = true;
     }
 
-    fn frame(&mut self, driver: &Driver, spent: f64) {
+    /// Lays out, scrolls, loads and redraws as needed for one animation frame.
+    fn frame(&mut self, driver: &Driver, frame_ms_used: f64) {
         let history = driver.history();
         let now = driver.playhead() as u64;
         if self.size.1 < 1.0 {
             return;
         }
+        // Rebuild the cache if another run or branch is displayed.
         let branch = self.branch.take();
         let branch = branch.filter(|branch| branch.messages.belongs_to(history));
         let mut branch = branch.unwrap_or_else(|| {
@@ -244,7 +246,7 @@ impl DiagramState {
         });
         // New events appear only at the playhead, so throttling redraws during playback loses
         // little.
-        let interval = if spent > BUSY_FRAME_MS {
+        let interval = if frame_ms_used > BUSY_FRAME_MS {
             BUSY_REDRAW_INTERVAL_MS
         } else {
             REDRAW_INTERVAL_MS
@@ -252,10 +254,11 @@ impl DiagramState {
         let is_throttled = driver.playing() && real_now() - self.changed_at < interval;
         if is_throttled && branch.layout_key.is_some() && self.highlighted == self.hovered {
             self.now = now;
-            self.cover(&branch, history);
+            self.update_overlay(&branch, history);
             self.branch = Some(branch);
             return;
         }
+        // Checking for a theme change is expensive, so do it only every 32 frames.
         self.frames = self.frames.wrapping_add(1);
         if self.frames.is_multiple_of(32) {
             self.stale |= self.painter.has_new_theme();
@@ -273,15 +276,15 @@ impl DiagramState {
         }
         self.lay_out(&mut branch, history, driver.playing());
         self.follow(&branch, driver.playing());
-        self.read(&mut branch, history);
-        self.point(&branch, history);
+        self.load_events(&mut branch, history);
+        self.update_highlight(&branch, history);
         if self.stale {
             self.draw(&branch);
             self.stale = false;
             self.is_listed = false;
             self.changed_at = real_now();
         }
-        self.cover(&branch, history);
+        self.update_overlay(&branch, history);
         if !self.is_listed && !driver.playing() && real_now() - self.changed_at > LIST_DELAY_MS {
             self.is_listed = true;
             self.list.emit(self.scene(&branch).lines(history));
@@ -314,6 +317,8 @@ impl DiagramState {
         if self.dragged || branch.layout_key == key {
             return;
         }
+        // The anchor is the time that must not move on screen: the playhead, or the middle of the
+        // viewport if the user has scrolled away from it.
         let middle = self.top + self.size.1 / 2.0;
         let anchor = match branch.layout_key {
             Some(_) if !self.following => branch.axis.time(middle),
@@ -324,10 +329,11 @@ impl DiagramState {
         branch.axis.lay_out(self.now, last, self.scale);
         branch.layout_key = key;
         self.stale = true;
+        // Leave some space below the end, and resize the scrollable area only in large steps.
         let height = branch.axis.height() + 0.4 * self.size.1;
-        if height > self.sheet || height < self.sheet - 2.0 * HEIGHT_STEP {
-            self.sheet = (height / HEIGHT_STEP).ceil() * HEIGHT_STEP;
-            let height = format!("{:.0}px", self.sheet * self.unit);
+        if height > self.sheet_height || height < self.sheet_height - 2.0 * HEIGHT_STEP {
+            self.sheet_height = (height / HEIGHT_STEP).ceil() * HEIGHT_STEP;
+            let height = format!("{:.0}px", self.sheet_height * self.unit);
             let _ = self.elements.sheet.style().set_property("height", &height);
         }
         let shift = branch.axis.position(anchor as f64) - before;
@@ -351,8 +357,8 @@ impl DiagramState {
         }
         let y = branch.axis.position(self.now as f64);
         let height = self.size.1;
-        let comfortable = 0.1 * height..0.88 * height;
-        if !comfortable.contains(&(y - self.top)) && (y > self.top || self.top > 0.0) {
+        let visible_band = 0.1 * height..0.88 * height;
+        if !visible_band.contains(&(y - self.top)) && (y > self.top || self.top > 0.0) {
             let fraction = if playing { 0.4 } else { 0.6 };
             self.scroll_to(y - fraction * height);
         }
@@ -384,15 +390,15 @@ impl DiagramState {
     }
 
     /// Loads the visible messages and continues the search, within the frame's budget.
-    fn read(&mut self, branch: &mut BranchData, history: &History) {
+    fn load_events(&mut self, branch: &mut BranchData, history: &History) {
         let started_at = real_now();
         let range = (self.top - 60.0, self.top + self.size.1 + 60.0);
-        let parts = branch.axis.between(range.0, range.1);
+        let segments = branch.axis.between(range.0, range.1);
         let times = (branch.axis.time(range.0), branch.axis.time(range.1));
         let mut remaining = MAX_VISIBLE_EVENTS;
-        for part in parts.filter(|part| !part.is_collapsed) {
-            let from = history.position_of_time(part.time.0.max(times.0));
-            let to = history.position_of_time(part.time.1.min(times.1));
+        for segment in segments.filter(|segment| !segment.is_collapsed) {
+            let from = history.position_of_time(segment.time.0.max(times.0));
+            let to = history.position_of_time(segment.time.1.min(times.1));
             let to = to.min(from + remaining);
             remaining -= to.saturating_sub(from);
             while real_now() - started_at < LOAD_BUDGET_MS
@@ -409,6 +415,7 @@ impl DiagramState {
         }
     }
 
+    /// Updates the displayed number of search results.
     fn count(&self, branch: &BranchData) {
         let text = self.search.count(branch.position);
         let count = self.elements.count.as_ref();
@@ -420,7 +427,7 @@ impl DiagramState {
     }
 
     /// Highlights the hovered item in every view, and describes it.
-    fn point(&mut self, branch: &BranchData, history: &History) {
+    fn update_highlight(&mut self, branch: &BranchData, history: &History) {
         if self.highlighted == self.hovered {
             return;
         }
@@ -449,18 +456,18 @@ impl DiagramState {
 
     /// Moves the overlay to the playhead. Below it, recorded events are dimmed and the rest is
     /// hidden.
-    fn cover(&mut self, branch: &BranchData, history: &History) {
+    fn update_overlay(&mut self, branch: &BranchData, history: &History) {
         let y = branch.axis.position(self.now as f64) - self.top;
         let y = (y.clamp(-4.0, self.size.1 + 4.0) * self.unit).round();
         let end = branch.axis.position(branch.timeline.end_time as f64) - self.top;
         let recorded = ((end * self.unit).round() - y).max(0.0);
         let is_past = history.position() < history.end();
-        let cover = (y, if is_past { recorded } else { 0.0 });
-        if cover != self.last_cover {
-            self.last_cover = cover;
+        let dimmed_height = if is_past { recorded } else { 0.0 };
+        if (y, dimmed_height) != self.last_cover {
+            self.last_cover = (y, dimmed_height);
             let style = self.elements.cover.style();
-            let _ = style.set_property("transform", &format!("translateY({}px)", cover.0));
-            let _ = style.set_property("--known", &format!("{}px", cover.1));
+            let _ = style.set_property("transform", &format!("translateY({y}px)"));
+            let _ = style.set_property("--known", &format!("{dimmed_height}px"));
         }
     }
 }

@@ -53,10 +53,10 @@ impl Painter {
     /// Returns `None` if the canvas has no 2D context.
     #[must_use]
     pub fn new(canvas: HtmlCanvasElement) -> Option<Painter> {
-        let pen = canvas.get_context("2d").ok()??.dyn_into().ok()?;
+        let context = canvas.get_context("2d").ok()??.dyn_into().ok()?;
         Some(Painter {
             canvas,
-            context: pen,
+            context,
             colors: Colors::default(),
             background: String::new(),
             danger: String::new(),
@@ -136,6 +136,7 @@ impl Painter {
         let _ = self.context.fill_text(text, x, y);
     }
 
+    /// Draws each node's lane, and a thin line for the clients.
     fn lanes(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
         for lane in &scene.timeline.lanes {
             let x = scene.x(lane.node);
@@ -190,7 +191,8 @@ impl Painter {
 
     /// Draws one span of a lane: wide for a leader, dashed for a candidate, unfilled for a stopped node.
     fn span(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
-        let (pen, (fill, _)) = (&self.context, self.colors.for_term(span.term));
+        let context = &self.context;
+        let (fill, _) = self.colors.for_term(span.term);
         let is_up = span.condition == NodeCondition::Up;
         let half_width = match span.role {
             _ if !is_up => 5.0,
@@ -198,10 +200,10 @@ impl Painter {
             Role::Candidate | Role::PreCandidate => 5.0,
             Role::Follower => 2.5,
         };
-        pen.set_global_alpha(1.0);
+        context.set_global_alpha(1.0);
         if is_up {
-            pen.set_fill_style_str(fill);
-            pen.fill_rect(x - half_width, top, 2.0 * half_width, bottom - top);
+            context.set_fill_style_str(fill);
+            context.fill_rect(x - half_width, top, 2.0 * half_width, bottom - top);
         }
         let crashed = matches!(
             span.condition,
@@ -216,12 +218,13 @@ impl Painter {
                 self.line((x - half_width, y), (x + half_width, y + 5.0));
                 y += 6.0;
             }
-            pen.stroke();
+            context.stroke();
         }
+        // Outline every span except a follower's. Candidates and frozen nodes get a dashed outline.
         if half_width > 3.0 {
             let dashed = !is_up && !crashed || is_up && span.role != Role::Leader;
             if dashed {
-                let _ = pen.set_line_dash(&self.dashes);
+                let _ = context.set_line_dash(&self.dashes);
             }
             self.begin_stroke(
                 &self.colors.ink,
@@ -230,39 +233,40 @@ impl Painter {
             );
             self.line((x - half_width, top), (x - half_width, bottom));
             self.line((x + half_width, top), (x + half_width, bottom));
-            pen.stroke();
-            let _ = pen.set_line_dash(&js_sys::Array::new());
+            context.stroke();
+            let _ = context.set_line_dash(&js_sys::Array::new());
         }
     }
 
     /// Draws the time axis, and the duration of each collapsed idle period.
     fn time_axis(&self, scene: &Scene<'_>) {
-        let pen = &self.context;
+        let context = &self.context;
         let mut next_free_y = f64::MIN;
-        for part in scene.axis.between(scene.top, scene.top + scene.size.1) {
-            let (top, bottom) = (part.extent.0 - scene.top, part.extent.1 - scene.top);
-            if part.is_collapsed {
-                pen.set_global_alpha(0.85);
-                pen.set_fill_style_str(&self.colors.paper);
-                pen.fill_rect(MARGIN, top + 4.0, scene.size.0 - MARGIN, bottom - top - 8.0);
+        for segment in scene.axis.between(scene.top, scene.top + scene.size.1) {
+            let top = segment.extent.0 - scene.top;
+            let bottom = segment.extent.1 - scene.top;
+            if segment.is_collapsed {
+                context.set_global_alpha(0.85);
+                context.set_fill_style_str(&self.colors.paper);
+                context.fill_rect(MARGIN, top + 4.0, scene.size.0 - MARGIN, bottom - top - 8.0);
                 let text = t!(
                     "spacetime.idle",
-                    span = format_duration(part.time.1 - part.time.0)
+                    span = format_duration(segment.time.1 - segment.time.0)
                 );
                 let middle = (MARGIN + 8.0, (top + bottom) / 2.0 + 4.0);
                 self.outlined_text(&text, middle, &self.colors.soft);
                 continue;
             }
             // Choose the smallest round interval that keeps the labels apart.
-            let duration = part.time.1 - part.time.0;
+            let duration = segment.time.1 - segment.time.0;
             let min_step_ms =
                 TIME_LABEL_SPACING / (bottom - top).max(1.0) * duration as f64 / 1_000.0;
             let steps = [1_u64, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
             let step = steps.iter().find(|step| **step as f64 >= min_step_ms);
             let step = step.unwrap_or(&10_000) * 1_000;
-            let first_visible = scene.axis.time(scene.top).max(part.time.0);
+            let first_visible = scene.axis.time(scene.top).max(segment.time.0);
             let mut time = first_visible.div_ceil(step) * step;
-            while time < part.time.1 {
+            while time < segment.time.1 {
                 let y = scene.y(time);
                 if y > scene.size.1 {
                     break;
@@ -271,7 +275,7 @@ impl Painter {
                     self.outlined_text(&seconds(time), (2.0, y + 4.0), &self.colors.soft);
                     self.begin_stroke(&self.colors.soft, 1.0, 0.18);
                     self.line((MARGIN, y), (scene.size.0, y));
-                    pen.stroke();
+                    context.stroke();
                     next_free_y = y + 16.0;
                 }
                 time += step;
@@ -327,9 +331,11 @@ impl Painter {
 
     /// Adds a message's arrow to the current path. A lost message ends in a cross.
     fn arrow(&self, Arrow { from, to, lost }: &Arrow) {
-        let (dx, dy) = (to.0 - from.0, to.1 - from.1);
+        let dx = to.0 - from.0;
+        let dy = to.1 - from.1;
         let length = f64::hypot(dx, dy).max(1.0);
-        let (dx, dy) = (dx / length, dy / length);
+        let dx = dx / length;
+        let dy = dy / length;
         // Stop short of the receiver's lane.
         let to = if *lost {
             *to
@@ -341,8 +347,10 @@ impl Painter {
             self.line((to.0 - 4.0, to.1 - 4.0), (to.0 + 4.0, to.1 + 4.0));
             self.line((to.0 + 4.0, to.1 - 4.0), (to.0 - 4.0, to.1 + 4.0));
         } else {
+            // The two strokes of the arrowhead: 6 pixels back, and 3 pixels to either side.
             for side in [-1.0, 1.0] {
-                let (x, y) = (-6.0 * dx - 3.0 * side * dy, -6.0 * dy + 3.0 * side * dx);
+                let x = -6.0 * dx - 3.0 * side * dy;
+                let y = -6.0 * dy + 3.0 * side * dx;
                 self.line(to, (to.0 + x, to.1 + y));
             }
         }
@@ -351,7 +359,8 @@ impl Painter {
     /// Marks a message with the shape of its kind.
     fn shape(&mut self, message: &Message<'_>, arrow: &Arrow) {
         let content = message.content;
-        let ((outline, letter), mark) = (glyphs::outline(content), glyphs::mark(content));
+        let (outline, letter) = glyphs::outline(content);
+        let mark = glyphs::mark(content);
         let fraction = if arrow.lost { 0.5 } else { 0.32 };
         let x = arrow.from.0 + (arrow.to.0 - arrow.from.0) * fraction;
         let y = arrow.from.1 + (arrow.to.1 - arrow.from.1) * fraction;
@@ -361,43 +370,44 @@ impl Painter {
         let (Some((_, outline)), Some((_, mark))) = (find(outline), find(mark)) else {
             return;
         };
-        let pen = &self.context;
+        let context = &self.context;
         let (fill_color, text_color) = if message.has_term() {
             self.colors.for_term(content.term)
         } else {
             (self.colors.soft.as_str(), self.colors.paper.as_str())
         };
         let ink = &self.colors.ink;
-        pen.save();
-        pen.set_global_alpha(1.0);
-        let _ = pen.translate(x, y);
-        let _ = pen.scale(GLYPH_SCALE, GLYPH_SCALE);
-        pen.set_stroke_style_str(ink);
+        context.save();
+        context.set_global_alpha(1.0);
+        let _ = context.translate(x, y);
+        let _ = context.scale(GLYPH_SCALE, GLYPH_SCALE);
+        context.set_stroke_style_str(ink);
+        // A response is hollow with a result mark. A request is filled, with a letter or an entry count.
         if content.reply {
-            pen.set_line_width(5.0);
-            pen.stroke_with_path(outline);
-            pen.set_line_width(2.4);
-            pen.set_stroke_style_str(fill_color);
-            pen.stroke_with_path(outline);
-            pen.set_fill_style_str(&self.colors.paper);
-            pen.fill_with_path_2d(outline);
-            pen.set_line_width(2.0);
-            pen.set_stroke_style_str(ink);
-            pen.stroke_with_path(mark);
+            context.set_line_width(5.0);
+            context.stroke_with_path(outline);
+            context.set_line_width(2.4);
+            context.set_stroke_style_str(fill_color);
+            context.stroke_with_path(outline);
+            context.set_fill_style_str(&self.colors.paper);
+            context.fill_with_path_2d(outline);
+            context.set_line_width(2.0);
+            context.set_stroke_style_str(ink);
+            context.stroke_with_path(mark);
         } else {
-            pen.set_fill_style_str(fill_color);
-            pen.fill_with_path_2d(outline);
-            pen.set_line_width(1.8);
-            pen.stroke_with_path(outline);
+            context.set_fill_style_str(fill_color);
+            context.fill_with_path_2d(outline);
+            context.set_line_width(1.8);
+            context.stroke_with_path(outline);
             let count = content.entries.to_string();
             let inside = if content.entries > 0 { &count } else { letter };
             if inside.len() == 1 {
-                pen.set_fill_style_str(text_color);
-                pen.set_text_align("center");
-                let _ = pen.fill_text(inside, 0.0, 4.0);
+                context.set_fill_style_str(text_color);
+                context.set_text_align("center");
+                let _ = context.fill_text(inside, 0.0, 4.0);
             }
         }
-        pen.restore();
+        context.restore();
     }
 
     /// Parses and caches the SVG path data `d`.
@@ -411,14 +421,14 @@ impl Painter {
 
     /// Draws a dot for each notable event, larger for an election win, and circles the search results.
     fn dots(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
-        let pen = &self.context;
+        let context = &self.context;
         for event in scene.messages.events() {
             let Some((x, y)) = scene.dot(event) else {
                 continue;
             };
             let won = matches!(event.event.kind, Kind::BecameLeader { .. });
-            let things = emphasis.targets.iter().flatten();
-            let is_highlighted = things
+            let targets = emphasis.targets.iter().flatten();
+            let is_highlighted = targets
                 .copied()
                 .any(|target| scene.relates_to_event(target, event));
             self.begin_stroke(
@@ -426,14 +436,14 @@ impl Painter {
                 if is_highlighted { 3.0 } else { 1.2 },
                 1.0,
             );
-            let _ = pen.arc(x, y, if won { 5.5 } else { 3.0 }, 0.0, TAU);
-            pen.set_fill_style_str(if won {
+            let _ = context.arc(x, y, if won { 5.5 } else { 3.0 }, 0.0, TAU);
+            context.set_fill_style_str(if won {
                 &self.colors.ink
             } else {
                 &self.colors.paper
             });
-            pen.fill();
-            pen.stroke();
+            context.fill();
+            context.stroke();
             if won {
                 self.outlined_text(t!("spacetime.leads"), (x + 11.0, y - 5.0), &self.colors.ink);
             }
@@ -447,14 +457,14 @@ impl Painter {
                 break;
             }
             self.begin_stroke(&self.colors.ink, 2.0, 1.0);
-            let _ = pen.arc(scene.x(hit.node), y, 9.0, 0.0, TAU);
-            pen.stroke();
+            let _ = context.arc(scene.x(hit.node), y, 9.0, 0.0, TAU);
+            context.stroke();
         }
     }
 
     /// Draws the timeline's markers with the same symbols, and labels faults and violations.
     fn marks(&self, scene: &Scene<'_>, emphasis: &Emphasis<'_>) {
-        let pen = &self.context;
+        let context = &self.context;
         for mark in &scene.timeline.marks {
             let Some((x, y)) = scene.mark(mark) else {
                 continue;
@@ -464,41 +474,43 @@ impl Painter {
                 .targets
                 .contains(&Some(HitTarget::Event(mark.position)));
             self.begin_stroke(ink, if is_highlighted { 3.0 } else { 1.2 }, 1.0);
-            pen.set_fill_style_str(ink);
+            context.set_fill_style_str(ink);
+            // A ring for an election, a diamond for a commit, a triangle for a fault and a square
+            // for a violation.
             match mark.kind {
                 LandmarkKind::Leader => {
-                    let _ = pen.arc(x, y, 3.5, 0.0, TAU);
-                    pen.stroke();
+                    let _ = context.arc(x, y, 3.5, 0.0, TAU);
+                    context.stroke();
                     continue;
                 }
                 LandmarkKind::Request => continue,
                 LandmarkKind::Commit => {
                     self.line((x, y - 4.0), (x + 4.0, y));
-                    pen.line_to(x, y + 4.0);
-                    pen.line_to(x - 4.0, y);
-                    pen.close_path();
-                    pen.set_fill_style_str(&self.colors.soft);
+                    context.line_to(x, y + 4.0);
+                    context.line_to(x - 4.0, y);
+                    context.close_path();
+                    context.set_fill_style_str(&self.colors.soft);
                 }
                 LandmarkKind::Fault => {
                     self.line((x - 3.0, y - 4.5), (x + 5.0, y));
-                    pen.line_to(x - 3.0, y + 4.5);
-                    pen.close_path();
+                    context.line_to(x - 3.0, y + 4.5);
+                    context.close_path();
                 }
                 LandmarkKind::Violation => {
-                    pen.rect(x - 4.0, y - 4.0, 8.0, 8.0);
-                    pen.set_fill_style_str(&self.danger);
+                    context.rect(x - 4.0, y - 4.0, 8.0, 8.0);
+                    context.set_fill_style_str(&self.danger);
                 }
             }
-            pen.fill();
+            context.fill();
             if is_highlighted {
-                pen.stroke();
+                context.stroke();
             }
             if matches!(mark.kind, LandmarkKind::Fault | LandmarkKind::Violation) {
                 self.begin_stroke(ink, 1.0, 0.6);
-                let _ = pen.set_line_dash(&self.dashes);
+                let _ = context.set_line_dash(&self.dashes);
                 self.line((MARGIN, y), (scene.size.0, y));
-                pen.stroke();
-                let _ = pen.set_line_dash(&js_sys::Array::new());
+                context.stroke();
+                let _ = context.set_line_dash(&js_sys::Array::new());
                 // Truncate to fit. The Events tab has the full text.
                 let max_chars = ((scene.size.0 - MARGIN) / CHAR_WIDTH) as usize;
                 let text = crate::ranges::replicas::current_replicas()

@@ -157,14 +157,17 @@ impl Scene<'_> {
         {
             return None;
         }
-        let (top, bottom) = (self.y(sent), self.y(due));
+        let top = self.y(sent);
+        let bottom = self.y(due);
         let is_delivered = traced.outcome.is_none_or(|end| end.delivered);
+        // A message that is not delivered ends partway to its receiver.
         let fraction = match traced.outcome {
             _ if message.lost || message.held => LOST_AT,
             Some(end) if !is_delivered => (end.time - sent) as f64 / (due - sent) as f64,
             _ => 1.0,
         };
-        let (left, right) = (self.x(from), self.x(to));
+        let left = self.x(from);
+        let right = self.x(to);
         let point_at = |fraction: f64| {
             (
                 left + (right - left) * fraction,
@@ -181,7 +184,8 @@ impl Scene<'_> {
     /// The position of a notable event, if it is visible.
     #[must_use]
     pub fn dot(&self, event: &EventView) -> Option<(f64, f64)> {
-        let (node, at) = (event.event.node.0, event.event.at.0);
+        let node = event.event.node.0;
+        let at = event.event.at.0;
         self.is_visible(at).then(|| (self.x(node), self.y(at)))
     }
 
@@ -349,9 +353,9 @@ impl Scene<'_> {
         let mut items: Vec<(u64, HitTarget)> = marks.chain(messages).chain(events).collect();
         items.sort_by_key(|(time, _)| *time);
         items.dedup();
-        let line = |(_, thing)| Line {
-            target: thing,
-            text: self.describe(history, thing),
+        let line = |(_, target)| Line {
+            target,
+            text: self.describe(history, target),
         };
         items.into_iter().take(MAX_LINES).map(line).collect()
     }
@@ -383,7 +387,8 @@ fn describe_message(traced: &TracedMessage) -> String {
 
 /// The distance from a point to a line segment.
 fn distance((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> f64 {
-    let (dx, dy) = (to.0 - from.0, to.1 - from.1);
+    let dx = to.0 - from.0;
+    let dy = to.1 - from.1;
     let length_squared = (dx * dx + dy * dy).max(f64::MIN_POSITIVE);
     let fraction = (((x - from.0) * dx + (y - from.1) * dy) / length_squared).clamp(0.0, 1.0);
     f64::hypot(from.0 + fraction * dx - x, from.1 + fraction * dy - y)

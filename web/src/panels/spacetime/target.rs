@@ -31,10 +31,8 @@ impl HitTarget {
         let number = |name: &str| found.get_attribute(name)?.parse::<u64>().ok();
         let replicas = crate::ranges::replicas::current_replicas();
         let entry = || {
-            let (node, index) = (
-                replicas.replica_on(number("data-log")?),
-                number("data-entry")?,
-            );
+            let node = replicas.replica_on(number("data-log")?);
+            let index = number("data-entry")?;
             Some(HitTarget::Entry { node, index })
         };
         let message = number("data-flight").map(HitTarget::Message);

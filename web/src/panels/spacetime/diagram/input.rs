@@ -83,6 +83,7 @@ impl DiagramState {
         let Some(branch) = &self.branch else {
             return Vec::new();
         };
+        // In a range's run, the diagram uses replica IDs, but the selection uses node IDs.
         let node_of = |replica| crate::ranges::replicas::current_replicas().node(replica);
         let select = |selection| vec![Action::Play(false), Action::Select(selection)];
         match target {
@@ -90,6 +91,7 @@ impl DiagramState {
                 let Some(traced) = branch.messages.get(id) else {
                     return Vec::new();
                 };
+                // Seek to a time at which the message is in flight, so that the stage shows it.
                 let sent = Message::from(&traced.message).sent;
                 let last = traced
                     .outcome
