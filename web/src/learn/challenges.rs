@@ -68,6 +68,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         near_miss,
         verdict,
     } = props.progress;
+    // The first item is this challenge, and the second is the one to offer next.
     let mut remaining = ALL.iter().skip_while(|file| file.id != lesson.id);
     let Some((file, challenge)) = remaining
         .next()
@@ -89,6 +90,7 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         Some(Verdict::TooLong) => ("failed", t!("challenge.too_long")),
     };
     let solved = verdict == Some(Verdict::Solved);
+    // Show only the most recently revealed hint, and no hints once there is a verdict.
     let hint = challenge
         .hints
         .iter()

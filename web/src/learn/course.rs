@@ -16,7 +16,9 @@ use yew::prelude::*;
 
 /// The lesson after this one in the course.
 pub fn after(id: &str) -> Option<Entry> {
-    let mut rest = card::lessons().into_iter().skip_while(|it| it.id != id);
+    let mut rest = card::lessons()
+        .into_iter()
+        .skip_while(|entry| entry.id != id);
     rest.nth(1)
 }
 
@@ -39,7 +41,9 @@ pub fn Learn(props: &LearnProps) -> Html {
             query.set(event.target_unchecked_into::<HtmlInputElement>().value());
         }
     };
-    let (act, all, done) = (&props.dispatch, card::lessons(), lessons::done());
+    let dispatch = &props.dispatch;
+    let all = card::lessons();
+    let done = lessons::done();
     let is_searching = !query.trim().is_empty();
     let found = is_searching.then(|| {
         let others = card::rules().into_iter().chain(card::challenges());
@@ -56,15 +60,15 @@ pub fn Learn(props: &LearnProps) -> Html {
                     <h1>{ t!("course.title") }</h1>
                     <p class="lead">{ t!("course.about") }</p>
                 </div>
-                if done.is_empty() { { start_button(act) } } else { { next_button(act, &all, &done) } }
+                if done.is_empty() { { start_button(dispatch) } } else { { next_button(dispatch, &all, &done) } }
             </header>
             <input id="course-search" type="search" maxlength="200" autocomplete="off" {oninput}
                 value={(*query).clone()} aria-label={t!("course.search")} placeholder={t!("course.search_hint")} />
             <p id="course-found" role="status">{ summary }</p>
             if let Some(found) = found {
-                <ol class="cards">{ for found.iter().map(|entry| card(act, entry, &done)) }</ol>
+                <ol class="cards">{ for found.iter().map(|entry| card(dispatch, entry, &done)) }</ol>
             } else {
-                { for Track::ALL.map(|one| track(act, one, &all, &done)) }
+                { for Track::ALL.map(|id| track(dispatch, id, &all, &done)) }
                 { crate::panels::figure2::credit() }
             }
         </div>
@@ -72,8 +76,9 @@ pub fn Learn(props: &LearnProps) -> Html {
 }
 
 /// The Challenges page.
-pub fn challenges(act: &Callback<Action>) -> Html {
-    let (all, done) = (card::challenges(), lessons::done());
+pub fn challenges(dispatch: &Callback<Action>) -> Html {
+    let all = card::challenges();
+    let done = lessons::done();
     html! {
         <div id="challenges" class="course">
             <header>
@@ -81,25 +86,25 @@ pub fn challenges(act: &Callback<Action>) -> Html {
                     <h1>{ t!("challenge.list") }</h1>
                     <p class="lead">{ t!("challenge.about") }</p>
                 </div>
-                { next_button(act, &all, &done) }
+                { next_button(dispatch, &all, &done) }
             </header>
             <section>
                 <div class="track"><h2>{ t!("challenge.order") }</h2>{ progress(&all, &done, false) }</div>
-                <ol class="cards">{ for all.iter().map(|entry| card(act, entry, &done)) }</ol>
+                <ol class="cards">{ for all.iter().map(|entry| card(dispatch, entry, &done)) }</ol>
             </section>
         </div>
     }
 }
 
 /// A link to the story, which is the first card.
-fn start_button(act: &Callback<Action>) -> Html {
-    let onclick = lessons::follow(act, Action::OpenPage(Page::Story));
+fn start_button(dispatch: &Callback<Action>) -> Html {
+    let onclick = lessons::follow(dispatch, Action::OpenPage(Page::Story));
     let label = t!("course.start", title = t!("course.story"));
     html! { <a id="course-next" href="?story" {onclick}>{ label }</a> }
 }
 
 /// A link to the first entry that is not done.
-fn next_button(act: &Callback<Action>, entries: &[Entry], done: &[String]) -> Option<Html> {
+fn next_button(dispatch: &Callback<Action>, entries: &[Entry], done: &[String]) -> Option<Html> {
     let next = entries.iter().find(|entry| !done.contains(&entry.id))?;
     let title = &next.title;
     let label = if entries.iter().any(|entry| done.contains(&entry.id)) {
@@ -108,13 +113,17 @@ fn next_button(act: &Callback<Action>, entries: &[Entry], done: &[String]) -> Op
         t!("course.start", title)
     };
     Some(html! {
-        <a id="course-next" href={next.href()} onclick={lessons::open(act, &next.id)}>{ label }</a>
+        <a id="course-next" href={next.href()} onclick={lessons::open(dispatch, &next.id)}>{ label }</a>
     })
 }
 
+/// A progress bar for the completed entries. `are_lessons` selects a label that says "lessons".
 fn progress(entries: &[Entry], done: &[String], are_lessons: bool) -> Html {
     let count = entries.len();
-    let done = entries.iter().filter(|it| done.contains(&it.id)).count();
+    let done = entries
+        .iter()
+        .filter(|entry| done.contains(&entry.id))
+        .count();
     // A track also has cards that are not lessons.
     let label = if are_lessons {
         t!("course.lessons_done", done, count)
@@ -129,8 +138,13 @@ fn progress(entries: &[Entry], done: &[String], are_lessons: bool) -> Html {
     }
 }
 
-fn track(act: &Callback<Action>, track: Track, all: &[Entry], done: &[String]) -> Html {
-    let entries = Vec::from_iter(all.iter().filter(|it| it.track() == Some(track)).cloned());
+/// One track's heading, progress and cards. `done` holds the IDs of the completed entries.
+fn track(dispatch: &Callback<Action>, track: Track, all: &[Entry], done: &[String]) -> Html {
+    let entries = Vec::from_iter(
+        all.iter()
+            .filter(|entry| entry.track() == Some(track))
+            .cloned(),
+    );
     let (title, about) = match track {
         Track::Basics => (t!("course.basics"), t!("course.basics_about")),
         Track::Paper => (t!("course.paper"), t!("course.paper_about")),
@@ -141,17 +155,17 @@ fn track(act: &Callback<Action>, track: Track, all: &[Entry], done: &[String]) -
         <section>
             <div class="track"><h2>{ title }</h2><p>{ about }</p>{ progress(&entries, done, true) }</div>
             <ol class="cards">
-                if is_first { { story_card(act) } }
-                if track == Track::Systems { { failover_card(act) } }
-                { for entries.iter().map(|entry| card(act, entry, done)) }
-                if is_first { { rules_card(act, done) } }
+                if is_first { { story_card(dispatch) } }
+                if track == Track::Systems { { failover_card(dispatch) } }
+                { for entries.iter().map(|entry| card(dispatch, entry, done)) }
+                if is_first { { rules_card(dispatch, done) } }
             </ol>
         </section>
     }
 }
 
-fn story_card(act: &Callback<Action>) -> Html {
-    let onclick = lessons::follow(act, Action::OpenPage(Page::Story));
+fn story_card(dispatch: &Callback<Action>) -> Html {
+    let onclick = lessons::follow(dispatch, Action::OpenPage(Page::Story));
     html! {
         <li><a id="to-story" href="?story" {onclick}>
             <div class="thumbnail">{ thumbnail::story() }</div>
@@ -162,8 +176,8 @@ fn story_card(act: &Callback<Action>) -> Html {
     }
 }
 
-fn failover_card(act: &Callback<Action>) -> Html {
-    let onclick = lessons::follow(act, Action::Replay(ReplayAction::Example));
+fn failover_card(dispatch: &Callback<Action>) -> Html {
+    let onclick = lessons::follow(dispatch, Action::Replay(ReplayAction::Example));
     html! {
         <li><a id="to-failover" href="?mode=live" {onclick}>
             <div class="thumbnail">{ thumbnail::failover() }</div>
@@ -175,11 +189,12 @@ fn failover_card(act: &Callback<Action>) -> Html {
 }
 
 /// The link to Break a rule. A build without mutants has none.
-fn rules_card(act: &Callback<Action>, done: &[String]) -> Option<Html> {
+fn rules_card(dispatch: &Callback<Action>, done: &[String]) -> Option<Html> {
     let files = crate::learn::rules::all();
-    let (first, count) = (files.first()?, files.len());
-    let done = files.iter().filter(|it| done.contains(&it.id)).count();
-    let onclick = lessons::follow(act, Action::OpenPage(Page::Rules));
+    let first = files.first()?;
+    let count = files.len();
+    let done = files.iter().filter(|file| done.contains(&file.id)).count();
+    let onclick = lessons::follow(dispatch, Action::OpenPage(Page::Rules));
     Some(html! {
         <li class="wide"><a id="rules-open" href="?break" {onclick}>
             <div class="thumbnail" aria-hidden="true">{ crate::learn::rules::source(first) }</div>

@@ -25,7 +25,7 @@ impl Figure {
                 { self.caption }
                 <div class="picture" inert={self.inert} style={format!("--rows:{}", self.nodes)}>
                     <section class="center">{ self.stage }</section>
-                    if let Some(beside) = self.side_panel { <section class="beside">{ beside }</section> }
+                    if let Some(panel) = self.side_panel { <section class="beside">{ panel }</section> }
                 </div>
             </div>
         }

@@ -82,17 +82,20 @@ pub fn text<'a>(file: &'a ScenarioFile, key: &str) -> &'a str {
 }
 
 /// The click handler for a link to a lesson.
-pub fn open(act: &Callback<Action>, id: &str) -> Callback<MouseEvent> {
-    follow(act, Action::Lesson(LessonCommand::Start(id.to_string())))
+pub fn open(dispatch: &Callback<Action>, id: &str) -> Callback<MouseEvent> {
+    follow(
+        dispatch,
+        Action::Lesson(LessonCommand::Start(id.to_string())),
+    )
 }
 
 /// The click handler for a link within the app. A modified click is left to the browser.
-pub fn follow(act: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
-    let act = act.clone();
+pub fn follow(dispatch: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
+    let dispatch = dispatch.clone();
     Callback::from(move |event: MouseEvent| {
         if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {
             event.prevent_default();
-            act.emit(action.clone());
+            dispatch.emit(action.clone());
         }
     })
 }

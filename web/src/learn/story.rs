@@ -37,37 +37,38 @@ use yew::prelude::*;
 const MAX_AUTO_SCROLL: f64 = 200.0;
 
 /// Renders every figure into its placeholder in the text.
-pub fn figures(lang: &'static str, calm: bool) -> Html {
+pub fn figures(lang: &'static str, reduced_motion: bool) -> Html {
     let document = web_sys::window().and_then(|window| window.document());
     let cover = document
         .as_ref()
         .and_then(|document| document.get_element_by_id("cover"));
-    let cover = cover.map(|place| {
+    let cover = cover.map(|placeholder| {
         create_portal(
-            html! { <cover::Cover place={place.clone()} {lang} reduced_motion={calm} /> },
-            place,
+            html! { <cover::Cover place={placeholder.clone()} {lang} {reduced_motion} /> },
+            placeholder,
         )
     });
     let portal = |id: &str, figure: Html| {
-        let place = document.as_ref()?.get_element_by_id(id)?;
-        Some(create_portal(figure, place))
+        let placeholder = document.as_ref()?.get_element_by_id(id)?;
+        Some(create_portal(figure, placeholder))
     };
     let sizes = portal("sizes", html! { <sizes::Sizes {lang} /> });
     let timeouts = portal("timeouts", html! { <timeouts::Timeouts {lang} /> });
-    let Some(places) =
+    let Some(placeholders) =
         document.and_then(|document| document.query_selector_all("[data-chapter]").ok())
     else {
         return html! {};
     };
     let figure = |at| {
-        let place: Element = places.get(at)?.dyn_into().ok()?;
-        let id = place.get_attribute("data-chapter")?;
+        let placeholder: Element = placeholders.get(at)?.dyn_into().ok()?;
+        let id = placeholder.get_attribute("data-chapter")?;
         // Skip rule chapters in a build without mutants.
         lessons::find(&id).ok()?;
-        let chapter = html! { <Chapter {id} place={place.clone()} {lang} reduced_motion={calm} /> };
-        Some(create_portal(chapter, place))
+        let chapter =
+            html! { <Chapter {id} place={placeholder.clone()} {lang} {reduced_motion} /> };
+        Some(create_portal(chapter, placeholder))
     };
-    (0..places.length())
+    (0..placeholders.length())
         .filter_map(figure)
         .chain([cover, sizes, timeouts].into_iter().flatten())
         .collect()
@@ -89,7 +90,7 @@ struct ChapterProps {
     place: Element,
     /// The current language.
     lang: &'static str,
-    /// Reduced motion.
+    /// Whether the user prefers reduced motion.
     reduced_motion: bool,
 }
 
@@ -105,7 +106,7 @@ enum Msg {
 struct FreePlay {
     /// The lesson that it continues.
     lesson: String,
-    look: DisplayOptions,
+    display: DisplayOptions,
     selection: Selection,
     picked: Option<Vec<u64>>,
     /// Why the last action failed.
@@ -115,7 +116,7 @@ struct FreePlay {
 /// The figure of one chapter.
 struct Chapter {
     driver: Driver,
-    free: FreePlay,
+    free_play: FreePlay,
     /// Whether the reader has pressed anything.
     is_started: bool,
     /// How far the page may scroll after the next render to reveal the figure's end, in CSS pixels.
@@ -124,7 +125,7 @@ struct Chapter {
     full_view: Rc<ClusterView>,
     layer: SharedLayer,
     layout: Rc<Layout>,
-    act: Callback<Action>,
+    dispatch: Callback<Action>,
     on_frame: Closure<dyn FnMut(f64)>,
     /// The pending animation frame request.
     requested_frame: Option<i32>,
@@ -141,13 +142,13 @@ impl Component for Chapter {
         let link = ctx.link().clone();
         let mut chapter = Chapter {
             driver: driver.expect("the story's lessons are valid"),
-            free: FreePlay::default(),
+            free_play: FreePlay::default(),
             is_started: false,
             max_scroll: 0.0,
             full_view: Rc::default(),
             layer: SharedLayer::default(),
             layout: Rc::default(),
-            act: link.callback(Msg::Act),
+            dispatch: link.callback(Msg::Act),
             on_frame: Closure::new(move |time| link.send_message(Msg::Frame(time))),
             requested_frame: None,
             last_frame: None,
@@ -158,13 +159,14 @@ impl Component for Chapter {
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         let changed = match msg {
-            Msg::Act(Action::Lesson(command)) => self.follow(&command),
-            Msg::Act(action) => self.play_freely(action),
+            Msg::Act(Action::Lesson(command)) => self.handle_lesson_command(&command),
+            Msg::Act(action) => self.handle_action(action),
             Msg::Frame(time) => self.frame(ctx.props(), time),
         };
         if changed {
             self.refresh_view();
         }
+        // Keep exactly one frame request pending during playback.
         if !self.driver.playing() {
             self.last_frame = None;
         } else if let (None, Some(window)) = (self.requested_frame, web_sys::window()) {
@@ -174,26 +176,27 @@ impl Component for Chapter {
         changed
     }
 
+    /// Renders the rule's source, if any, and the figure in either its lesson or free-play form.
     fn view(&self, ctx: &Context<Self>) -> Html {
         let lesson = self.driver.lesson();
         let id = lesson
             .as_ref()
-            .map_or(&self.free.lesson, |lesson| &lesson.id);
+            .map_or(&self.free_play.lesson, |lesson| &lesson.id);
         let rule = rules::scenario_for(id);
-        let code = rule
+        let source_toggle = rule
             .as_ref()
-            .map(|rule| self.code(rule, self.is_started && *id == rule.id));
-        let look = match &lesson {
+            .map(|rule| self.source_toggle(rule, self.is_started && *id == rule.id));
+        let display = match &lesson {
             Some(lesson) => DisplayOptions::of_lesson(lesson),
             None => DisplayOptions {
                 lang: ctx.props().lang,
                 highlighted: Rc::default(),
-                ..self.free.look.clone()
+                ..self.free_play.display.clone()
             },
         };
         let is_free = lesson.is_none();
-        let calm = ctx.props().reduced_motion;
-        let act = &self.act;
+        let reduced_motion = ctx.props().reduced_motion;
+        let dispatch = &self.dispatch;
         let restart = Action::Lesson(LessonCommand::Start(id.clone()));
         let playing = self.driver.playing();
         let logs = PanelProps {
@@ -205,25 +208,25 @@ impl Component for Chapter {
             unlocked: false,
             supported: Default::default(),
             past: false,
-            reduced_motion: calm,
+            reduced_motion,
             large: true,
-            display: look.clone(),
+            display: display.clone(),
             lookup: None,
             names: Rc::default(),
-            dispatch: act.clone(),
+            dispatch: dispatch.clone(),
         };
         let figure = Figure {
-            side_panel: look.logs.then(|| html! { <Logs ..logs /> }),
+            side_panel: display.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
-                <Stage view={ViewProp(self.driver.view())} display={look.clone()} selection={self.free.selection}
-                    summary={is_free.then(|| ViewProp(self.full_view.clone()))} actions={is_free} picked={self.free.picked.clone()}
-                    caps={Capabilities::SIMULATED} past=false reduced_motion={calm} menu=0 layout={self.layout.clone()}
-                    move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()} large=true dispatch={act.clone()} />
+                <Stage view={ViewProp(self.driver.view())} display={display.clone()} selection={self.free_play.selection}
+                    summary={is_free.then(|| ViewProp(self.full_view.clone()))} actions={is_free} picked={self.free_play.picked.clone()}
+                    caps={Capabilities::SIMULATED} past=false reduced_motion={reduced_motion} menu=0 layout={self.layout.clone()}
+                    move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()} large=true dispatch={dispatch.clone()} />
             },
             caption: html! {
                 if let Some(lesson) = lesson {
-                    <LessonStrip lesson={Rc::new(lesson)} display={look} view={ViewProp(self.full_view.clone())} {playing}
-                        chapter=true dispatch={act.clone()} />
+                    <LessonStrip lesson={Rc::new(lesson)} display={display} view={ViewProp(self.full_view.clone())} {playing}
+                        chapter=true dispatch={dispatch.clone()} />
                 } else {
                     <div class="row free">
                         if self.full_view.violation.is_some() {
@@ -231,10 +234,10 @@ impl Component for Chapter {
                         } else if rule.is_some() {
                             <p>{ t!("story.break_hint") }</p>
                         }
-                        <button onclick={act.reform(move |_| Action::Play(!playing))}>
+                        <button onclick={dispatch.reform(move |_| Action::Play(!playing))}>
                             { if playing { t!("common.pause") } else { t!("common.play") } }</button>
-                        <button onclick={act.reform(move |_| restart.clone())}>{ t!("lesson.again") }</button>
-                        if let Some(message) = &self.free.error { <p role="alert">{ message }</p> }
+                        <button onclick={dispatch.reform(move |_| restart.clone())}>{ t!("lesson.again") }</button>
+                        if let Some(message) = &self.free_play.error { <p role="alert">{ message }</p> }
                     </div>
                 }
             },
@@ -242,7 +245,7 @@ impl Component for Chapter {
             playing,
             inert: !is_free,
         };
-        html! { <>{ code }if self.is_started || rule.is_none() { { figure.view() } }</> }
+        html! { <>{ source_toggle }if self.is_started || rule.is_none() { { figure.view() } }</> }
     }
 
     fn rendered(&mut self, ctx: &Context<Self>, _: bool) {
@@ -265,7 +268,7 @@ impl Component for Chapter {
 
 impl Chapter {
     /// A rule's source lines, with a button that deletes or restores them.
-    fn code(&self, rule: &ScenarioFile, deleted: bool) -> Html {
+    fn source_toggle(&self, rule: &ScenarioFile, deleted: bool) -> Html {
         let (label, next) = if deleted {
             (
                 t!("story.restore_line"),
@@ -275,7 +278,7 @@ impl Chapter {
             (t!("story.delete_line"), rule.id.clone())
         };
         let onclick = self
-            .act
+            .dispatch
             .reform(move |_| Action::Lesson(LessonCommand::Start(next.clone())));
         html! {
             <div class={classes!("code", deleted.then_some("deleted"))}>
@@ -286,7 +289,7 @@ impl Chapter {
     }
 
     /// Handles a lesson control. Leaving the lesson starts free play. Returns whether to re-render.
-    fn follow(&mut self, command: &LessonCommand) -> bool {
+    fn handle_lesson_command(&mut self, command: &LessonCommand) -> bool {
         self.is_started = true;
         // A rule's figure appears below its button, so scroll as far as needed to reveal it.
         let appears =
@@ -296,35 +299,36 @@ impl Chapter {
         } else {
             MAX_AUTO_SCROLL
         };
-        self.free = FreePlay::default();
+        self.free_play = FreePlay::default();
         if let (LessonCommand::Leave, Some(lesson)) = (command, self.driver.lesson()) {
-            self.free.look = DisplayOptions::of_lesson(&lesson);
+            self.free_play.display = DisplayOptions::of_lesson(&lesson);
             if rules::scenario_for(&lesson.id).is_some() {
-                // A rule's script stops the timers and ends in a damaged cluster, so start a fresh one.
+                // A rule's script stops the timers and ends in a safety violation, so start a new cluster.
                 let mut setup = self.driver.history().setup().clone();
-                let normal = crate::app::url_state::default_setup();
-                setup.timing = normal.timing;
-                setup.client_timeouts = normal.client_timeouts;
+                let defaults = crate::app::url_state::default_setup();
+                setup.timing = defaults.timing;
+                setup.client_timeouts = defaults.client_timeouts;
                 self.driver.restart(setup);
                 self.driver.skip_first_election();
-                self.free.look.timers = true;
+                self.free_play.display.timers = true;
             }
-            self.free.lesson = lesson.id;
+            self.free_play.lesson = lesson.id;
             self.driver.play(true);
         }
         self.driver.handle_lesson_command(command).is_ok()
     }
 
-    fn play_freely(&mut self, action: Action) -> bool {
+    /// Handles an action during free play. Returns whether to re-render.
+    fn handle_action(&mut self, action: Action) -> bool {
         match action {
             Action::Intervene(fault) => {
-                self.free.error = self.driver.act(fault).err();
+                self.free_play.error = self.driver.act(fault).err();
                 self.driver.play(true);
             }
             Action::Play(on) => self.driver.play(on),
-            Action::Select(selection) => self.free.selection = selection,
-            Action::PickPartitionSide(nodes) => self.free.picked = nodes,
-            Action::Toast(message) => self.free.error = Some(message),
+            Action::Select(selection) => self.free_play.selection = selection,
+            Action::PickPartitionSide(nodes) => self.free_play.picked = nodes,
+            Action::Toast(message) => self.free_play.error = Some(message),
             _ => return false,
         }
         true
@@ -344,6 +348,7 @@ impl Chapter {
             self.max_scroll = MAX_AUTO_SCROLL;
         }
         if !changed {
+            // No event ran, so move the messages without a render.
             self.layer.0.borrow_mut().place(self.driver.playhead());
         }
         changed

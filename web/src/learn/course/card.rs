@@ -24,7 +24,7 @@ pub enum Track {
 impl Track {
     pub const ALL: [Track; 3] = [Track::Basics, Track::Paper, Track::Systems];
 
-    /// A lesson belongs to the paper if it cites it, unless that is only background for a rule of our own.
+    /// A lesson is in the paper track if it cites the paper (`P`) and no rule specific to Raftwerk.
     fn of(file: &ScenarioFile) -> Track {
         let cites = |prefix| {
             file.sections
@@ -64,13 +64,14 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// `summary` is the key of the scenario text to use as the summary.
     fn of(file: &Arc<ScenarioFile>, summary: &str, kind: fn(Arc<ScenarioFile>) -> Kind) -> Entry {
-        let words = file.texts.get(language()).into_iter().flatten();
+        let texts = file.texts.get(language()).into_iter().flatten();
         Entry {
             id: file.id.clone(),
             title: text(file, "title").to_string(),
             summary: text(file, summary).to_string(),
-            body: Vec::from_iter(words.map(|(_, text)| text.as_str())).join(" "),
+            body: Vec::from_iter(texts.map(|(_, text)| text.as_str())).join(" "),
             captions: file
                 .steps
                 .iter()
@@ -123,6 +124,7 @@ pub fn lessons() -> Vec<Entry> {
     let scenarios = files
         .iter()
         .map(|file| Entry::of(file, "question", Kind::Lesson));
+    // Each ranges lesson is paired with the number of ranges in its thumbnail.
     let ranges = crate::ranges::LESSONS.iter().zip([3, 6]);
     let ranges = ranges.map(|(lesson, count)| Entry {
         id: lesson.id.to_string(),
@@ -159,7 +161,7 @@ fn topic_name(topic: Topic) -> &'static str {
 }
 
 /// A list item that links to an entry. `done` holds the IDs of the finished entries.
-pub fn card(act: &Callback<Action>, entry: &Entry, done: &[String]) -> Html {
+pub fn card(dispatch: &Callback<Action>, entry: &Entry, done: &[String]) -> Html {
     let is_done = done.contains(&entry.id);
     let picture = match &entry.kind {
         Kind::Ranges(count) => thumbnail::ranges(*count),
@@ -170,7 +172,7 @@ pub fn card(act: &Callback<Action>, entry: &Entry, done: &[String]) -> Html {
     let is_challenge = matches!(entry.kind, Kind::Challenge(_));
     html! {
         <li key={entry.id.clone()}>
-            <a href={entry.href()} onclick={lessons::open(act, &entry.id)} data-done={is_done.to_string()}
+            <a href={entry.href()} onclick={lessons::open(dispatch, &entry.id)} data-done={is_done.to_string()}
                 data-lesson={entry.track().map(|_| entry.id.clone())}
                 data-challenge={is_challenge.then(|| entry.id.clone())}>
                 <div class="thumbnail">{ picture }</div>

@@ -41,11 +41,13 @@ pub fn find(question: &str, entries: Vec<Entry>) -> Vec<Entry> {
             }
         }));
         let count = weights.iter().filter(|weight| **weight > 0.0).count();
+        // Inverse document frequency.
         let rarity = ((entries.len() + 1) as f64 / count.max(1) as f64).ln();
         for (score, weight) in scores.iter_mut().zip(weights) {
             *score += weight * rarity;
         }
     }
+    // Keep only the entries that score at least half as much as the best.
     let best = scores.iter().copied().fold(0.0, f64::max);
     let mut found = Vec::from_iter(scores.into_iter().zip(entries));
     found.retain(|(score, _)| *score > 0.0 && *score >= best / 2.0);

@@ -14,8 +14,10 @@ use yew::prelude::*;
 
 const VIEW_BOX: &str = "0 0 250 116";
 const MIDDLE: f64 = 58.0;
-/// The logs start at this x coordinate, and are at most this wide and high.
-const LOGS: (f64, f64, f64) = (128.0, 110.0, 92.0);
+/// The left edge of the logs, and their maximum size.
+const LOGS_LEFT: f64 = 128.0;
+const LOGS_WIDTH: f64 = 110.0;
+const LOGS_HEIGHT: f64 = 92.0;
 /// The number of log indexes shown, at most.
 const COLUMNS: u64 = 12;
 
@@ -40,7 +42,8 @@ pub fn Thumbnail(props: &ThumbnailProps) -> Html {
         let compute = move || {
             // A challenge's links would give its solution away.
             let has_links = crate::learn::challenges::find(&id).is_none();
-            let picture = moment(&id).map_or_else(Html::default, |view| cluster(&view, has_links));
+            let picture = most_eventful_view(&id)
+                .map_or_else(Html::default, |view| cluster(&view, has_links));
             CACHE.with_borrow_mut(|cache| cache.insert(id, picture));
             redraw.force_update();
         };
@@ -51,7 +54,7 @@ pub fn Thumbnail(props: &ThumbnailProps) -> Html {
 }
 
 /// The view at the most eventful caption. A challenge's is taken from its solution.
-fn moment(id: &str) -> Option<ClusterView> {
+fn most_eventful_view(id: &str) -> Option<ClusterView> {
     let file = lessons::find(id).ok()?;
     let solution = file.solution().map(Into::into);
     let (mut lesson, mut history) = Lesson::begin(solution.unwrap_or(file)).ok()?;
@@ -62,7 +65,7 @@ fn moment(id: &str) -> Option<ClusterView> {
             Advance::Played => {}
             Advance::Stop => {
                 let view = history.view(history.now());
-                if interest(&view) >= interest(&best) {
+                if interest_score(&view) >= interest_score(&best) {
                     best = view;
                 }
             }
@@ -72,8 +75,8 @@ fn moment(id: &str) -> Option<ClusterView> {
     Some(best)
 }
 
-/// How much there is to see: leaders, candidates, faults, and logs that differ.
-fn interest(view: &ClusterView) -> usize {
+/// Scores how eventful a view is, from its leaders, candidates, faults and differing logs.
+fn interest_score(view: &ClusterView) -> usize {
     let roles = view.nodes.iter().map(|card| match role(card) {
         Some(Role::Leader) => 3,
         Some(Role::Candidate | Role::PreCandidate) => 2,
@@ -81,8 +84,8 @@ fn interest(view: &ClusterView) -> usize {
         None => 1,
     });
     let logs = view.nodes.iter().filter_map(|card| card.view.as_ref());
-    let ends = BTreeSet::from_iter(logs.map(|node| (node.log.last, node.log.last_term)));
-    roles.sum::<usize>() + 3 * ends.len() + 2 * usize::from(!view.cuts.is_empty())
+    let distinct_logs = BTreeSet::from_iter(logs.map(|node| (node.log.last, node.log.last_term)));
+    roles.sum::<usize>() + 3 * distinct_logs.len() + 2 * usize::from(!view.cuts.is_empty())
 }
 
 /// A node's role, or `None` if it has crashed.
@@ -92,11 +95,12 @@ fn role(card: &NodeCard) -> Option<Role> {
     view.map(|view| view.role)
 }
 
+/// Draws the nodes on a ring at the left, and the tail of their logs at the right.
 fn cluster(view: &ClusterView, has_links: bool) -> Html {
     let count = view.nodes.len();
     let logs = Vec::from_iter(view.nodes.iter().filter_map(|card| card.view.as_ref()));
     let last = logs.iter().map(|node| node.log.last).max().unwrap_or(0);
-    let place = |id: u64| {
+    let position = |id: u64| {
         let angle = TAU * (id - 1) as f64 / count as f64;
         // A triangle's center lies below the middle of its height.
         let y = MIDDLE + if count == 3 { 8.0 } else { 1.0 };
@@ -112,7 +116,8 @@ fn cluster(view: &ClusterView, has_links: bool) -> Html {
             let is_cut = [(from.id, to.id), (to.id, from.id)]
                 .iter()
                 .any(|link| view.cuts.contains(link));
-            let ((x1, y1), (x2, y2)) = (place(from.id), place(to.id));
+            let (x1, y1) = position(from.id);
+            let (x2, y2) = position(to.id);
             let d = format!("M{x1:.1} {y1:.1}L{x2:.1} {y2:.1}");
             html! { <path class={classes!("wire", is_cut.then_some("broken"))} {d} /> }
         })
@@ -120,16 +125,20 @@ fn cluster(view: &ClusterView, has_links: bool) -> Html {
     let radius = if count > 6 { 10.0 } else { 14.0 };
     let nodes = view.nodes.iter().map(|card| {
         let term = card.view.as_ref().map_or(0, |node| node.term);
-        node(place(card.id), radius, role(card), term)
+        node(position(card.id), radius, role(card), term)
     });
     let columns = last.clamp(4, COLUMNS);
     let first = last.saturating_sub(columns) + 1;
-    let step = (LOGS.2 / count as f64).min(20.0);
-    let top = MIDDLE - step * count as f64 / 2.0;
-    let rows = logs
-        .iter()
-        .enumerate()
-        .map(|(at, node)| row(node, first..first + columns, top + step * at as f64, step));
+    let row_height = (LOGS_HEIGHT / count as f64).min(20.0);
+    let top = MIDDLE - row_height * count as f64 / 2.0;
+    let rows = logs.iter().enumerate().map(|(at, node)| {
+        row(
+            node,
+            first..first + columns,
+            top + row_height * at as f64,
+            row_height,
+        )
+    });
     html! { <svg viewBox={VIEW_BOX} aria-hidden="true">{ for links }{ for nodes }{ for rows }</svg> }
 }
 
@@ -150,8 +159,9 @@ fn node((x, y): (f64, f64), radius: f64, role: Option<Role>, term: u64) -> Html 
     }
 }
 
+/// One node's log, with a cell for each of `indexes`.
 fn row(node: &NodeView, indexes: std::ops::Range<u64>, y: f64, height: f64) -> Html {
-    let width = LOGS.1 / (indexes.end - indexes.start) as f64;
+    let width = LOGS_WIDTH / (indexes.end - indexes.start) as f64;
     let cells = indexes.enumerate().map(|(at, index)| {
         let class = match node.log.entries.iter().find(|entry| entry.index == index) {
             Some(entry) if index <= node.commit => classes!("solid", term_class(entry.term)),
@@ -159,7 +169,7 @@ fn row(node: &NodeView, indexes: std::ops::Range<u64>, y: f64, height: f64) -> H
             None if index < node.first => classes!("compacted"),
             None => classes!("vacant"),
         };
-        let x = LOGS.0 + width * at as f64;
+        let x = LOGS_LEFT + width * at as f64;
         rect(class, (x + 1.5, y + 2.0), (width - 3.0, height - 4.0))
     });
     cells.collect()

@@ -62,6 +62,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                 head={head(props)} dispatch={props.dispatch.clone()} />
         };
     }
+    // `is_on_branch` is false once the reader's own actions have left the lesson's script.
     // A caption describes one moment and may be false in the next, so fade it during playback.
     let faded = lesson.is_on_branch && (props.playing || !lesson.is_current);
     let text = if lesson.is_on_branch {
@@ -126,16 +127,16 @@ fn status(lesson: &LessonView) -> &'static str {
 /// A question with its choices. The correct one is marked once the run has revealed it.
 fn question_view(props: &StripProps, question: &Question) -> Html {
     let choice = |(index, text): (usize, &String)| {
-        let right = question.correct.map(|right| right == index);
+        let is_correct = question.correct.map(|correct| correct == index);
         let chosen = question.chosen == Some(index);
-        let verdict = match right {
+        let verdict = match is_correct {
             Some(true) => format!(" \u{2713}\u{a0}{}", t!("lesson.right")),
             Some(false) if chosen => format!(" \u{2717}\u{a0}{}", t!("lesson.wrong")),
             _ => String::new(),
         };
         html! {
-            <button aria-pressed={chosen.to_string()} disabled={right.is_some()}
-                data-right={right.map(|right| right.to_string())}
+            <button aria-pressed={chosen.to_string()} disabled={is_correct.is_some()}
+                data-right={is_correct.map(|is_correct| is_correct.to_string())}
                 onclick={props.on_click(LessonCommand::ChooseAnswer(index))}>
                 { text }{ verdict }</button>
         }
@@ -160,9 +161,10 @@ fn primary_button(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let is_running = lesson.status == LessonStatus::Running;
     let next = || after(&lesson.id).filter(|_| !props.chapter);
-    // A chapter of the story stays with its own rule.
+    // In the story, a chapter may replay its own rule but must not continue to the next rule.
     let is_same_rule = |(.., command): &(_, _, LessonCommand)| matches!(command, LessonCommand::Start(id) if id.starts_with(&lesson.id));
     let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || is_same_rule(next));
+    // The first case that applies gives the button's element ID, class, label and command.
     let (id, class, label, command) = if !lesson.is_on_branch {
         (
             "lesson-back",
@@ -251,7 +253,7 @@ fn secondary_buttons(props: &StripProps) -> Html {
     </> }
 }
 
-/// Another way to take the action that the lesson asks for.
+/// A hint on how to perform the lesson's task directly on the stage.
 fn shortcut(action: &SimAction) -> &'static str {
     match action {
         SimAction::Crash(_) | SimAction::Restart(_) => t!("lesson.how_crash"),

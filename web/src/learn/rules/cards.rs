@@ -10,13 +10,13 @@ use raftwerk_sim::scenario::ScenarioFile;
 use yew::prelude::*;
 
 /// A card for each rule that can be disabled.
-pub fn cards(act: &Callback<Action>) -> Html {
+pub fn cards(dispatch: &Callback<Action>) -> Html {
     let files = all();
     let done = lessons::done();
     let cards = files
         .iter()
-        .map(|file| card(act, file, done.contains(&file.id)));
-    let learn = lessons::follow(act, Action::OpenPage(Page::Lessons));
+        .map(|file| card(dispatch, file, done.contains(&file.id)));
+    let learn = lessons::follow(dispatch, Action::OpenPage(Page::Lessons));
     html! {
         <div id="rules">
             <a id="to-learn" href="?lessons" onclick={learn}>{ t!("course.title") }</a>
@@ -27,8 +27,8 @@ pub fn cards(act: &Callback<Action>) -> Html {
     }
 }
 
-fn card(act: &Callback<Action>, file: &ScenarioFile, is_done: bool) -> Html {
-    let onclick = lessons::open(act, &file.id);
+fn card(dispatch: &Callback<Action>, file: &ScenarioFile, is_done: bool) -> Html {
+    let onclick = lessons::open(dispatch, &file.id);
     html! {
         <li>
             <h2>

@@ -44,7 +44,7 @@ pub struct Cover {
     next_write: u64,
     layer: SharedLayer,
     layout: Rc<Layout>,
-    act: Callback<Action>,
+    dispatch: Callback<Action>,
     on_frame: Closure<dyn FnMut(f64)>,
     requested_frame: Option<i32>,
     last_frame: f64,
@@ -57,23 +57,24 @@ impl Component for Cover {
 
     fn create(ctx: &Context<Self>) -> Cover {
         let mut setup = crate::app::url_state::default_setup();
-        // Give up early, so that writes resume soon after a failover.
+        // A short client timeout lets writes resume soon after a failover.
         setup.client_timeouts.attempt = WRITE_INTERVAL;
         let mut driver = Driver::new(setup);
         driver.skip_first_election();
         driver.set_speed(SPEED);
-        let (frames, polls) = (ctx.link().clone(), ctx.link().clone());
+        let frame_link = ctx.link().clone();
+        let poll_link = ctx.link().clone();
         let mut cover = Cover {
             driver,
             value: 0,
             next_write: 0,
             layer: SharedLayer::default(),
             layout: Rc::default(),
-            act: ctx.link().callback(Msg::Act),
-            on_frame: Closure::new(move |time| frames.send_message(Msg::Frame(time))),
+            dispatch: ctx.link().callback(Msg::Act),
+            on_frame: Closure::new(move |time| frame_link.send_message(Msg::Frame(time))),
             requested_frame: None,
             last_frame: 0.0,
-            _poll: Interval::new(POLL_INTERVAL_MS, move || polls.send_message(Msg::Poll)),
+            _poll: Interval::new(POLL_INTERVAL_MS, move || poll_link.send_message(Msg::Poll)),
         };
         // Start with a value on every node.
         cover.write();
@@ -107,6 +108,7 @@ impl Component for Cover {
                 changed
             }
         };
+        // Animate only while the cover is visible. `Msg::Poll` restarts the loop when it returns.
         if self.requested_frame.is_none()
             && self.driver.playing()
             && is_on_screen(&ctx.props().place)
@@ -126,7 +128,7 @@ impl Component for Cover {
         cluster.client_flights.clear();
         self.layer.0.borrow_mut().set_now(self.driver.playhead());
         let timers = menus::newest_leader(&view).is_none();
-        let look = DisplayOptions {
+        let display = DisplayOptions {
             values: true,
             terms: false,
             details: false,
@@ -135,13 +137,13 @@ impl Component for Cover {
         };
         let caption = caption(&view);
         html! { <>
-            <Stage view={ViewProp(view)} display={look} selection={Selection::Nothing} caps={Capabilities::SIMULATED}
+            <Stage view={ViewProp(view)} display={display} selection={Selection::Nothing} caps={Capabilities::SIMULATED}
                 actions=false tap_crashes=true past=false reduced_motion={ctx.props().reduced_motion} menu=0 large=true
                 layout={self.layout.clone()} move_tool=false nudge={(0, 0, 0)} layer={self.layer.clone()}
-                dispatch={self.act.clone()} />
+                dispatch={self.dispatch.clone()} />
             <figcaption>
                 <span role="status">{ caption }</span>
-                <button onclick={self.act.reform(|_| Action::TogglePlay)}>
+                <button onclick={self.dispatch.reform(|_| Action::TogglePlay)}>
                     { if self.driver.playing() { t!("common.pause") } else { t!("common.play") } }</button>
             </figcaption>
         </> }
@@ -162,6 +164,7 @@ impl Cover {
         else {
             return;
         };
+        // Cycle through 1 to 9, so that the value fits inside a node.
         let next = self.value % 9 + 1;
         let op = Op::Put {
             key: "x".into(),

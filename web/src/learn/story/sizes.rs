@@ -31,6 +31,7 @@ pub(super) fn Sizes(_: &SliderProps) -> Html {
             </li>
         }
     };
+    // An even size tolerates no more crashes than the odd size below it.
     let is_wasted = nodes > 1 && by_size[nodes as usize - 2] == count;
     html! { <>
         <p role="status">
@@ -56,7 +57,8 @@ fn ring(nodes: u64, down: u64) -> Html {
         (radius * angle.sin(), -radius * angle.cos())
     };
     let link = |id| {
-        let ((x1, y1), (x2, y2)) = (position(1), position(id));
+        let (x1, y1) = position(1);
+        let (x2, y2) = position(id);
         html! { <path class="wire" d={format!("M{x1:.1} {y1:.1}L{x2:.1} {y2:.1}")} /> }
     };
     let node = |id| {

@@ -13,7 +13,8 @@ pub fn slider(
     step: u64,
 ) -> Html {
     let oninput = {
-        let (value, range) = (value.clone(), range.clone());
+        let value = value.clone();
+        let range = range.clone();
         move |event: InputEvent| {
             let input = event.target_unchecked_into::<HtmlInputElement>();
             value.set((input.value_as_number() as u64).clamp(*range.start(), *range.end()));

@@ -13,7 +13,7 @@ const ELECTIONS: u64 = 100;
 /// The largest spread, in milliseconds. It is the paper's: 150 to 300 ms.
 const MAX_SPREAD: u64 = 150;
 /// The time at the right edge of the timer bars, in milliseconds.
-const AXIS: f64 = 310.0;
+const AXIS_MAX_MS: f64 = 310.0;
 
 /// The first term of a new cluster.
 struct Election {
@@ -22,6 +22,7 @@ struct Election {
     winner: Option<u64>,
 }
 
+/// Simulates a new cluster until a node wins term 1, or a split vote leads to term 2.
 fn elect(spread: u64, seed: u64) -> Election {
     let mut setup = Setup::playground(NODES, seed).with_paper_rules();
     setup.clients = 0;
@@ -65,6 +66,7 @@ pub(super) fn Timeouts(_: &SliderProps) -> Html {
     let spread = use_state(|| 30);
     let all = use_memo(*spread, |spread| elections(*spread));
     let count = split_votes(&all);
+    // The example shows the more common outcome.
     let is_typical = |election: &Election| election.winner.is_none() == (2 * count > all.len());
     let example = all.iter().position(is_typical).unwrap_or(0);
     let dot = |(at, election): (usize, &Election)| {
@@ -97,7 +99,7 @@ fn timers(election: &Election) -> Html {
             true => ("campaigned", t!("slider.candidate")),
             false => ("voted", t!("slider.follower")),
         };
-        let style = format!("width:{:.1}%", *timeout as f64 / 10.0 / AXIS);
+        let style = format!("width:{:.1}%", *timeout as f64 / 10.0 / AXIS_MAX_MS);
         html! {
             <li {class}>
                 <b>{ format!("S{node}") }</b>
