@@ -43,13 +43,13 @@ pub enum Export {
 pub fn save_image(
     export: Export,
     view: &ClusterView,
-    look: &DisplayOptions,
+    display: &DisplayOptions,
     caption: &str,
 ) -> Result<(), String> {
-    let picture = image::capture(view, look, caption).ok_or(t!("export.no-picture"))?;
+    let captured = image::capture(view, display, caption).ok_or(t!("export.no-picture"))?;
     match export {
-        Export::Png => save::png("raftwerk.png", picture),
-        _ => save::text("raftwerk.svg", "image/svg+xml", &picture.svg),
+        Export::Png => save::png("raftwerk.png", captured),
+        _ => save::text("raftwerk.svg", "image/svg+xml", &captured.svg),
     }
 }
 

@@ -7,10 +7,10 @@ use std::cell::RefCell;
 use std::sync::LazyLock;
 
 const FILES: &[&str] = include!(concat!(env!("OUT_DIR"), "/text.rs"));
-const STORED: &str = "raftwerk-language";
+const STORAGE_KEY: &str = "raftwerk-language";
 
 thread_local! {
-    static CHOSEN: RefCell<String> = RefCell::default();
+    static CHOSEN_LANGUAGE: RefCell<String> = RefCell::default();
 }
 
 /// The message in the current language, or the key if there is none.
@@ -24,23 +24,23 @@ pub fn get(key: &'static str) -> &'static str {
 
 /// Selects the language chosen on the last visit, or else the browser's.
 pub fn restore() {
-    let stored = storage().and_then(|storage| storage.get_item(STORED).ok()?);
+    let stored = storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok()?);
     let tag = stored.or_else(|| web_sys::window()?.navigator().language());
-    CHOSEN.set(tag.unwrap_or_default().chars().take(2).collect());
+    CHOSEN_LANGUAGE.set(tag.unwrap_or_default().chars().take(2).collect());
     apply();
 }
 
 /// Selects a language and remembers it.
 pub fn choose(code: &str) {
-    CHOSEN.set(code.to_string());
+    CHOSEN_LANGUAGE.set(code.to_string());
     if let Some(storage) = storage() {
-        let _ = storage.set_item(STORED, code);
+        let _ = storage.set_item(STORAGE_KEY, code);
     }
     apply();
 }
 
 fn apply() {
-    CHOSEN.with_borrow(|chosen| set_language(chosen));
+    CHOSEN_LANGUAGE.with_borrow(|chosen| set_language(chosen));
 }
 
 #[cfg(test)]

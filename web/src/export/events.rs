@@ -12,7 +12,8 @@ pub fn text(events: &[EventView]) -> String {
     let mut out = String::new();
     for event in events {
         let explanation = explain(&event.event);
-        let (at, node) = (event.event.at.0, event.event.node);
+        let at = event.event.at.0;
+        let node = event.event.node;
         let compared = explanation
             .compared
             .map(|compared| format!(" ({compared})"));

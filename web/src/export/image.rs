@@ -37,14 +37,15 @@ pub struct SvgImage {
 
 /// Captures the stage. Returns `None` if no stage is visible.
 #[must_use]
-pub fn capture(view: &ClusterView, look: &DisplayOptions, caption: &str) -> Option<SvgImage> {
+pub fn capture(view: &ClusterView, display: &DisplayOptions, caption: &str) -> Option<SvgImage> {
     let window = web_sys::window()?;
     let document = window.document()?;
     let board = document.query_selector(".board").ok()??;
     let stage = board.get_bounding_client_rect();
-    let colours = theme_colors(&window, &document)?;
+    let colors = theme_colors(&window, &document)?;
     let mut body = String::new();
-    let mut top = draw_caption(&mut body, caption, stage.width(), &colours.ink);
+    let mut top = draw_caption(&mut body, caption, stage.width(), &colors.ink);
+    // Copy the stage's stacked drawings below the caption.
     let drawings = board.query_selector_all(":scope > svg").ok()?;
     for at in 0..drawings.length() {
         let Some(Ok(drawing)) = drawings.item(at).map(JsCast::dyn_into::<Element>) else {
@@ -60,25 +61,27 @@ pub fn capture(view: &ClusterView, look: &DisplayOptions, caption: &str) -> Opti
         copy_children(&mut body, &window, &drawing);
         body.push_str("</svg>");
     }
+    // Clients are HTML buttons, so they are redrawn as SVG.
     let clients = document.query_selector_all(".client").ok()?;
     for at in 0..clients.length() {
-        if let Some(Ok(pill)) = clients.item(at).map(JsCast::dyn_into::<HtmlElement>) {
-            client(
+        if let Some(Ok(element)) = clients.item(at).map(JsCast::dyn_into::<HtmlElement>) {
+            draw_client(
                 &mut body,
-                &pill,
+                &element,
                 (stage.left(), stage.top() - top),
-                &colours,
+                &colors,
             );
         }
     }
     top += stage.height() + 12.0;
-    let (logs_width, logs_height) = logs::draw(&mut body, view, look, &colours, top);
-    let (width, height) = (logs_width.max(stage.width()), top + logs_height);
+    let (logs_width, logs_height) = logs::draw(&mut body, view, display, &colors, top);
+    let width = logs_width.max(stage.width());
+    let height = top + logs_height;
     let svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width:.0}\" height=\"{height:.0}\" \
          viewBox=\"0 0 {width:.0} {height:.0}\" font-family=\"system-ui, 'Segoe UI', Roboto, Arial, \
          sans-serif\"><rect width=\"100%\" height=\"100%\" fill=\"{}\"/>{body}</svg>\n",
-        colours.paper
+        colors.paper
     );
     Some(SvgImage { svg, width, height })
 }
@@ -94,11 +97,12 @@ pub fn theme_colors(window: &Window, document: &Document) -> Option<Colors> {
         value.unwrap_or_default().trim().to_string()
     };
     let mut terms = Vec::new();
+    // Class `t0` is for term 0, and `t1` to `t8` are the hues that later terms cycle through.
     for hue in 0..=8 {
         probe.set_class_name(&format!("t{hue}"));
         terms.push((read("--hue"), read("--on-hue")));
     }
-    let colours = Colors {
+    let colors = Colors {
         danger: read("--danger"),
         ink: read("--ink"),
         soft: read("--soft"),
@@ -106,7 +110,7 @@ pub fn theme_colors(window: &Window, document: &Document) -> Option<Colors> {
         terms,
     };
     probe.remove();
-    Some(colours)
+    Some(colors)
 }
 
 /// Draws word-wrapped text, and returns its height.
@@ -134,24 +138,26 @@ fn draw_caption(out: &mut String, text: &str, width: f64, ink: &str) -> f64 {
     LINE_HEIGHT * lines.len() as f64 + 8.0
 }
 
-/// Draws one client of the dock.
-fn client(out: &mut String, pill: &HtmlElement, (left, top): (f64, f64), colours: &Colors) {
-    let rect = pill.get_bounding_client_rect();
-    let (x, y, width) = (rect.left() - left, rect.top() - top, rect.width());
+/// Draws a client's button as a rounded rectangle with its text.
+fn draw_client(out: &mut String, element: &HtmlElement, (left, top): (f64, f64), colors: &Colors) {
+    let rect = element.get_bounding_client_rect();
+    let x = rect.left() - left;
+    let y = rect.top() - top;
+    let width = rect.width();
     let _ = write!(
         out,
         r#"<rect x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{:.1}" rx="10" fill="none" stroke="{}"/>"#,
         rect.height(),
-        colours.soft
+        colors.soft
     );
     let _ = write!(
         out,
         r#"<text x="{:.1}" y="{:.1}" font-size="12.5" text-anchor="middle" fill="{}">"#,
         x + width / 2.0,
         y + rect.height() / 2.0 + 4.5,
-        colours.ink
+        colors.ink
     );
-    let words: Vec<String> = pill
+    let words: Vec<String> = element
         .inner_text()
         .split_whitespace()
         .map(str::to_string)
@@ -190,7 +196,7 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
         return;
     }
     if !SHAPES.contains(&name.as_str()) {
-        open(out, element, &name);
+        open_tag(out, element, &name);
         if get("opacity") != "1" {
             attribute(out, "opacity", &get("opacity"));
         }
@@ -199,7 +205,8 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
         let _ = write!(out, "</{name}>");
         return;
     }
-    let (fill, stroke) = (get("fill"), get("stroke"));
+    let fill = get("fill");
+    let stroke = get("stroke");
     let is_visible = |paint: &str| !matches!(paint, "none" | "rgba(0, 0, 0, 0)" | "transparent");
     if get("visibility") == "hidden" || !is_visible(&fill) && !is_visible(&stroke) {
         return;
@@ -212,7 +219,7 @@ fn copy_element(out: &mut String, window: &Window, element: &Element) {
         &[(true, true)]
     };
     for (filled, stroked) in layers {
-        open(out, element, &name);
+        open_tag(out, element, &name);
         attribute(out, "fill", if *filled { &fill } else { "none" });
         for property in ["fill-opacity", "opacity"] {
             if get(property) != "1" {
@@ -248,7 +255,7 @@ fn portable_color(value: String) -> String {
 }
 
 /// Writes an unterminated opening tag with the element's geometry attributes.
-fn open(out: &mut String, element: &Element, name: &str) {
+fn open_tag(out: &mut String, element: &Element, name: &str) {
     let _ = write!(out, "<{name}");
     for attribute_name in element.get_attribute_names() {
         let Some(key) = attribute_name.as_string() else {

@@ -42,8 +42,8 @@ impl Colors {
 pub fn draw(
     out: &mut String,
     view: &ClusterView,
-    look: &DisplayOptions,
-    colours: &Colors,
+    display: &DisplayOptions,
+    colors: &Colors,
     top: f64,
 ) -> (f64, f64) {
     let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
@@ -52,15 +52,17 @@ pub fn draw(
     let first = starts.map(|node| node.log.first_shown).min().unwrap_or(1);
     let first = first.max((last + 1).saturating_sub(MAX_COLUMNS));
     let x = |index: u64| NAMES_WIDTH + (index - first) as f64 * (CELL.0 + GAP);
+    // The ruler of log indexes.
     for index in first..=last {
         text(
             out,
             (x(index) + CELL.0 / 2.0, top + 12.0),
             11,
-            &colours.soft,
+            &colors.soft,
             &index.to_string(),
         );
     }
+    // One row per node: its name, its entries, and a vertical bar at its commitIndex.
     let committed = CommittedLog::of(view);
     for (row, card) in view.nodes.iter().enumerate() {
         let y = top + RULER_HEIGHT + row as f64 * (CELL.1 + GAP);
@@ -74,20 +76,21 @@ pub fn draw(
             out,
             (NAMES_WIDTH / 2.0, y + 23.0),
             14,
-            &colours.ink,
+            &colors.ink,
             &format!("S{}", card.id),
         );
         for (entry, status) in committed
-            .statuses(card, look)
+            .statuses(card, display)
             .filter(|(entry, _)| entry.index >= first)
         {
-            cell(out, (x(entry.index), y), entry, status, colours);
+            cell(out, (x(entry.index), y), entry, status, colors);
         }
         let commit = card.view.as_ref().map(|node| node.commit);
         if let Some(commit) =
-            commit.filter(|commit| is_running && look.commits && commit + 1 >= first)
+            commit.filter(|commit| is_running && display.commits && commit + 1 >= first)
         {
-            let (left, ink) = (x(commit + 1) - GAP / 2.0, &colours.ink);
+            let left = x(commit + 1) - GAP / 2.0;
+            let ink = &colors.ink;
             let _ = write!(
                 out,
                 r#"<path d="M{left} {}v{}" stroke="{ink}" stroke-width="3"/>"#,
@@ -103,14 +106,14 @@ pub fn draw(
     )
 }
 
-fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status, colours: &Colors) {
+fn cell(out: &mut String, (x, y): (f64, f64), entry: &EntryView, status: Status, colors: &Colors) {
     let (width, height) = CELL;
-    let (hue, on_hue) = colours.for_term(entry.term);
+    let (hue, on_hue) = colors.for_term(entry.term);
     let pending = r#" fill-opacity="0.14" stroke-dasharray="5 3""#;
     let (stroke, style, ink) = match status {
         Status::Committed => (hue, "", on_hue),
-        Status::Pending => (hue, pending, colours.ink.as_str()),
-        Status::Conflicting => (colours.danger.as_str(), pending, colours.ink.as_str()),
+        Status::Pending => (hue, pending, colors.ink.as_str()),
+        Status::Conflicting => (colors.danger.as_str(), pending, colors.ink.as_str()),
     };
     let _ = write!(
         out,
@@ -160,6 +163,7 @@ mod tests {
             &Colors::default(),
             0.0,
         );
+        // Four entries, two of them uncommitted (dashed), and two commitIndex bars.
         assert_eq!(out.matches("<rect").count(), 4);
         assert_eq!(out.matches("stroke-dasharray").count(), 2);
         assert_eq!(out.matches("<path").count(), 2);

@@ -8,12 +8,12 @@ use crate::app::shortcuts::{self, Shortcut};
 use crate::text::t;
 use yew::prelude::*;
 
-pub fn buttons(act: &Callback<Action>) -> Html {
+pub fn buttons(dispatch: &Callback<Action>) -> Html {
     let button = |id: &'static str, name: &str, title: String, action: Action| {
-        let act = act.clone();
+        let dispatch = dispatch.clone();
         let onclick = move |_| {
-            act.emit(Action::Share(false));
-            act.emit(action.clone());
+            dispatch.emit(Action::Share(false));
+            dispatch.emit(action.clone());
         };
         html! { <button {id} {title} {onclick}>{ name }</button> }
     };

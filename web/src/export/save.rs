@@ -42,27 +42,24 @@ pub fn bytes(name: &str, mime_type: &str, bytes: &[u8]) -> Result<(), String> {
 ///
 /// # Errors
 /// The browser could not create the image.
-pub fn png(name: &'static str, picture: SvgImage) -> Result<(), String> {
+pub fn png(name: &'static str, source: SvgImage) -> Result<(), String> {
     let image = HtmlImageElement::new().map_err(|_| blocked_message(name))?;
-    let encoded_svg = String::from(encode_uri_component(&picture.svg));
+    let encoded_svg = String::from(encode_uri_component(&source.svg));
     image.set_src(&format!("data:image/svg+xml,{encoded_svg}"));
     wasm_bindgen_futures::spawn_local(async move {
         // The caller has already returned, so a failure only appears in the browser's console.
-        let _ = rasterize(name, &image, &picture).await;
+        let _ = rasterize(name, &image, &source).await;
     });
     Ok(())
 }
 
-async fn rasterize(
-    name: &str,
-    image: &HtmlImageElement,
-    picture: &SvgImage,
-) -> Result<(), JsValue> {
+async fn rasterize(name: &str, image: &HtmlImageElement, source: &SvgImage) -> Result<(), JsValue> {
     JsFuture::from(image.decode()).await?;
     let document = web_sys::window().and_then(|window| window.document());
     let document = document.ok_or(JsValue::NULL)?;
     let canvas: HtmlCanvasElement = document.create_element("canvas")?.dyn_into()?;
-    let (width, height) = (PNG_SCALE * picture.width, PNG_SCALE * picture.height);
+    let width = PNG_SCALE * source.width;
+    let height = PNG_SCALE * source.height;
     canvas.set_width(width as u32);
     canvas.set_height(height as u32);
     let context = canvas.get_context("2d")?.ok_or(JsValue::NULL)?;

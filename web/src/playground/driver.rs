@@ -86,6 +86,7 @@ pub struct Driver<M: Model = Group> {
     playing: bool,
     speed: i32,
     skips_idle: bool,
+    /// Whether an idle period is being fast-forwarded right now.
     skipping: bool,
     /// Whether the lesson is fast-forwarding to its next caption.
     is_fast_forwarding: bool,
@@ -156,8 +157,8 @@ impl<M: Model> Driver<M> {
     }
 
     /// Sets the speed, clamped to the slider's range.
-    pub fn set_speed(&mut self, notch: i32) {
-        self.speed = notch.clamp(SLOWEST, FASTEST);
+    pub fn set_speed(&mut self, speed: i32) {
+        self.speed = speed.clamp(SLOWEST, FASTEST);
     }
 
     /// Whether idle periods are fast-forwarded.

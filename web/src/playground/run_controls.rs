@@ -27,19 +27,20 @@ pub fn all(props: &PanelProps) -> Html {
     let Some(settings) = settings.filter(|_| props.caps.reconfigure) else {
         return html! {};
     };
-    let (act, view) = (&props.dispatch, &*props.view);
+    let dispatch = &props.dispatch;
+    let view = &*props.view;
     let nodes = view.nodes.iter().map(|card| card.id);
     let parts: Vec<(u64, MemberKind)> = nodes
         .clone()
         .filter_map(|id| Some((id, membership::member_kind(view, id)?)))
         .collect();
-    let count = |wanted: MemberKind| parts.iter().filter(|(_, part)| *part == wanted).count();
+    let count = |wanted: MemberKind| parts.iter().filter(|(_, kind)| *kind == wanted).count();
     let voters = count(MemberKind::Voter);
     let learners = count(MemberKind::Learner);
-    let halves = membership::pending_voter_sets(view);
-    let halves: Vec<String> = halves.iter().map(ToString::to_string).collect();
-    let members = if !halves.is_empty() {
-        halves.join(", ")
+    let voter_sets = membership::pending_voter_sets(view);
+    let voter_sets: Vec<String> = voter_sets.iter().map(ToString::to_string).collect();
+    let members = if !voter_sets.is_empty() {
+        voter_sets.join(", ")
     } else if learners == 0 {
         t!("members.count", voters)
     } else {
@@ -48,16 +49,16 @@ pub fn all(props: &PanelProps) -> Html {
     html! {
         <div class="knobs">
             { section("members", t!("knobs.members"), &members, html! {
-                <MemberControls {parts} view={props.view.clone()} dispatch={act.clone()} />
+                <MemberControls {parts} view={props.view.clone()} dispatch={dispatch.clone()} />
             }) }
             { section("network", t!("knobs.network"), &settings.links.to_string(), html! { <>
-                <LinkControls quality={settings.links} changed={settings.links_changed} dispatch={act.clone()} />
+                <LinkControls quality={settings.links} changed={settings.links_changed} dispatch={dispatch.clone()} />
                 { matrix(props, settings, &nodes.collect::<Vec<u64>>()) }
             </> }) }
             { advice(settings) }
             { section("timeouts", t!("knobs.timeouts"), &settings.timeouts.to_string(), html! {
                 <TimeoutControls timeouts={settings.timeouts} changed={settings.timeouts_changed}
-                    dispatch={act.clone()} />
+                    dispatch={dispatch.clone()} />
             }) }
         </div>
     }

@@ -7,8 +7,8 @@ pub const FASTEST: i32 = 22;
 
 /// The ratio of simulated to real time at a slider position.
 #[must_use]
-pub fn rate(notch: i32) -> f64 {
-    (2.0_f64.powf(f64::from(notch) / 3.0) / 40.0).clamp(1.0 / 2_000.0, 4.0)
+pub fn rate(position: i32) -> f64 {
+    (2.0_f64.powf(f64::from(position) / 3.0) / 40.0).clamp(1.0 / 2_000.0, 4.0)
 }
 
 #[cfg(test)]

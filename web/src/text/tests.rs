@@ -14,6 +14,7 @@ fn files() -> Vec<&'static str> {
     .concat()
 }
 
+/// The contents of a file, or of all files below a directory.
 fn read(path: &Path) -> String {
     match fs::read_dir(path) {
         Ok(entries) => entries.map(|entry| read(&entry.unwrap().path())).collect(),
@@ -81,6 +82,7 @@ fn calls_match_the_catalog() {
     let catalog = Catalog::parse(&files());
     let calls = ["t!(\"", "reason!(\""].map(|call| source.match_indices(call));
     for (at, call) in calls.into_iter().flatten() {
+        // Skip other macros whose name ends in `t`, such as `format!`.
         if !source[..at].ends_with(char::is_alphanumeric) {
             let (key, rest) = source[at + call.len()..].split_once('"').unwrap();
             assert_eq!(

@@ -64,7 +64,7 @@ impl Model for Group {
         if let Some(lesson) = &mut driver.model.lesson {
             lesson.check_goals(&driver.history);
         }
-        driver.with_claim(stage)
+        driver.with_reported_violation(stage)
     }
 
     fn full_view(driver: &Driver) -> ClusterView {
@@ -85,15 +85,11 @@ impl Driver {
 
     /// Starts a new run, keeping the playback settings.
     pub fn restart(&mut self, setup: Setup) {
-        let fresh = Driver::new(setup);
-        let notch = self.speed;
-        let quiet_skip = self.skips_idle;
-        let calm = self.reduced_motion;
         *self = Driver {
-            speed: notch,
-            skips_idle: quiet_skip,
-            reduced_motion: calm,
-            ..fresh
+            speed: self.speed,
+            skips_idle: self.skips_idle,
+            reduced_motion: self.reduced_motion,
+            ..Driver::new(setup)
         };
     }
 
@@ -108,6 +104,7 @@ impl Driver {
     pub fn setup_with(&self, switches: Switches) -> Setup {
         let mut setup = self.history.setup().clone();
         setup.switches = switches;
+        // The `false` preset is the paper's rules, and the `true` preset enables the extensions.
         if switches == preset(switches, false) {
             setup.paper_log = true;
         } else if switches == preset(switches, true) {
@@ -119,12 +116,12 @@ impl Driver {
     /// The complete view as of the last event. Too expensive to call on every frame.
     #[must_use]
     pub fn complete_view(&self) -> ClusterView {
-        self.with_claim(self.history.view(self.playhead as u64))
+        self.with_reported_violation(self.history.view(self.playhead as u64))
     }
 
     /// Adds the externally reported violation to `view` once playback has reached its event. A
     /// violation found by the built-in checks takes precedence.
-    fn with_claim(&self, view: ClusterView) -> ClusterView {
+    fn with_reported_violation(&self, view: ClusterView) -> ClusterView {
         let position = self.history.position();
         let is_reached = |claim: &&Claim| claim.event <= position;
         match self.reported_violation().filter(is_reached) {
@@ -157,9 +154,9 @@ impl Driver {
         }
     }
 
-    /// With reduced motion, playback jumps from one landmark to the next.
-    pub fn set_reduced_motion(&mut self, calm: bool) {
-        self.reduced_motion = calm;
+    /// With reduced motion, playback jumps from one narrated event to the next.
+    pub fn set_reduced_motion(&mut self, reduced_motion: bool) {
+        self.reduced_motion = reduced_motion;
     }
 
     /// Advances a new run to its first leader. The election stays on the timeline.
@@ -178,8 +175,8 @@ impl Driver {
     /// # Errors
     /// Returns a message for the user if the lesson or the simulator rejects the action.
     pub fn act(&mut self, action: SimAction) -> Result<Option<Undo>, String> {
-        let before = self.undo_point();
-        let mut is_detour = false;
+        let undo_point = self.undo_point();
+        let mut leaves_lesson = false;
         if let Some(lesson) = &mut self.model.lesson {
             if !lesson.allows(&action) {
                 return Err(t!("challenge.forbidden").to_string());
@@ -188,17 +185,18 @@ impl Driver {
                 self.play(true);
                 return Ok(None);
             }
-            is_detour = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
+            leaves_lesson = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
         }
         let now = (self.playhead as u64).max(self.history.now());
-        let outcome = if is_detour {
+        let outcome = if leaves_lesson {
             self.history.act_on_new_branch(action, now)
         } else {
             self.history.act(action, now)
         };
+        // Keep playing after the action, unless it has decided the challenge.
         if outcome.is_ok()
             && let Some(lesson) = &mut self.model.lesson
-            && (is_detour || lesson.is_challenge())
+            && (leaves_lesson || lesson.is_challenge())
         {
             let ended = lesson.check_goals(&self.history);
             self.play(!ended);
@@ -206,7 +204,7 @@ impl Driver {
         self.clamp();
         self.refresh();
         outcome.map_err(|err| crate::ranges::replicas::current_replicas().error_text(err))?;
-        Ok((self.history.branch() != before.branch).then_some(before))
+        Ok((self.history.branch() != undo_point.branch).then_some(undo_point))
     }
 }
 

@@ -142,7 +142,7 @@ impl Driver {
         }) {
             Advance::Uncontrolled if self.history.run_until(until, 1) == 1 => Advance::Played,
             Advance::Uncontrolled => Advance::NotDue,
-            pace => pace,
+            result => result,
         }
     }
 }

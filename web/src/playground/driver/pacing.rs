@@ -1,4 +1,4 @@
-//! The pace of a single Raft group: lessons, reduced motion, skipped quiet time and failed checks.
+//! Playback pacing for a single Raft group: lessons, reduced motion, idle periods and violations.
 
 use super::play::BUDGET;
 use super::{Driver, real_now};
@@ -6,8 +6,8 @@ use crate::stage::message;
 use raftwerk_sim::scenario::Advance;
 use raftwerk_wire::view::NodeCondition;
 
-/// Quiet time runs this much faster.
-const QUIET_FACTOR: f64 = 20.0;
+/// Idle periods play this much faster.
+const IDLE_SPEEDUP: f64 = 20.0;
 
 impl Driver {
     /// Plays a frame that lasts `remaining` simulated microseconds at normal speed.
@@ -19,13 +19,14 @@ impl Driver {
         if self.reduced_motion {
             return self.reduced_motion_step();
         }
+        // Spend part of the frame crossing the idle period quickly, and the rest at normal speed.
         if self.skips_idle
             && let Some(until) = self.idle_until()
             && until > self.playhead
         {
-            let skipped = (remaining * QUIET_FACTOR).min(until - self.playhead);
+            let skipped = (remaining * IDLE_SPEEDUP).min(until - self.playhead);
             self.playhead += skipped;
-            remaining -= skipped / QUIET_FACTOR;
+            remaining -= skipped / IDLE_SPEEDUP;
             self.skipping = true;
         }
         self.run_to(self.playhead + remaining.max(0.0))
@@ -37,26 +38,26 @@ impl Driver {
         let started_at = real_now();
         let start_position = self.history.position();
         let mut played = false;
-        let mut pace = self.run_next_event(until);
-        while pace == Advance::Played {
+        let mut result = self.run_next_event(until);
+        while result == Advance::Played {
             played = true;
             if self.is_at_narrated_event() || real_now() - started_at > BUDGET {
                 break;
             }
-            pace = self.run_next_event(until);
+            result = self.run_next_event(until);
         }
-        if !played && pace != Advance::Stop {
+        if !played && result != Advance::Stop {
             // No event within two heartbeat intervals, so run the next one however late it is.
-            pace = self.run_next_event(u64::MAX);
-            played = pace == Advance::Played;
+            result = self.run_next_event(u64::MAX);
+            played = result == Advance::Played;
         }
-        if pace == Advance::Stop {
+        if result == Advance::Stop {
             self.playing = false;
         }
         self.stop_at_remark(start_position);
         self.stop_at_violation();
         self.sync_playhead();
-        played || pace == Advance::Stop
+        played || result == Advance::Stop
     }
 
     /// Pauses at the first event that violates a check. Lessons choose their own pauses.
@@ -65,6 +66,7 @@ impl Driver {
             return;
         }
         let found = self.history.world().violation().map(|found| found.event);
+        // The cached view predates this frame, so a violation that it lacks is new.
         if let (Some(event), None) = (found, &self.view.violation) {
             self.playing = false;
             self.skipping = false;
@@ -79,6 +81,7 @@ impl Driver {
         if message::all(&self.view).any(|message| !message.held) {
             return None;
         }
+        // Slow down shortly before a timer fires, so that the user sees it expire.
         let margin = self.history.setup().timing.election_min.0 as f64 / 50.0;
         let mut until = self.history.next_time()? as f64;
         for card in self
@@ -88,6 +91,7 @@ impl Driver {
             .filter(|card| card.condition == NodeCondition::Up)
         {
             let Some(view) = &card.view else { continue };
+            // Timers use the node's own clock.
             let offset = self.view.now as f64 - view.clock as f64;
             for timer in [view.election, view.heartbeat, view.check_quorum]
                 .into_iter()

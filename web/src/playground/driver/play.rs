@@ -51,6 +51,7 @@ impl<M: Model> Driver<M> {
                 self.playhead = target;
                 break;
             }
+            // Out of time: let the playhead lag, and continue in the next frame.
             if real_now() - started_at > BUDGET {
                 self.playhead = self.history.now() as f64;
                 break;
@@ -70,13 +71,13 @@ impl<M: Model> Driver<M> {
         for played in 0..limit {
             match M::advance(self, until) {
                 Advance::Played => {}
-                pace => return (played, pace == Advance::Stop),
+                result => return (played, result == Advance::Stop),
             }
         }
         (limit, false)
     }
 
-    /// Pauses at the first remark after `start_position`, if playback has passed one.
+    /// Pauses at the first remark (a user's annotation) that playback has passed since `start_position`.
     pub(super) fn stop_at_remark(&mut self, start_position: u64) {
         let next = self.history.remark_after(start_position);
         if let Some(at) = next.filter(|at| *at <= self.history.position()) {

@@ -41,10 +41,12 @@ impl Driver {
         let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
         self.model.reported_violation = claim.cloned();
         if let Some(saved) = &recording.lesson {
+            // Use the first version of the lesson that matches the recorded actions.
             let resume = |file| Lesson::resume(file, saved, &mut self.history);
             self.model.lesson = lessons::versions(&saved.lesson).find_map(resume);
         }
         self.refresh();
+        // A stored hash of zero means that the recording has none.
         let replay_matches = recording.claim.is_some() == claim.is_some()
             && (position.hash == 0 || position.hash == self.history.hash() as u32);
         if !replay_matches {

@@ -1,4 +1,4 @@
-//! Seeking: by event, by landmark, by time, and between branches.
+//! Seeking: by event, by landmark (notable event), by time, and between branches.
 
 use super::{Driver, Model, Undo};
 use raftwerk_sim::scenario::Advance;
@@ -41,7 +41,7 @@ impl<M: Model> Driver<M> {
         loop {
             match M::advance(self, until) {
                 Advance::Played if !found(self) => {}
-                pace => return pace != Advance::NotDue,
+                result => return result != Advance::NotDue,
             }
         }
     }

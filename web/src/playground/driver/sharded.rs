@@ -28,7 +28,7 @@ impl Model for Sharded {
     const TIME_STEP: f64 = 10.0 * TICK as f64;
 
     fn advance(driver: &mut Driver<Self>, until: u64) -> Advance {
-        let scene = driver.state().progress.step;
+        let lesson_step = driver.state().progress.step;
         let end = driver.history.end();
         if driver.is_over() {
             return Advance::Stop;
@@ -36,10 +36,12 @@ impl Model for Sharded {
         if driver.history.run_until(until, 1) == 0 {
             return Advance::NotDue;
         }
+        // Report a rejection only when a tick first runs, not when it is replayed.
         if driver.history.end() > end {
-            driver.note_rejection();
+            driver.record_rejection();
         }
-        if driver.model.in_lesson && driver.state().progress.step != scene {
+        // A lesson pauses at the start of each step.
+        if driver.model.in_lesson && driver.state().progress.step != lesson_step {
             return Advance::Stop;
         }
         Advance::Played
@@ -113,7 +115,7 @@ impl Driver<Sharded> {
         self.model.rejection.take()
     }
 
-    fn note_rejection(&mut self) {
+    fn record_rejection(&mut self) {
         self.model.rejection = self.state().rejection.clone().or(self.take_rejection());
     }
 
@@ -149,11 +151,12 @@ impl Driver<Sharded> {
         {
             event = split_main(name, from, to);
         }
+        // Validate on a copy, so that a rejected action is not recorded.
         self.state().clone().apply(&event)?;
         let before = self.undo_point();
         self.history
             .act(Operation(event), self.history.now() + TICK)?;
-        self.note_rejection();
+        self.record_rejection();
         self.playing |= self.model.in_lesson;
         self.sync_playhead();
         Ok((self.history.branch() != before.branch).then_some(before))
@@ -163,6 +166,7 @@ impl Driver<Sharded> {
         self.state().lesson_view().filter(|_| self.model.in_lesson)
     }
 
+    /// The action that the lesson is waiting for, if any.
     fn task(&self) -> Option<Event> {
         self.state().task().filter(|_| self.model.in_lesson)
     }
@@ -176,6 +180,7 @@ impl Driver<Sharded> {
         match command {
             LessonCommand::Continue => {
                 self.play(true);
+                // Replay the task if it is already recorded here, to avoid starting a branch.
                 let recorded = self.history.action_at(self.history.position());
                 match self.task() {
                     Some(task) if recorded.is_some_and(|(_, operation)| operation.0 == task) => {
@@ -197,6 +202,7 @@ impl Driver<Sharded> {
                 self.seek(self.state().progress.started_at);
             }
             LessonCommand::Return => {
+                // Branch at the tick where the reader left the lesson's script.
                 if let Some(tick) = progress.detour_tick {
                     self.seek(tick);
                     self.history.branch_here()?;

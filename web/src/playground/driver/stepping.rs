@@ -4,14 +4,16 @@
 use super::Driver;
 use crate::panels::narration::is_narrated;
 
-/// The most trace events that one step produces, and the number that Back searches.
+/// The maximum number of trace events that one simulation step produces.
 const EVENTS_PER_STEP: usize = 32;
+/// The number of recent events that Back searches.
 const SEARCHED_EVENTS: usize = 400;
 
 impl Driver {
     /// Whether the last event played is narrated.
     pub(super) fn is_at_narrated_event(&self) -> bool {
-        let (history, position) = (&self.history, self.history.position());
+        let history = &self.history;
+        let position = self.history.position();
         let events = history.recent_events(EVENTS_PER_STEP);
         events
             .iter()
@@ -32,7 +34,9 @@ impl Driver {
 
     /// Returns false if nothing was narrated before.
     pub(super) fn step_back(&mut self) -> bool {
-        let (history, position) = (&self.history, self.history.position());
+        let history = &self.history;
+        let position = self.history.position();
+        // Find the latest narrated event, action or result before the current position.
         let events = history.recent_events(SEARCHED_EVENTS).into_iter();
         let events = events
             .filter(|view| is_narrated(&view.event.kind))

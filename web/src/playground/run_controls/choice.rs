@@ -23,24 +23,25 @@ pub struct DropdownProps {
 pub fn Dropdown(props: &DropdownProps) -> Html {
     let select = use_node_ref();
     {
-        let (select, now) = (select.clone(), props.current.0.to_string());
+        let select = select.clone();
+        let current_value = props.current.0.to_string();
         use_effect(move || {
             if let Some(select) = select.cast::<HtmlSelectElement>() {
-                select.set_value(&now);
+                select.set_value(&current_value);
             }
         });
     }
-    let now = props.current.0;
+    let current_value = props.current.0;
     let onchange = props.on_change.reform(move |event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
-        let chosen = select.value().parse().unwrap_or(now);
+        let chosen = select.value().parse().unwrap_or(current_value);
         // Keep showing the current value until the change takes effect.
-        select.set_value(&now.to_string());
+        select.set_value(&current_value.to_string());
         chosen
     });
     let mut options = props.options.clone();
-    if !options.iter().any(|(value, _)| *value == now) {
-        let at = options.iter().position(|(value, _)| *value > now);
+    if !options.iter().any(|(value, _)| *value == current_value) {
+        let at = options.iter().position(|(value, _)| *value > current_value);
         options.insert(at.unwrap_or(options.len()), props.current.clone());
     }
     html! {

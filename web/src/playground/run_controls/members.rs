@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use yew::prelude::*;
 
-const PARTS: [(MemberKind, &str); 3] = [
+/// The dropdown's options, each with its catalog key.
+const MEMBER_KINDS: [(MemberKind, &str); 3] = [
     (MemberKind::Voter, "members.voter"),
     (MemberKind::Learner, "members.learner"),
     (MemberKind::NonMember, "members.outside"),
@@ -37,52 +38,57 @@ impl PartialEq for MemberControlsProps {
 #[function_component]
 pub fn MemberControls(props: &MemberControlsProps) -> Html {
     let staged = use_state(BTreeMap::<u64, MemberKind>::default);
-    let wanted = |(id, now): &(u64, MemberKind)| staged.get(id).copied().unwrap_or(*now);
-    let option_index = |part: MemberKind| {
-        PARTS
+    // A node's membership after the staged changes.
+    let staged_kind =
+        |(id, current): &(u64, MemberKind)| staged.get(id).copied().unwrap_or(*current);
+    let option_index = |kind: MemberKind| {
+        MEMBER_KINDS
             .iter()
-            .position(|(other, _)| *other == part)
+            .position(|(other, _)| *other == kind)
             .unwrap_or(0)
     };
     let options: Vec<(u64, String)> = (0..)
-        .zip(PARTS)
+        .zip(MEMBER_KINDS)
         .map(|(at, (_, name))| (at, text::get(name).to_string()))
         .collect();
     let node_choice = |node: &(u64, MemberKind)| {
-        let (id, now) = (node.0, option_index(wanted(node)));
+        let id = node.0;
+        let current = option_index(staged_kind(node));
         let on_change = {
             let staged = staged.clone();
             Callback::from(move |at: u64| {
-                let part = PARTS
+                let kind = MEMBER_KINDS
                     .get(at as usize)
-                    .map_or(MemberKind::NonMember, |(part, _)| *part);
+                    .map_or(MemberKind::NonMember, |(kind, _)| *kind);
                 let mut updated = (*staged).clone();
-                updated.insert(id, part);
+                updated.insert(id, kind);
                 staged.set(updated);
             })
         };
         html! {
             <Dropdown key={id} id={format!("part-{id}")} label={format!("S{id}")} options={options.clone()}
-                current={(now as u64, text::get(PARTS[now].1).to_string())} {on_change} />
+                current={(current as u64, text::get(MEMBER_KINDS[current].1).to_string())} {on_change} />
         }
     };
-    let nodes_with = |part: MemberKind| -> Vec<u64> {
-        let nodes = props.parts.iter().filter(|node| wanted(node) == part);
+    let nodes_with = |kind: MemberKind| -> Vec<u64> {
+        let nodes = props.parts.iter().filter(|node| staged_kind(node) == kind);
         nodes.map(|(id, _)| *id).collect()
     };
-    let is_voter = |part: MemberKind| part == MemberKind::Voter;
+    // Changing more than one voter needs joint consensus, which the hint explains.
+    let is_voter = |kind: MemberKind| kind == MemberKind::Voter;
     let nodes = || props.parts.iter();
     let voter_changes = nodes()
-        .filter(|node| is_voter(wanted(node)) != is_voter(node.1))
+        .filter(|node| is_voter(staged_kind(node)) != is_voter(node.1))
         .count();
-    let is_unchanged = nodes().all(|node| wanted(node) == node.1);
+    let is_unchanged = nodes().all(|node| staged_kind(node) == node.1);
     let hint = match (is_unchanged, voter_changes) {
         (true, _) => t!("members.choose").to_string(),
         (false, 0 | 1) => t!("members.single").to_string(),
         (false, many) => t!("members.joint", many),
     };
     let change = {
-        let (act, staged) = (props.dispatch.clone(), staged.clone());
+        let dispatch = props.dispatch.clone();
+        let staged = staged.clone();
         let request = membership::propose_configuration(
             &props.view,
             nodes_with(MemberKind::Voter),
@@ -93,14 +99,15 @@ pub fn MemberControls(props: &MemberControlsProps) -> Html {
             if matches!(request, Action::Intervene(_)) {
                 staged.set(BTreeMap::default());
             }
-            act.emit(request.clone());
+            dispatch.emit(request.clone());
         })
     };
     let add = {
-        let (act, view) = (props.dispatch.clone(), props.view.clone());
+        let dispatch = props.dispatch.clone();
+        let view = props.view.clone();
         Callback::from(move |_: MouseEvent| {
             for action in membership::add_node(&view) {
-                act.emit(action);
+                dispatch.emit(action);
             }
         })
     };

@@ -26,9 +26,9 @@ pub struct TimeoutControlsProps {
 pub fn TimeoutControls(props: &TimeoutControlsProps) -> Html {
     let current = props.timeouts;
     let set = |timeouts: Option<Timeouts>| {
-        let act = props.dispatch.clone();
+        let dispatch = props.dispatch.clone();
         Callback::from(move |_: MouseEvent| {
-            act.emit(Action::Intervene(SimAction::Timeouts(timeouts)))
+            dispatch.emit(Action::Intervene(SimAction::Timeouts(timeouts)))
         })
     };
     let scaled = |change: fn(u64) -> u64| {
@@ -40,7 +40,8 @@ pub fn TimeoutControls(props: &TimeoutControlsProps) -> Html {
     };
     let fields = [use_node_ref(), use_node_ref(), use_node_ref()];
     let onsubmit = {
-        let (act, fields) = (props.dispatch.clone(), fields.clone());
+        let dispatch = props.dispatch.clone();
+        let fields = fields.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
             let read = |field: &NodeRef| {
@@ -48,7 +49,7 @@ pub fn TimeoutControls(props: &TimeoutControlsProps) -> Html {
                 text.parse::<u64>().ok()?.checked_mul(1_000)
             };
             let [min, max, interval] = fields.each_ref().map(read);
-            act.emit(match (min, max, interval) {
+            dispatch.emit(match (min, max, interval) {
                 (Some(election_min), Some(election_max), Some(heartbeat)) => {
                     Action::Intervene(SimAction::Timeouts(Some(Timeouts {
                         election_min,
