@@ -1,4 +1,4 @@
-//! axe-core in every state of the page: a visitor who sees little, or uses no mouse, is not shut out.
+//! Accessibility audit: runs axe-core on each state of the web UI and fails on serious violations.
 
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, FileServer, Raftwerk, Viewport, dist, free_port, until_true};
@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What it finds that is serious, with the element and the reason. In the dark only colours differ.
-const SERIOUS: &str = "const dark = matchMedia('(prefers-color-scheme: dark)').matches; \
+/// Lists serious and critical violations with their elements. The dark theme only checks contrast.
+const FIND_SERIOUS_VIOLATIONS: &str = "const dark = matchMedia('(prefers-color-scheme: dark)').matches; \
     const rules = dark ? {runOnly: ['color-contrast']} : {}; \
     return axe.run(document, {resultTypes: ['violations'], ...rules}).then(found => \
     found.violations.filter(one => ['serious', 'critical'].includes(one.impact)).flatMap(one => \
     one.nodes.map(node => `${one.id}: ${node.target} ${node.failureSummary}`)))";
 
-/// How to come to each state of the playground from the one before.
+/// Playground states, each as a name and the script that reaches it from the previous state.
 const STATES: [(&str, &str); 18] = [
     ("the actions of a node", "key('1'); key('Enter')"),
     ("Figure 2", "key('Escape'); click('#tab-figure2')"),
@@ -44,14 +44,14 @@ const STATES: [(&str, &str); 18] = [
     ),
 ];
 
-/// States that take a while: what to click in the one before, and what shows that it is there.
+/// States that take time to appear, each as the selector to click and the selector to wait for.
 const BROKEN_RULE: [(&str, &str); 4] = [
     ("[data-rule='r14-half']", "#lesson .source"),
     ("#lesson-do", "#lesson:not(:has(.source)) #lesson-do"),
     ("#lesson-do", "#lesson-on"),
     ("#workbench", "#banner-rule"),
 ];
-const DRILL: [(&str, &str); 3] = [
+const FAILOVER_TEST: [(&str, &str); 3] = [
     ("#load", "#confirm"),
     ("#confirm", "#drill-curve"),
     ("#load", "#drill[data-state='kept']"),
@@ -73,19 +73,20 @@ const LIVE: [(&str, &str); 14] = [
     ("#replay-close", "#replay-again"),
 ];
 
-/// Drops the last minutes of the cluster on the page, as a file.
+/// Fetches the cluster's recent history and drops it on the page as a file.
 const OPEN_RECORDING: &str = "return fetch('v1/past').then(answer => answer.blob()).then(past => { \
     const data = new DataTransfer(); data.items.add(new File([past], 'past.json')); \
     document.dispatchEvent(new DragEvent('drop', {dataTransfer: data, cancelable: true})); })";
 
-/// Whatever the page has requested from another server.
-const FOREIGN: &str = "return performance.getEntriesByType('resource').map(one => one.name) \
+/// Lists the resources that the page has requested from another origin.
+const LIST_THIRD_PARTY_REQUESTS: &str = "return performance.getEntriesByType('resource').map(one => one.name) \
     .filter(url => new URL(url).origin !== location.origin)";
 
-/// axe-core in the folder into which its package was installed.
+/// Reads the source of axe-core from the Python virtual environment that xtask has installed.
 fn axe_core() -> Result<String> {
-    let place = std::env::var_os("RAFTWERK_AXE").context("`cargo xtask test axe` runs this")?;
-    let lib = Path::new(&place).join("lib");
+    let install_dir =
+        std::env::var_os("RAFTWERK_AXE").context("`cargo xtask test axe` runs this")?;
+    let lib = Path::new(&install_dir).join("lib");
     let versions = std::fs::read_dir(&lib)?;
     let file = "site-packages/axe_playwright_python/axe.min.js";
     let files = versions.map(|version| Ok(version?.path().join(file)));
@@ -95,47 +96,51 @@ fn axe_core() -> Result<String> {
     Ok(std::fs::read_to_string(file)?)
 }
 
-struct Inspector {
+/// A browser that accumulates the violations of every state that it audits.
+struct Auditor {
     browser: Browser,
     axe: String,
-    found: Vec<String>,
+    violations: Vec<String>,
 }
 
-impl Inspector {
-    async fn new() -> Result<Inspector> {
-        Ok(Inspector {
+impl Auditor {
+    async fn new() -> Result<Auditor> {
+        Ok(Auditor {
             browser: Browser::open(Viewport::DESKTOP).await?,
             axe: axe_core()?,
-            found: Vec::new(),
+            violations: Vec::new(),
         })
     }
 
-    /// Opens a page and looks at it.
-    async fn open(&mut self, url: &str, shows: &str) -> Result<()> {
+    /// Opens a page, waits for `ready_selector`, injects axe-core and audits the page.
+    async fn open(&mut self, url: &str, ready_selector: &str) -> Result<()> {
         self.browser.goto(url).await?;
-        self.browser.find(shows).await?;
-        // Module systems would keep it to themselves.
+        self.browser.find(ready_selector).await?;
+        // The script runs inside a function, so export `axe` for later scripts.
         let script = format!("{}; window.axe = axe", self.axe);
         self.browser.script(&script).await?;
-        self.look(url).await
+        self.audit(url).await
     }
 
+    /// Clicks through a sequence of states and audits each one.
     async fn click_through(&mut self, theme: &str, states: &[(&str, &str)]) -> Result<()> {
-        for (click, shows) in states {
-            self.browser.click(click).await?;
-            self.browser.find(shows).await?;
-            self.look(&format!("{theme}, after {click}")).await?;
+        for (selector, ready_selector) in states {
+            self.browser.click(selector).await?;
+            self.browser.find(ready_selector).await?;
+            self.audit(&format!("{theme}, after {selector}")).await?;
         }
         Ok(())
     }
 
-    async fn look(&mut self, state: &str) -> Result<()> {
-        let foreign = self.browser.script(FOREIGN).await?;
+    /// Records the current violations under the name `state`. Fails on any third-party request.
+    async fn audit(&mut self, state: &str) -> Result<()> {
+        let foreign = self.browser.script(LIST_THIRD_PARTY_REQUESTS).await?;
         ensure!(foreign == json!([]), "{state}: requests to {foreign}");
-        let found = self.browser.script(SERIOUS).await?;
-        let found = found.as_array().context("a list")?;
-        let line = |one: &Value| format!("{state}: {}", one.as_str().unwrap_or_default());
-        self.found.extend(found.iter().map(line));
+        let violations = self.browser.script(FIND_SERIOUS_VIOLATIONS).await?;
+        let violations = violations.as_array().context("a list")?;
+        let line =
+            |violation: &Value| format!("{state}: {}", violation.as_str().unwrap_or_default());
+        self.violations.extend(violations.iter().map(line));
         Ok(())
     }
 }
@@ -144,51 +149,56 @@ impl Inspector {
 #[ignore = "`cargo xtask test axe` installs what it needs"]
 async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let mut inspector = Inspector::new().await?;
+    let mut auditor = Auditor::new().await?;
     let base = server.url();
-    let at = |query: &str| format!("{base}?seed=7&{query}");
-    let dos = "const click = css => document.querySelector(css).click(), \
+    let url_for = |query: &str| format!("{base}?seed=7&{query}");
+    let script_helpers = "const click = css => document.querySelector(css).click(), \
         key = key => document.body.dispatchEvent(new KeyboardEvent('keydown', \
             {key, bubbles: true, cancelable: true}));";
     for theme in ["light", "dark"] {
         let prefer = [("prefers-color-scheme", theme)];
-        inspector.browser.prefer(&prefer).await?;
-        inspector
-            .open(&at("nodes=5"), "[data-role='leader']")
+        auditor.browser.prefer(&prefer).await?;
+        auditor
+            .open(&url_for("nodes=5"), "[data-role='leader']")
             .await?;
-        inspector.browser.press("Space").await?;
-        for (state, deed) in STATES {
-            let settled = "return new Promise(done => setTimeout(() => done(true), 600))";
-            let script = format!("{dos} {deed}; {settled}");
-            inspector.browser.script(&script).await?;
-            inspector.look(&format!("{theme}, {state}")).await?;
+        auditor.browser.press("Space").await?;
+        for (state, action) in STATES {
+            let wait_for_animations =
+                "return new Promise(done => setTimeout(() => done(true), 600))";
+            let script = format!("{script_helpers} {action}; {wait_for_animations}");
+            auditor.browser.script(&script).await?;
+            auditor.audit(&format!("{theme}, {state}")).await?;
         }
-        inspector.open(&at("break"), "#rules").await?;
-        inspector.click_through(theme, &BROKEN_RULE).await?;
-        inspector.open(&at("story"), "#delete-line").await?;
+        auditor.open(&url_for("break"), "#rules").await?;
+        auditor.click_through(theme, &BROKEN_RULE).await?;
+        auditor.open(&url_for("story"), "#delete-line").await?;
         let deleted = [("#delete-line", "#break .lesson")];
-        inspector.click_through(theme, &deleted).await?;
-        inspector.open(&at("lessons"), "#lessons").await?;
-        inspector.open(&at("challenges"), "#challenges").await?;
-        inspector.open(&at("ranges"), "#decisions").await?;
-        inspector.browser.press("?").await?;
-        inspector.look(&format!("{theme}, help of ranges")).await?;
-        let presented = at("ranges&view=present");
-        inspector.open(&presented, "#ranges").await?;
-        inspector.open(&at("lesson=scaling"), "#lesson").await?;
-        let lesson = at("lesson=cold-start");
-        inspector.open(&lesson, "#lesson .ask").await?;
-        let values = at("lesson=two-leaders");
-        inspector.open(&values, ".cell.named").await?;
+        auditor.click_through(theme, &deleted).await?;
+        auditor.open(&url_for("lessons"), "#lessons").await?;
+        auditor.open(&url_for("challenges"), "#challenges").await?;
+        auditor.open(&url_for("ranges"), "#decisions").await?;
+        auditor.browser.press("?").await?;
+        auditor.audit(&format!("{theme}, help of ranges")).await?;
+        let presented = url_for("ranges&view=present");
+        auditor.open(&presented, "#ranges").await?;
+        auditor.open(&url_for("lesson=scaling"), "#lesson").await?;
+        let lesson = url_for("lesson=cold-start");
+        auditor.open(&lesson, "#lesson .ask").await?;
+        let values = url_for("lesson=two-leaders");
+        auditor.open(&values, ".cell.named").await?;
     }
-    let embedded = at("lesson=figure-7&view=embed");
-    inspector.open(&embedded, "#lesson").await?;
-    inspector.open(&at("mode=live"), "#live-notice").await?;
-    inspector.browser.resize(Viewport::PHONE).await?;
-    inspector
-        .open(&at("lesson=leader-crash"), "#lesson")
+    let embedded = url_for("lesson=figure-7&view=embed");
+    auditor.open(&embedded, "#lesson").await?;
+    auditor.open(&url_for("mode=live"), "#live-notice").await?;
+    auditor.browser.resize(Viewport::PHONE).await?;
+    auditor
+        .open(&url_for("lesson=leader-crash"), "#lesson")
         .await?;
-    ensure!(inspector.found.is_empty(), "{}", inspector.found.join("\n"));
+    ensure!(
+        auditor.violations.is_empty(),
+        "{}",
+        auditor.violations.join("\n")
+    );
     Ok(())
 }
 
@@ -203,21 +213,25 @@ async fn no_state_of_a_live_cluster_shuts_people_out() -> Result<()> {
     until_true("a write", async || Ok(put.output()?.status.success())).await?;
     crate::history::cli(&url, &["put", "city", "Bern"])?;
     crate::history::cli(&url, &["put", "user/1", "Ada"])?;
-    let mut inspector = Inspector::new().await?;
+    let mut auditor = Auditor::new().await?;
     for theme in ["light", "dark"] {
         let prefer = [("prefers-color-scheme", theme)];
-        inspector.browser.prefer(&prefer).await?;
+        auditor.browser.prefer(&prefer).await?;
         let live = format!("{url}/?mode=live");
-        inspector.open(&live, "[data-role='leader']").await?;
-        inspector.click_through(theme, &LIVE).await?;
-        inspector.browser.script(OPEN_RECORDING).await?;
-        inspector.browser.find("#recorded").await?;
-        inspector.look(&format!("{theme}, a recording")).await?;
+        auditor.open(&live, "[data-role='leader']").await?;
+        auditor.click_through(theme, &LIVE).await?;
+        auditor.browser.script(OPEN_RECORDING).await?;
+        auditor.browser.find("#recorded").await?;
+        auditor.audit(&format!("{theme}, a recording")).await?;
     }
-    // Last, since its load leaves deleted keys behind.
+    // The failover test comes last, because its load leaves deleted keys behind.
     let live = format!("{url}/?mode=live&metrics");
-    inspector.open(&live, "#curves").await?;
-    inspector.click_through("the drill", &DRILL).await?;
-    ensure!(inspector.found.is_empty(), "{}", inspector.found.join("\n"));
+    auditor.open(&live, "#curves").await?;
+    auditor.click_through("the drill", &FAILOVER_TEST).await?;
+    ensure!(
+        auditor.violations.is_empty(),
+        "{}",
+        auditor.violations.join("\n")
+    );
     Ok(())
 }

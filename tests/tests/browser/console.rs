@@ -1,4 +1,5 @@
-//! The console of a live cluster: health, curves, tables, and the kill of a leader under load.
+//! The console of a live cluster: health, charts, tables, and the failover test, which kills the
+//! leader under load. Element IDs call the failover test `drill` and a chart `chart`.
 
 use crate::history::{cli, cluster as play, leader};
 use anyhow::{Context, Result, ensure};
@@ -9,9 +10,10 @@ use serde_json::json;
 use std::io::{Write, read_to_string};
 use std::net::TcpStream;
 
-/// The folder of the keys of the load.
-const LOAD: &str = ".raftwerk-load/";
+/// The prefix of the keys that the failover test writes.
+const LOAD_PREFIX: &str = ".raftwerk-load/";
 
+/// Opens the Metrics tab and waits until the cluster is healthy.
 async fn open(url: &str, viewport: Viewport) -> Result<Browser> {
     let browser = Browser::open(viewport).await?;
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
@@ -19,18 +21,19 @@ async fn open(url: &str, viewport: Viewport) -> Result<Browser> {
     Ok(browser)
 }
 
-/// The keys of the load.
+/// Lists the keys that the failover test has written.
 fn load_keys(url: &str) -> Result<Vec<String>> {
-    let listed = cli(url, &["list", LOAD])?;
+    let listed = cli(url, &["list", LOAD_PREFIX])?;
     let keys = listed
         .lines()
         .filter_map(|line| line.split_whitespace().next());
     Ok(keys
-        .filter(|key| key.starts_with(LOAD))
+        .filter(|key| key.starts_with(LOAD_PREFIX))
         .map(String::from)
         .collect())
 }
 
+/// Starts the failover test's write load, and returns its keys once there are at least five.
 async fn start_load(browser: &Browser, url: &str) -> Result<Vec<String>> {
     browser.click("#load").await?;
     browser.click("#confirm").await?;
@@ -40,10 +43,10 @@ async fn start_load(browser: &Browser, url: &str) -> Result<Vec<String>> {
     .await
 }
 
-/// Waits until a curve has left its baseline somewhere.
-async fn has_risen(browser: &Browser, curve: &str) -> Result<()> {
+/// Waits until a chart has a point above its baseline.
+async fn wait_for_chart_data(browser: &Browser, chart: &str) -> Result<()> {
     let script = format!(
-        "return [...document.querySelectorAll('{curve} :is(.filled, .p50) .line')] \
+        "return [...document.querySelectorAll('{chart} :is(.filled, .p50) .line')] \
          .some(line => /L-?[0-9]+ [0-9]{{1,3}}(?![0-9])/.test(line.getAttribute('d')))"
     );
     browser.wait_for(&script).await.map(drop)
@@ -52,24 +55,28 @@ async fn has_risen(browser: &Browser, curve: &str) -> Result<()> {
 #[tokio::test]
 async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() -> Result<()> {
     let (_play, url) = play()?;
-    let first = until("a leader", async || Ok(leader(&url).ok())).await?;
+    let old_leader = until("a leader", async || Ok(leader(&url).ok())).await?;
     let browser = open(&url, Viewport::PHONE).await?;
     browser.find("#kill:disabled").await?;
     start_load(&browser, &url).await?;
     browser.find("#kill:enabled").await?;
+    // The state `kept` means that every acknowledged write was read back.
     browser.click("#kill").await?;
     browser.find("#drill[data-state='kept']").await?;
-    let said = browser.script("return document.getElementById('drill-result').textContent");
-    let said = said.await?;
-    let said = said.as_str().context("a text")?;
+    let summary = browser.script("return document.getElementById('drill-result').textContent");
+    let summary = summary.await?;
+    let summary = summary.as_str().context("the result is not a string")?;
     for part in [
-        &format!("S{first} was killed"),
+        &format!("S{old_leader} was killed"),
         "Writes paused for ",
         "None were lost",
     ] {
-        ensure!(said.contains(part), "{said}");
+        ensure!(summary.contains(part), "{summary}");
     }
-    ensure!(load_keys(&url)?.is_empty(), "the load has left keys");
+    ensure!(
+        load_keys(&url)?.is_empty(),
+        "the load's keys were not deleted"
+    );
     let on_one_screen = "drill.scrollIntoView({block: 'nearest'}); \
         return document.documentElement.scrollWidth === 390 && \
         ['#health', '#kill', '#drill-result', '#drill-curve .pause'].every(css => { \
@@ -82,25 +89,25 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
     browser.resize(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     browser
-        .wait_for_text("#health", &format!("S{first} does not respond"))
+        .wait_for_text("#health", &format!("S{old_leader} does not respond"))
         .await?;
     browser.wait_for_text("#health", "One more failure").await?;
     browser.wait_for_text("#nodes .absent", "down").await?;
-    for curve in ["requests", "latency", "sync", "store"] {
-        let curve = format!("#curve-{curve}");
-        has_risen(&browser, &curve).await?;
-        browser.find(&format!("{curve} .mark.fault")).await?;
-        browser.find(&format!("{curve} .mark.leads")).await?;
+    for chart in ["requests", "latency", "sync", "store"] {
+        let chart = format!("#curve-{chart}");
+        wait_for_chart_data(&browser, &chart).await?;
+        browser.find(&format!("{chart} .mark.fault")).await?;
+        browser.find(&format!("{chart} .mark.leads")).await?;
     }
     browser.screenshot(&artifact("console-down.png")).await?;
 
-    // The last majority is not for killing.
+    // With one of three nodes down, another kill would lose quorum, so the button is disabled.
     start_load(&browser, &url).await?;
     browser.wait_for_text("#drill", "lose quorum").await?;
     browser.find("#kill:disabled").await?;
     browser.click("#remedy").await?;
     browser.find("#health[data-state='well']").await?;
-    let restart = format!("#curve-store .mark.recovery[title*='S{first} was started']");
+    let restart = format!("#curve-store .mark.recovery[title*='S{old_leader} was started']");
     browser.find(&restart).await?;
     browser.find("#kill:enabled").await.map(drop)
 }
@@ -113,16 +120,17 @@ async fn without_contact_the_page_claims_no_connection_and_no_leader() -> Result
     browser.click("#tab-cluster").await?;
     browser.find(".node .crown").await?;
     browser.wait_for_text(".situation h2", "leads term").await?;
+    // Suspend the server, and resume it before reporting any failure.
     play.process().signal(Signal::STOP)?;
-    let silent = async {
+    let while_stopped = async {
         browser.wait_for_text("#identity", "No contact").await?;
         let unknown = "return document.querySelector('.situation h2').textContent === 'Leader unknown' \
             && !document.querySelector('.node .crown')";
         browser.wait_for(unknown).await
     };
-    let silent = silent.await;
+    let while_stopped = while_stopped.await;
     play.process().signal(Signal::CONT)?;
-    silent?;
+    while_stopped?;
     browser
         .find("#identity[data-health='Healthy']")
         .await
@@ -135,19 +143,23 @@ async fn writes_that_are_gone_or_changed_are_named() -> Result<()> {
     until("a leader", async || Ok(leader(&url).ok())).await?;
     let mut browser = open(&url, Viewport::DESKTOP).await?;
     let keys = start_load(&browser, &url).await?;
-    let (folder, _) = keys[0].rsplit_once('/').context("a folder")?;
-    let lease = folder.strip_prefix(LOAD).context("a lease")?;
-    cli(&url, &["del", &format!("{folder}/2")])?;
+    // The load's keys are `{LOAD_PREFIX}{lease}/{number}`. Delete one and overwrite another.
+    let (prefix, _) = keys[0].rsplit_once('/').context("the key has no prefix")?;
+    let lease = prefix.strip_prefix(LOAD_PREFIX).context("a lease")?;
+    cli(&url, &["del", &format!("{prefix}/2")])?;
     cli(
         &url,
-        &["put", &format!("{folder}/4"), "other", "--lease", lease],
+        &["put", &format!("{prefix}/4"), "other", "--lease", lease],
     )?;
     browser.click("#load").await?;
     browser.find("#drill[data-state='lost']").await?;
     browser
         .wait_for_text("#drill-result", "(number 2, 4)")
         .await?;
-    ensure!(load_keys(&url)?.is_empty(), "the load has left keys");
+    ensure!(
+        load_keys(&url)?.is_empty(),
+        "the load's keys were not deleted"
+    );
     browser.ensure_no_console_errors().await
 }
 
@@ -173,15 +185,16 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.find("a#to-poll[href='poll']").await?;
     browser.ensure_no_console_errors().await?;
 
+    // Once authentication is enabled, an anonymous user gets metrics but no keys or user names.
     browser.goto(&format!("{url}/?mode=live&metrics")).await?;
     cli(&url, &["access", "enable"])?;
     browser.wait_for_text("#signed-out", "Sign in").await?;
     browser.find("#drill .sign-in + #load:disabled").await?;
-    has_risen(&browser, "#curve-requests").await?;
-    let answer = "return fetch('v1/figures').then(answer => answer.text())";
-    let answer = browser.script(answer).await?.to_string();
-    ensure!(answer.contains("seconds") && !answer.contains("web1") && !answer.contains("root"));
-    // This is what a browser sends once it has asked for the password.
+    wait_for_chart_data(&browser, "#curve-requests").await?;
+    let stats = "return fetch('v1/figures').then(answer => answer.text())";
+    let stats = browser.script(stats).await?.to_string();
+    ensure!(stats.contains("seconds") && !stats.contains("web1") && !stats.contains("root"));
+    // Basic authentication for root:secret, as the browser would send after prompting for it.
     let headers = json!({"headers": {"Authorization": "Basic cm9vdDpzZWNyZXQ="}});
     browser.devtools("Network.enable", json!({})).await?;
     browser
@@ -203,13 +216,13 @@ async fn a_node_refuses_too_many_calls_for_figures_and_the_console_recovers() ->
         Ok(stream)
     };
     until_true(
-        "some calls are answered, and the others refused",
+        "some requests succeed and others are rejected",
         async || {
             let calls = (0..40).map(call).collect::<Result<Vec<_>>>()?;
-            let answers = calls.into_iter().map(read_to_string);
-            let answers = answers.collect::<Result<Vec<_>, _>>()?;
-            let some = |text| answers.iter().any(|answer| answer.contains(text));
-            Ok(some(" 200 OK") && some("too many concurrent statistics"))
+            let responses = calls.into_iter().map(read_to_string);
+            let responses = responses.collect::<Result<Vec<_>, _>>()?;
+            let any_contains = |text| responses.iter().any(|answer| answer.contains(text));
+            Ok(any_contains(" 200 OK") && any_contains("too many concurrent statistics"))
         },
     )
     .await?;
@@ -231,15 +244,21 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
              .map(row => [...row.cells].map(cell => cell.textContent));"
         )
     };
-    let whole = "return rows.length === 3 && rows.filter(row => row[1] === 'leader').length === 1 \
+    // The columns are name, role, address and then numbers, two of which are sizes.
+    let lists_all_nodes = "return rows.length === 3 && rows.filter(row => row[1] === 'leader').length === 1 \
         && rows.every(row => row[2].startsWith('127.0.0.1:') && /^[0-9]/.test(row[3]) \
             && row[4] === '0' && row.slice(5, 7).every(size => size.endsWith('B')))";
-    browser.wait_for(&(rows("#nodes") + whole)).await?;
-    let busy = "fetch('v1/kv/user/1', {method: 'PUT', body: 'Ada'}); \
+    browser
+        .wait_for(&(rows("#nodes") + lists_all_nodes))
+        .await?;
+    let shows_range_load = "fetch('v1/kv/user/1', {method: 'PUT', body: 'Ada'}); \
         return rows.some(row => row[0] === 'users' && row[2] === '1' && row[4] !== '0')";
-    browser.wait_for(&(rows("#range-figures") + busy)).await?;
+    browser
+        .wait_for(&(rows("#range-figures") + shows_range_load))
+        .await?;
     browser.find("#drill:not(:has(#kill)) #load").await?;
 
+    // A NOSPACE alarm is critical, and the console shows the command that clears it.
     let raise = "return fetch('v3/maintenance/alarm', {method: 'POST', body: JSON.stringify( \
         {action: 'ACTIVATE', memberID: 1, alarm: 'NOSPACE'})}).then(answer => answer.ok)";
     browser.wait_for(raise).await?;
@@ -259,9 +278,10 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
 async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let url = |node: usize| format!("http://127.0.0.1:{}", ports[node - 1]);
-    let first = until("a leader", async || Ok(leader(&url(1)).ok())).await?;
-    let first = usize::try_from(first)?;
-    let browser = open(&url(first % 3 + 1), Viewport::DESKTOP).await?;
+    let old_leader = until("a leader", async || Ok(leader(&url(1)).ok())).await?;
+    let old_leader = usize::try_from(old_leader)?;
+    // Open a follower's console, so that it survives when the leader is killed.
+    let browser = open(&url(old_leader % 3 + 1), Viewport::DESKTOP).await?;
     let ranges = "return [...document.querySelectorAll('button')].filter(b => b.innerText === 'Ranges').length";
     ensure!(
         browser.script(ranges).await? == 1,
@@ -270,10 +290,10 @@ async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() 
     browser
         .wait_for_text("#drill-result", "process yourself")
         .await?;
-    start_load(&browser, &url(first)).await?;
+    start_load(&browser, &url(old_leader)).await?;
     browser.wait_for_text("#drill-result", "kill -9").await?;
     browser.screenshot(&artifact("console-by-hand.png")).await?;
-    nodes.kill(first as u64);
+    nodes.kill(old_leader as u64);
     browser
         .wait_for_text("#drill-result", "Writes paused for")
         .await?;
@@ -290,6 +310,7 @@ async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
     })
     .await?;
     let browser = open(&url, Viewport::DESKTOP).await?;
+    // A write needs confirmation while changes are locked. Dismissing the dialog sends nothing.
     browser.click("#tab-cluster").await?;
     browser.press("w").await?;
     browser.find("#kv-key:focus").await?;
@@ -301,6 +322,7 @@ async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
         .await?;
     browser.click("#tab-metrics").await?;
     start_load(&browser, &url).await?;
+    // Locking again stops the load.
     browser.click("#arm").await?;
     browser.find("#drill[data-state='kept']").await?;
     ensure!(cli(&url, &["get", "x"])? == "precious");

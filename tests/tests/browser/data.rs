@@ -87,10 +87,10 @@ async fn wait_for_query(browser: &Browser, query: &str) -> Result<()> {
 async fn folders_and_search_span_ranges_and_update_the_url() -> Result<()> {
     let (_play, url, mut browser) = open_single_node().await?;
     cli(&url, &["range", "add", "late", "user/m..v"])?;
-    let long = "user/ada/a-name-that-is-much-longer-than-a-phone-is-wide-and-has-to-stay-whole";
+    let long_key = "user/ada/a-name-that-is-much-longer-than-a-phone-is-wide-and-has-to-stay-whole";
     for key in [
         "user/zoe/name",
-        long,
+        long_key,
         "user/",
         "/etc//hosts",
         "%FF%00/%3Cb%3E",
@@ -107,6 +107,7 @@ async fn folders_and_search_span_ranges_and_update_the_url() -> Result<()> {
     .await?;
     browser.screenshot(&artifact("data-folders.png")).await?;
 
+    // Empty path segments are folders too, and browser history retraces each step.
     for name in ["/", "/etc/", "/etc//", "/etc//hosts"] {
         open_row(&browser, name).await?;
     }
@@ -129,19 +130,20 @@ async fn folders_and_search_span_ranges_and_update_the_url() -> Result<()> {
     )
     .await?;
 
+    // A search in a folder spans both ranges, and long names wrap on a phone.
     browser
         .goto(&format!("{url}/?mode=live&data=user/"))
         .await?;
     wait_for_keys(&browser, &["user/", "user/ada/", "user/zoe/"]).await?;
     fill(&browser, "data-find", "NAME").await?;
-    wait_for_keys(&browser, &[long, "user/zoe/name"]).await?;
+    wait_for_keys(&browser, &[long_key, "user/zoe/name"]).await?;
     wait_for_texts(&browser, "#data-count", &["2 found among 3 keys"]).await?;
     browser.resize(Viewport::PHONE).await?;
     let fits = "return [...document.querySelectorAll('html, .data, .data section, .data ol, .name')] \
         .every(one => one.scrollWidth <= Math.min(390, one.clientWidth + 1))";
     browser.wait_for(fits).await?;
     browser.screenshot(&artifact("data-phone-list.png")).await?;
-    open_row(&browser, long).await?;
+    open_row(&browser, long_key).await?;
     browser.wait_for_text("#data-now", "Lovelace").await?;
     browser.wait_for(fits).await?;
     browser.click(".data .close").await?;
@@ -247,6 +249,7 @@ async fn large_folder_is_fetched_one_page_at_a_time() -> Result<()> {
     .await?;
     fill(&browser, "data-find", "99998").await?;
     wait_for_keys(&browser, &["users/99998/name"]).await?;
+    // No response may contain more than a page of keys.
     let sizes = "return performance.getEntriesByType('resource') \
         .filter(one => one.name.includes('v1/browse')).map(one => one.decodedBodySize)";
     let sizes: Vec<u64> = serde_json::from_value(browser.script(sizes).await?)?;

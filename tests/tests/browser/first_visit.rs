@@ -11,6 +11,7 @@ const PHONE: Viewport = Viewport {
 const LEADER: &str = ":root:not([data-story]) .app .node.leader.up";
 const HEALED: &str = "return !document.querySelector('.link.cut')";
 
+/// A browser that is operated only through visible labels, by touch or by mouse.
 struct Visitor {
     browser: Browser,
     touch: bool,
@@ -52,16 +53,16 @@ impl Visitor {
         self.tap("[data-found]").await
     }
 
-    async fn sees(&self, text: &str) -> Result<()> {
+    async fn wait_for_stage_text(&self, text: &str) -> Result<()> {
         self.browser.wait_for_text(".stage", text).await
     }
 
     /// The steps that follow the write. `value` is how the stage shows the result of the read.
-    async fn break_and_read(&mut self, value: &str) -> Result<()> {
-        self.sees("Client wrote").await?;
+    async fn inject_faults_and_read(&mut self, value: &str) -> Result<()> {
+        self.wait_for_stage_text("Client wrote").await?;
         self.press("Crash").await?;
         self.browser.find(".node.crashed").await?;
-        self.sees("is down.").await?;
+        self.wait_for_stage_text("is down.").await?;
         self.browser.find(LEADER).await?;
         self.press("Partition").await?;
         self.press("Cut off").await?;
@@ -69,9 +70,9 @@ impl Visitor {
         self.browser.find(".island:not(.quorum)").await?;
         self.press("Heal").await?;
         self.browser.wait_for(HEALED).await?;
-        self.sees("Read the value back").await?;
+        self.wait_for_stage_text("Read the value back").await?;
         self.press("Read").await?;
-        self.sees(value).await?;
+        self.wait_for_stage_text(value).await?;
         self.browser.find(".stage:not(.sliding)").await?;
         self.tap(".node.crashed .restart").await?;
         self.browser
@@ -81,6 +82,7 @@ impl Visitor {
     }
 }
 
+/// Checks that the playground is uncluttered, and then runs the first-visit steps in it.
 async fn playground(viewport: Viewport) -> Result<()> {
     let server = FileServer::start(&dist())?;
     let mut visitor = Visitor::arrive(&server.url(), viewport, "Playground").await?;
@@ -96,9 +98,10 @@ async fn playground(viewport: Viewport) -> Result<()> {
     );
     ensure!(share >= 0.6, "stage and logs fill {share} of the window");
     visitor.press("Write").await?;
-    visitor.break_and_read("read x=1").await
+    visitor.inject_faults_and_read("read x=1").await
 }
 
+/// Starts a five-node cluster and opens its Live page.
 async fn arrive_live(viewport: Viewport) -> Result<(Raftwerk, String, Visitor)> {
     let port = free_port()?;
     let line = format!("play --no-open --nodes 5 --port {port} --data {{dir}}/data");
@@ -117,7 +120,7 @@ async fn live(viewport: Viewport) -> Result<()> {
     let (_play, url, mut visitor) = arrive_live(viewport).await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    visitor.break_and_read("read _rw: 1").await?;
+    visitor.inject_faults_and_read("read _rw: 1").await?;
     ensure!(crate::history::cli(&url, &["get", "_rw"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
     visitor.browser.goto(&format!("{url}/?mode=live")).await?;
@@ -127,7 +130,7 @@ async fn live(viewport: Viewport) -> Result<()> {
         .await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    visitor.sees("_rw=2").await
+    visitor.wait_for_stage_text("_rw=2").await
 }
 
 #[tokio::test]
@@ -154,17 +157,19 @@ async fn live_on_a_phone() -> Result<()> {
 async fn a_heal_waits_for_the_partition_before_it() -> Result<()> {
     let (_play, _, visitor) = arrive_live(Viewport::DESKTOP).await?;
     let browser = &visitor.browser;
-    let hold = "const send = fetch, held = new Promise(done => window.release = done); \
+    // Delay the response to the first fault request until the test calls `release()`.
+    let delay_first_fault = "const send = fetch, held = new Promise(done => window.release = done); \
         window.faults = 0; \
         window.fetch = async (to, options) => { \
             const first = (to.url ?? to).includes('chaos') && ++faults === 1; \
             const response = await send(to, options); \
             if (first) await held; \
             return response }";
-    browser.script(hold).await?;
+    browser.script(delay_first_fault).await?;
     for label in ["Unlock changes", "Partition", "Cut off", "Heal"] {
         visitor.press(label).await?;
     }
+    // The heal must not be sent while the partition request is outstanding.
     ensure!(browser.script("return faults").await? == 1);
     browser.script("release()").await?;
     browser.wait_for(HEALED).await.map(drop)
@@ -182,7 +187,7 @@ async fn a_swipe_partitions_and_a_tap_on_the_cut_heals() -> Result<()> {
         .drag((x - 380.0, y + 30.0), (x + 380.0, y + 30.0))
         .await?;
     browser.find("[data-group='34']").await?;
-    visitor.sees("pre-vote").await?;
+    visitor.wait_for_stage_text("pre-vote").await?;
     browser.find(".stage:not(.sliding)").await?;
     visitor.tap(".divide").await?;
     browser.wait_for(HEALED).await.map(drop)
@@ -192,7 +197,8 @@ async fn a_swipe_partitions_and_a_tap_on_the_cut_heals() -> Result<()> {
 async fn panels_open_for_a_released_link_and_stay_open_on_request() -> Result<()> {
     let server = FileServer::start(&dist())?;
     let visitor = Visitor::arrive(&server.url(), Viewport::DESKTOP, "Playground").await?;
-    let (browser, playground) = (&visitor.browser, server.url() + "?mode=playground");
+    let browser = &visitor.browser;
+    let playground = server.url() + "?mode=playground";
     let run = "2BQcAAQACZJSTIhYBAQABeAExhwHZpCcAAQChAQABoQHlyiu-6KH6CQAAcv_Qzw";
     browser
         .goto(&format!("{playground}&select=S1#run={run}"))
@@ -217,7 +223,7 @@ async fn figure_2_opens_beside_the_stage_and_is_remembered() -> Result<()> {
         .await?;
     visitor.browser.find(".side-card .figure2").await?;
     visitor.press("Write").await?;
-    visitor.sees("committed").await
+    visitor.wait_for_stage_text("committed").await
 }
 
 #[tokio::test]

@@ -1,11 +1,11 @@
-//! A page that is opened after something has happened.
+//! The cluster's history in a page that is opened after an incident, and helpers for live clusters.
 
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until_true};
 use std::path::Path;
 use std::process::Command;
 
-/// Three processes, and the address of their page.
+/// Starts `raftwerk play` with three nodes. Returns the process and its URL.
 pub fn cluster() -> Result<(Raftwerk, String)> {
     let port = free_port()?.to_string();
     let args = ["play", "--no-open", "--nodes", "3", "--port", &port];
@@ -14,6 +14,7 @@ pub fn cluster() -> Result<(Raftwerk, String)> {
     Ok((play, format!("http://127.0.0.1:{port}")))
 }
 
+/// Runs a CLI command against the cluster, and returns its trimmed output. Fails if the command does.
 pub fn cli(url: &str, args: &[&str]) -> Result<String> {
     let run = Command::new(raftwerk_tests::binary()?)
         .args(args)
@@ -25,22 +26,25 @@ pub fn cli(url: &str, args: &[&str]) -> Result<String> {
 
 pub fn leader(url: &str) -> Result<u64> {
     let status: serde_json::Value = serde_json::from_str(&cli(url, &["status", "--json"])?)?;
-    status["leader"].as_u64().context("somebody leads")
+    status["leader"]
+        .as_u64()
+        .context("the cluster has no leader")
 }
 
-pub async fn fault(browser: &Browser, what: &str, node: u64) -> Result<()> {
+/// Injects a fault such as `crash` or `restart` through the chaos API of the browser's current origin.
+pub async fn fault(browser: &Browser, kind: &str, node: u64) -> Result<()> {
     let script = format!(
         "return fetch('v1/chaos', {{method: 'POST', headers: {{'content-type': 'application/json'}}, \
-         body: JSON.stringify({{fault: '{what}', node: {node}}})}}).then(answer => answer.ok)"
+         body: JSON.stringify({{fault: '{kind}', node: {node}}})}}).then(answer => answer.ok)"
     );
     ensure!(
         browser.script(&script).await?.as_bool() == Some(true),
-        "{what}"
+        "{kind}"
     );
     Ok(())
 }
 
-/// A browser that stays in the present after a request or a fault.
+/// Opens a browser with automatic slow-motion replays disabled.
 pub async fn without_replays(viewport: Viewport) -> Result<Browser> {
     let browser = Browser::open(viewport).await?;
     let source = "try { localStorage.setItem('raftwerk-auto-replay', 'false') } catch {}";
@@ -51,7 +55,7 @@ pub async fn without_replays(viewport: Viewport) -> Result<Browser> {
     Ok(browser)
 }
 
-/// Puts a file where the page lets a person choose one.
+/// Opens a file in the web UI by simulating a drag and drop.
 pub async fn choose(browser: &Browser, file: &Path) -> Result<()> {
     let text = serde_json::to_string(&std::fs::read_to_string(file)?)?;
     let script = format!(
@@ -66,35 +70,35 @@ pub async fn choose(browser: &Browser, file: &Path) -> Result<()> {
 async fn what_was_before_the_page_is_there_and_can_be_taken_away() -> Result<()> {
     let (play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
-    let first = leader(&url)?;
+    let old_leader = leader(&url)?;
     let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=playground")).await?;
-    fault(&browser, "crash", first).await?;
+    fault(&browser, "crash", old_leader).await?;
     until_true("another leader", async || {
-        Ok(leader(&url).is_ok_and(|now| now != first))
+        Ok(leader(&url).is_ok_and(|current| current != old_leader))
     })
     .await?;
-    fault(&browser, "restart", first).await?;
+    fault(&browser, "restart", old_leader).await?;
 
-    // Opened after the incident: the one that crashed led before, and both have a mark.
+    // A page opened after the incident shows the election, and can seek to before the crash.
     browser.goto(&format!("{url}/?mode=live")).await?;
     browser.wait_for_text(".feed", "wins term").await?;
     browser.find("#timeline .event.election").await?;
     browser.screenshot(&artifact("late-live.png")).await?;
-    let go = format!(
+    let click_crash_line = format!(
         "const line = [...document.querySelectorAll('.feed .sentence')] \
-         .find(line => line.textContent.includes('S{first} crashed')); line?.click(); return !!line"
+         .find(line => line.textContent.includes('S{old_leader} crashed')); line?.click(); return !!line"
     );
-    browser.wait_for(&go).await?;
-    let gone = format!("[data-node='{first}'][data-condition='crashed']");
-    browser.find(&gone).await?;
+    browser.wait_for(&click_crash_line).await?;
+    let crashed = format!("[data-node='{old_leader}'][data-condition='crashed']");
+    browser.find(&crashed).await?;
     browser.press(",").await?;
     browser
-        .find(&format!("[data-node='{first}'][data-role='leader']"))
+        .find(&format!("[data-node='{old_leader}'][data-role='leader']"))
         .await?;
     browser.screenshot(&artifact("late-past.png")).await?;
 
-    // The same from a file, when the cluster is gone.
+    // A saved recording shows the same history.
     let file = play.folder().join("incident.json");
     cli(&url, &["record", &file.display().to_string()])?;
     browser.click("#mode-playground").await?;
@@ -103,13 +107,14 @@ async fn what_was_before_the_page_is_there_and_can_be_taken_away() -> Result<()>
     browser
         .wait_for_text("#live-notice", "A recording of S1, S2, S3")
         .await?;
-    // It runs as it did then: at first nobody leads.
+    // Playing the recording from its start reaches a running leader.
     browser.press("Home").await?;
     browser.press("k").await?;
     browser
         .find("[data-role='leader'][data-condition='up']")
         .await?;
     browser.screenshot(&artifact("late-recording.png")).await?;
+    // A truncated file is rejected.
     std::fs::write(&file, "{\"past\":1,\"clus")?;
     choose(&browser, &file).await?;
     browser.wait_for_text(".toast", "damaged").await?;

@@ -1,4 +1,4 @@
-//! A real cluster of five processes, watched and broken from a real browser.
+//! Live mode: a real browser observes a cluster of five processes and injects faults into it.
 
 use crate::history::without_replays;
 use anyhow::{Context, Result, ensure};
@@ -6,6 +6,7 @@ use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until, un
 use std::process::Command;
 use std::time::Duration;
 
+/// A five-node cluster started by `raftwerk play`.
 struct Live {
     cluster: Raftwerk,
     port: u16,
@@ -41,42 +42,43 @@ impl Live {
             .args(args)
             .args(["--endpoint", &self.url()])
             .output()?;
-        let said = String::from_utf8_lossy(&run.stdout).into_owned();
-        Ok((run.status.success(), said))
+        let stdout = String::from_utf8_lossy(&run.stdout).into_owned();
+        Ok((run.status.success(), stdout))
     }
 
-    async fn writes(&self, key: &str, value: &str) -> Result<()> {
+    async fn put_with_retry(&self, key: &str, value: &str) -> Result<()> {
         until_true("a write", async || Ok(self.cli(&["put", key, value])?.0)).await
     }
 
-    async fn reads(&self, key: &str, value: &str) -> Result<()> {
+    async fn wait_for_value(&self, key: &str, value: &str) -> Result<()> {
         until_true("a read", async || {
-            let (fine, said) = self.cli(&["get", key])?;
-            Ok(fine && said.trim() == value)
+            let (succeeded, stdout) = self.cli(&["get", key])?;
+            Ok(succeeded && stdout.trim() == value)
         })
         .await
     }
 }
 
+/// Waits for a running leader on the stage, and returns the one with the highest term.
 async fn leader(browser: &Browser) -> Result<u64> {
     let script = "const all = [...document.querySelectorAll('[data-role][data-node]')]\
         .filter(n => n.dataset.role === 'leader' && n.dataset.condition === 'up')\
         .sort((a, b) => b.dataset.term - a.dataset.term);\
         return all.length ? +all[0].dataset.node : 0";
     let found = browser.wait_for(script).await?;
-    found.as_u64().context("a leader has a number")
+    found.as_u64().context("the leader's ID is not a number")
 }
 
 #[tokio::test]
 async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Result<()> {
     let mut live = Live::start()?;
-    live.writes("city", "Basel").await?;
+    live.put_with_retry("city", "Basel").await?;
     let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     browser.screenshot(&artifact("live-leader.png")).await?;
 
-    // kill -9 of the leader, from the page.
+    // Unlock changes, and kill the leader from the web UI.
     browser.find("#identity[data-health='Healthy']").await?;
     browser.click("#arm").await?;
     let position = "return document.querySelector('#arm').getBoundingClientRect().right";
@@ -90,8 +92,8 @@ async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Re
         ))
         .await?;
     let second = until("a new leader on screen", async || {
-        let now = leader(&browser).await?;
-        Ok((now != first).then_some(now))
+        let current = leader(&browser).await?;
+        Ok((current != first).then_some(current))
     })
     .await?;
     ensure!(second != first);
@@ -101,34 +103,34 @@ async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Re
         "the status text moved the lock button"
     );
     browser.screenshot(&artifact("live-crashed.png")).await?;
-    live.reads("city", "Basel").await?;
-    live.writes("river", "Rhine").await?;
+    live.wait_for_value("city", "Basel").await?;
+    live.put_with_retry("river", "Rhine").await?;
     browser.ensure_no_console_errors().await?;
     drop(browser);
 
-    // Stop everything, start again on the same data, read back.
+    // Both writes survive a restart of the whole cluster.
     live.cluster.interrupt()?;
-    until_true("the end", async || {
+    until_true("the cluster exits", async || {
         Ok(live.cluster.process().exit_status()?.is_some())
     })
     .await?;
     live.cluster.restart()?;
-    live.reads("city", "Basel").await?;
-    live.reads("river", "Rhine").await
+    live.wait_for_value("city", "Basel").await?;
+    live.wait_for_value("river", "Rhine").await
 }
 
 #[tokio::test]
 async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
     let live = Live::start()?;
-    live.writes("city", "Basel").await?;
+    live.put_with_retry("city", "Basel").await?;
     let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     browser.click("#arm").await?;
     select(&browser, first).await?;
     press_button(&browser, "Freeze").await?;
-    condition(&browser, first, "frozen").await?;
-    // The frozen one is still shown as what it said last: a leader, of an older term.
+    wait_for_condition(&browser, first, "frozen").await?;
+    // The frozen node keeps its last reported state, so the stage shows two leaders.
     let terms = browser
         .wait_for(
             "const all = [...document.querySelectorAll('[data-role=leader][data-node]')]; \
@@ -140,22 +142,22 @@ async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
         .screenshot(&artifact("live-two-leaders.png"))
         .await?;
     press_button(&browser, "Thaw").await?;
-    condition(&browser, first, "up").await?;
+    wait_for_condition(&browser, first, "up").await?;
     let second = leader(&browser).await?;
 
-    // Put and get from the panel, at a node that does not lead.
-    let other = (1..=5).find(|id| *id != second).context("there are five")?;
-    ask(&browser, other, "put", "river", "Rhine").await?;
-    ask(&browser, other, "get", "river", "").await?;
+    // The Clients tab can put and get through a follower.
+    let follower = (1..=5).find(|id| *id != second).context("no follower")?;
+    send_operation(&browser, follower, "put", "river", "Rhine").await?;
+    send_operation(&browser, follower, "get", "river", "").await?;
     browser.wait_for_text("#kv-answers", "Rhine").await?;
-    live.reads("river", "Rhine").await?;
+    live.wait_for_value("river", "Rhine").await?;
 
-    // Cut off by a click, a third one leads; healed by a key, all follow it.
+    // Isolating the leader elects another. After healing, the isolated node follows it.
     select(&browser, second).await?;
     press_button(&browser, "Isolate").await?;
     let third = until("a leader in the majority", async || {
-        let now = leader(&browser).await?;
-        Ok((now != second).then_some(now))
+        let current = leader(&browser).await?;
+        Ok((current != second).then_some(current))
     })
     .await?;
     browser.press("h").await?;
@@ -171,32 +173,33 @@ async fn faults_by_clicks_and_two_leaders_of_different_terms() -> Result<()> {
 #[tokio::test]
 async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     let mut live = Live::start()?;
-    live.writes("city", "Basel").await?;
+    live.put_with_retry("city", "Basel").await?;
     let browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
-    // `before_the_crash` goes one second into this term, which must last well beyond that.
+    // `seek_before_crash` seeks one second into this term, so the term must last longer than that.
     tokio::time::sleep(Duration::from_secs(2)).await;
     browser.click("#arm").await?;
     select(&browser, first).await?;
     press_button(&browser, "Crash").await?;
-    condition(&browser, first, "crashed").await?;
+    wait_for_condition(&browser, first, "crashed").await?;
     until("a new leader on screen", async || {
         Ok((leader(&browser).await? != first).then_some(()))
     })
     .await?;
 
-    // The marks lead back over the election and the crash to when the crashed one led.
-    let was = format!("[data-node='{first}'][data-role='leader'][data-condition='up']");
-    before_the_crash(&browser, &was).await?;
+    // Timeline markers lead back past the election and the crash to the old leader's term.
+    let old_leader_selector =
+        format!("[data-node='{first}'][data-role='leader'][data-condition='up']");
+    seek_before_crash(&browser, &old_leader_selector).await?;
     browser.find("#live-moment[data-live='false']").await?;
     browser.screenshot(&artifact("live-past.png")).await?;
-    // Of the past nothing can be changed, armed or not.
+    // History is read-only even while changes are unlocked.
     press_button(&browser, "Crash").await?;
     browser
         .wait_for_text(".toast", "History is read-only")
         .await?;
-    // The address names the moment, and *Back* leads to it.
+    // The URL stores the displayed time, and the browser's Back button returns to it.
     browser
         .wait_for("return /mode=live.*&time=[0-9]+/.test(location.href)")
         .await?;
@@ -204,13 +207,13 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     browser.find("#position").await?;
     browser.script("history.back()").await?;
     browser.find("#live-moment[data-live='false']").await?;
-    browser.find(&was).await?;
+    browser.find(&old_leader_selector).await?;
     browser.press(".").await?;
     browser.press("End").await?;
     browser.find("#live-moment[data-live='true']").await?;
-    condition(&browser, first, "crashed").await?;
+    wait_for_condition(&browser, first, "crashed").await?;
 
-    // Dragging on the strip looks back; its right edge is now.
+    // Dragging on the timeline seeks into history. Dragging past its right edge returns to the present.
     let (x, y) = browser.center("#timeline").await?;
     let right = "const r = document.querySelector('#timeline').getBoundingClientRect(); \
                  return r.right";
@@ -220,20 +223,20 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     browser.drag((x, y), (right + 6.0, y)).await?;
     browser.find("#live-moment[data-live='true']").await?;
 
-    // A reload comes back to the same moment: the nodes have kept it. The clock of the browser that
-    // wrote the link does not matter.
+    // A reload restores the same time from the nodes' history, even if the browser that created the
+    // link had a wrong clock.
     let wrong_clock = "Object.defineProperty(performance, 'timeOrigin', \
                        {value: performance.timeOrigin + 3_600_000}); return true";
     browser.script(wrong_clock).await?;
-    before_the_crash(&browser, &was).await?;
+    seek_before_crash(&browser, &old_leader_selector).await?;
     browser.script("location.reload()").await?;
     browser.find("#live-moment[data-live='false']").await?;
-    browser.find(&was).await?;
+    browser.find(&old_leader_selector).await?;
     browser.press("End").await?;
     browser.find("#live-moment[data-live='true']").await?;
     leader(&browser).await?;
 
-    // While no server answers, the last known state stays. Afterwards the timeline shows the gap.
+    // Without a connection, the last known state stays visible. Afterward the timeline shows the gap.
     live.cluster.process().kill()?;
     browser
         .wait_for_text("#live-notice", "Connection lost")
@@ -249,6 +252,7 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
         .find("#timeline [title^='No reports'], #timeline [title='no reports']")
         .await?;
 
+    // On a phone, the status line and the top bar fit without horizontal scrolling.
     browser.resize(Viewport::PHONE).await?;
     let fits = "const wide = document.documentElement.scrollWidth; \
         const line = document.getElementById('live-status').getClientRects(); \
@@ -262,21 +266,22 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     browser.screenshot(&artifact("live-phone.png")).await
 }
 
-/// Goes back from mark to mark until a node leads again, and a second on. Returns when the address
-/// names that moment.
-async fn before_the_crash(browser: &Browser, was: &str) -> Result<()> {
-    let there = format!("return document.querySelector(\"{was}\") !== null");
-    until_true("the crashed one leads", async || {
+/// Steps back through the timeline's markers until the old leader is shown, and then one second
+/// forward. Returns once the URL stores that time.
+async fn seek_before_crash(browser: &Browser, old_leader_selector: &str) -> Result<()> {
+    let is_old_leader_shown =
+        format!("return document.querySelector(\"{old_leader_selector}\") !== null");
+    until_true("the old leader is shown", async || {
         browser.press("[").await?;
         tokio::time::sleep(Duration::from_millis(300)).await;
-        Ok(browser.script(&there).await?.as_bool() == Some(true))
+        Ok(browser.script(&is_old_leader_shown).await?.as_bool() == Some(true))
     })
     .await?;
-    let strip = "document.querySelector('#timeline').focus()";
-    browser.script(strip).await?;
+    let focus_timeline = "document.querySelector('#timeline').focus()";
+    browser.script(focus_timeline).await?;
     browser.press("ArrowRight").await?;
-    browser.find(was).await?;
-    // The address follows after a pause; the link to share is always that of the picture.
+    browser.find(old_leader_selector).await?;
+    // The URL is updated after a delay, but the share link is always current. Wait until they match.
     browser.click("#share-open").await?;
     browser
         .wait_for("return document.getElementById('share-link')?.value === location.href")
@@ -287,11 +292,12 @@ async fn before_the_crash(browser: &Browser, was: &str) -> Result<()> {
 #[tokio::test]
 async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
     let live = Live::start()?;
-    live.writes("city", "Basel").await?;
+    live.put_with_retry("city", "Basel").await?;
     let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
     select(&browser, first).await?;
+    // While changes are locked, each fault shortcut only shows a notice.
     for key in ["x", "z", "t", "i", "p", "h", "Shift+t"] {
         browser.press("Escape").await?;
         select(&browser, first).await?;
@@ -305,30 +311,31 @@ async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
             .wait_for("return document.querySelector('.toast') === null")
             .await?;
     }
-    // Keys for what a real cluster cannot do are off, and the list omits them.
+    // The help dialog omits shortcuts that a live cluster does not support.
     browser.press("?").await?;
     browser.find("[role='dialog'] .keys kbd").await?;
-    let caps = "return [...document.querySelectorAll('[role=dialog] .keys kbd')]\
+    let shortcuts = "return [...document.querySelectorAll('[role=dialog] .keys kbd')]\
                 .map(cap => cap.textContent)";
-    let caps: Vec<String> = serde_json::from_value(browser.script(caps).await?)?;
-    ensure!(caps.contains(&"X".to_string()), "{caps:?}");
-    ensure!(!caps.contains(&"G".to_string()), "{caps:?}");
+    let shortcuts: Vec<String> = serde_json::from_value(browser.script(shortcuts).await?)?;
+    ensure!(shortcuts.contains(&"X".to_string()), "{shortcuts:?}");
+    ensure!(!shortcuts.contains(&"G".to_string()), "{shortcuts:?}");
     browser.press("Escape").await?;
-    let open = "return document.querySelector('[role=dialog]') === null \
+    let is_unchanged = "return document.querySelector('[role=dialog]') === null \
                 && document.querySelector('.link.cut') === null";
-    browser.wait_for(open).await?;
-    condition(&browser, first, "up").await?;
+    browser.wait_for(is_unchanged).await?;
+    wait_for_condition(&browser, first, "up").await?;
 
+    // Once unlocked, Z toggles freezing, X toggles crashing, I isolates and H heals.
     browser.click("#arm").await?;
     select(&browser, first).await?;
     browser.press("z").await?;
-    condition(&browser, first, "frozen").await?;
+    wait_for_condition(&browser, first, "frozen").await?;
     browser.press("z").await?;
-    condition(&browser, first, "up").await?;
+    wait_for_condition(&browser, first, "up").await?;
     browser.press("x").await?;
-    condition(&browser, first, "crashed").await?;
+    wait_for_condition(&browser, first, "crashed").await?;
     browser.press("x").await?;
-    condition(&browser, first, "up").await?;
+    wait_for_condition(&browser, first, "up").await?;
     browser.press("i").await?;
     let cut = "return document.querySelectorAll('.link.cut').length === 8";
     browser.wait_for(cut).await?;
@@ -338,15 +345,15 @@ async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
     browser.ensure_no_console_errors().await
 }
 
-/// Selects a node as a person would: if a click has no effect, it clicks again. On a busy machine
-/// the two halves of a click can be so far apart that the page takes it for a long press.
+/// Selects a node, clicking again if necessary. On a busy machine, the press and release can be so
+/// far apart that the UI treats them as a long press.
 async fn select(browser: &Browser, node: u64) -> Result<()> {
-    let glyph = format!("[data-role][data-node='{node}']");
+    let selector = format!("[data-role][data-node='{node}']");
     let pressed = format!(
-        "return document.querySelector(\"{glyph}\")?.getAttribute('aria-pressed') === 'true'"
+        "return document.querySelector(\"{selector}\")?.getAttribute('aria-pressed') === 'true'"
     );
     until_true("the node is selected", async || {
-        browser.click(&glyph).await?;
+        browser.click(&selector).await?;
         for _ in 0..20 {
             if browser.script(&pressed).await?.as_bool() == Some(true) {
                 return Ok(true);
@@ -359,13 +366,19 @@ async fn select(browser: &Browser, node: u64) -> Result<()> {
     .await
 }
 
-async fn condition(browser: &Browser, node: u64, name: &str) -> Result<()> {
-    let glyph = format!("[data-role][data-node='{node}'][data-condition='{name}']");
-    browser.find(&glyph).await.map(drop)
+async fn wait_for_condition(browser: &Browser, node: u64, name: &str) -> Result<()> {
+    let selector = format!("[data-role][data-node='{node}'][data-condition='{name}']");
+    browser.find(&selector).await.map(drop)
 }
 
-/// Sends an operation from the form of the clients and waits until it ended well.
-async fn ask(browser: &Browser, node: u64, op: &str, key: &str, value: &str) -> Result<()> {
+/// Sends an operation from the Clients tab and waits until it succeeds.
+async fn send_operation(
+    browser: &Browser,
+    node: u64,
+    op: &str,
+    key: &str,
+    value: &str,
+) -> Result<()> {
     browser.click("#tab-clients").await?;
     let node = node.to_string();
     let mut fields = vec![("kv-op", op), ("kv-node", node.as_str()), ("kv-key", key)];
@@ -403,22 +416,23 @@ async fn press_button(browser: &Browser, name: &str) -> Result<()> {
 #[tokio::test]
 async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
     let live = Live::start()?;
-    live.writes("city", "Basel").await?;
+    live.put_with_retry("city", "Basel").await?;
     let mut written = 0;
     until_true("a thousand entries", async || {
-        let (_, said) = live.cli(&["bench", "--clients", "64", "--seconds", "1"])?;
-        let answered = said.split_whitespace().next().map(str::parse::<u64>);
-        written += answered.and_then(Result::ok).unwrap_or(0);
+        let (_, stdout) = live.cli(&["bench", "--clients", "64", "--seconds", "1"])?;
+        let completed = stdout.split_whitespace().next().map(str::parse::<u64>);
+        written += completed.and_then(Result::ok).unwrap_or(0);
         Ok(written > 1_000)
     })
     .await?;
     let mut browser = without_replays(Viewport::DESKTOP).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     leader(&browser).await?;
-    let long = "return document.querySelector('.log-row .commit-index')?.dataset.commit > 1000";
-    browser.wait_for(long).await?;
-    // A word is whole if nothing else lies on its first and on its last letter.
-    let whole = "const frame = document.querySelector('.log-frame').getBoundingClientRect(), \
+    let has_large_index =
+        "return document.querySelector('.log-row .commit-index')?.dataset.commit > 1000";
+    browser.wait_for(has_large_index).await?;
+    // An index label is readable if no other element covers its first or last digit.
+    let labels_unobscured = "const frame = document.querySelector('.log-frame').getBoundingClientRect(), \
         all = [...document.querySelectorAll('.log-ruler .tick')].filter(tick => tick.textContent \
             && tick.getBoundingClientRect().left >= frame.left && tick.getBoundingClientRect().right <= frame.right); \
         all[0]?.scrollIntoView({block: 'nearest'}); \
@@ -428,7 +442,7 @@ async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
             return [r.left + 1, r.right - 1].every(x => \
                 document.elementFromPoint(x, r.top + r.height / 2) === word) }) \
         && [...document.querySelectorAll('.log-name small')].every(e => e.scrollWidth <= e.clientWidth)";
-    browser.wait_for(whole).await?;
+    browser.wait_for(labels_unobscured).await?;
     browser.screenshot(&artifact("live-indexes.png")).await?;
     browser.ensure_no_console_errors().await
 }

@@ -1,12 +1,12 @@
-//! Live keeps up with a busy cluster. Where it cannot, it misses no fault and says how old its picture is.
+//! Live mode under load. If the UI falls behind, it misses no fault and shows the age of its data.
 
 use super::history::{cli, cluster, fault, leader};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Signal, Viewport, artifact, until_true};
 use serde_json::json;
 
-/// Counts what the page's sockets send and receive, and the most messages on the stage. It also
-/// notes a lost connection, however briefly it is shown.
+/// Counts WebSocket requests (`asked`), received batches, and the peak number of messages drawn. It
+/// also records whether a lost connection was ever shown.
 const SPY: &str = "window.spy = {asked: 0, batches: 0, drawn: 0, lost: false, sockets: []}; \
     const Real = WebSocket; \
     window.WebSocket = class extends Real { \
@@ -21,16 +21,17 @@ const SPY: &str = "window.spy = {asked: 0, batches: 0, drawn: 0, lost: false, so
         spy.drawn = Math.max(spy.drawn, document.querySelectorAll('[data-kind^=Append][data-flight]').length); \
     }).observe(document, {subtree: true, childList: true, characterData: true});";
 
-/// As behind a server of an older version, which ignores the wish for batches. The page reads each
-/// text `late` milliseconds after it has arrived.
-const OLDER: &str = "window.late = 0; WebSocket.prototype.send = () => {}; \
+/// Simulates an older server, which ignores requests for batches. Each message is delivered to the
+/// page `late` milliseconds after it arrives.
+const SIMULATE_OLDER_SERVER: &str = "window.late = 0; WebSocket.prototype.send = () => {}; \
     Object.defineProperty(WebSocket.prototype, 'onmessage', {set(read) { \
         if (read) this.addEventListener('message', event => setTimeout(() => read(event), late)); \
     }});";
 
-async fn open(url: &str, first: &str) -> Result<Browser> {
+/// Opens the Live page, running `init_script` before the app starts.
+async fn open(url: &str, init_script: &str) -> Result<Browser> {
     let browser = Browser::open(Viewport::DESKTOP).await?;
-    let script = json!({"source": first});
+    let script = json!({"source": init_script});
     let added = browser.devtools("Page.addScriptToEvaluateOnNewDocument", script);
     added.await?;
     browser.goto(&format!("{url}/?mode=live")).await?;
@@ -39,7 +40,7 @@ async fn open(url: &str, first: &str) -> Result<Browser> {
 }
 
 /// Waits until the page shows what the cluster has committed so far.
-async fn shows_the_present(browser: &Browser, url: &str) -> Result<()> {
+async fn wait_until_current(browser: &Browser, url: &str) -> Result<()> {
     let status: serde_json::Value = serde_json::from_str(&cli(url, &["status", "--json"])?)?;
     let nodes = status["nodes"].as_array().into_iter().flatten();
     let commit = nodes
@@ -59,20 +60,22 @@ async fn under_load_the_page_gets_what_it_asks_for_and_stays_calm() -> Result<()
     cli(&url, &["put", "city", "Basel"])?;
     let mut browser = open(&url, SPY).await?;
     cli(&url, &["bench", "--clients", "16", "--requests", "1000"])?;
-    shows_the_present(&browser, &url).await?;
+    wait_until_current(&browser, &url).await?;
     browser.wait_for("return spy.drawn > 0").await?;
     let spy = browser.script("return {...spy, sockets: 0}").await?;
     let count = |name: &str| spy[name].as_u64().unwrap_or(0);
+    // Flow control: the server sends at most one batch per request.
     ensure!((1..=count("asked")).contains(&count("batches")), "{spy}");
-    // On each of two links a heartbeat, an append and a reply, of two pulses or two terms at most.
+    // At most a heartbeat, an append and a response on each of two links, for two rounds or terms.
     ensure!(count("drawn") <= 12 && spy["lost"] == false, "{spy}");
 
+    // Routine events are hidden until the user asks for them.
     browser.click("#tab-events").await?;
     let lines = "return document.querySelector('.events').textContent";
     let lines = browser.script(lines).await?.to_string();
     ensure!(
         lines.contains("wins term"),
-        "the election is there: {lines}"
+        "the election is missing: {lines}"
     );
     ensure!(!lines.contains("accepts"), "{lines}");
     browser.click("#events-routine").await?;
@@ -86,12 +89,12 @@ async fn a_page_that_stood_still_skips_to_the_present_and_misses_no_fault() -> R
     cli(&url, &["put", "city", "Basel"])?;
     let browser = open(&url, SPY).await?;
     browser.wait_for("return spy.batches > 12").await?;
-    // Its thread is blocked while the leader crashes, another one is elected, and the first returns. The
-    // second time its socket is closed, too.
-    for (round, closing) in ["", "spy.sockets.at(-1).close();"].into_iter().enumerate() {
+    // Synchronous requests block the page's thread while the leader crashes, is replaced and restarts.
+    // The second round also closes the WebSocket.
+    for (round, close_socket) in ["", "spy.sockets.at(-1).close();"].into_iter().enumerate() {
         let first = leader(&url)?;
         let incident = format!(
-            "{closing} const ask = (method, path, body) => {{ \
+            "{close_socket} const ask = (method, path, body) => {{ \
                 const request = new XMLHttpRequest(); request.open(method, path, false); \
                 request.setRequestHeader('content-type', 'application/json'); \
                 request.send(JSON.stringify(body)); return request; }}; \
@@ -101,13 +104,13 @@ async fn a_page_that_stood_still_skips_to_the_present_and_misses_no_fault() -> R
              return JSON.parse(ask('GET', 'v1/cluster').responseText).term"
         );
         let term = browser.script(&incident).await?;
-        let marks = format!(
+        let feed_has_incident = format!(
             "const lines = [...document.querySelectorAll('.feed .sentence')].map(one => one.textContent); \
              return lines.filter(line => line.includes('crashed')).length === {round} + 1 \
                 && lines.some(line => line.includes('wins term {term} '))"
         );
-        browser.wait_for(&marks).await?;
-        shows_the_present(&browser, &url).await?;
+        browser.wait_for(&feed_has_incident).await?;
+        wait_until_current(&browser, &url).await?;
     }
     ensure!(browser.script("return spy.lost").await? == false);
     Ok(())
@@ -117,23 +120,24 @@ async fn a_page_that_stood_still_skips_to_the_present_and_misses_no_fault() -> R
 async fn an_old_picture_says_how_old_it_is() -> Result<()> {
     let (mut play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
-    let browser = open(&url, OLDER).await?;
-    let says_old = "return /Last update [0-9.]+ s ago/.test(document.getElementById('live-moment').textContent) \
+    let browser = open(&url, SIMULATE_OLDER_SERVER).await?;
+    let shows_age = "return /Last update [0-9.]+ s ago/.test(document.getElementById('live-moment').textContent) \
         && [...document.querySelectorAll('.nodes .node')].every(node => node.textContent.includes('s ago'))";
-    shows_the_present(&browser, &url).await?;
-    // Reports keep coming, but late: for longer than the first silence lasts.
+    wait_until_current(&browser, &url).await?;
+    // Reports keep arriving, but two seconds late.
     browser.script("late = 2000").await?;
     cli(&url, &["bench", "--rate", "20", "--seconds", "3"])?;
-    browser.wait_for(says_old).await?;
+    browser.wait_for(shows_age).await?;
     browser.screenshot(&artifact("live-behind.png")).await?;
     browser.script("late = 0").await?;
-    shows_the_present(&browser, &url).await?;
+    wait_until_current(&browser, &url).await?;
 
+    // The age is also shown when reports stop altogether.
     play.process().signal(Signal::STOP)?;
-    let said = browser.wait_for(says_old).await;
+    let result = browser.wait_for(shows_age).await;
     play.process().signal(Signal::CONT)?;
-    said?;
-    shows_the_present(&browser, &url).await
+    result?;
+    wait_until_current(&browser, &url).await
 }
 
 #[tokio::test]
@@ -152,21 +156,21 @@ async fn a_crash_that_is_looked_up_later_is_the_first_line_of_its_moment() -> Re
     .await?;
 
     browser.goto(&format!("{url}/?mode=live")).await?;
-    let go = "const line = document.querySelector('.feed .fault .sentence'); line?.click(); return !!line";
-    browser.wait_for(go).await?;
+    let click_crash_line = "const line = document.querySelector('.feed .fault .sentence'); line?.click(); return !!line";
+    browser.wait_for(click_crash_line).await?;
     browser.find("#live-moment[data-live='false']").await?;
     let crashed = format!("S{first} crashed.");
     browser.wait_for_text(".feed li", &crashed).await?;
     browser
         .screenshot(&artifact("live-crash-later.png"))
         .await?;
-    // The logs of the others are those of that moment, and not of seconds before.
-    let whole = "const ends = [...document.querySelectorAll('.log-row')] \
+    // All logs show their state at the time of the crash, so they end at the same index.
+    let logs_are_aligned = "const ends = [...document.querySelectorAll('.log-row')] \
         .map(row => +[...row.querySelectorAll('[data-entry]')].at(-1)?.dataset.entry); \
         return ends.length === 3 && ends.every(end => end > 0 && end === ends[0])";
-    browser.wait_for(whole).await?;
+    browser.wait_for(logs_are_aligned).await?;
 
-    // Later the dead node's log is far behind, and its row says why it is empty.
+    // In the present, the crashed node's log ends before the visible columns, and its row explains that.
     browser.press("End").await?;
     cli(&url, &["bench", "--clients", "16", "--requests", "200"])?;
     let row = format!(".log-row[data-row='{first}']");

@@ -1,5 +1,5 @@
-//! The page in a real browser, and whole clusters as their users meet them. These tests are one
-//! program, so that they are linked once and wait side by side.
+//! End-to-end tests of the web UI in a real browser. They form one test binary, so that they are
+//! linked once and run concurrently.
 
 mod axe;
 mod check;

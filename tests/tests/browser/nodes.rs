@@ -146,6 +146,7 @@ async fn live_range_can_be_split_merged_and_removed() -> Result<()> {
         document.getElementById('range-add').click()";
     browser.script(add).await?;
     browser.click("#confirm").await?;
+    // Each step waits for the previous key migration, and then starts the next change.
     for (migration, row, change) in [
         ("from main to users", "users", "Split"),
         ("from users to users-3", "users-3", "Merge"),
@@ -203,6 +204,7 @@ async fn live_range_shows_writes_and_labels_replicas_by_node() -> Result<()> {
     browser
         .wait_for_text("[data-row='users']", "1 key \u{b7} 3.")
         .await?;
+    // Record whether any node is ever shown as unknown while the view switches to the range.
     let watch = "new MutationObserver(() => window.lost ||= \
         !!document.querySelector('[data-node][data-condition=unknown]'))\
         .observe(document.body, {subtree: true, childList: true, attributes: true})";

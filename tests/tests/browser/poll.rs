@@ -34,6 +34,7 @@ const WRITER: &str = "return import('/poll/poll.js').then(({ Poll }) => {
     return student.discover();
 })";
 
+/// Runs a CLI command as root and parses its JSON output.
 fn as_root(port: u16, line: &str) -> Result<Value> {
     let line = format!("{line} --endpoint :{port} --user root:pw --timeout 60 --json");
     let output = Command::new(binary()?).args(line.split(' ')).output()?;
@@ -136,6 +137,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let leader = enable_auth(ports[0])?;
     let (screen, phone) = start_poll(ports[leader - 1]).await?;
+    // A student may read the question, and nothing else that is tried.
     ensure!(phone.script(PROBE_PERMISSIONS).await? == "200,403,403,403,403");
     // Clearing the storage makes the phone a new student.
     phone
@@ -147,6 +149,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
     wait_for_node_state(&screen, leader, "leader").await?;
     nodes.kill(leader as u64);
     wait_for_node_state(&screen, leader, "no contact").await?;
+    // Each of the two votes is sent twice, because its first response is dropped.
     phone.tap(".answer:nth-child(3)").await?;
     phone.tap(".answer:nth-child(2)").await?;
     phone.wait_for("return answers === 4").await?;
@@ -157,6 +160,7 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
         .await?;
     screen.screenshot(&artifact("poll-wall.png")).await?;
     phone.screenshot(&artifact("poll-phone.png")).await?;
+    // The cluster diagram is beside the results on a wide screen, and below them on a narrow one.
     let boxes = "const [bars, ring] = [answers, nodes].map(part => part.getBoundingClientRect());";
     screen
         .wait_for(&format!(
@@ -184,7 +188,8 @@ async fn poll_survives_a_leader_crash() -> Result<()> {
 
 #[tokio::test]
 async fn shared_port_serves_the_poll_but_rejects_faults() -> Result<()> {
-    let (port, shared) = (free_port()?, free_port()?);
+    let port = free_port()?;
+    let shared = free_port()?;
     let line = format!(
         "play --no-open --nodes 3 --data {{dir}}/data --port {port} --share 127.0.0.1:{shared}"
     );

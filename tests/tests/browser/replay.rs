@@ -8,6 +8,7 @@ use raftwerk_tests::{Browser, Viewport, artifact, cluster, until};
 const CATCH_DOWNLOAD: &str = "const create = URL.createObjectURL; \
     URL.createObjectURL = blob => { blob.text().then(text => window.saved = text); return create(blob) }; \
     HTMLAnchorElement.prototype.click = () => {}";
+/// Returns the duration of each phase of the replayed failover, in microseconds.
 const PHASES: &str = "return [...document.querySelectorAll('#replay-details [data-micros]')].map(it => +it.dataset.micros)";
 
 /// Steps through the replay from its start until `css` matches.
@@ -55,6 +56,7 @@ async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
     browser.find("#live-moment[data-live='true']").await?;
     browser.ensure_no_console_errors().await?;
 
+    // The saved file replays on the static site, with the same phases.
     let file = play.folder().join("replay.json");
     std::fs::write(&file, saved)?;
     let (site, _directory) = crate::site::serve()?;

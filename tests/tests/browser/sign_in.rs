@@ -20,6 +20,7 @@ async fn sign_in(browser: &Browser, user: &str, password: &str) -> Result<()> {
     browser.click("#sign-in").await
 }
 
+/// Sends a raw `GET /` with these headers, and returns the whole response.
 fn get(port: u16, host: &str, accept: &str) -> Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.write_all(
@@ -51,6 +52,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         let error = browser.script(&post).await?;
         ensure!(error == "", "{error}");
     }
+    // API clients get a Basic challenge. A browser with a disallowed Host gets an escaped error page.
     let api = get(ports[0], "localhost", "*/*")?;
     ensure!(
         api.contains("Basic realm") && api.contains("\"status\":401"),
@@ -84,6 +86,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         |health| format!("return /^{health} · [0-9a-f]+ · root · 127.0.0.1/.test(document.title)");
     browser.wait_for(&title("Healthy")).await?;
 
+    // Changing the password invalidates the session.
     let change = json!({"do": "set_password", "user": "root", "password": "changed"});
     browser
         .script(&format!(
@@ -97,6 +100,7 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
     nodes.kill(3);
     browser.wait_for(&title("Degraded")).await?;
 
+    // Signing in still works without a quorum.
     nodes.kill(2);
     browser.click("#sign-out").await?;
     browser

@@ -100,6 +100,7 @@ async fn story_plays_to_its_data_loss_on_a_phone() -> Result<()> {
         let path = artifact(&format!("story-{id}.png"));
         browser.screenshot(&path).await?;
     }
+    // Deleting a line of Raft loses a committed write.
     browser.wait_for_text("#break del", "theirs < mine").await?;
     browser.click("#delete-line").await?;
     browser.find("#break .lesson").await?;
@@ -113,6 +114,7 @@ async fn story_plays_to_its_data_loss_on_a_phone() -> Result<()> {
     browser.click("#break [data-action=crash]").await?;
     browser.find("#break .node.crashed").await?;
     browser.find("#break .node.leader").await?;
+    // With the line restored, all checks hold.
     browser.click("#delete-line").await?;
     browser.find("#break .code:not(.deleted)").await?;
     play(&browser, "#break .lesson").await?;
@@ -370,6 +372,7 @@ async fn every_figure_fits_a_short_screen() -> Result<()> {
         browser.click("#delete-line").await?;
         for id in CHAPTERS.into_iter().chain(["e5-no-check"]) {
             browser.find(&chapter(id)).await?;
+            // Play the chapter to its end, tracking the figure's greatest height.
             let tallest = format!(
                 "const figure = document.querySelector('[data-chapter={id}] .figure'); \
                  window.tallest = Math.max(window.tallest ?? 0, figure.offsetHeight); \

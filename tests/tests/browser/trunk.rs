@@ -8,7 +8,8 @@ use std::process::Command;
 #[tokio::test]
 #[ignore = "needs Trunk: `cargo xtask test trunk`"]
 async fn trunk_serves_the_playground_and_proxies_live() -> Result<()> {
-    let (page, cluster) = (free_port()?, free_port()?.to_string());
+    let page = free_port()?;
+    let cluster = free_port()?.to_string();
     // Copy the project's config with a free port. It must be in the root, because its paths are
     // relative.
     let settings = std::fs::read_to_string(root().join("Trunk.toml"))?;

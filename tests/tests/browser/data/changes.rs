@@ -40,6 +40,7 @@ async fn edits_detect_concurrent_writes() -> Result<()> {
     browser.wait_for_text(".toast", "Written").await?;
     ensure!(cli(&url, &["get", "city"])? == "Biel");
 
+    // Creating a key that already exists is a conflict too.
     browser.click(".data .new").await?;
     fill(&browser, "data-name", "city").await?;
     fill(&browser, "data-value", "Thun").await?;
@@ -169,12 +170,14 @@ async fn saving_preserves_line_endings_and_lease() -> Result<()> {
     save("mine").await?;
     assert_stored("a\rb\r\ny", true)?;
 
+    // Saving after a concurrent delete recreates the key with its lease.
     users(&["del", key])?;
     press(&browser, "save").await?;
     browser.wait_for_text("#data-conflict", "deleted").await?;
     save("mine").await?;
     assert_stored("a\rb\r\ny", true)?;
 
+    // Once the lease is revoked, the key is saved without one.
     users(&["lease", "revoke", &lease])?;
     press(&browser, "save").await?;
     browser

@@ -75,7 +75,8 @@ async fn create_two_branches(browser: &Browser) -> Result<RunState> {
 async fn reload_keeps_branches_and_position() -> Result<()> {
     let (mut browser, _server) = open_playground(Viewport::DESKTOP).await?;
     let original = create_two_branches(&browser).await?;
-    let (link, node) = (settled_url(&browser).await?, selected(&browser).await?);
+    let link = settled_url(&browser).await?;
+    let node = selected(&browser).await?;
     ensure!(link.len() < 300 && node != "none", "{node}, {link}");
     browser.script("location.reload()").await?;
     wait_for_state(&browser, &original).await?;
@@ -170,6 +171,7 @@ async fn saved_run_can_be_reopened() -> Result<()> {
 
     let file = format!("new File([{}], 'run.json')", serde_json::json!(saved));
     let closed = "return document.getElementById('share') === null";
+    // Open the file once through the file picker and once by drag and drop.
     for open in [
         "document.getElementById('open-run').files = data.files; \
          document.getElementById('open-run').dispatchEvent(new Event('change', {bubbles: true}))",
@@ -211,10 +213,8 @@ async fn reload_keeps_the_lesson_step() -> Result<()> {
     .await?;
     let next_button = "#lesson-do, #lesson-on";
     browser.find(next_button).await?;
-    let (original, caption_text) = (
-        run_state(&browser).await?,
-        script_text(&browser, caption).await?,
-    );
+    let original = run_state(&browser).await?;
+    let caption_text = script_text(&browser, caption).await?;
     settled_url(&browser).await?;
     browser.script("location.reload()").await?;
     wait_for_state(&browser, &original).await?;

@@ -34,6 +34,7 @@ async fn a_challenge_reacts_to_a_commit_without_a_majority() -> Result<()> {
     let (mut browser, _server) = open_url(Viewport::DESKTOP, "?challenges").await?;
     browser.click("[data-challenge=first-bug]").await?;
     browser.find(".challenge").await?;
+    // Crash S3 and S4, and then write through S1.
     for key in ["3", "x", "4", "x"] {
         browser.press(key).await?;
     }

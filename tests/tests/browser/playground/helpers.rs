@@ -130,7 +130,8 @@ pub async fn set_field(browser: &Browser, id: &str, value: &str) -> Result<()> {
 
 /// Submits a put from this client to this node.
 pub async fn put(browser: &Browser, client: u64, node: u64, key: &str, value: &str) -> Result<()> {
-    let (client, node) = (client.to_string(), node.to_string());
+    let client = client.to_string();
+    let node = node.to_string();
     let fields = [
         ("kv-client", client.as_str()),
         ("kv-op", "put"),

@@ -54,12 +54,14 @@ async fn shortcuts_transfer_leadership_and_split_a_vote() -> Result<()> {
     let successor = first % 5 + 1;
     browser.press(&successor.to_string()).await?;
     wait_for_selection(&browser, successor).await?;
+    // G transfers leadership to the selected node.
     browser.press("g").await?;
     browser.press("Space").await?;
     browser
         .find(&format!("[data-node='{successor}'][data-role='leader']"))
         .await?;
     browser.press("Space").await?;
+    // Shift+T times out two followers at once.
     browser.press("Shift+t").await?;
     browser
         .wait_for("return document.querySelectorAll('[data-role=pre_candidate]').length === 2")
@@ -72,6 +74,7 @@ async fn clogging_and_releasing_a_link_are_explained() -> Result<()> {
     let (mut browser, _server, leader) = open_paused().await?;
     browser.press(&leader.to_string()).await?;
     wait_for_selection(&browser, leader).await?;
+    // N selects one of the node's links, and M clogs or releases it.
     browser.press("n").await?;
     browser.find(".link.selected").await?;
     browser.press("m").await?;
@@ -108,6 +111,7 @@ async fn message_can_be_held_released_and_dropped() -> Result<()> {
         Ok(browser.script(chosen).await? == json!(true))
     })
     .await?;
+    // M holds or releases the selected message, and D drops it.
     browser.press("m").await?;
     browser
         .wait_for_text("#inspector", "when it is released")
@@ -160,6 +164,7 @@ async fn shortcuts_are_ignored_while_typing() -> Result<()> {
     let typing = "return document.activeElement.id === 'kv-key' \
                   && document.getElementById('kv-op').value === 'put'";
     browser.wait_for(typing).await?;
+    // X and H would crash the leader and heal the network, but the field takes them as text.
     browser.press("x").await?;
     browser.press("h").await?;
     let typed = browser
@@ -171,6 +176,7 @@ async fn shortcuts_are_ignored_while_typing() -> Result<()> {
         .find(&format!("[data-node='{leader}'][data-condition='up']"))
         .await?;
     browser.script("document.activeElement.blur()").await?;
+    // Shift+R focuses the read mode, and R prepares a read.
     browser.press("Shift+r").await?;
     browser
         .wait_for("return document.activeElement.id === 'kv-read'")

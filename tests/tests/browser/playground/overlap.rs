@@ -1,4 +1,4 @@
-//! Nothing on the stage lies on anything else, for every cluster size, window size and partition.
+//! No two stage elements overlap, for every cluster size, window size and partition.
 
 use super::helpers::{leader, open_stage, speed_up};
 use anyhow::{Result, ensure};
@@ -106,6 +106,7 @@ async fn nothing_overlaps(nodes: u64) -> Result<()> {
         browser
             .wait_for("return !document.querySelector('.island')")
             .await?;
+        // P starts a partition with the leader selected. Digits add nodes to its side.
         let others = (1..size).map(|step| ((leader - 1 + step) % nodes + 1).to_string());
         for key in ["p".to_string()]
             .into_iter()

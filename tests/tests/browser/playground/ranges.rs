@@ -16,11 +16,11 @@ async fn open_ranges(query: &str) -> Result<(Browser, FileServer)> {
 /// Presses a key until a script returns true.
 async fn press_until(browser: &Browser, key: &str, script: &str) -> Result<()> {
     until(script, async || {
-        let holds = browser.script(&format!("return !!({script})")).await? == true;
-        if !holds {
+        let is_true = browser.script(&format!("return !!({script})")).await? == true;
+        if !is_true {
             browser.press(key).await?;
         }
-        Ok(holds.then_some(()))
+        Ok(is_true.then_some(()))
     })
     .await
 }
@@ -65,7 +65,7 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
     browser
         .wait_for_text("#decisions", "has 4 replicas, while S4 has 0")
         .await?;
-    let moving = hash(&browser).await?;
+    let hash_during_move = hash(&browser).await?;
     browser.click("#share-open").await?;
     let link = script_text(
         &browser,
@@ -79,7 +79,7 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
         .script("window.old = true; location.reload()")
         .await?;
     browser.wait_for("return !window.old").await?;
-    wait_for_hash(&browser, &moving).await?;
+    wait_for_hash(&browser, &hash_during_move).await?;
 
     // An action in the past starts a branch, and the original is kept.
     browser.press("Home").await?;
@@ -96,8 +96,9 @@ async fn links_and_branches_restore_the_same_state() -> Result<()> {
     browser.click("#undo").await?;
     browser.find("#drain-2 ~ #crash-2").await?;
     browser.press("End").await?;
-    wait_for_hash(&browser, &moving).await?;
+    wait_for_hash(&browser, &hash_during_move).await?;
 
+    // A truncated link shows an error and starts a new run.
     browser.goto(&format!("{}?lessons", server.url())).await?;
     browser.goto(&link[..link.len() - 3]).await?;
     browser
@@ -112,7 +113,7 @@ async fn a_saved_run_opens_from_another_view() -> Result<()> {
     let (mut browser, server) = open_paused().await?;
     browser.click("#ranges-join").await?;
     press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
-    let moving = hash(&browser).await?;
+    let hash_during_move = hash(&browser).await?;
     let saved = super::address::save_run(&browser).await?;
 
     browser
@@ -126,7 +127,7 @@ async fn a_saved_run_opens_from_another_view() -> Result<()> {
     );
     browser.script(&drop_file).await?;
     browser.find("#ranges .move").await?;
-    wait_for_hash(&browser, &moving).await?;
+    wait_for_hash(&browser, &hash_during_move).await?;
     browser.ensure_no_console_errors().await
 }
 
@@ -187,6 +188,7 @@ async fn write_is_routed_to_its_range_leader() -> Result<()> {
              }})()"
         )
     };
+    // The write first travels to its key's letter, and then to the range's leader.
     press_until(
         &browser,
         ".",
@@ -287,31 +289,34 @@ async fn range_group_is_labeled_with_node_ids() -> Result<()> {
         "document.querySelector('#lesson-do')?.textContent.includes('Split carts')",
     )
     .await?;
-    let holders = "return [...document.querySelectorAll('[data-row=orders] td:has(svg)')]\
+    let replica_nodes = "return [...document.querySelectorAll('[data-row=orders] td:has(svg)')]\
         .map(cell => cell.dataset.on).join()";
-    let holders = script_text(&browser, holders).await?;
-    ensure!(holders.len() == 5 && !holders.contains('1'), "{holders}");
+    let replica_nodes = script_text(&browser, replica_nodes).await?;
+    ensure!(
+        replica_nodes.len() == 5 && !replica_nodes.contains('1'),
+        "{replica_nodes}"
+    );
     let leader = "return document.querySelector('[data-row=orders] td:has(.is-leader)').dataset.on";
     let leader = script_text(&browser, leader).await?;
     browser.click("[data-range='orders']").await?;
-    let shows_holders = format!(
+    let shows_replica_nodes = format!(
         "return [...document.querySelectorAll('[data-role][data-node]')].map(n => n.dataset.node).join() \
-         === '{holders}' && location.search.includes('group=orders')"
+         === '{replica_nodes}' && location.search.includes('group=orders')"
     );
-    browser.wait_for(&shows_holders).await?;
+    browser.wait_for(&shows_replica_nodes).await?;
     browser
         .script("window.old = true; location.reload()")
         .await?;
     browser.wait_for("return !window.old").await?;
-    browser.wait_for(&shows_holders).await?;
+    browser.wait_for(&shows_replica_nodes).await?;
     browser
         .wait_for_text(".situation h2", &format!("S{leader} leads"))
         .await?;
     browser.press(&leader).await?;
     // S1 held a replica once, so the log and the timeline may name it.
-    let named = "return [...new Set(document.querySelector('main').innerText.match(/\\bS\\d/g))]\
+    let mentioned_nodes = "return [...new Set(document.querySelector('main').innerText.match(/\\bS\\d/g))]\
         .map(name => name[1]).filter(id => id !== '1').sort().join()";
-    ensure!(script_text(&browser, named).await? == holders);
+    ensure!(script_text(&browser, mentioned_nodes).await? == replica_nodes);
     browser.press("x").await?;
     browser
         .find(&format!("[data-node='{leader}'][data-condition='crashed']"))
@@ -410,11 +415,11 @@ async fn a_failed_simulation_opens_as_a_recording() -> Result<()> {
     let script: Script = script.parse().map_err(anyhow::Error::msg)?;
     let json = serde_json::json!(serde_json::to_string(&script.recording())?);
     let (mut browser, _server) = open_paused().await?;
-    let drop = format!(
+    let drop_file = format!(
         "const data = new DataTransfer(); data.items.add(new File([{json}], 'ranges-1.json')); \
          document.dispatchEvent(new DragEvent('drop', {{cancelable: true, dataTransfer: data}}))"
     );
-    browser.script(&drop).await?;
+    browser.script(&drop_file).await?;
     browser
         .wait_for_text("#violation", "profile ranges, seed 1")
         .await?;

@@ -226,6 +226,7 @@ async fn inspector_and_diagram_fit() -> Result<()> {
     browser.script("document.activeElement.blur()").await?;
     browser.press(&follower).await?;
     open_tab(&browser, "node").await?;
+    // Step forward until the inspector shows the withheld response. Its long text must not overflow.
     let writes = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
         document.getElementById('forward').click()";
     browser.wait_for(writes).await?;
@@ -271,15 +272,15 @@ async fn ring_and_seven_logs_fit_on_laptop() -> Result<()> {
 
 #[tokio::test]
 async fn short_window_shows_all_deleted_lines() -> Result<()> {
-    let low = Viewport {
+    let short_window = Viewport {
         width: 800,
         height: 500,
         mobile: false,
     };
-    let (mut browser, _server) = open_stage(low, "?break=r13-old-term").await?;
-    let whole = "const bottom = css => document.querySelector(css).getBoundingClientRect().bottom; \
+    let (mut browser, _server) = open_stage(short_window, "?break=r13-old-term").await?;
+    let fits = "const bottom = css => document.querySelector(css).getBoundingClientRect().bottom; \
         return document.querySelectorAll('.source del').length === 3 && bottom('.source') <= bottom('main')";
-    browser.wait_for(whole).await?;
+    browser.wait_for(fits).await?;
     browser.screenshot(&artifact("room-rule.png")).await?;
     browser.ensure_no_console_errors().await
 }
@@ -287,11 +288,11 @@ async fn short_window_shows_all_deleted_lines() -> Result<()> {
 #[tokio::test]
 async fn figure_eight_shows_logs_and_terms_on_phone() -> Result<()> {
     let (mut browser, _server) = open_stage(Viewport::PHONE, "?lesson=figure-8").await?;
-    let whole = "const logs = document.querySelector('.log-scroll'), \
+    let fits = "const logs = document.querySelector('.log-scroll'), \
         cell = document.querySelector('.cell')?.getBoundingClientRect(); \
         return cell?.height >= 17 && logs.scrollHeight <= logs.clientHeight \
             && [...document.querySelectorAll('.node > g')].every(node => /term \\d|T\\d/.test(node.textContent))";
-    browser.wait_for(whole).await?;
+    browser.wait_for(fits).await?;
     browser.ensure_no_console_errors().await
 }
 

@@ -92,6 +92,7 @@ async fn membership_change_draws_both_quorums() -> Result<()> {
         browser.press("-").await?;
     }
     let other = first % 5 + 1;
+    // Option 2 is "not a member" and option 0 is "voter", so this swaps a voter for the learner.
     set_field(&browser, &format!("part-{other}"), "2").await?;
     set_field(&browser, "part-6", "0").await?;
     browser

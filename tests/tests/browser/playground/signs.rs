@@ -163,7 +163,8 @@ async fn active_links_have_enough_contrast() -> Result<()> {
         let colors = "return [getComputedStyle(document.querySelector('.link.used .line')).stroke, \
             getComputedStyle(document.body).backgroundColor]";
         let colors: Vec<String> = serde_json::from_value(browser.script(colors).await?)?;
-        let (line, background) = (luminance(&colors[0])?, luminance(&colors[1])?);
+        let line = luminance(&colors[0])?;
+        let background = luminance(&colors[1])?;
         let contrast = (line.max(background) + 0.05) / (line.min(background) + 0.05);
         ensure!(contrast >= 3.0, "{theme}: {contrast:.2} to 1");
     }
@@ -179,5 +180,8 @@ async fn log_cells_print_their_term() -> Result<()> {
     let numbered = "return [...document.querySelectorAll('.cell[data-term]')] \
         .every(cell => cell.innerText.endsWith(cell.dataset.term))";
     ensure!(browser.script(numbered).await? == json!(true));
-    browser.ensure_no_console_errors().await.context("quiet")
+    browser
+        .ensure_no_console_errors()
+        .await
+        .context("console errors")
 }
