@@ -58,7 +58,7 @@ pub fn record(run: &FailedRun) -> ClusterRecording {
     }
     let rule = run.failure.rule();
     ClusterRecording {
-        past: VERSION,
+        version: VERSION,
         cluster: "0".into(),
         taken: UNIX_EPOCH
             .elapsed()

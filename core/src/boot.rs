@@ -117,7 +117,7 @@ impl Raft {
             last_applied: covered,
             held_vote: None,
             blocks_election: Default::default(),
-            quiet: QuietPeriod::default(),
+            no_vote_period: QuietPeriod::default(),
             ack: AckState::default(),
             reads: FollowerReads::default(),
             quorum_reads: QuorumReads::default(),

@@ -42,8 +42,8 @@ impl Raft {
         self.reset_election_timer();
         // A lease may depend on this node not voting, even for itself (thesis 6.4.1). Only a
         // manually fired timer can expire this early.
-        if let Some(VoteRefusal::Silent { why, left }) = self.silence() {
-            self.election.due = self.election.due.max(self.quiet.until);
+        if let Some(VoteRefusal::Silent { why, left }) = self.active_promise_refusal() {
+            self.election.due = self.election.due.max(self.no_vote_period.until);
             return self.trace(|_| Kind::ElectionPutOff { why, left });
         }
         let may_campaign = self.may_campaign();
@@ -214,7 +214,11 @@ impl Raft {
     /// or this node has promised not to vote. Returns whether it did.
     pub(crate) fn reject_vote_if_leader_alive(&mut self, to: NodeId, proposed: Term) -> bool {
         let alive = |(leader, heard)| VoteRefusal::LeaderAlive { leader, heard };
-        let Some(reason) = self.live_leader().map(alive).or(self.silence()) else {
+        let Some(reason) = self
+            .live_leader()
+            .map(alive)
+            .or(self.active_promise_refusal())
+        else {
             return false;
         };
         self.trace(|_| Kind::RefusedVote {
@@ -241,7 +245,7 @@ impl Raft {
         // and a suspect node is one with a corrupt log.
         let refusal = if let Some((leader, heard)) = self.live_leader() {
             Some(VoteRefusal::LeaderAlive { leader, heard })
-        } else if let Some(promise_refusal) = self.silence() {
+        } else if let Some(promise_refusal) = self.active_promise_refusal() {
             Some(promise_refusal)
         } else if self.is_suspect() {
             Some(VoteRefusal::Suspect)
@@ -298,7 +302,7 @@ impl Raft {
         let behind = is_behind(theirs, mine);
         // With lease reads, this node may have promised not to vote for a while, because a leader's
         // lease relies on it. A leadership transfer is exempt from that promise.
-        let promise_refusal = self.silence().filter(|_| !transfer);
+        let promise_refusal = self.active_promise_refusal().filter(|_| !transfer);
         let refusal = match self.hard_state.vote {
             // A corrupt log may lack committed entries, so the comparison would be unsafe.
             _ if self.is_suspect() => Some(VoteRefusal::Suspect),

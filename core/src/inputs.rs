@@ -23,7 +23,7 @@ impl Raft {
         if matches!(self.state, State::Leader(_)) {
             if self.check_quorum_due().is_some_and(|due| now >= due) {
                 self.cause = Cause::Timer(Timer::CheckQuorum);
-                self.step_down_if_silent();
+                self.step_down_without_quorum();
             }
             if matches!(self.state, State::Leader(_)) {
                 self.transfer_if_due();

@@ -179,11 +179,11 @@ impl Raft {
             return Ok(());
         }
         // With lease reads, a promise not to vote can postpone the timer.
-        let latest = (set + self.config.timing.election_max).max(self.quiet.until);
+        let latest = (set + self.config.timing.election_max).max(self.no_vote_period.until);
         if set > self.now || due <= set || due > latest {
             return self.broken("a node that does not lead has an election timer", detail());
         }
-        if matches!(self.state, State::PreCandidate(_)) && self.silence().is_some() {
+        if matches!(self.state, State::PreCandidate(_)) && self.active_promise_refusal().is_some() {
             return self.broken(
                 "a node that promised not to vote does not ask for votes",
                 detail(),

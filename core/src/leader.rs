@@ -161,7 +161,7 @@ impl Raft {
     }
 
     /// Check-quorum: steps down after an election timeout without contact with a quorum.
-    pub(crate) fn step_down_if_silent(&mut self) {
+    pub(crate) fn step_down_without_quorum(&mut self) {
         let limit = self.config.timing.election_max;
         let State::Leader(leading) = &self.state else {
             return;

@@ -219,14 +219,14 @@ impl Raft {
             return;
         }
         let until = self.now + self.config.timing.election_min;
-        if until > self.quiet.until {
-            self.quiet = QuietPeriod { until, why };
+        if until > self.no_vote_period.until {
+            self.no_vote_period = QuietPeriod { until, why };
         }
     }
 
     /// The reason to reject all vote requests, while a promise not to vote is active.
-    pub(crate) fn silence(&self) -> Option<VoteRefusal> {
-        let QuietPeriod { until, why } = self.quiet;
+    pub(crate) fn active_promise_refusal(&self) -> Option<VoteRefusal> {
+        let QuietPeriod { until, why } = self.no_vote_period;
         let left = until.since(self.now);
         (left > Span(0)).then_some(VoteRefusal::Silent { why, left })
     }

@@ -69,7 +69,7 @@ pub(crate) struct Progress {
     pub snapshot: Option<OutgoingSnapshot>,
     /// Compaction stops at this index, so that the peer can continue from the log after its
     /// snapshot.
-    pub keep: Option<Index>,
+    pub retain_after: Option<Index>,
 }
 
 /// A snapshot in flight to a peer.
@@ -108,7 +108,7 @@ impl Progress {
             reported: (Round(0), Index(0)),
             heard: None,
             snapshot: None,
-            keep: None,
+            retain_after: None,
         }
     }
 
@@ -158,7 +158,7 @@ impl Progress {
     }
 
     /// The peer has everything up to `received` in memory, so those appends leave the window.
-    pub fn free(&mut self, received: Index) {
+    pub fn release_received(&mut self, received: Index) {
         while self
             .in_flight
             .front()
@@ -169,8 +169,8 @@ impl Progress {
         }
     }
 
-    /// Whether the oldest request in flight is presumably lost: it was sent before `cutoff`, and the
-    /// peer has since echoed a later round.
+    /// Whether the oldest request in flight is presumably lost: it was sent before `cutoff`, and
+    /// the peer has since echoed a later round.
     pub fn lost_before(&self, echoed: Round, cutoff: Time) -> bool {
         self.in_flight
             .front()
@@ -201,7 +201,7 @@ impl Progress {
         self.pace = Pace::Snapshot;
         self.clear_window();
         self.next_index = meta.last.index.max(self.match_index).next();
-        self.keep = Some(meta.last.index);
+        self.retain_after = Some(meta.last.index);
         self.snapshot = Some(OutgoingSnapshot {
             meta,
             requested: false,
@@ -213,7 +213,7 @@ impl Progress {
     pub fn give_up_snapshot(&mut self, first: Index) {
         self.start_probing(first, first);
         self.probe_in_flight = true;
-        self.keep = None;
+        self.retain_after = None;
     }
 
     fn clear_window(&mut self) {

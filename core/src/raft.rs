@@ -62,7 +62,7 @@ pub struct Raft {
     /// Set on a learner that must campaign, because its newer log blocks every candidate.
     pub(crate) blocks_election: BlocksElection,
     /// With lease reads, this node grants no vote until this period ends.
-    pub(crate) quiet: QuietPeriod,
+    pub(crate) no_vote_period: QuietPeriod,
     /// The replies that this follower still has to send.
     pub(crate) ack: AckState,
     pub(crate) reads: FollowerReads,

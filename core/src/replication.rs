@@ -245,7 +245,7 @@ impl Raft {
             peer.matched_in = round;
         }
         // Remove the acknowledged requests from the flow control window.
-        peer.free(received);
+        peer.release_received(received);
         let regressed = peer.note_received(round, received);
         let lost = peer.lost_before(round, lost_if_sent_before);
         match pace {

@@ -175,7 +175,7 @@ impl Raft {
         // The lowest index that a peer has reserved, and that peer.
         let mut kept = (to, None);
         for (id, peer) in leading.peers.iter_mut() {
-            let Some(keep) = peer.keep.map(|keep| keep.max(peer.match_index)) else {
+            let Some(keep) = peer.retain_after.map(|keep| keep.max(peer.match_index)) else {
                 continue;
             };
             let alive = peer.heard.is_some_and(|heard| now.since(heard) < timeout);
@@ -183,7 +183,7 @@ impl Raft {
             if !alive || is_compacted || keep >= to || log.size(keep.next(), to) > bound {
                 // Keep the reservation until the transfer ends.
                 if peer.pace != Pace::Snapshot {
-                    peer.keep = None;
+                    peer.retain_after = None;
                 }
                 continue;
             }

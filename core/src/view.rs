@@ -267,7 +267,7 @@ impl<'a> View<'a> {
     /// Until when this node has promised not to vote. This may be in the past.
     #[must_use]
     pub fn quiet(self) -> Option<Time> {
-        let until = self.0.quiet.until;
+        let until = self.0.no_vote_period.until;
         (until > Time(0)).then_some(until)
     }
     /// Heartbeat timer of a leader.

@@ -67,11 +67,11 @@ pub enum MigrationStep {
         /// The source is retired afterwards, as in a merge. It must have no other keys. It rejects
         /// requests for all keys, and stages all its leases.
         #[cfg_attr(feature = "serde", serde(rename = "whole"))]
-        whole: bool,
+        retires_source: bool,
         /// A key that the source keeps serving. Copies of its leases use it as the anchor to find
         /// the source.
         #[cfg_attr(feature = "serde", serde(rename = "home"))]
-        home: Payload,
+        source_anchor: Payload,
     },
     /// On the target: reject requests for these intervals, which must be empty.
     Receive {
@@ -87,7 +87,7 @@ pub enum MigrationStep {
     },
     /// Move the staged keys and leases into the store.
     #[cfg_attr(feature = "serde", serde(rename = "Keep"))]
-    Keep {
+    Activate {
         /// The store's minimum revision afterwards.
         revision: u64,
     },
@@ -101,7 +101,7 @@ pub enum MigrationStep {
     Recover {
         /// The intervals that had migrated away.
         #[cfg_attr(feature = "serde", serde(rename = "gone"))]
-        gone: Vec<Keys>,
+        moved_away: Vec<Keys>,
     },
 }
 
@@ -137,7 +137,7 @@ pub(crate) struct MigrationState {
     pub received: u64,
     pub open: Option<ActiveMigration>,
     /// The intervals that have migrated away.
-    pub gone: Vec<Keys>,
+    pub moved_away: Vec<Keys>,
     pub skip: RevisionSkip,
 }
 
@@ -184,7 +184,7 @@ impl Store {
         };
         match &state.open {
             Some(open) if overlaps(&open.intervals, keys) => Err(StoreError::Sealed),
-            _ if overlaps(&state.gone, keys) => Err(StoreError::Moved),
+            _ if overlaps(&state.moved_away, keys) => Err(StoreError::Moved),
             _ => Ok(()),
         }
     }
@@ -266,7 +266,7 @@ impl Store {
             self.discard(&gone);
             let state = &mut self.imports.get_or_insert_default().migrations;
             state.id = id;
-            state.gone = gone;
+            state.moved_away = gone;
         }
     }
 
@@ -356,7 +356,7 @@ impl Store {
             {
                 Err(StoreError::Sealed)
             }
-            Some(state) if state.open.is_some() || !state.gone.is_empty() => keys_of(command)
+            Some(state) if state.open.is_some() || !state.moved_away.is_empty() => keys_of(command)
                 .iter()
                 .try_for_each(|keys| self.check_keys(keys)),
             _ => Ok(()),
@@ -394,7 +394,7 @@ impl Store {
         let is_new = id > state.id && state.open.is_none();
         // The second element is `Some` only if migration `id` is in progress in this store.
         match (step, state.open.as_mut().filter(|_| id == state.id)) {
-            (MigrationStep::Keep { revision }, Some(open)) => {
+            (MigrationStep::Activate { revision }, Some(open)) => {
                 let revision = revision.max(open.staged.max_revision + 1);
                 self.skip_for(&mut state.skip, &open.intervals, revision);
                 self.unstage(&open.staged);
@@ -402,29 +402,29 @@ impl Store {
                     state.received = id;
                     // Keys that once migrated away have returned, so stop rejecting them.
                     for part in &open.intervals {
-                        let gone = state.gone.iter().flat_map(|gone| gone.without(part));
-                        state.gone = gone.collect();
+                        let gone = state.moved_away.iter().flat_map(|gone| gone.without(part));
+                        state.moved_away = gone.collect();
                     }
                 }
                 state.open = None;
             }
             (MigrationStep::Drop { fence }, Some(open)) => {
                 if fence {
-                    state.gone.append(&mut open.intervals);
+                    state.moved_away.append(&mut open.intervals);
                 }
                 state.open = None;
             }
             // The final step overtook `Seal` or `Receive`. Recording the ID rejects that step when
             // it arrives.
-            (MigrationStep::Keep { .. } | MigrationStep::Drop { .. }, None) if is_new => {
+            (MigrationStep::Activate { .. } | MigrationStep::Drop { .. }, None) if is_new => {
                 state.id = id
             }
-            (MigrationStep::Keep { .. } | MigrationStep::Drop { .. }, None) => {}
+            (MigrationStep::Activate { .. } | MigrationStep::Drop { .. }, None) => {}
             (
                 MigrationStep::Seal {
                     parts,
-                    whole: is_merge,
-                    home: anchor,
+                    retires_source: is_merge,
+                    source_anchor: anchor,
                 },
                 None,
             ) if is_new => {
@@ -444,12 +444,12 @@ impl Store {
                 state.open = Some(open);
             }
             (MigrationStep::Seal { .. } | MigrationStep::Receive { .. }, Some(_)) => {}
-            (MigrationStep::Recover { gone }, _) => {
+            (MigrationStep::Recover { moved_away: gone }, _) => {
                 // A later migration may have started and been aborted while this step was in
                 // flight.
                 if self.is_importing() && self.revision == 1 && id > 0 {
                     state.id = id.max(state.id);
-                    state.gone = gone;
+                    state.moved_away = gone;
                 }
             }
             (MigrationStep::Add { leases, items }, Some(open)) if open.is_target => {

@@ -29,7 +29,8 @@ pub struct Mutant {
     pub check: &'static str,
     /// The seed to try first.
     pub seed: Option<u64>,
-    /// The Raft guarantee that is violated if every node is mutated and the run continues, with a seed.
+    /// The Raft guarantee that is violated if every node is mutated and the run continues, with a
+    /// seed.
     pub consequence: Option<(&'static str, u64)>,
     /// The model checker's result.
     pub explored: Option<Counterexample>,

@@ -198,7 +198,7 @@ impl<'a> Runner<'a> {
 
     /// Runs `work` on the world of `main`, and returns any violation as an error.
     fn in_main(&mut self, work: impl FnOnce(&mut World)) -> Result<(), CheckError> {
-        self.cx.cluster.in_world(MAIN, |world| {
+        self.cx.cluster.with_group(MAIN, |world| {
             work(world);
             world
                 .violation()

@@ -192,7 +192,7 @@ impl Plugin for KeyLoss {
                 key: "j0".as_bytes().into(),
             };
             cx.cluster
-                .in_world(1, |world| world.submit(4, 1, "#", delete));
+                .with_group(1, |world| world.submit(4, 1, "#", delete));
         }
         Ok(())
     }

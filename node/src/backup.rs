@@ -33,7 +33,7 @@ pub enum RoundStep {
         /// The delay before the round.
         pause: Span,
         /// Each leader first begins to hold writes back.
-        hold: bool,
+        pauses_writes: bool,
     },
     /// Resume writes, and confirm the range map with `main`. The copies are a valid backup if that
     /// map [`fits`](BackupRounds::is_valid_for).
@@ -46,7 +46,7 @@ impl RoundStep {
     /// The first round holds no writes, because it may have to connect or wait for a leader.
     pub const FIRST: RoundStep = RoundStep::Round {
         pause: Span(0),
-        hold: false,
+        pauses_writes: false,
     };
 }
 
@@ -73,7 +73,7 @@ impl BackupRounds {
     /// Whether to include a group's staged keys. During a migration both groups may have them
     /// staged, so they are saved with their owner according to the map.
     #[must_use]
-    pub fn keeps_staged(&self, group: u32) -> bool {
+    pub fn owns_staged_keys(&self, group: u32) -> bool {
         let state = self.map.migration.as_ref();
         state.is_some_and(|state| state.owner_and_other().0 == group)
     }
@@ -102,7 +102,10 @@ impl BackupRounds {
         if now + pause >= self.deadline {
             return RoundStep::TimedOut;
         }
-        RoundStep::Round { pause, hold }
+        RoundStep::Round {
+            pause,
+            pauses_writes: hold,
+        }
     }
 
     /// Whether the groups that were read covered all keys, according to a map confirmed after the
@@ -127,7 +130,7 @@ mod tests {
         let mut rounds = BackupRounds::new(RangeMap::default(), Span(10), Time(60));
         let round = |pause, hold| RoundStep::Round {
             pause: Span(pause),
-            hold,
+            pauses_writes: hold,
         };
         let mut after = |now| rounds.after_round(Time(now), vec![now]);
         assert_eq!(after(1), round(0, true));

@@ -41,7 +41,7 @@ use quiet_period::QuietPeriod;
 use raftwerk_core::{LogId, Members, NodeId, Output, Time};
 use raftwerk_wire::view::{CheckView, ViolationView};
 pub(crate) use responses::{ReadResponse, WriteResponse};
-use staleness::FinishTimes;
+use staleness::CompletionTimes;
 use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use tickets::TicketKind;
 use tickets::Tickets;
@@ -85,7 +85,7 @@ pub(crate) struct Checks {
     pub learner_campaigns: u64,
     oracle: Oracle,
     /// Requests, as (session, sequence), whose clients were told that they failed.
-    failed: BTreeSet<(u64, u64)>,
+    failed_requests: BTreeSet<(u64, u64)>,
     tickets: Tickets,
     quiet_period: QuietPeriod,
     /// By node: the writes its disk has not finished.
@@ -98,16 +98,16 @@ pub(crate) struct Checks {
     installed: u64,
     /// The highest index that a completed linearizable operation reflects. An operation that starts
     /// later must reflect at least this index.
-    floor: u64,
+    completed_index: u64,
     /// When each index completed, for checking the age that stale reads report.
-    finished: FinishTimes,
+    finished: CompletionTimes,
     violation: Option<Violation>,
     /// Whether only external checkers report violations, to measure what they catch alone.
     pub muted: bool,
     /// Whether only safety violations are reported.
     pub only_safety: bool,
     /// Indexes into `ALL` of the failed checks, in order of failure.
-    broken: Vec<usize>,
+    failed_checks: Vec<usize>,
     /// Number of the current event, and its time.
     pub event: u64,
     pub now: u64,
@@ -143,8 +143,8 @@ impl Checks {
         if self.only_safety && !SAFETY_CHECKS.contains(&ALL[position].1) {
             return;
         }
-        if !self.broken.contains(&position) {
-            self.broken.push(position);
+        if !self.failed_checks.contains(&position) {
+            self.failed_checks.push(position);
         }
         if self.violation.is_none() {
             self.violation = Some(Violation {
@@ -156,8 +156,8 @@ impl Checks {
     }
 
     /// The names of all failed checks, in order of failure.
-    pub fn broken(&self) -> Vec<&'static str> {
-        self.broken
+    pub fn failed_checks(&self) -> Vec<&'static str> {
+        self.failed_checks
             .iter()
             .map(|position| ALL[*position].1)
             .collect()
@@ -219,14 +219,15 @@ impl Checks {
     }
 
     /// The index that a read starting now must reflect.
-    pub fn floor(&self) -> u64 {
-        self.floor
+    pub fn completed_index(&self) -> u64 {
+        self.completed_index
     }
 
     /// Approximate bytes of memory held.
     pub fn memory(&self) -> u64 {
         // Rough sizes of one list item and one B-tree entry.
-        let tables = 16 * self.leaders.len() + 48 * (self.failed.len() + self.snapshots.len());
+        let tables =
+            16 * self.leaders.len() + 48 * (self.failed_requests.len() + self.snapshots.len());
         self.ledger.memory() + self.oracle.memory() + self.tickets.memory() + tables as u64
     }
 

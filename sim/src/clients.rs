@@ -103,15 +103,15 @@ pub(crate) struct Client {
     /// it is not hashed.
     pub leader: Option<u64>,
     pub current: Option<Operation>,
-    pub done: VecDeque<FinishedOperation>,
+    pub finished: VecDeque<FinishedOperation>,
     /// Counts of operations that got a response, and that ended with an unknown outcome.
     pub answered: u64,
     pub unknown: u64,
     /// The node's applied index when it served the last read. Not hashed.
-    pub read_at: u64,
+    pub last_read_index: u64,
     /// The log index at which the last attempt was rejected because a key migration had sealed its
     /// key against writes; 0 if it was not. Not hashed.
-    pub sealed_at: u64,
+    pub sealed_rejection_index: u64,
     session: Option<u64>,
     sequence: u64,
     attempt: u64,
@@ -128,11 +128,11 @@ impl Client {
             id,
             leader: None,
             current: None,
-            done: VecDeque::new(),
+            finished: VecDeque::new(),
             answered: 0,
             unknown: 0,
-            read_at: 0,
-            sealed_at: 0,
+            last_read_index: 0,
+            sealed_rejection_index: 0,
             session: None,
             sequence: 0,
             attempt: 0,
@@ -182,7 +182,7 @@ impl Client {
         // A write needs a session, except with the paper's plain log (`paper_log`), which has none.
         let is_opening_session =
             command.is_some() && self.session.is_none() && !env.setup.paper_log;
-        self.sealed_at = 0;
+        self.sealed_rejection_index = 0;
         self.current = Some(Operation {
             op,
             command,
@@ -196,7 +196,7 @@ impl Client {
             deadline: env.now + env.setup.client_timeouts.operation,
             may_have_executed: false,
             // Recorded now for the linearizability check of the response.
-            completed_at_start: env.checks.floor(),
+            completed_at_start: env.checks.completed_index(),
             hops: 0,
         });
         self.send_attempt(env)
@@ -212,7 +212,7 @@ impl Client {
             // The node may be down or its response lost, so try the next node.
             self.leader.take_if(|leader| *leader == current.node);
             current.is_awaiting_response = false;
-            self.sealed_at = 0;
+            self.sealed_rejection_index = 0;
             current.may_have_executed |= !current.is_opening_session && current.payload.is_some();
             // Without a session, a retry could execute the write twice.
             if current.may_have_executed && env.setup.paper_log {
@@ -283,7 +283,7 @@ impl Client {
         let is_latest_attempt = reply.attempt == self.attempt && current.is_awaiting_response;
         let is_sessionless = env.setup.paper_log && current.payload.is_some();
         match reply.result {
-            ReplyBody::Done { id, answer } => {
+            ReplyBody::Done { id, result: answer } => {
                 let open_session = Command::OpenSession;
                 let command = current
                     .command
@@ -292,15 +292,15 @@ impl Client {
                 let command = command.unwrap_or(&open_session);
                 env.checks.on_acknowledged(WriteResponse {
                     id,
-                    answer: &answer,
+                    result: &answer,
                     tag: tag.filter(|_| !current.is_opening_session),
                     command,
-                    floor: current.completed_at_start,
+                    completed_at_start: current.completed_at_start,
                 });
                 if is_rejected_as_sealed(command, &answer) {
                     // The key migration may be aborted, so retry in the same session.
                     if is_latest_attempt {
-                        self.sealed_at = id.index.0;
+                        self.sealed_rejection_index = id.index.0;
                     }
                     return is_latest_attempt.then(|| self.back_off(env, reply.node))?;
                 }
@@ -319,10 +319,11 @@ impl Client {
                     item: item.as_ref(),
                     read_index,
                     applied,
-                    floor: (!is_stale(&current.op)).then_some(current.completed_at_start),
+                    completed_at_start: (!is_stale(&current.op))
+                        .then_some(current.completed_at_start),
                 });
                 current.node = reply.node;
-                self.read_at = applied;
+                self.last_read_index = applied;
                 self.source.on_read(&current.op, item.as_ref());
                 self.finish(env, OperationOutcome::Read { item, age });
                 None
@@ -343,11 +344,11 @@ impl Client {
                 self.back_off(env, reply.node)
             }
             // A range's store returns the same error for a key that has migrated.
-            ReplyBody::OldMap if is_latest_attempt => {
+            ReplyBody::StaleMap if is_latest_attempt => {
                 current.node = reply.node;
                 self.on_write_response(env, CommandResult::Rejected(StoreError::Moved))
             }
-            ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::OldMap => None,
+            ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::StaleMap => None,
             // An earlier attempt may have been executed, but the latest attempt is still pending.
             ReplyBody::Unknown => {
                 current.may_have_executed |= !current.is_opening_session;
@@ -386,7 +387,7 @@ impl Client {
             | ReplyBody::Unknown => {
                 self.leader.take_if(|leader| *leader == reply.node);
             }
-            ReplyBody::Refused(_) | ReplyBody::OldMap => {}
+            ReplyBody::Refused(_) | ReplyBody::StaleMap => {}
         }
     }
 
@@ -468,13 +469,13 @@ impl Client {
             OperationOutcome::Failed(_) => {}
         }
         self.source.schedule_next(env.now, current.node);
-        if self.done.len() == MAX_FINISHED_OPERATIONS {
-            self.done.pop_front();
+        if self.finished.len() == MAX_FINISHED_OPERATIONS {
+            self.finished.pop_front();
         }
         let op = current.op;
         let node = current.node;
         let started = current.started;
-        self.done.push_back(FinishedOperation {
+        self.finished.push_back(FinishedOperation {
             op,
             node,
             started,
@@ -486,7 +487,7 @@ impl Client {
     /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
         // Each finished operation has a key, a value and sometimes a reason.
-        (size_of::<Client>() + self.done.len() * (size_of::<FinishedOperation>() + 64)) as u64
+        (size_of::<Client>() + self.finished.len() * (size_of::<FinishedOperation>() + 64)) as u64
     }
 
     /// Hashes all state that affects future events.

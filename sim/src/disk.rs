@@ -85,7 +85,7 @@ impl Disk {
         self.device = Disk::new(durable).device;
         self.torn = None;
         self.device.snapshot = snapshot.map(|meta| Arc::new(Snapshot::of(store, meta)));
-        self.device.base = first.unwrap_or(self.device.covered());
+        self.device.base = first.unwrap_or(self.device.snapshot_index());
     }
 
     /// Submits a write.
@@ -184,7 +184,7 @@ impl Disk {
     /// lost.
     pub fn on_trusted(&mut self) -> Option<Index> {
         self.corruption.lost_copies.clear();
-        self.injected.count(Class::Trusted);
+        self.injected.count(Class::CorruptLogRepaired);
         Some(self.corruption.suspicion.take()?.from)
     }
 
@@ -261,7 +261,7 @@ impl Disk {
         // Detected corruption takes precedence over a torn tail.
         let condition = match (self.corruption.suspicion, self.torn.take()) {
             (Some(suspicion), _) => {
-                self.injected.count(Class::Suspect);
+                self.injected.count(Class::StartWithCorruptLog);
                 Condition::Suspect(suspicion)
             }
             (None, Some(cut_at)) => Condition::TornTail { cut_at },

@@ -62,15 +62,15 @@ pub(crate) enum Fault {
     /// An admin request to a leader.
     Admin(AdminRequest),
     /// Sets the node's clock rate, in parts per million.
-    Rate(u64, u32),
+    ClockRate(u64, u32),
     /// The node's clock jumps ahead by this many microseconds.
-    Jump(u64, u64),
+    ClockJump(u64, u64),
     /// A crash within a burst.
     Restart(u64),
     /// A leadership transfer request within a burst.
     BurstTransfer(AdminRequest),
     /// The node's disk has this many bytes left.
-    Fill(u64, u64),
+    FillDisk(u64, u64),
     /// A permanent crash.
     FailPermanently(u64),
     /// The node's disk is wiped.
@@ -78,16 +78,16 @@ pub(crate) enum Fault {
     /// An operator replaces a wiped node.
     Replace(AdminRequest),
     /// Corrupts the record this many positions before the end of the node's log.
-    Rot(u64, u64),
+    CorruptRecord(u64, u64),
     /// The last entry of the node's next write overwrites an earlier record, with this many records
     /// in between.
     Misdirect(u64, u64),
     /// The last entry of the node's next write is never written.
     LoseWrite(u64),
     /// Corrupts the node's hard state.
-    RotVote(u64),
+    CorruptVote(u64),
     /// Corrupts a byte of the node's snapshot.
-    RotSnapshot(u64),
+    CorruptSnapshot(u64),
 }
 
 /// The cluster state that fault selection depends on.
@@ -203,7 +203,7 @@ impl Faults {
     }
 
     /// The node that has failed permanently.
-    pub fn gone(&self) -> Option<u64> {
+    pub fn failed_node(&self) -> Option<u64> {
         self.failed_node
     }
 
@@ -354,11 +354,11 @@ impl Fault {
             Fault::Partition(set) => (set >> a) & 1 != (set >> b) & 1,
             Fault::Crash(_) | Fault::Freeze(_) | Fault::TimeOut(_) => false,
             Fault::Clog(..) | Fault::Stall(_) | Fault::FailDisk(_) | Fault::Admin(_) => false,
-            Fault::Rate(..) | Fault::Jump(..) | Fault::Fill(..) => false,
+            Fault::ClockRate(..) | Fault::ClockJump(..) | Fault::FillDisk(..) => false,
             Fault::Restart(_) | Fault::FailPermanently(_) | Fault::BurstTransfer(_) => false,
             Fault::Wipe(_) | Fault::Replace(_) | Fault::LoseWrite(_) => false,
-            Fault::Rot(..) | Fault::Misdirect(..) => false,
-            Fault::RotVote(_) | Fault::RotSnapshot(_) => false,
+            Fault::CorruptRecord(..) | Fault::Misdirect(..) => false,
+            Fault::CorruptVote(_) | Fault::CorruptSnapshot(_) => false,
         };
         let all = (1..=nodes).flat_map(|a| (1..=nodes).map(move |b| (a, b)));
         all.filter(|(a, b)| a != b && cut(*a, *b)).collect()

@@ -70,7 +70,7 @@ fn becomes_idle(world: &mut World) -> bool {
         return true;
     }
     if world.applied_everywhere(world.committed()) {
-        world.report_open();
+        world.report_open_requests();
     }
     let committed = world.committed();
     let members = world.members();

@@ -201,7 +201,12 @@ impl<S: Simulation> History<S> {
         let evicted = self.branch_to_evict()?;
         let parent = self.owner(self.position());
         // The parent may have thinned the shared part of its timeline.
-        let timeline = if self.position() < parent.timeline.thinned.min(MAX_REBUILT_EVENTS) {
+        let timeline = if self.position()
+            < parent
+                .timeline
+                .last_thinned_position
+                .min(MAX_REBUILT_EVENTS)
+        {
             self.rebuild_timeline()
         } else {
             parent.timeline.truncated_to(&self.world)
@@ -245,7 +250,7 @@ impl<S: Simulation> History<S> {
         branch.times.push(self.world.now());
         branch.trace(&self.world);
         branch.timeline.record(&self.world, action);
-        if branch.end.is_multiple_of(branch.spacing) {
+        if branch.end.is_multiple_of(branch.snapshot_interval) {
             branch.snapshot(&self.world);
             self.thin_snapshots();
         }
@@ -296,13 +301,15 @@ impl<S: Simulation> History<S> {
         std::iter::successors(Some(first), |(branch, _)| {
             let parent = branch.parent?;
             let at = self.branches.iter().position(|other| other.id == parent)?;
-            Some((&self.branches[at], branch.fork))
+            Some((&self.branches[at], branch.fork_position))
         })
     }
 
     /// The branch that owns a position. A fork position belongs to the child.
     fn owner(&self, position: u64) -> &Branch<S> {
-        let owner = self.ancestry().find(|(branch, _)| position >= branch.fork);
+        let owner = self
+            .ancestry()
+            .find(|(branch, _)| position >= branch.fork_position);
         owner.expect("the first branch begins at 0").0
     }
 
@@ -323,7 +330,7 @@ impl<S: Simulation> History<S> {
         let info = |branch: &Branch<S>| BranchInfo {
             id: branch.id,
             parent: branch.parent,
-            fork_position: branch.fork,
+            fork_position: branch.fork_position,
             fork_time: branch.fork_time,
             end: branch.end,
         };

@@ -163,14 +163,14 @@ impl Network {
         let rng = self.groups[group].rng_of(sender);
         let mut delay = rng.delay.within(model.delay_min, model.delay_max);
         let injected = &mut self.injected;
-        let lost = injected.count_if(Class::Lost, rng.loss.chance(model.loss_per_million));
+        let lost = injected.count_if(Class::MessageLost, rng.loss.chance(model.loss_per_million));
         let is_delayed = rng.reorder.chance(model.reorder_per_million);
-        if injected.count_if(Class::Delayed, is_delayed) {
+        if injected.count_if(Class::MessageDelayed, is_delayed) {
             delay += rng.reorder.within(0, model.reorder_extra);
         }
         let is_duplicated = rng.duplicate.chance(model.duplicate_per_million);
         let duplicate_delay = injected
-            .count_if(Class::Duplicated, is_duplicated)
+            .count_if(Class::MessageDuplicated, is_duplicated)
             .then(|| rng.duplicate.within(model.delay_min, 3 * model.delay_max));
         let foreign = match &content {
             Content::Peer(message) if rng.foreign.chance(model.foreign_per_million) => {
@@ -282,7 +282,7 @@ impl Network {
         let envelope = envelope.filter(|envelope| envelope.seq == seq)?;
         let link = self.groups[envelope.group].link(envelope.from, envelope.to);
         if self.clogs.holds_back(envelope, link) {
-            self.injected.count(Class::HeldBack);
+            self.injected.count(Class::MessageClogged);
             envelope.due = NEVER;
             envelope.seq = HELD;
             return None;
@@ -424,7 +424,7 @@ impl Network {
 
     /// The clogged directions in order, each with its number of queued messages.
     pub fn clogged(&self) -> Vec<StalledLink> {
-        if self.clogs.is_none() {
+        if self.clogs.is_empty() {
             return Vec::new();
         }
         let held = self

@@ -96,7 +96,7 @@ pub(crate) struct Node {
     pub host_state: Option<Box<HostState>>,
     pub disk: Disk,
     /// The last index of the current apply batch, and its completion time.
-    applying: u64,
+    apply_batch_end: u64,
     apply_at: u64,
     /// The last ticket of the previous incarnation.
     last_ticket: u64,
@@ -121,8 +121,8 @@ pub(crate) struct Node {
     /// The disk completes no writes.
     pub stalled: bool,
     /// Whether the next write will fail, and whether a write has failed in this incarnation.
-    pub failing: bool,
-    pub failed: bool,
+    pub fails_next_write: bool,
+    pub has_failed_write: bool,
     /// The active snapshot cannot be loaded, so the node must restart.
     pub has_unloadable_snapshot: bool,
     /// It has restarted with an empty disk under its old ID.
@@ -159,7 +159,7 @@ impl Node {
             stage: Stage::Started,
             host_state: None,
             disk: Disk::new(durable).with_volatile_cache(setup.disk.volatile_syncs),
-            applying: 0,
+            apply_batch_end: 0,
             apply_at: NEVER,
             last_ticket: 0,
             inbox: VecDeque::new(),
@@ -173,8 +173,8 @@ impl Node {
             apply_cause: 0,
             sync_at: NEVER,
             stalled: false,
-            failing: false,
-            failed: false,
+            fails_next_write: false,
+            has_failed_write: false,
             has_unloadable_snapshot: false,
             has_lost_disk: false,
             injected: FaultCounts::default(),
@@ -191,7 +191,7 @@ impl Node {
     /// Discards all volatile state. Few or none of the unsynced writes survive.
     fn power_off(&mut self, model: &DiskModel) {
         self.condition = NodeCondition::Crashed;
-        self.applying = 0;
+        self.apply_batch_end = 0;
         self.apply_at = NEVER;
         // Crash the log last: losing a volatile cache also rolls back the snapshot files.
         self.snapshots
@@ -201,7 +201,7 @@ impl Node {
         self.busy_until = None;
         self.loading = None;
         self.sync_at = NEVER;
-        self.failed = false;
+        self.has_failed_write = false;
         self.has_unloadable_snapshot = false;
     }
 
@@ -299,15 +299,15 @@ impl Node {
         self.sync_at = NEVER;
         let synced = self.disk.finish_sync();
         let failed = synced.is_some_and(|synced| synced.failed);
-        self.failed |= self.injected.count_if(Class::NoSpace, failed);
+        self.has_failed_write |= self.injected.count_if(Class::NoSpace, failed);
         synced
     }
 
     /// Fails the running sync: some of its writes are on disk, the others are lost.
     pub fn fail_sync(&mut self) -> Option<SyncResult> {
         self.sync_at = NEVER;
-        self.failing = false;
-        self.failed = true;
+        self.fails_next_write = false;
+        self.has_failed_write = true;
         self.disk.fail_sync(&mut self.crash_rng)
     }
 
@@ -315,7 +315,7 @@ impl Node {
     /// everything.
     pub fn is_busy(&mut self, now: u64, model: &HostModel) -> bool {
         if self.busy_until.is_none() && self.busy_rng.chance(model.busy_per_million) {
-            self.injected.count(Class::Busy);
+            self.injected.count(Class::BusyHost);
             self.busy_until = Some(now + self.busy_rng.within(1, model.busy_max));
         }
         self.busy_until.is_some()
@@ -350,7 +350,7 @@ impl NodeMut<'_> {
         replica.track_settings();
         let host_state = || Box::new(HostState::new(setup));
         self.host_state = setup.as_server.then(host_state);
-        self.applying = replica.applied().0;
+        self.apply_batch_end = replica.applied().0;
         self.condition = NodeCondition::Up;
         self.send_input(now, NodeInput::Start(self.host.group, replica.into()));
         self.timer = Time::NEVER;
@@ -433,11 +433,11 @@ impl NodeRef<'_> {
         hasher.write_u64(self.deadline());
         self.clock.hash(hasher);
         (self.sync_at, self.stalled, self.busy_until).hash(hasher);
-        (self.failing, self.failed).hash(hasher);
+        (self.fails_next_write, self.has_failed_write).hash(hasher);
         (
             self.applied(),
-            self.applying,
-            self.applicable(),
+            self.apply_batch_end,
+            self.last_emitted_index(),
             self.apply_at,
         )
             .hash(hasher);

@@ -17,7 +17,7 @@ pub(crate) fn client(client: &Client) -> ClientView {
         id: client.id,
         leader: client.leader,
         current: client.current.as_ref().map(pending),
-        done: client.done.iter().map(finished).collect(),
+        done: client.finished.iter().map(finished).collect(),
     }
 }
 
@@ -27,7 +27,7 @@ pub(crate) fn client_outline(client: &Client) -> ClientView {
         id: client.id,
         leader: client.leader,
         current: client.current.as_ref().map(pending),
-        done: client.done.back().map(finished).into_iter().collect(),
+        done: client.finished.back().map(finished).into_iter().collect(),
     }
 }
 
@@ -200,7 +200,7 @@ pub(crate) fn response(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Mes
         ReplyBody::Done { id, .. } => (id.term.0, Some(true)),
         ReplyBody::Read { .. } => (0, Some(true)),
         ReplyBody::Refused(Refusal::NotLeader { term, .. }) => (term.0, Some(false)),
-        ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::OldMap => (0, Some(false)),
+        ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::StaleMap => (0, Some(false)),
         ReplyBody::Unknown => (0, None),
     };
     let mut fields = Vec::new();
@@ -232,7 +232,7 @@ fn reply_fields(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
     let mut fields = Vec::new();
     let mut field = |name: &str, value: String| fields.push((name.to_string(), value));
     match result {
-        ReplyBody::Done { id, answer } => {
+        ReplyBody::Done { id, result: answer } => {
             let text = match (answer, op) {
                 (CommandResult::SessionOpened { session }, _) => t!("op.session_open", session),
                 (answer, Some(op)) => {
@@ -259,7 +259,7 @@ fn reply_fields(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
             field(t!("op.names_as_leader"), hint_text);
         }
         ReplyBody::Refused(reason) => field(t!("op.refused"), refusal(*reason)),
-        ReplyBody::Lost | ReplyBody::OldMap => {
+        ReplyBody::Lost | ReplyBody::StaleMap => {
             field(t!("op.outcome"), t!("op.certainly_not_done").to_string())
         }
         ReplyBody::Unknown => field(t!("op.outcome"), t!("op.may_have_been_done").to_string()),

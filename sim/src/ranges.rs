@@ -222,7 +222,7 @@ impl Cluster {
     /// # Panics
     /// If there is no such group.
     pub fn send_request(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
-        self.in_world(group, |world| {
+        self.with_group(group, |world| {
             world.act(&Action::Request { client, node, op }).is_ok()
         })
     }
@@ -248,7 +248,7 @@ impl Cluster {
     pub fn groups(&self) -> std::ops::Range<u32> {
         0..self
             .world
-            .group
+            .groups
             .all
             .iter()
             .filter(|group| group.lost_at.is_none())
@@ -257,7 +257,7 @@ impl Cluster {
 
     /// All groups, including those that a recovery has replaced.
     pub fn incarnations(&self) -> impl Iterator<Item = GroupView<'_>> {
-        (0..self.world.group.all.len()).map(|index| self.world.group_at(index))
+        (0..self.world.groups.all.len()).map(|index| self.world.group_at(index))
     }
 
     /// The cluster as the last leader of `main` sees it or, while it is down, the running node with
@@ -295,14 +295,14 @@ impl Cluster {
     #[must_use]
     pub fn group(&self, group: u32) -> GroupView<'_> {
         self.world
-            .group_at(self.world.group.current(group).expect("the group exists"))
+            .group_at(self.world.groups.current(group).expect("the group exists"))
     }
 
     /// Gives a workload the world, with a group selected.
     ///
     /// # Panics
     /// If there is no such group.
-    pub fn in_world<T>(&mut self, group: u32, change: impl FnOnce(&mut World) -> T) -> T {
+    pub fn with_group<T>(&mut self, group: u32, change: impl FnOnce(&mut World) -> T) -> T {
         let index = self.group(group).index;
         self.world.in_group(index, change)
     }

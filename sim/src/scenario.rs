@@ -38,7 +38,7 @@ pub use challenge::{Challenge, ChallengeView, Condition, SOLUTION_SUFFIX, Verdic
 pub use command::{COMMANDS, Command, CommandText, MessageAction, Pattern};
 pub use error::ScenarioError;
 pub use expression::{EvalContext, Expression, Value};
-pub use file::{Choice, Fork, QuestionSpec, ScenarioFile, Step, Times, Topic, When};
+pub use file::{Choice, Fork, QuestionSpec, ScenarioFile, ScenarioStep, Times, Topic, When};
 pub use lesson::{Advance, Lesson, LessonStatus, LessonView, Question, Task};
 pub use player::{Directive, Note, Player};
 pub use show::{Detail, Show};

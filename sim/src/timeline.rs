@@ -101,7 +101,7 @@ pub(crate) struct Recorder {
     /// Only every n-th commit gets a mark; the number doubles when there are too many.
     commit_step: u64,
     /// The last event at which spans were merged or marks dropped.
-    pub thinned: u64,
+    pub last_thinned_position: u64,
 }
 
 impl Recorder {
@@ -220,7 +220,7 @@ impl Recorder {
             });
             if lane.spans.len() > MAX_SPANS {
                 merge_shortest_span(&mut lane.spans);
-                self.thinned = position;
+                self.last_thinned_position = position;
             }
         }
     }
@@ -240,7 +240,7 @@ impl Recorder {
         // Every second commit mark is dropped; if that is not enough, every second mark of any kind
         // except violations.
         self.commit_step *= 2;
-        self.thinned = position;
+        self.last_thinned_position = position;
         for thins_all_kinds in [false, true] {
             let mut count = 0_u32;
             let marks = &mut self.marks;

@@ -37,7 +37,7 @@ impl World {
     /// The full view for the web UI. `now` is the playhead time.
     #[must_use]
     pub fn view(&self, now: u64) -> ClusterView {
-        let (flights, client_flights) = self.flights(0, |_| true);
+        let (flights, client_flights) = self.in_flight_messages(0, |_| true);
         ClusterView {
             nodes: self.replicas().map(|node| card(node, now)).collect(),
             flights,
@@ -52,7 +52,7 @@ impl World {
     /// keys, checks or earlier operations, and only `message` includes its fields.
     #[must_use]
     pub fn stage(&self, now: u64, message: Option<u64>) -> ClusterView {
-        let (flights, client_flights) = self.flights(0, |id| message == Some(id));
+        let (flights, client_flights) = self.in_flight_messages(0, |id| message == Some(id));
         ClusterView {
             nodes: self.replicas().map(|node| outline(node, now)).collect(),
             flights,
@@ -95,7 +95,7 @@ impl World {
     }
 
     /// In-flight messages with IDs above `after`. `with_fields` selects which include their fields.
-    pub(crate) fn flights(
+    pub(crate) fn in_flight_messages(
         &self,
         after: u64,
         with_fields: impl Fn(u64) -> bool,
@@ -255,7 +255,10 @@ fn to_simulation_time(node: NodeRef, mut view: NodeView) -> NodeView {
         timer.due = when(timer.due);
     }
     // The ends of the leader lease and of the period in which the node grants no votes.
-    for end in [&mut view.lease, &mut view.quiet].into_iter().flatten() {
+    for end in [&mut view.lease, &mut view.no_vote_until]
+        .into_iter()
+        .flatten()
+    {
         *end = when(*end);
     }
     view

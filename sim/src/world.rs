@@ -127,7 +127,7 @@ pub struct World {
     pub(crate) now: u64,
     /// Machine `n` runs node `n` of `main`.
     pub(crate) machines: Vec<Machine>,
-    pub(crate) group: Groups,
+    pub(crate) groups: Groups,
     pub(crate) sharding: Sharding,
     platforms: Platforms,
     observers: Observers,
@@ -152,14 +152,14 @@ impl Deref for World {
 
     #[inline]
     fn deref(&self) -> &Group {
-        &self.group
+        &self.groups
     }
 }
 
 impl DerefMut for World {
     #[inline]
     fn deref_mut(&mut self) -> &mut Group {
-        &mut self.group
+        &mut self.groups
     }
 }
 
@@ -188,7 +188,7 @@ impl World {
             machines: (1..=setup.nodes)
                 .map(|id| Machine::new(setup, id))
                 .collect(),
-            group: Groups::default(),
+            groups: Groups::default(),
             sharding: Sharding::default(),
             platforms: Platforms::default(),
             observers: Observers::default(),
@@ -215,15 +215,15 @@ impl World {
 
     /// Adds a group without replicas, and returns its index.
     fn add_group(&mut self, setup: &Setup) -> usize {
-        let index = self.group.all.len();
-        self.group.all.push(Group::new(index, setup, self.now));
+        let index = self.groups.all.len();
+        self.groups.all.push(Group::new(index, setup, self.now));
         self.queue.add_group(setup.clients as usize + 1);
         self.network.add_group(setup.seed, setup.clients);
         index
     }
 
     fn add_host(&mut self, node: Node) {
-        let group = &mut *self.group;
+        let group = &mut *self.groups;
         self.queue.insert_slot(group.index, group.nodes.len());
         self.network
             .add_replica(group.index, group.setup.seed, node.machine);
@@ -232,23 +232,23 @@ impl World {
 
     /// Runs `work` with the group at this index selected.
     pub(crate) fn in_group<T>(&mut self, index: usize, work: impl FnOnce(&mut World) -> T) -> T {
-        let before = std::mem::replace(&mut self.group.selected, index);
+        let before = std::mem::replace(&mut self.groups.selected, index);
         let result = work(self);
-        self.group.selected = before;
+        self.groups.selected = before;
         result
     }
 
     pub(crate) fn group_at(&self, index: usize) -> GroupView<'_> {
         GroupView {
             world: self,
-            group: &self.group.all[index],
+            group: &self.groups.all[index],
         }
     }
 
     /// The selected group.
     #[must_use]
     pub fn selected(&self) -> GroupView<'_> {
-        self.group_at(self.group.selected)
+        self.group_at(self.groups.selected)
     }
 
     pub(crate) fn replicas(&self) -> impl Iterator<Item = NodeRef<'_>> {
@@ -260,7 +260,7 @@ impl World {
     }
 
     pub(crate) fn node_mut(&mut self, node_index: usize) -> NodeMut<'_> {
-        self.group.host(node_index, &mut self.machines)
+        self.groups.host(node_index, &mut self.machines)
     }
 
     pub(crate) fn transmit(&mut self, from: Endpoint, to: Endpoint, content: Content) {
@@ -277,7 +277,7 @@ impl World {
     pub(crate) fn run_to(&mut self, time: u64) {
         while self.step_until(time) {}
         self.now = time;
-        self.follow_maps();
+        self.create_groups_for_new_maps();
     }
 
     /// Runs the next event, unless it is later than `limit`. Returns whether one ran.
@@ -295,7 +295,7 @@ impl World {
             }
             Next::Slot(group, slot) => {
                 self.event_in(group, |world| world.fire_slot(slot));
-                self.group.all[group]
+                self.groups.all[group]
                     .nodes
                     .get(slot)
                     .map(|node| node.machine)
@@ -370,7 +370,7 @@ impl World {
         let clients = self.clients.len();
         if slot < nodes {
             // Clear the slot until it is rescheduled, or it would fire forever.
-            self.queue.set(self.group.selected, slot, NEVER);
+            self.queue.set(self.groups.selected, slot, NEVER);
             self.on_node_due(slot);
         } else if slot < nodes + clients {
             self.on_client_due(slot - nodes);
@@ -383,7 +383,7 @@ impl World {
         let Content::Reply(reply) = envelope.content else {
             return;
         };
-        let (client, mut env) = self.group.client_at(client_index, self.now);
+        let (client, mut env) = self.groups.client_at(client_index, self.now);
         if let Some((node, request)) = client.handle_reply(&mut env, reply) {
             self.send_request(client_index, node, request);
         }
@@ -392,7 +392,7 @@ impl World {
 
     /// Handles a client's deadline. A new random operation is recorded in the journal as an action.
     fn on_client_due(&mut self, client_index: usize) {
-        let (client, mut env) = self.group.client_at(client_index, self.now);
+        let (client, mut env) = self.groups.client_at(client_index, self.now);
         let starts_operation = client.current.is_none();
         let next_request = client.on_deadline(&mut env);
         if starts_operation
@@ -420,22 +420,23 @@ impl World {
     pub(crate) fn schedule_client(&mut self, client_index: usize) {
         let slot = self.nodes.len() + client_index;
         let due = self.clients[client_index].due();
-        self.queue.set(self.group.selected, slot, due);
+        self.queue.set(self.groups.selected, slot, due);
     }
 
     pub(crate) fn schedule_faults(&mut self) {
         let slot = self.nodes.len() + self.clients.len();
-        self.queue.set(self.group.selected, slot, self.faults.due());
+        self.queue
+            .set(self.groups.selected, slot, self.faults.due());
     }
 
     /// Rechecks every log and disk in full. Call this at the end of a run.
     pub fn check_everything(&mut self) {
-        let group = &mut *self.group;
+        let group = &mut *self.groups;
         group.checks.recheck_all(&group.nodes, &self.machines);
     }
 
     /// Reports requests that are still pending although the cluster is idle.
-    pub fn report_open(&mut self) {
+    pub fn report_open_requests(&mut self) {
         self.checks.report_open();
     }
 

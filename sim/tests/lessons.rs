@@ -1,8 +1,8 @@
 //! Lessons end in the same state as their headless scenarios, and each text matches its view.
 
 use raftwerk_sim::scenario::{
-    Advance, Directive, EvalContext, Expression, Lesson, LessonStatus, Player, ScenarioFile, Step,
-    Trace,
+    Advance, Directive, EvalContext, Expression, Lesson, LessonStatus, Player, ScenarioFile,
+    ScenarioStep, Trace,
 };
 use raftwerk_sim::{Action, History, World};
 use std::fs;
@@ -109,7 +109,7 @@ impl Observations {
 }
 
 /// Every step, with those of branches.
-fn all_steps(steps: &[Step]) -> Vec<&Step> {
+fn all_steps(steps: &[ScenarioStep]) -> Vec<&ScenarioStep> {
     let forks = steps.iter().filter_map(|step| step.fork.as_ref());
     let inside = forks.flat_map(|fork| all_steps(&fork.steps));
     steps.iter().chain(inside).collect()
@@ -132,7 +132,7 @@ fn false_claims(
         .caption(history)
         .expect("a lesson begins with a text");
     let steps = all_steps(&file.steps);
-    let has_caption = |step: &&&Step| step.caption.as_ref() == Some(&caption.key);
+    let has_caption = |step: &&&ScenarioStep| step.caption.as_ref() == Some(&caption.key);
     let step = steps
         .iter()
         .find(has_caption)
@@ -452,7 +452,7 @@ fn earlier_editions_still_play() {
     for name in ids_in("scenarios/earlier") {
         let path = directory("scenarios/earlier").join(format!("{name}.json"));
         let file = ScenarioFile::parse_trusted(&fs::read_to_string(path).unwrap()).unwrap();
-        let has_mutant = file.broken.is_some() || file.id.ends_with("-bug");
+        let has_mutant = file.mutant.is_some() || file.id.ends_with("-bug");
         if has_mutant && !cfg!(feature = "mutants") {
             continue;
         }

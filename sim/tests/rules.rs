@@ -74,7 +74,7 @@ fn the_displayed_diff_matches_the_source_and_the_mutant() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     for file in rules() {
         let id = &file.id;
-        let sources = &file.broken.as_ref().unwrap().source;
+        let sources = &file.mutant.as_ref().unwrap().source;
         let rule = Rule::named(id);
         // The context and removed lines must appear in the source file.
         for source in sources {

@@ -1,8 +1,9 @@
 //! The live data source: a real cluster, observed through its nodes' reports (`wire::observe`).
 //!
-//! [`Live`] keeps a WebSocket to the server that serves the UI, aggregates the reports into the same
-//! [`ClusterView`] that the playground produces, and turns user actions into HTTP requests. If the
-//! connection is lost, the last view stays on screen while it reconnects with exponential backoff.
+//! [`Live`] keeps a WebSocket to the server that serves the UI, aggregates the reports into the
+//! same [`ClusterView`] that the playground produces, and turns user actions into HTTP requests. If
+//! the connection is lost, the last view stays on screen while it reconnects with exponential
+//! backoff.
 //!
 //! | Module | Role |
 //! |---|---|
@@ -59,7 +60,7 @@ use timeline_data::LiveTimeline;
 use yew::Callback;
 
 /// The minimum time between change notifications.
-const BEAT: u32 = 50;
+const TICK_MS: u32 = 50;
 /// The UI redraws after this many ticks even without changes, so that displayed ages advance.
 const MAX_IDLE_TICKS: u32 = 8;
 /// A view older than this is not labeled live (microseconds).
@@ -67,15 +68,15 @@ pub const STALE_AFTER: u64 = 1_000_000;
 /// The cluster counts as silent when its newest report is older than this (microseconds).
 const SILENT_AFTER: u64 = 2_000_000;
 /// The bounds of the reconnection backoff.
-const FIRST_PAUSE: u32 = 500;
-const LONGEST_PAUSE: u32 = 8_000;
+const MIN_RETRY_DELAY_MS: u32 = 500;
+const MAX_RETRY_DELAY_MS: u32 = 8_000;
 /// How long a rejected action's error stays in the status bar (microseconds).
 const REJECTION_DISPLAY_TIME: u64 = 6_000_000;
 /// Maximum faults in one action, and maximum queued actions.
 const MAX_FAULTS: usize = 64;
-/// The timeline clock's value at page load (microseconds). It is over a year, so that earlier events
-/// have positive times, and small enough to be exact in an `f64`.
-const BEGUN: u64 = 1 << 45;
+/// The timeline clock's value at page load (microseconds). It is over a year, so that earlier
+/// events have positive times, and small enough to be exact in an `f64`.
+const PAGE_LOAD_TIME: u64 = 1 << 45;
 
 /// The connection status shown in the top bar.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -110,8 +111,8 @@ struct Inner {
     pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
     socket: RefCell<Option<Socket>>,
     /// The node that serves the UI, or `None` for a supervisor.
-    own: Cell<Option<u64>>,
-    others: PeerStreams,
+    serving_node: Cell<Option<u64>>,
+    peers: PeerStreams,
     retry: RefCell<Option<Timeout>>,
     ticker: RefCell<Option<Interval>>,
     retry_delay: Cell<u32>,
@@ -122,12 +123,12 @@ struct Inner {
     dirty: Cell<bool>,
     message: RefCell<String>,
     /// The start of a gap in the stream, until its backfill is requested. 0 means before page load.
-    missed: Cell<Option<u64>>,
+    gap_start: Cell<Option<u64>>,
     /// Whether the initial backfill has finished or failed.
     is_backfilled: Cell<bool>,
     /// The page load time in Unix microseconds. It is corrected to the cluster's clock once that is
     /// known, so that a link refers to the same time in every browser.
-    began: Cell<u64>,
+    page_loaded_at: Cell<u64>,
     /// A link's Unix time in milliseconds, to seek to once the backfill has finished.
     pending_seek: Cell<Option<u64>>,
     /// The time and message of the last fault that the server rejected.
@@ -153,18 +154,18 @@ impl Live {
         let inner = Rc::new(Inner {
             is_backfilled: Cell::new(range.is_some()),
             range,
-            ..Inner::of(Aggregator::new(browser_now()), on_change, notice)
+            ..Inner::new(Aggregator::new(browser_now()), on_change, notice)
         });
         let weak = Rc::downgrade(&inner);
         let idle_ticks = Cell::new(0);
-        *inner.ticker.borrow_mut() = Some(Interval::new(BEAT, move || {
+        *inner.ticker.borrow_mut() = Some(Interval::new(TICK_MS, move || {
             let Some(inner) = weak.upgrade() else { return };
             idle_ticks.set(idle_ticks.get() + 1);
             // New reports do not change a view of the past. Only its age needs redrawing.
             let paused = inner.cursor.get().0.is_some();
             if (inner.dirty.replace(false) && !paused) || idle_ticks.get() >= MAX_IDLE_TICKS {
                 idle_ticks.set(0);
-                if inner.open.get() && inner.missed.get().is_none() {
+                if inner.open.get() && inner.gap_start.get().is_none() {
                     peer_streams::follow(&inner);
                 }
                 inner.changed.emit(());
@@ -197,7 +198,10 @@ impl Live {
     /// Now, or the end of the recording.
     #[must_use]
     pub fn latest_time(&self) -> u64 {
-        self.0.recorded.as_ref().map_or_else(browser_now, |_| BEGUN)
+        self.0
+            .recorded
+            .as_ref()
+            .map_or_else(browser_now, |_| PAGE_LOAD_TIME)
     }
 
     /// Whether the view tracks the present, as opposed to being paused at an earlier time.
@@ -238,20 +242,23 @@ impl Live {
             return Some(unix_time);
         }
         let moment = self.0.cursor.get().0?;
-        let unix_time = moment.saturating_add(self.0.began.get());
+        let unix_time = moment.saturating_add(self.0.page_loaded_at.get());
         // Rounded up: a link to an event must not lead to the moment before it.
-        Some(unix_time.saturating_sub(BEGUN).div_ceil(1_000))
+        Some(unix_time.saturating_sub(PAGE_LOAD_TIME).div_ceil(1_000))
     }
 
-    /// Seeks to a link's time in Unix milliseconds. The seek is deferred until the backfill finishes.
+    /// Seeks to a link's time in Unix milliseconds. The seek is deferred until the backfill
+    /// finishes.
     #[must_use]
     pub fn seek_wall_clock(&self, unix_time: u64) -> SeekOutcome {
         if !self.0.is_backfilled.get() {
             self.0.pending_seek.set(Some(unix_time));
             return SeekOutcome::Moved;
         }
-        let moment = unix_time.saturating_mul(1_000).saturating_add(BEGUN);
-        let moment = moment.saturating_sub(self.0.began.get());
+        let moment = unix_time
+            .saturating_mul(1_000)
+            .saturating_add(PAGE_LOAD_TIME);
+        let moment = moment.saturating_sub(self.0.page_loaded_at.get());
         // Links have millisecond precision, so allow for 1 ms of rounding.
         let from = self.0.aggregator.borrow().history().complete_from();
         let is_in_history = from > 0 && moment + 1_000 > from;
@@ -359,7 +366,7 @@ impl Live {
             total,
             chaos_allowed: aggregator.chaos(),
             supervisor: aggregator.supervisor(),
-            serving_node: self.0.own.get(),
+            serving_node: self.0.serving_node.get(),
             message,
         }
     }
@@ -420,7 +427,7 @@ impl Live {
 }
 
 impl Inner {
-    fn of(aggregator: Aggregator, changed: Callback<()>, notice: Callback<String>) -> Inner {
+    fn new(aggregator: Aggregator, changed: Callback<()>, notice: Callback<String>) -> Inner {
         Inner {
             aggregator: RefCell::new(aggregator),
             recorded: None,
@@ -429,19 +436,19 @@ impl Inner {
             clients: RefCell::default(),
             pending_faults: RefCell::default(),
             socket: RefCell::default(),
-            own: Cell::default(),
-            others: PeerStreams::default(),
+            serving_node: Cell::default(),
+            peers: PeerStreams::default(),
             retry: RefCell::default(),
             ticker: RefCell::default(),
-            retry_delay: Cell::new(FIRST_PAUSE),
+            retry_delay: Cell::new(MIN_RETRY_DELAY_MS),
             open: Cell::new(false),
             ever_open: Cell::new(false),
             lost_at: Cell::default(),
             dirty: Cell::new(true),
             message: RefCell::new(t!("live.connecting").to_string()),
-            missed: Cell::new(Some(0)),
+            gap_start: Cell::new(Some(0)),
             is_backfilled: Cell::new(false),
-            began: Cell::new(page_began()),
+            page_loaded_at: Cell::new(page_began()),
             pending_seek: Cell::default(),
             last_rejection: RefCell::default(),
             changed,
@@ -459,7 +466,7 @@ fn page_began() -> u64 {
 /// Now on the clock of the timeline, microseconds.
 #[must_use]
 pub fn browser_now() -> u64 {
-    BEGUN + (crate::playground::driver::real_now() * 1_000.0) as u64
+    PAGE_LOAD_TIME + (crate::playground::driver::real_now() * 1_000.0) as u64
 }
 
 /// Sends one fault at a time, so that a heal cannot overtake the partition before it.
@@ -488,8 +495,8 @@ async fn send_faults(inner: Rc<Inner>) {
 fn open(inner: &Rc<Inner>) {
     let weak = Rc::downgrade(inner);
     // A different replica may serve a range's stream this time, so it cannot be resumed.
-    let own = inner.own.get().filter(|_| inner.range.is_none());
-    inner.own.set(own);
+    let own = inner.serving_node.get().filter(|_| inner.range.is_none());
+    inner.serving_node.set(own);
     let resume = own.and_then(|own| inner.aggregator.borrow().resume_position(own));
     let socket = Socket::open(inner.range.as_deref(), None, resume, move |report| {
         if let Some(inner) = weak.upgrade() {
@@ -505,9 +512,9 @@ fn open(inner: &Rc<Inner>) {
 /// Aggregates incoming reports, and reconnects if the stream ends.
 fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
     // Remember where the gap starts, so that it can be backfilled after reconnecting.
-    if !matches!(event, SocketEvent::Message(_)) && inner.missed.get().is_none() {
+    if !matches!(event, SocketEvent::Message(_)) && inner.gap_start.get().is_none() {
         inner
-            .missed
+            .gap_start
             .set(inner.aggregator.borrow().latest_report_time());
     }
     match event {
@@ -515,22 +522,22 @@ fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
             if !inner.open.replace(true) {
                 inner.ever_open.set(true);
                 inner.lost_at.set(None);
-                inner.retry_delay.set(FIRST_PAUSE);
+                inner.retry_delay.set(MIN_RETRY_DELAY_MS);
                 inner.message.borrow_mut().clear();
             }
             // Nodes record history only for `main`.
-            if let Some(since) = inner.missed.take().filter(|_| inner.range.is_none()) {
+            if let Some(since) = inner.gap_start.take().filter(|_| inner.range.is_none()) {
                 start_backfill(inner, since);
             }
             apply_batch(inner, batch);
         }
         SocketEvent::Interrupted => {
-            inner.others.clear();
+            inner.peers.clear();
             schedule_reconnect(inner, 0);
         }
         SocketEvent::Failed => {
             inner.open.set(false);
-            inner.others.clear();
+            inner.peers.clear();
             inner
                 .lost_at
                 .set(inner.aggregator.borrow().latest_report_time());
@@ -543,7 +550,9 @@ fn on_socket_event(inner: &Rc<Inner>, event: SocketEvent) {
                 t!("live.no_cluster").to_string()
             };
             let delay_ms = inner.retry_delay.get();
-            inner.retry_delay.set((delay_ms * 2).min(LONGEST_PAUSE));
+            inner
+                .retry_delay
+                .set((delay_ms * 2).min(MAX_RETRY_DELAY_MS));
             schedule_reconnect(inner, delay_ms);
         }
     }
@@ -563,7 +572,9 @@ fn start_backfill(inner: &Rc<Inner>, since: u64) {
             // The first response aligns the timeline clock with the cluster's wall clock.
             if since == 0 {
                 let date = recording.taken.saturating_mul(1_000);
-                inner.began.set(date.saturating_sub(requested_at - BEGUN));
+                inner
+                    .page_loaded_at
+                    .set(date.saturating_sub(requested_at - PAGE_LOAD_TIME));
             }
             let mut aggregator = inner.aggregator.borrow_mut();
             recording
@@ -593,7 +604,7 @@ fn apply_batch(inner: &Inner, batch: Batch) {
         match item {
             Item::Supervisor(item) => aggregator.on_item(at, item),
             Item::Node(report) => {
-                inner.own.set(Some(report.node));
+                inner.serving_node.set(Some(report.node));
                 aggregator.on_report(at, report);
             }
         }

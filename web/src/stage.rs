@@ -1,7 +1,8 @@
 //! The stage: a headline, the cluster with its clients, and the action bar.
 //!
 //! It draws a [`ClusterView`](raftwerk_wire::view::ClusterView), whether simulated or live. Yew renders
-//! after each event, and [`Layer`] moves messages and timers on each frame. User input is dispatched as actions.
+//! after each event, and [`Layer`] moves messages and timers on each frame. User input is
+//! dispatched as actions.
 
 mod action_bar;
 mod board;
@@ -108,7 +109,8 @@ pub struct StageProps {
     pub layout: Rc<Layout>,
     /// Whether dragging moves nodes instead of cutting links.
     pub move_tool: bool,
-    /// The last Shift+arrow press, as (press count, x direction, y direction). A new count moves the selected node.
+    /// The last Shift+arrow press, as (press count, x direction, y direction). A new count moves
+    /// the selected node.
     pub nudge: (u32, i8, i8),
     pub layer: SharedLayer,
     /// Incremented to open the selection's menu.

@@ -194,7 +194,7 @@ pub(crate) fn describe_event(event: &Event) -> String {
         | Kind::ElectionForgone { .. }
         | Kind::Trusted { .. }
         | Kind::PeerSuspect { .. }
-        | Kind::PeerTrusted { .. } => corruption::what(node, &event.kind),
+        | Kind::PeerTrusted { .. } => corruption::describe(node, &event.kind),
     }
 }
 

@@ -65,7 +65,7 @@ pub struct PeerHello {
     /// A checksum of the initial member IDs. Nodes started with different lists must not form a
     /// cluster.
     #[serde(rename = "founders")]
-    pub founders: u32,
+    pub initial_members_checksum: u32,
     /// The sender's URL, for peers that do not know it yet.
     pub url: String,
 }
@@ -253,7 +253,7 @@ fn decode_exact<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, FrameError
     }
 }
 
-/// The checksum for [`PeerHello::founders`].
+/// The checksum for [`PeerHello::initial_members_checksum`].
 #[must_use]
 pub fn initial_members_checksum(ids: impl IntoIterator<Item = u64>) -> u32 {
     let mut ids: Vec<u64> = ids.into_iter().collect();

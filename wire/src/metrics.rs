@@ -113,7 +113,7 @@ pub struct NodeMetrics {
     pub problems: Vec<crate::client::health::HealthProblem>,
     /// Current problem, or empty if the node is healthy.
     #[serde(rename = "trouble")]
-    pub trouble: String,
+    pub problem_summary: String,
     /// Suggested remedy.
     pub remedy: String,
 }
@@ -140,7 +140,7 @@ pub struct RangeMetrics {
     pub reads: u64,
     /// Current problem, or empty if the range is healthy.
     #[serde(rename = "trouble")]
-    pub trouble: String,
+    pub problem_summary: String,
     /// Suggested remedy.
     pub remedy: String,
     /// Whether the range is unavailable.

@@ -69,7 +69,7 @@ impl NodeView {
             },
             reads: view.reads().into_iter().map(read).collect(),
             lease: view.lease().map(|end| end.0),
-            quiet: view.quiet().map(|end| end.0),
+            no_vote_until: view.quiet().map(|end| end.0),
             fenced: view.fenced().map(|reason| format!("{reason:?}")),
             suspect: view.suspect().map(explain::suspicion),
             ..NodeView::default()
@@ -207,7 +207,7 @@ fn peer(peer: raftwerk_core::Peer) -> PeerView {
         in_flight: peer.in_flight,
         full: peer.full,
         round: peer.echoed.0,
-        heard: peer.heard.map(|time| time.0),
+        last_contact: peer.heard.map(|time| time.0),
         snapshot: peer.snapshot.map(|last| last.index.0),
         suspect: peer.suspect,
     }

@@ -43,7 +43,7 @@ pub enum ReportKind {
         /// A warning if the node is reachable over the network without TLS or authentication.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         #[serde(rename = "unguarded")]
-        unguarded: String,
+        insecure_warning: String,
     },
     /// The node's full state, sent initially and after changes, at most 20 times per second.
     View(Box<NodeView>),
@@ -75,7 +75,7 @@ pub enum ReportKind {
         to: u64,
         /// A human-readable reason.
         #[serde(rename = "why")]
-        why: String,
+        reason: String,
     },
     /// The outgoing links that fault injection has cut.
     Cuts {
@@ -106,7 +106,7 @@ pub enum SupervisorEvent {
     Node(Box<Report>),
     /// A cached report. A new subscriber gets each node's last `Hello`, `View` and `Cuts`.
     #[serde(rename = "kept")]
-    Kept {
+    Cached {
         /// Milliseconds since the supervisor received it.
         age_ms: u64,
         /// The report.

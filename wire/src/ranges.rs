@@ -106,11 +106,11 @@ pub struct KeyRange {
     pub replicas: Vec<Replica>,
     /// The initial voters have replica IDs from `lost` + 1 to this value.
     #[serde(rename = "founders")]
-    pub founders: u64,
+    pub last_initial_replica: u64,
     /// Highest replica ID used before the last recovery.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[serde(rename = "lost")]
-    pub lost: u64,
+    pub last_lost_replica: u64,
     /// Number of recoveries.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub recoveries: u64,
@@ -261,7 +261,7 @@ impl RangeMap {
         let unrouted = self
             .migration
             .as_ref()
-            .and_then(|migration| migration.spare.as_ref());
+            .and_then(|migration| migration.unrouted_range.as_ref());
         self.ranges.iter().chain(unrouted)
     }
 

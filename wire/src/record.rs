@@ -209,7 +209,7 @@ impl Header {
 
 /// Decodes the prefix of an `Open` record's body, which is the same in every format.
 #[must_use]
-pub fn read_opening(body: &[u8]) -> Option<FileIdentity> {
+pub fn read_identity(body: &[u8]) -> Option<FileIdentity> {
     let read = postcard::take_from_bytes(body);
     read.ok().map(|(identity, _)| identity)
 }
@@ -254,7 +254,7 @@ mod tests {
             node: NodeId(1),
         };
         let start = FileStart {
-            opening: identity,
+            identity,
             replaces: false,
             heads: vec![GroupState::default()],
         };
@@ -266,7 +266,7 @@ mod tests {
             (RecordKind::Open, 1, 0)
         );
         assert_eq!(first.body(&out).and_then(read_body), Some(start));
-        let read = first.body(&out).and_then(read_opening);
+        let read = first.body(&out).and_then(read_identity);
         assert_eq!((read, first.padding), (Some(identity), 64));
         let at = first.record_bytes();
         assert_eq!((at, at % 8), (out.len(), 0));

@@ -26,7 +26,7 @@ pub const MAX_STATE_INTERVAL: u64 = 10_000_000;
 pub struct ClusterRecording {
     /// Format version. This field also identifies the file as a recording.
     #[serde(rename = "past")]
-    pub past: u32,
+    pub version: u32,
     /// Cluster ID in hexadecimal.
     pub cluster: String,
     /// Collection time in Unix milliseconds.
@@ -218,7 +218,7 @@ pub fn update(view: &mut NodeView, event: &Event) -> bool {
     };
     // A node that reaches a new term is participating, so it is no longer waiting for admission.
     if event.term.0 > view.term {
-        view.outside = None;
+        view.exclusion = None;
     }
     view.term = event.term.0;
     true

@@ -8,7 +8,11 @@ use crate::range::Keys;
 
 pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
     match step {
-        MigrationStep::Seal { parts, whole, home } => {
+        MigrationStep::Seal {
+            parts,
+            retires_source: whole,
+            source_anchor: home,
+        } => {
             out.byte(0);
             write_parts(out, parts);
             out.flag(*whole);
@@ -22,7 +26,7 @@ pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
             out.byte(2);
             write_chunk(out, &mut leases.iter().cloned(), &mut items.iter().cloned());
         }
-        MigrationStep::Keep { revision } => {
+        MigrationStep::Activate { revision } => {
             out.byte(3);
             out.number(*revision);
         }
@@ -30,7 +34,7 @@ pub(super) fn write_step(out: &mut impl Sink, step: &MigrationStep) {
             out.byte(4);
             out.flag(*fence);
         }
-        MigrationStep::Recover { gone } => {
+        MigrationStep::Recover { moved_away: gone } => {
             out.byte(5);
             write_parts(out, gone);
         }
@@ -41,8 +45,8 @@ pub(super) fn read_step(from: &mut Reader) -> Result<MigrationStep, DecodeError>
     Ok(match from.byte()? {
         0 => MigrationStep::Seal {
             parts: read_parts(from)?,
-            whole: from.flag("seal flag")?,
-            home: from.string()?.into(),
+            retires_source: from.flag("seal flag")?,
+            source_anchor: from.string()?.into(),
         },
         1 => MigrationStep::Receive {
             parts: read_parts(from)?,
@@ -51,14 +55,14 @@ pub(super) fn read_step(from: &mut Reader) -> Result<MigrationStep, DecodeError>
             let (leases, items) = read_chunk(from)?;
             MigrationStep::Add { leases, items }
         }
-        3 => MigrationStep::Keep {
+        3 => MigrationStep::Activate {
             revision: from.number()?,
         },
         4 => MigrationStep::Drop {
             fence: from.flag("fence flag")?,
         },
         5 => MigrationStep::Recover {
-            gone: read_parts(from)?,
+            moved_away: read_parts(from)?,
         },
         found => return Err(DecodeError::InvalidTag { of: "step", found }),
     })
@@ -69,7 +73,7 @@ pub(crate) fn write_migrations(out: &mut impl Sink, state: &MigrationState) {
         out.number(number);
     }
     write_parts(out, &state.skip.parts);
-    write_parts(out, &state.gone);
+    write_parts(out, &state.moved_away);
     out.flag(state.open.is_some());
     if let Some(ActiveMigration {
         is_target,
@@ -92,7 +96,7 @@ pub(crate) fn read_migrations(from: &mut Reader) -> Result<MigrationState, Decod
             to: from.number()?,
             parts: read_parts(from)?,
         },
-        gone: read_parts(from)?,
+        moved_away: read_parts(from)?,
         open: None,
     };
     if state.id == 0 {

@@ -1,6 +1,6 @@
 //! The binary encoding of command results and key-value pairs.
 
-use super::transaction::{read_answers, write_answers};
+use super::transaction::{read_operation_results, write_operation_results};
 use super::{read_key, read_value};
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::limits::Limits;
@@ -134,7 +134,7 @@ pub(crate) fn write_result(out: &mut impl Sink, result: &CommandResult, key_form
             out.byte(9);
             out.flag(*succeeded);
             out.number(*revision);
-            write_answers(out, answers, key_format);
+            write_operation_results(out, answers, key_format);
         }
         CommandResult::Compacted { revision } => {
             out.byte(10);
@@ -242,7 +242,7 @@ pub(crate) fn read_result(
         9 if key_format != KeyFormat::WithoutLeases => CommandResult::Transaction {
             succeeded: from.flag("comparison result")?,
             revision: from.number()?,
-            answers: read_answers(from, Limits::MAX.operations)?,
+            answers: read_operation_results(from, Limits::MAX.operations)?,
         },
         10 if key_format != KeyFormat::WithoutLeases => CommandResult::Compacted {
             revision: from.number()?,

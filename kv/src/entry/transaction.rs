@@ -237,7 +237,7 @@ fn read_range(from: &mut Reader) -> Result<Range, DecodeError> {
 }
 
 /// Writes the number of operation results, then each one's tag and fields.
-pub(super) fn write_answers(
+pub(super) fn write_operation_results(
     out: &mut impl Sink,
     answers: &[OperationResult],
     key_format: KeyFormat,
@@ -270,14 +270,14 @@ pub(super) fn write_answers(
             OperationResult::Transaction { succeeded, answers } => {
                 out.byte(3);
                 out.flag(*succeeded);
-                write_answers(out, answers, key_format);
+                write_operation_results(out, answers, key_format);
             }
         }
     }
 }
 
 /// Reads at most `max_ops` operation results.
-pub(super) fn read_answers(
+pub(super) fn read_operation_results(
     from: &mut Reader,
     max_ops: usize,
 ) -> Result<Vec<OperationResult>, DecodeError> {
@@ -305,7 +305,7 @@ pub(super) fn read_answers(
             },
             3 => OperationResult::Transaction {
                 succeeded: from.flag("comparison result")?,
-                answers: read_answers(from, max_ops)?,
+                answers: read_operation_results(from, max_ops)?,
             },
             found => return invalid_tag("result", found),
         });

@@ -69,7 +69,7 @@ impl Store {
                     (MigrationStep::Seal { parts, .. }, None) => {
                         (self.count_keys(parts) + self.leases.rows()) as u64 + self.past_changes()
                     }
-                    (MigrationStep::Keep { .. }, Some(staged)) => staged + self.past_changes(),
+                    (MigrationStep::Activate { .. }, Some(staged)) => staged + self.past_changes(),
                     (MigrationStep::Drop { .. }, Some(staged)) => staged,
                     _ => 0,
                 }

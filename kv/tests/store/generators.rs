@@ -8,7 +8,7 @@ use raftwerk_kv::{
 
 /// A request whose session is chosen when it runs.
 #[derive(Clone, Debug)]
-pub struct Step {
+pub struct GeneratedRequest {
     session: Option<(usize, u64)>,
     pub command: Command,
     pub detail: Detail,
@@ -53,13 +53,13 @@ pub fn detail() -> impl Strategy<Value = Detail> {
 }
 
 /// Basic commands, some of them in sessions.
-pub fn steps() -> impl Strategy<Value = Vec<Step>> {
+pub fn steps() -> impl Strategy<Value = Vec<GeneratedRequest>> {
     let step = (
         prop::option::of((0..6usize, 0..5u64)),
         basic_command(),
         detail(),
     );
-    let step = step.prop_map(|(session, command, detail)| Step {
+    let step = step.prop_map(|(session, command, detail)| GeneratedRequest {
         session,
         command,
         detail,
@@ -67,7 +67,7 @@ pub fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..80)
 }
 
-impl Step {
+impl GeneratedRequest {
     /// Builds the request, in an opened session or an unknown one.
     pub fn request(&self, opened: &[u64]) -> Request {
         let session = self.session.map(|(pick, sequence)| {

@@ -54,8 +54,8 @@ impl Log {
 fn seal(keys: Keys) -> MigrationStep {
     MigrationStep::Seal {
         parts: vec![keys],
-        whole: false,
-        home: bytes("home"),
+        retires_source: false,
+        source_anchor: bytes("home"),
     }
 }
 
@@ -132,7 +132,7 @@ impl Model {
                 Some(keys)
             }
             Action::Abort(keys) => {
-                let steps = [seal(keys.clone()), MigrationStep::Keep { revision: 0 }];
+                let steps = [seal(keys.clone()), MigrationStep::Activate { revision: 0 }];
                 log.migrate(MIGRATED_VERSION, steps);
                 Some(keys)
             }
@@ -147,7 +147,7 @@ impl Model {
                         leases: Vec::new(),
                         items: vec![item(key, "moved", [revision, revision, 1])],
                     },
-                    MigrationStep::Keep { revision },
+                    MigrationStep::Activate { revision },
                 ];
                 log.migrate(MIGRATED_VERSION, steps);
                 Some(keys)

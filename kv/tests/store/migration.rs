@@ -13,8 +13,8 @@ fn parts() -> Vec<Keys> {
 fn seal() -> MigrationStep {
     MigrationStep::Seal {
         parts: parts(),
-        whole: false,
-        home: bytes("a"),
+        retires_source: false,
+        source_anchor: bytes("a"),
     }
 }
 
@@ -22,8 +22,8 @@ fn seal() -> MigrationStep {
 fn seal_whole_store() -> MigrationStep {
     MigrationStep::Seal {
         parts: parts(),
-        whole: true,
-        home: bytes("m"),
+        retires_source: true,
+        source_anchor: bytes("m"),
     }
 }
 
@@ -119,7 +119,7 @@ fn seal_and_copy(
 /// Runs a complete migration of `m..t` between two stores.
 fn migrate(id: u64, from: &mut Log, to: &mut Log, seal: &MigrationStep) -> Result<u64, StoreError> {
     let revision = seal_and_copy(id, from, to, seal)?;
-    to.step(id, &MigrationStep::Keep { revision })?;
+    to.step(id, &MigrationStep::Activate { revision })?;
     from.step(id, &MigrationStep::Drop { fence: true })
 }
 
@@ -179,7 +179,7 @@ fn abort_keeps_keys_and_rejects_late_steps() {
     // Migration 2 is aborted before its first step arrives.
     for id in [1, 2] {
         first_store
-            .step(id, &MigrationStep::Keep { revision: 0 })
+            .step(id, &MigrationStep::Activate { revision: 0 })
             .unwrap();
         second_store
             .step(id, &MigrationStep::Drop { fence: false })
@@ -255,7 +255,7 @@ fn retiring_store_migrates_all_leases() {
     assert_eq!(first_store.store.check_lease(3), Ok(()));
     assert_eq!(second_store.store.check_lease(3), Err(StoreError::Sealed));
     second_store
-        .step(1, &MigrationStep::Keep { revision })
+        .step(1, &MigrationStep::Activate { revision })
         .unwrap();
     assert!(
         second_store
@@ -295,8 +295,8 @@ fn merged_copies_keep_all_anchors() {
     // A second migration adds the anchor `z`, which only the first store's copy knows.
     let seal_prefix = MigrationStep::Seal {
         parts: vec![Keys::prefix(b"a")],
-        whole: false,
-        home: bytes("z"),
+        retires_source: false,
+        source_anchor: bytes("z"),
     };
     first_store.step(2, &seal_prefix).unwrap();
     first_store
@@ -321,7 +321,8 @@ fn session_caches_results_but_not_sealed_errors() {
         log.submit(write(2)),
         CommandResult::Rejected(StoreError::Sealed)
     );
-    log.step(1, &MigrationStep::Keep { revision: 0 }).unwrap();
+    log.step(1, &MigrationStep::Activate { revision: 0 })
+        .unwrap();
     assert!(matches!(log.submit(write(2)), CommandResult::Put { .. }));
 }
 
@@ -371,8 +372,13 @@ fn recovery_restores_the_fence() {
     };
     let mut log = Log::default();
     import(&mut log, ImportStep::Begin);
-    log.step(3, &MigrationStep::Recover { gone: parts() })
-        .unwrap();
+    log.step(
+        3,
+        &MigrationStep::Recover {
+            moved_away: parts(),
+        },
+    )
+    .unwrap();
     let moved = CommandResult::Rejected(StoreError::Moved);
     assert_eq!(import(&mut log, add(b"m2")), moved);
     import(&mut log, add(b"z"));
@@ -381,7 +387,8 @@ fn recovery_restores_the_fence() {
     import(&mut log, ImportStep::Finish { keys, revision });
 
     let gone = Vec::new();
-    log.step(4, &MigrationStep::Recover { gone }).unwrap();
+    log.step(4, &MigrationStep::Recover { moved_away: gone })
+        .unwrap();
     assert_eq!((log.put("m2", ""), log.store.keys()), (moved, 1));
     assert_eq!(log.step(3, &seal()), Err(StoreError::NoSuchMigration));
     assert_eq!(log.store.last_finished_migration_id(), 3);
@@ -393,8 +400,13 @@ fn recovery_restores_the_fence_after_a_later_abort() {
     let step = ImportStep::Begin;
     log.submit(Command::Import { id: 1, step });
     log.step(4, &MigrationStep::Drop { fence: false }).unwrap();
-    log.step(3, &MigrationStep::Recover { gone: parts() })
-        .unwrap();
+    log.step(
+        3,
+        &MigrationStep::Recover {
+            moved_away: parts(),
+        },
+    )
+    .unwrap();
     assert_eq!(log.store.check_keys(&parts()[0]), Err(StoreError::Moved));
     assert_eq!(log.store.last_finished_migration_id(), 4);
 }

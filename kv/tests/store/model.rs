@@ -9,7 +9,7 @@ use raftwerk_kv::{
 };
 
 use crate::Log;
-use crate::generators::Step;
+use crate::generators::GeneratedRequest;
 
 #[derive(Clone, Default)]
 pub struct Model {
@@ -387,7 +387,7 @@ pub fn run(program: &[Command]) -> (Log, Model) {
 }
 
 /// Like [`run`], with sessions and without MVCC.
-pub fn run_steps(steps: &[Step]) -> (Log, Model) {
+pub fn run_steps(steps: &[GeneratedRequest]) -> (Log, Model) {
     let mut log = Log::default();
     let mut model = Model::default();
     let mut opened = Vec::new();

@@ -152,8 +152,8 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
     log.delete("deleted");
     let step = MigrationStep::Seal {
         parts: vec![Keys::prefix(b"m")],
-        whole: false,
-        home: bytes("a"),
+        retires_source: false,
+        source_anchor: bytes("a"),
     };
     log.submit_and_reload(Command::Migration { id: 1, step });
     assert_eq!(

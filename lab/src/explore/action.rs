@@ -149,8 +149,8 @@ impl Action {
         self
     }
 
-    /// The inverse of [`Action::code`]. Bits 27 to 31 select the kind of action, and the lower bits hold
-    /// its fields.
+    /// The inverse of [`Action::code`]. Bits 27 to 31 select the kind of action, and the lower bits
+    /// hold its fields.
     pub fn from_code(code: u32) -> Action {
         let message = code & 0x00ff_ffff;
         let node = (code >> 8) as u8;

@@ -21,8 +21,8 @@ pub enum PreludeStep {
     Heartbeat(u8),
     /// A client proposes at the leader.
     Propose(u8),
-    /// The leader is asked to change the membership to one of the scope's targets. The fields are the
-    /// leader's ID and the target's index.
+    /// The leader is asked to change the membership to one of the scope's targets. The fields are
+    /// the leader's ID and the target's index.
     Change(u8, u8),
     /// Delivers all messages between these nodes, including any sent as a result, and completes their writes.
     DeliverAmong(&'static [u8]),
@@ -165,7 +165,8 @@ impl Prelude<'_> {
         Ok(())
     }
 
-    /// The next delivery for [`deliver_among`](Self::deliver_among), or else the next write completion.
+    /// The next delivery for [`deliver_among`](Self::deliver_among), or else the next write
+    /// completion.
     fn next(&self, ids: &[u8], filter: fn(&Body) -> bool) -> Option<Action> {
         let is_listed = |node: NodeId| node_index(node).is_some_and(|n| ids.contains(&(n + 1)));
         let table = &self.model.table;

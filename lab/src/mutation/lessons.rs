@@ -94,7 +94,7 @@ impl Lesson {
     pub fn play(&self, broken: bool) -> Run {
         let name = format!("{}.json", self.mutant.name);
         let mut file = ScenarioFile::read(&name, self.scenario).expect("the scenario is valid");
-        file.broken = file.broken.filter(|_| broken);
+        file.mutant = file.mutant.filter(|_| broken);
         let mut setup = file.setup().expect("the scenario's setup is valid");
         setup.only_safety = false;
         let mut world = World::traced(&setup);

@@ -163,7 +163,7 @@ impl Backups {
         for (group, store) in &mut stores {
             keep_owned_keys(
                 store,
-                |_| running.rounds.keeps_staged(*group),
+                |_| running.rounds.owns_staged_keys(*group),
                 min_revision(&map, *group),
             );
         }
@@ -200,7 +200,7 @@ impl BackupInProgress {
         }
         // A round with `hold` starts a write pause. Clear the flag, so that it starts only once.
         if let RoundStep::Round {
-            hold: pauses_writes @ true,
+            pauses_writes: pauses_writes @ true,
             ..
         } = &mut self.next
         {

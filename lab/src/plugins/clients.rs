@@ -172,7 +172,7 @@ impl Context {
     ) -> Option<u64> {
         let id = self.register(replica, &request, TIMEOUT);
         self.cluster
-            .in_world(group, |world| world.call(replica, id, request))
+            .with_group(group, |world| world.call(replica, id, request))
             .then_some(id)
     }
 
@@ -202,7 +202,7 @@ impl Context {
             .map()
             .group(group)
             .is_some_and(|range| awaits_keys(cluster, range))
-            && cluster.in_world(group, |world| world.begin_call(replica, id, call, deadline))
+            && cluster.with_group(group, |world| world.begin_call(replica, id, call, deadline))
     }
 
     /// Replaces the responses and events of the previous tick, and delivers the delayed calls that are due.
@@ -226,7 +226,7 @@ impl Context {
         for group in self.cluster.groups() {
             for (replica, event, store) in self
                 .cluster
-                .in_world(group, |world| world.take_node_events())
+                .with_group(group, |world| world.take_node_events())
             {
                 match event {
                     NodeEvent::Replied(id, reply) => self.on_reply(id, replica, reply, store)?,
@@ -235,7 +235,7 @@ impl Context {
             }
             for event in self
                 .cluster
-                .in_world(group, |world| world.take_call_events())
+                .with_group(group, |world| world.take_call_events())
             {
                 match event {
                     CallEvent::Ended(id, result) => self.on_failure(id, &result),

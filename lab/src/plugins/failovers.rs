@@ -32,7 +32,7 @@ impl Plugin for Hints {
                 let is_leader_down = view.raft(leader).is_none();
                 if (is_leader_down || sends_false_hints) && self.0.below(4) > 0 {
                     cx.cluster
-                        .in_world(group, |world| world.hint_stopped(replica, leader));
+                        .with_group(group, |world| world.hint_stopped(replica, leader));
                     cx.count(
                         if is_leader_down {
                             "hints.true"
@@ -70,7 +70,7 @@ impl Plugin for Transfers {
                     .filter(|replica| *replica != node);
                 let result = cx
                     .cluster
-                    .in_world(group, |world| world.act(&Action::Transfer { node, to }));
+                    .with_group(group, |world| world.act(&Action::Transfer { node, to }));
                 cx.count("transfers.requested", result.is_ok().into());
             }
         }

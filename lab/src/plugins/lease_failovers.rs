@@ -142,7 +142,7 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
 fn request_transfer(cx: &mut Context, to: Option<u64>) {
     let node = leader(cx);
     cx.cluster
-        .in_world(MAIN, |world| world.act(&Action::Transfer { node, to }).ok());
+        .with_group(MAIN, |world| world.act(&Action::Transfer { node, to }).ok());
 }
 
 /// Crashes the leader, and isolates all other nodes for a TTL. Clients must still get a chance to
@@ -154,7 +154,7 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), CheckError
     cx.perform(Event::Crash(leader(cx)));
     for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
         cx.cluster
-            .in_world(MAIN, |world| world.act(&Action::Isolate(node)).ok());
+            .with_group(MAIN, |world| world.act(&Action::Isolate(node)).ok());
     }
     sleep(cx, TTL)?;
     cx.cluster.heal();

@@ -61,7 +61,7 @@ impl Plugin for Linearizability {
             Verdict::NotLinearizable(violation) => {
                 let owner = cx.cluster.map().group_of(&violation.key);
                 cx.cluster
-                    .in_world(owner, |world| world.report_history(violation.to_string()));
+                    .with_group(owner, |world| world.report_history(violation.to_string()));
             }
             Verdict::GaveUp { key, states } => {
                 let key = show_bytes(&key);
@@ -98,7 +98,7 @@ mod tests {
         let mut cx = Context::new(Cluster::of(World::new(&setup)), 1);
         let mut checker = Linearizability::default();
         checker.install(&mut cx);
-        cx.cluster.in_world(
+        cx.cluster.with_group(
             MAIN,
             |world| while world.events() < 6_000 && world.step() {},
         );

@@ -4,8 +4,8 @@
 //! is disabled and enabled. Bob has no permission, and revokes and renews leases while an administrator
 //! attaches keys to them.
 //!
-//! An *epoch* is the number of permission changes so far. A *notice* is the log entry that tells a range
-//! that authentication was enabled.
+//! An *epoch* is the number of permission changes so far. A *notice* is the log entry that tells a
+//! range that authentication was enabled.
 
 mod shared_leases;
 
@@ -63,8 +63,8 @@ pub struct Permissions {
     targets: Vec<(u32, i64)>,
     /// The last epoch whose change has been acknowledged. Enabling also waits for the notices.
     acknowledged: usize,
-    /// The ranges that have yet to apply the notice, a log entry that tells them that authentication
-    /// is now enabled.
+    /// The ranges that have yet to apply the notice, a log entry that tells them that
+    /// authentication is now enabled.
     unnotified: Vec<u32>,
     /// The entry of that notice. `None` while authentication is disabled.
     notice: Option<Vec<u8>>,
@@ -143,7 +143,8 @@ impl Permissions {
         Some(Caller::User(BOB.into(), user.since))
     }
 
-    /// Acknowledges the last permission change, once every range knows that authentication is enabled.
+    /// Acknowledges the last permission change, once every range knows that authentication is
+    /// enabled.
     fn acknowledge(&mut self, cx: &mut Context) {
         let settings = self.history.settings();
         if !settings.access.enabled {
@@ -168,7 +169,8 @@ impl Permissions {
         cx.send(cx.any_replica(group, &mut self.rng)?, notice)
     }
 
-    /// Proposes the next permission change, which begins a new epoch. Disabling authentication is one way to grant everything.
+    /// Proposes the next permission change, which begins a new epoch. Disabling authentication is
+    /// one way to grant everything.
     fn change_access(&mut self, cx: &mut Context) -> Option<u64> {
         let extra_change = match self.history.epoch() {
             0 => Change::AddUser(BOB.into(), None),

@@ -37,7 +37,7 @@ impl Plugin for Transactions {
                     .store(node)
                     .map_or(1, |store| store.revision());
                 let command = self.command(cx.seed, revision, cx.clients.next_id());
-                cx.cluster.in_world(MAIN, |world| {
+                cx.cluster.with_group(MAIN, |world| {
                     world.submit(client, node, "#transaction", command)
                 });
             }

@@ -196,7 +196,7 @@ impl Users {
 /// Returns the write and the node's settings revision, if those settings allow it.
 fn authorize(cx: &mut Context, node: u64, number: usize) -> Option<(Command, u64)> {
     let put = Command::put(KEY, number.to_string());
-    cx.cluster.in_world(MAIN, |world| {
+    cx.cluster.with_group(MAIN, |world| {
         let revision = world.store(node).and(world.settings_of(node))?.revision;
         is_allowed(world, node, |permissions| permissions.command(&put)).then_some((put, revision))
     })

@@ -54,7 +54,7 @@ impl Plugin for Watches {
                 state.access.observe(observation);
                 state.observe_leader(observation, cx.cluster.now());
             }
-            cx.cluster.in_world(group, |world| {
+            cx.cluster.with_group(group, |world| {
                 state.check_isolated(world)?;
                 state.watchers.tick(world, &state.access)
             })?;

@@ -101,7 +101,8 @@ impl Context {
 
     /// Adds an observer of every event. See [`World::observe`].
     pub fn observe(&mut self, observer: impl FnMut(&mut World) + 'static) {
-        self.cluster.in_world(MAIN, |world| world.observe(observer));
+        self.cluster
+            .with_group(MAIN, |world| world.observe(observer));
     }
 
     /// Adds to a coverage counter.

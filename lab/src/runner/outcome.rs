@@ -64,7 +64,7 @@ impl Outcome {
         }
         for (class, count) in cx
             .cluster
-            .in_world(MAIN, |world| world.injected())
+            .with_group(MAIN, |world| world.injected())
             .by_class()
         {
             cx.count(class, count);

@@ -62,7 +62,7 @@ impl Script {
             since = now;
         }
         Some(ClusterRecording {
-            past: VERSION,
+            version: VERSION,
             cluster: "0".into(),
             taken: 0,
             items,
@@ -156,7 +156,7 @@ impl GroupState {
                 view.heartbeat = None;
                 view.check_quorum = None;
                 view.lease = None;
-                view.quiet = None;
+                view.no_vote_until = None;
                 view.clock = clock;
                 ReportKind::View(Box::new(view))
             });

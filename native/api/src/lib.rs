@@ -208,8 +208,8 @@ fn table() -> Vec<(&'static str, MethodRouter<RouterState>)> {
         ("/v1/ranges", get(ranges::list).post(ranges::change)),
         ("/v1/ranges/plan", post(ranges::preview)),
         ("/v1/observe", get(observe::observe)),
-        ("/v1/past", get(history::past)),
-        ("/v1/figures", get(stats::figures)),
+        ("/v1/past", get(history::history_handler)),
+        ("/v1/figures", get(stats::cluster_stats_handler)),
         ("/v1/chaos", post(chaos::chaos)),
         ("/v1/peer", get(peer)),
         ("/v1/openapi.json", get(openapi::get)),
@@ -230,7 +230,7 @@ pub fn paths() -> Vec<&'static str> {
 fn undocumented() -> Vec<(&'static str, MethodRouter<RouterState>)> {
     vec![
         ("/v1/cluster/ids", post(members::ids::reserve)),
-        (stats::PEER_STATS_PATH, get(stats::part)),
+        (stats::PEER_STATS_PATH, get(stats::node_stats_handler)),
         ("/v3/{*method}", any(etcd::gateway::serve)),
         ("/v3beta/{*method}", any(etcd::gateway::serve)),
         ("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve)),

@@ -92,18 +92,18 @@ impl EventHistory {
                 EventPriority::Milestone => {
                     self.has_new_milestone = true;
                     self.milestones.push(now, EVENT_BYTES, to_item());
-                    self.milestones.forget(now, EVENT_HISTORY_BYTES / 2);
+                    self.milestones.evict(now, EVENT_HISTORY_BYTES / 2);
                 }
                 EventPriority::Detail => {
                     self.details.push(now, EVENT_BYTES, to_item());
-                    self.details.forget(now, EVENT_HISTORY_BYTES / 8);
+                    self.details.evict(now, EVENT_HISTORY_BYTES / 8);
                 }
                 EventPriority::Routine => self.trace.record(now, report),
             },
             ReportKind::Sent { .. } | ReportKind::Received { .. } => self.trace.record(now, report),
             ReportKind::Cuts { .. } => {
                 self.milestones.push(now, EVENT_BYTES, to_item());
-                self.milestones.forget(now, EVENT_HISTORY_BYTES / 2);
+                self.milestones.evict(now, EVENT_HISTORY_BYTES / 2);
             }
             _ => {}
         }
@@ -112,7 +112,7 @@ impl EventHistory {
     /// Records an event that the supervisor observed: a change of a process or of its connection.
     pub fn record(&mut self, now: u64, item: SupervisorEvent) {
         self.milestones.push(now, EVENT_BYTES, Arc::new(item));
-        self.milestones.forget(now, EVENT_HISTORY_BYTES / 2);
+        self.milestones.evict(now, EVENT_HISTORY_BYTES / 2);
     }
 
     /// Records the node's last reported state when a fault occurs. Periodic states are seconds
@@ -122,7 +122,7 @@ impl EventHistory {
             let item = SupervisorEvent::Node(Box::new(report.clone()));
             self.faults
                 .push(reported, state_bytes(view), Arc::new(item));
-            self.faults.forget(reported, EVENT_HISTORY_BYTES / 8);
+            self.faults.evict(reported, EVENT_HISTORY_BYTES / 8);
         }
     }
 
@@ -141,8 +141,8 @@ impl EventHistory {
                 self.older_states.push(record.at, record.bytes, record.item);
             }
         }
-        self.recent_states.forget(now, EVENT_HISTORY_BYTES / 8);
-        self.older_states.forget(now, EVENT_HISTORY_BYTES / 4);
+        self.recent_states.evict(now, EVENT_HISTORY_BYTES / 8);
+        self.older_states.evict(now, EVENT_HISTORY_BYTES / 4);
     }
 
     /// The items for a response, in no order, with their ages. Messages and routine events are only
@@ -191,7 +191,7 @@ impl Ring {
     /// Evicts records that are older than the history window, and the oldest records while the ring
     /// exceeds `max_bytes`. The last record before the window stays, because it describes the state
     /// at the window's start.
-    fn forget(&mut self, now: u64, max_bytes: usize) {
+    fn evict(&mut self, now: u64, max_bytes: usize) {
         let limit = now.saturating_sub(HISTORY_WINDOW);
         while let Some(next) = self.items.get(1)
             && (next.at <= limit || self.bytes > max_bytes)

@@ -125,7 +125,7 @@ impl Observer {
     }
 
     /// Does both [`Observer::push`] and [`Observer::record`].
-    pub fn push_and_keep(&self, kind: impl FnOnce(u64) -> ReportKind) {
+    pub fn push_and_record(&self, kind: impl FnOnce(u64) -> ReportKind) {
         self.add_to_history(&self.append(kind));
     }
 

@@ -98,7 +98,7 @@ impl LocalSettings {
     }
 
     /// Records that authentication is enabled at a revision.
-    pub fn on_guarded(&self, revision: u64) {
+    pub fn on_auth_enabled(&self, revision: u64) {
         self.auth_enabled_revision.fetch_max(revision, SeqCst);
     }
 
@@ -115,7 +115,7 @@ impl LocalSettings {
     /// ([`Settings::authentication_notice`]).
     pub fn on_command(&self, request: &[u8]) {
         if let Some(revision) = enabling_revision(request) {
-            self.on_guarded(revision);
+            self.on_auth_enabled(revision);
         }
     }
 
@@ -125,7 +125,7 @@ impl LocalSettings {
             return;
         }
         if settings.access.enabled {
-            self.on_guarded(settings.revision);
+            self.on_auth_enabled(settings.revision);
             let before = self.get();
             if !before.access.enabled || before.access.secret != settings.access.secret {
                 self.enabled_at.store(clock::now().0, SeqCst);

@@ -146,7 +146,7 @@ pub struct BackupHeader {
     /// For one group of a cluster with ranges: the key intervals in which it has every migrated
     /// key. Recovery treats keys outside them as possibly missing.
     #[serde(rename = "holds", skip_serializing_if = "Option::is_none")]
-    pub holds: Option<Vec<(String, String)>>,
+    pub complete_intervals: Option<Vec<(String, String)>>,
     /// The ranges whose stores follow.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ranges: Vec<SavedRange>,

@@ -257,7 +257,7 @@ impl Inspection {
         };
         let is_corrupt = matches!(log.end, Ending::Corruption { .. });
         // The identity exists, so the log must exist too, and belong to the same node.
-        let what = match log.opening {
+        let what = match log.owner {
             Some(opening) if !owns(found, &opening) => format!(
                 "does not match the log, which belongs to node {} of cluster {}: the node \
                  refuses to start",
@@ -371,7 +371,7 @@ impl Inspection {
             let kept = names.iter().filter(|name| name.starts_with("damaged-"));
             self.kept.extend(kept.map(|name| format!("{part}/{name}")));
         }
-        let cluster = log.opening.map(|opening| opening.cluster);
+        let cluster = log.owner.map(|opening| opening.cluster);
         let cluster = cluster.or_else(|| self.identity.as_ref().and_then(Identity::cluster_id));
         let cluster = cluster.unwrap_or(ClusterId(0));
         let (all, newest) = self.verify(path, "snapshots", cluster, log.main())?;

@@ -219,7 +219,7 @@ impl Survivor {
             // Skip replicas that an earlier range recovery abandoned, empty ones, and those in the
             // middle of a restore.
             if let Some(state) = replicas.remove(&range.group)
-                && state.replica > range.lost
+                && state.replica > range.last_lost_replica
                 && state.last.index > Index(0)
                 && !state.store.is_importing()
                 && Some(state.rank()) > best
@@ -312,7 +312,7 @@ impl Survivor {
                 let Some(state) = self.replicas.get_mut(&range.group) else {
                     continue;
                 };
-                let id = range.founders;
+                let id = range.last_initial_replica;
                 log.set_replica(
                     range.group,
                     Replica {

@@ -289,7 +289,7 @@ impl<F: Files, H: SnapshotObserver> Worker<F, H> {
             group,
             lane,
             last,
-            upto,
+            received_bytes: upto,
             staged,
         };
         if last.index.0 <= self.commit.load(SeqCst) {

@@ -52,9 +52,8 @@
 //!   and 2 and its vote. Entry 3 was never acknowledged.
 //! - Instead, batch B completes, and later a bit flips in record 4. The watermark is 6, so record 4
 //!   was acknowledged. Both seals repeat the vote, and seal 7 shows that the log reached index 3.
-//! The
-//!   group restarts with entries 1 and 2 and its vote, and is suspect for entry 3. The old segment
-//!   is saved as `damaged-1-NAME`, which is never read again.
+//!   The group restarts with entries 1 and 2 and its vote, and is suspect for entry 3. The old
+//!   segment is saved as `damaged-1-NAME`, which is never read again.
 //!
 //! # Invariants
 //!
@@ -286,7 +285,7 @@ fn names<F: Files>(files: &F) -> Result<Vec<String>, WalError> {
 pub struct Wal<F: Files> {
     files: F,
     /// The owning node and cluster, and the format for new records.
-    opening: FileIdentity,
+    owner: FileIdentity,
     sizes: Sizes,
     /// The active segment, which is called `name`.
     file: F::File,
@@ -389,7 +388,7 @@ impl<F: Files> Wal<F> {
         // Every early return below closes the log.
         self.closed = true;
         // A segment in an older format cannot take new records.
-        let is_required = self.encoder.format != self.opening.format;
+        let is_required = self.encoder.format != self.owner.format;
         if has_records && (is_required || self.should_roll || self.offset >= self.sizes.segment) {
             self.start_segment(is_required)?;
         }
@@ -502,7 +501,7 @@ impl<F: Files> Wal<F> {
         self.offset = 0;
         self.length = 0;
         self.should_roll = false;
-        self.encoder.continue_in(&self.name, self.opening);
+        self.encoder.continue_in(&self.name, self.owner);
         Ok(())
     }
 }

@@ -86,7 +86,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     let accepted = accepted.and_then(|()| peers.levels.on_handshake(node, &headers));
     if let Err(reason) = accepted {
         log_rejection(peers, node, &reason);
-        if peer_hello.founders != peers.hello.founders {
+        if peer_hello.initial_members_checksum != peers.hello.initial_members_checksum {
             // Different initial members may mean that this node has lost its data.
             await_rejection(peers, &peer_hello, &headers, &mut socket).await;
         }
@@ -315,14 +315,17 @@ mod tests {
     #[tokio::test]
     async fn duplicate_id_does_not_affect_connected_node() {
         let harness = harness();
-        let before = harness.peers.state(2);
+        let before = harness.peers.connection_state(2);
         let reason = &HandshakeError::DiskChanged(2);
         log_rejection(&harness.peers, 2, reason);
-        assert_eq!(harness.peers.state(2), before);
+        assert_eq!(harness.peers.connection_state(2), before);
         let link = harness.peers.links.find(2).unwrap();
         harness.peers.links.on_disconnected(&link, "closed");
         log_rejection(&harness.peers, 2, reason);
-        assert_eq!(harness.peers.state(2), (false, Some(reason.to_string())));
+        assert_eq!(
+            harness.peers.connection_state(2),
+            (false, Some(reason.to_string()))
+        );
     }
 
     /// Flips each bit of a command in turn. Only the intact copy may reach the inbox.

@@ -94,7 +94,7 @@ impl PeerLevels {
         let auth_revision = headers
             .get(AUTH_HEADER)
             .and_then(|value| value.to_str().ok()?.parse().ok());
-        self.settings.on_guarded(auth_revision.unwrap_or(0));
+        self.settings.on_auth_enabled(auth_revision.unwrap_or(0));
         if levels.record_peer(id, announced_level(headers)) {
             let this = Arc::clone(self);
             let all = move || lock(&this.known).peers().clone();

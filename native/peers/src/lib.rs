@@ -184,7 +184,7 @@ impl Peers {
         Peers {
             client: config.client,
             // The roster starts from the node IDs that earlier runs recorded as used.
-            roster: Arc::new(Roster::new(me, records.used(), settings, tasks.clone())),
+            roster: Arc::new(Roster::new(me, records.used_ids(), settings, tasks.clone())),
             records,
             groups,
             links,
@@ -302,7 +302,7 @@ impl Peers {
     /// Returns whether a peer is connected, and the reason if it is not. For a connected peer, the
     /// message describes mismatched flags, if any.
     #[must_use]
-    pub fn state(&self, id: u64) -> (bool, Option<String>) {
+    pub fn connection_state(&self, id: u64) -> (bool, Option<String>) {
         let Some(link) = self.links.find(id) else {
             let reason = "this node does not know its address";
             return (false, Some(reason.to_string()));

@@ -153,8 +153,11 @@ impl Links {
         let serial = outgoing.serial;
         let to = outgoing.message.to.0;
         let why = reason.to_string();
-        self.observer
-            .push_now(ReportKind::Dropped { serial, to, why });
+        self.observer.push_now(ReportKind::Dropped {
+            serial,
+            to,
+            reason: why,
+        });
     }
 
     pub(crate) fn on_connected(&self, link: &Link) {

@@ -43,11 +43,11 @@ mod tests {
             r#"{"format":1,"cluster":"ab","node":1,"disk":"1","founders":[1,2,3]}"#,
         );
         write("peers.json", r#"{"2":"5","4":"6"}"#);
-        assert_eq!(open().used().0, [[1, 4]]);
+        assert_eq!(open().used_ids().0, [[1, 4]]);
         assert_eq!(open().levels(), [(2, FIRST_LEVEL), (4, FIRST_LEVEL)].into());
         write("peers.json", r#"{"2":"5","4":"6","9":"7"}"#);
         assert_eq!(
-            open().used().0,
+            open().used_ids().0,
             [[1, 4]],
             "node 9 connected later, and was never a member"
         );

@@ -140,7 +140,7 @@ impl PeerRecords {
     }
 
     /// All recorded node IDs that were ever used.
-    pub(crate) fn used(&self) -> UsedIds {
+    pub(crate) fn used_ids(&self) -> UsedIds {
         let recorded = self.dir.read("used.json").ok().flatten();
         recorded.unwrap_or_else(|| self.unrecorded_ids())
     }
@@ -226,7 +226,10 @@ mod tests {
         drop(records);
         let records = open();
         assert_eq!(records.admission().known_peers().count(), MAX_KNOWN_PEERS);
-        assert_eq!((records.used(), records.levels()), (used, [(2, 3)].into()));
+        assert_eq!(
+            (records.used_ids(), records.levels()),
+            (used, [(2, 3)].into())
+        );
         assert!(records.dir.addresses().unwrap().is_empty());
     }
 

@@ -236,10 +236,10 @@ impl SnapshotTransfers {
             if ack.staged {
                 return Ok(());
             }
-            if ack.upto > total {
+            if ack.received_bytes > total {
                 return Err(TransferError::InvalidOffset);
             }
-            match window.on_ack(ack.upto, Instant::now()) {
+            match window.on_ack(ack.received_bytes, Instant::now()) {
                 Progress::Unchanged => continue,
                 Progress::Forward => {}
                 Progress::Back => restarts += 1,

@@ -119,7 +119,9 @@ impl Disk {
             boot,
             disk: self.identity.disk_id(),
             to: NodeId(0),
-            founders: initial_members_checksum(self.identity.initial_members.iter().copied()),
+            initial_members_checksum: initial_members_checksum(
+                self.identity.initial_members.iter().copied(),
+            ),
             url: checked.urls[&options.id].to_string(),
         }
     }

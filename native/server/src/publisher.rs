@@ -137,7 +137,7 @@ impl Publisher {
     #[must_use]
     pub fn view(&self, raft: &Raft, store: &Store, now: Time) -> NodeView {
         NodeView {
-            outside: self.admission_error.clone(),
+            exclusion: self.admission_error.clone(),
             ..NodeView::of(raft, store, now.0, SHOWN_ENTRIES)
         }
     }
@@ -181,7 +181,7 @@ impl Publisher {
     /// Adds a report to the event history, and publishes it if there are subscribers.
     fn record(&self, report: impl FnOnce(u64) -> ReportKind) {
         if self.is_observed {
-            self.observer.push_and_keep(report);
+            self.observer.push_and_record(report);
         } else {
             self.observer.record(report(0));
         }

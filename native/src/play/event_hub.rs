@@ -93,7 +93,7 @@ impl EventHub {
             {
                 let age_ms = u64::try_from(received_at.elapsed().as_millis()).unwrap_or(u64::MAX);
                 let report = Box::new(report.clone());
-                initial_items.push(to_item(&SupervisorEvent::Kept { age_ms, report }));
+                initial_items.push(to_item(&SupervisorEvent::Cached { age_ms, report }));
             }
         }
         (initial_items, receiver)

@@ -34,7 +34,7 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct Forwarder {
     /// Knows which nodes run, and which one leads.
-    pub board: Arc<EventHub>,
+    pub hub: Arc<EventHub>,
     /// Connections to nodes.
     pub client: Client,
 }
@@ -132,7 +132,7 @@ impl Forwarder {
         request: &ProxyRequest,
         deadline: Instant,
     ) -> Result<Response, ClientError> {
-        let Some((_, url)) = self.board.fleet().condition(node) else {
+        let Some((_, url)) = self.hub.fleet().condition(node) else {
             return Err(ClientError::NotSent(format!("there is no node {node}")));
         };
         let timeout = deadline.saturating_duration_since(Instant::now());
@@ -158,7 +158,7 @@ impl Forwarder {
 
     /// Waits until the node is frozen or has exited.
     async fn wait_until_down(&self, node: u64) {
-        let fleet = self.board.fleet();
+        let fleet = self.hub.fleet();
         let mut changes = fleet.changes();
         let up = || matches!(fleet.condition(node), Some((NodeCondition::Up, _)));
         while up() {
@@ -171,7 +171,7 @@ impl Forwarder {
     /// Waits until another node becomes leader in a later term. Never returns for a follower, which
     /// tracks the leader itself and always responds.
     async fn wait_until_deposed(&self, node: u64) {
-        let mut updates = self.board.leaderships();
+        let mut updates = self.hub.leaderships();
         let known = *updates.borrow();
         if known.leader != Some(node) {
             return std::future::pending().await;
@@ -181,19 +181,19 @@ impl Forwarder {
 
     /// Running nodes, the leader first.
     fn candidates(&self) -> Vec<u64> {
-        let processes = self.board.fleet().processes();
+        let processes = self.hub.fleet().processes();
         let up = processes
             .iter()
             .filter(|process| process.condition == NodeCondition::Up);
         let mut up: Vec<u64> = up.map(|process| process.node).collect();
-        let leader = self.board.leadership().leader;
+        let leader = self.hub.leadership().leader;
         up.sort_by_key(|&node| Some(node) != leader);
         up
     }
 
     /// Checks that the node selected with `?node=N` is running.
     fn pinned(&self, node: u64) -> Result<u64, ApiError> {
-        let state = match self.board.fleet().condition(node) {
+        let state = match self.hub.fleet().condition(node) {
             None => {
                 let detail = format!("there is no node {node}");
                 return Err(ApiError::new(ErrorKind::NoSuchNode, detail));

@@ -42,7 +42,7 @@ pub fn routes(hub: &Arc<EventHub>, client: &Client) -> Router {
                 .with_state(Arc::clone(hub)),
         );
     let forwarder = Forwarder {
-        board: Arc::clone(hub),
+        hub: Arc::clone(hub),
         client: client.clone(),
     };
     let mut proxied = poll_routes()
@@ -84,7 +84,7 @@ pub fn shared_routes(hub: &Arc<EventHub>, client: &Client, address: IpAddr) -> R
     let client = client.clone();
     guarded(
         poll_routes()
-            .with_state(Forwarder { board: hub, client })
+            .with_state(Forwarder { hub, client })
             .route("/", get(async || Redirect::temporary("/poll")))
             .fallback(not_found),
         address,

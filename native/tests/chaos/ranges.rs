@@ -89,8 +89,8 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, duration: Duration) {
     let keys = cluster.all_keys(node).await.len();
     // Start the background tasks, each with its own client.
     let mut tasks = vec![
-        tokio::spawn(lease::keep(caller(), lease)),
-        tokio::spawn(backups::take(caller(), keys)),
+        tokio::spawn(lease::keep_alive(caller(), lease)),
+        tokio::spawn(backups::take_and_verify(caller(), keys)),
         tokio::spawn(operator::run(caller())),
     ];
     let writers = 0..shared.ledger.chains.len();

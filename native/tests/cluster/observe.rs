@@ -245,7 +245,7 @@ async fn cuts_and_drops_are_reported() {
     .await;
     read_until(
         &mut socket,
-        |report| matches!(&report.kind, ReportKind::Dropped { to, why, .. } if *to == other && why == "cut"),
+        |report| matches!(&report.kind, ReportKind::Dropped { to, reason, .. } if *to == other && reason == "cut"),
     )
     .await;
     cluster.chaos(leader, "{\"fault\":\"heal\"}").await;

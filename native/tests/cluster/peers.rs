@@ -28,7 +28,7 @@ fn hello() -> PeerHello {
         boot: 7,
         disk: 9,
         to: NodeId(1),
-        founders: initial_members_checksum([1, 2, 3]),
+        initial_members_checksum: initial_members_checksum([1, 2, 3]),
         url: "http://127.0.0.1:9".to_string(),
     }
 }
@@ -89,7 +89,7 @@ async fn invalid_handshake_is_rejected_with_a_reason() {
     };
     let other_members = PeerHello {
         node: NodeId(9),
-        founders: initial_members_checksum([1, 2]),
+        initial_members_checksum: initial_members_checksum([1, 2]),
         ..hello()
     };
     let mut old = hello().encode();

@@ -28,7 +28,9 @@ async fn cluster_with_held_lock(count: usize) -> (Cluster, Vec<u64>) {
     let mut nodes = cluster.ids();
     let leader = cluster.leader_of(&nodes).await;
     nodes.sort_by_key(|node| *node != leader);
-    Contender(cluster.client(leader)).hold().await;
+    Contender(cluster.client(leader))
+        .acquire_with_first_lease()
+        .await;
     (cluster, nodes)
 }
 

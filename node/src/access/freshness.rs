@@ -109,8 +109,7 @@ pub(crate) struct PendingChanges {
 
 impl PendingChanges {
     /// Whether a guard is certain to be satisfied after every entry in the leader's log. `store`
-    /// has
-    /// reached `applied`. If so, this also performs the guard's [`LeaseTicket`] step.
+    /// has reached `applied`. If so, this also performs the guard's [`LeaseTicket`] step.
     ///
     /// A rejection is not a denial: an entry may fail, and the leader may have been deposed.
     pub fn allow(

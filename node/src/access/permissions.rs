@@ -302,8 +302,8 @@ mod tests {
         };
         let step = MigrationStep::Seal {
             parts: vec![Keys::all()],
-            whole: false,
-            home: Payload::default(),
+            retires_source: false,
+            source_anchor: Payload::default(),
         };
         let mut store = Store::new();
         for (index, command) in (1..).zip([

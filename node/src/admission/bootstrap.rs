@@ -68,8 +68,8 @@ pub enum BootstrapStep {
     Bootstrap(BootstrapPlan),
 }
 
-/// Decides what to do after a round that discovered no cluster. `unreachable` lists the addresses that
-/// did not respond.
+/// Decides what to do after a round that discovered no cluster. `unreachable` lists the addresses
+/// that did not respond.
 pub fn step(
     local: &UnassignedNode,
     others: &[UnassignedNode],

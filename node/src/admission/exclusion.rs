@@ -16,9 +16,9 @@ pub enum Exclusion {
     /// It has lost its data.
     EmptyDisk {
         /// The peers that know it with a different disk ID.
-        by: Vec<u64>,
+        reporters: Vec<u64>,
         /// The marker file that keeps it excluded.
-        note: String,
+        marker_file: String,
     },
     /// Its data directory is new, and these initial members have not confirmed it yet.
     Waiting(Vec<u64>),
@@ -46,7 +46,10 @@ impl fmt::Display for Exclusion {
         };
         match self {
             Exclusion::Removed => f.write_str(REMOVED),
-            Exclusion::EmptyDisk { by, note } => write!(
+            Exclusion::EmptyDisk {
+                reporters: by,
+                marker_file: note,
+            } => write!(
                 f,
                 "this node cannot rejoin the cluster: its data directory was empty when it \
                  started, but {} met it with other data. If --data was wrong, restart with \

@@ -63,7 +63,7 @@ pub struct DiscoveryRound {
     /// Nodes that belong to a cluster.
     pub members: Vec<Status>,
     /// Nodes without a cluster, possibly including this one.
-    pub newcomers: Vec<UnassignedNode>,
+    pub unassigned: Vec<UnassignedNode>,
     /// Addresses without a usable response, each with the error.
     pub unreachable: Vec<String>,
 }
@@ -119,7 +119,7 @@ impl Discovery {
     }
 
     fn bootstrap(&self, survey: &DiscoveryRound, random_cluster_id: ClusterId) -> JoinDecision {
-        let mut others = survey.newcomers.clone();
+        let mut others = survey.unassigned.clone();
         others.retain(|other| other.token != self.record.token);
         match bootstrap::step(&self.published_state(), &others, &survey.unreachable) {
             BootstrapStep::Wait(reason) => JoinDecision::Wait(reason),

@@ -116,7 +116,7 @@ impl Admission {
         {
             return Err(HandshakeError::DiskChanged(node));
         }
-        if theirs.founders != ours.founders {
+        if theirs.initial_members_checksum != ours.initial_members_checksum {
             return Err(HandshakeError::InitialMembersMismatch(node, ours.node.0));
         }
         if known_disk == Some(&disk) {
@@ -190,7 +190,10 @@ impl Admission {
         } else if self.has_lost_data() {
             let by = self.data_loss_reporters();
             let note = note();
-            Some(Exclusion::EmptyDisk { by, note })
+            Some(Exclusion::EmptyDisk {
+                reporters: by,
+                marker_file: note,
+            })
         } else {
             Some(Exclusion::Waiting(
                 self.unconfirmed_by.iter().copied().collect(),
@@ -211,7 +214,7 @@ mod tests {
             boot: 1,
             disk,
             to: NodeId(0),
-            founders: 0,
+            initial_members_checksum: 0,
             url: String::new(),
         }
     }
@@ -272,7 +275,7 @@ mod tests {
             (6, HandshakeError::DiskChanged(1)),
         ] {
             let theirs = PeerHello {
-                founders: 9,
+                initial_members_checksum: 9,
                 ..hello(1, disk)
             };
             assert_eq!(handshake(&mut admission, &theirs), Err(expected));

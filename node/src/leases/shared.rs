@@ -114,7 +114,7 @@ impl LeaseDeadlines {
     }
 
     /// Removes the shared leases from `expired`, and keeps them for [`LeaseDeadlines::shared_expiry`].
-    pub fn hold_shared(&mut self, expired: &mut Vec<i64>, store: &Store) {
+    pub fn defer_shared_to_main(&mut self, expired: &mut Vec<i64>, store: &Store) {
         let progress = &mut self.leader.shared;
         if !std::mem::take(&mut progress.expires_locally) {
             let shared = expired.extract_if(.., |id| store.shared_lease(*id).is_some());

@@ -33,7 +33,7 @@ pub fn check_change(
     let responds = |node: NodeId| {
         let mut peers = leader.peers.iter();
         let heard = peers.any(|peer| {
-            peer.id == node.0 && !peer.suspect && peer.heard.is_some_and(|at| at >= since)
+            peer.id == node.0 && !peer.suspect && peer.last_contact.is_some_and(|at| at >= since)
         });
         heard || node.0 == leader.id
     };
@@ -169,7 +169,7 @@ mod tests {
             in_flight: 0,
             full: false,
             round: 0,
-            heard: Some(*at),
+            last_contact: Some(*at),
             snapshot: None,
             suspect: false,
         };

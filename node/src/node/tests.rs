@@ -1,5 +1,5 @@
-//! Node tests on a three-node cluster with instant fsync and 1 ms message latency. `node_index` is a node's
-//! index, which is its ID minus one.
+//! Node tests on a three-node cluster with instant fsync and 1 ms message latency. `node_index` is
+//! a node's index, which is its ID minus one.
 
 mod calls;
 mod guard;

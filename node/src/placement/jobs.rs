@@ -175,7 +175,7 @@ impl Placement {
         // A new range inherits the span of the range that it splits, or else spans its own bounds.
         let new = match decision.as_mut().map(|decision| &mut decision.action) {
             Some(Action::Add(new)) => Some(new),
-            Some(Action::Migrate(MigrationEvent::Begin(state))) => state.spare.as_mut(),
+            Some(Action::Migrate(MigrationEvent::Begin(state))) => state.unrouted_range.as_mut(),
             _ => None,
         };
         if let Some(new) = new {

@@ -115,7 +115,7 @@ impl Placement {
             }
             (MigrationStage::Receiving, TaskOutcome::Applied(CommandResult::Staged { keys })) => {
                 // A migration that creates no new range is a merge, which retires the whole source.
-                let whole = state.spare.is_none();
+                let whole = state.unrouted_range.is_none();
                 let parts = state.intervals();
                 let anchor = self.view.map.key_of(owner);
                 attempt.state.copied = keys;
@@ -124,8 +124,8 @@ impl Placement {
                     owner,
                     MigrationStep::Seal {
                         parts,
-                        whole,
-                        home: anchor,
+                        retires_source: whole,
+                        source_anchor: anchor,
                     },
                 )
             }
@@ -156,7 +156,7 @@ impl Placement {
                 (
                     MigrationStage::Activating,
                     owner,
-                    MigrationStep::Keep { revision },
+                    MigrationStep::Activate { revision },
                 )
             }
             // Revision 1 is an empty store: the target lost its data and was recovered. The source
@@ -169,7 +169,7 @@ impl Placement {
             }
             // The other group drops its copy, unless that group is about to be deleted anyway.
             (MigrationStage::Activating, TaskOutcome::Applied(CommandResult::Imported { .. }))
-                if !state.is_spare(non_owner) =>
+                if !state.is_unrouted(non_owner) =>
             {
                 // A fence makes the source reject the moved keys from now on. `main` needs
                 // none, because the map is in its own log and guards its keys.

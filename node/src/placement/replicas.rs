@@ -117,7 +117,7 @@ fn reconcile(
     let id = assigned?.id;
     // Replica IDs only grow, so a higher ID has never existed on this node.
     if id > hosted.id {
-        let is_preferred_leader = id <= range.founders && id == range.preferred;
+        let is_preferred_leader = id <= range.last_initial_replica && id == range.preferred;
         *hosted = HostedReplica {
             id,
             is_live: true,

@@ -29,7 +29,7 @@ impl<C> Replica<C> {
             return;
         };
         let mut leases = self.leases.take_expired(self.applied.0, cutoff);
-        self.leases.hold_shared(&mut leases, &self.store);
+        self.leases.defer_shared_to_main(&mut leases, &self.store);
         if leases.is_empty() {
             return;
         }

@@ -106,7 +106,7 @@ fn compacts(store: &Store, entry: &[u8]) -> bool {
             Command::Migration { step, .. } => {
                 matches!(
                     step,
-                    MigrationStep::Seal { .. } | MigrationStep::Keep { .. }
+                    MigrationStep::Seal { .. } | MigrationStep::Activate { .. }
                 )
             }
             _ => false,

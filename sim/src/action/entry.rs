@@ -18,7 +18,7 @@ fn settings_in(store: &Store) -> &[u8] {
 }
 
 /// Encodes an entry as a delta against the store's settings.
-pub fn token(entry: &[u8], store: &Store) -> String {
+pub fn encode_delta(entry: &[u8], store: &Store) -> String {
     let settings = settings_in(store);
     // Settings are JSON, so match comma-separated fields: extend the current copy, start a new copy
     // at a field with the same text, or else store the field literally.
@@ -41,7 +41,7 @@ pub fn token(entry: &[u8], store: &Store) -> String {
 
 /// Decodes an entry, if a node with this store could have proposed it. Decoding against other
 /// settings fails the checksum.
-pub fn from_token(token: &str, store: &Store) -> Option<Payload> {
+pub fn decode_delta(token: &str, store: &Store) -> Option<Payload> {
     let settings = settings_in(store);
     let mut entry = Vec::new();
     for (offset, length, literal) in
@@ -78,11 +78,14 @@ mod tests {
             store
         });
         let entry = set_settings(1, "x,ccc,bbb,y");
-        let text = token(&entry, &stores[0]);
-        assert_eq!(from_token(&text, &stores[0]).as_deref(), Some(&*entry));
-        assert_eq!(from_token(&text, &stores[1]), None);
-        assert_eq!(from_token(&text, &Store::new()), None);
+        let text = encode_delta(&entry, &stores[0]);
+        assert_eq!(decode_delta(&text, &stores[0]).as_deref(), Some(&*entry));
+        assert_eq!(decode_delta(&text, &stores[1]), None);
+        assert_eq!(decode_delta(&text, &Store::new()), None);
         let put = Request::from(Command::put("k", "v")).encode();
-        assert_eq!(from_token(&token(&put, &stores[0]), &stores[0]), None);
+        assert_eq!(
+            decode_delta(&encode_delta(&put, &stores[0]), &stores[0]),
+            None
+        );
     }
 }

@@ -103,7 +103,7 @@ impl Checks {
         let log_term = log_term.or(committed);
         // Only the failure message uses this.
         let on_disk = disk.id_at(durable.0).map(|id| id.term);
-        if durable.0 > 0 && !disk.device().holds(durable.0, log_term) {
+        if durable.0 > 0 && !disk.device().has_entry(durable.0, log_term) {
             let from = message.from;
             self.fail(
                 Check::DurableFirst,

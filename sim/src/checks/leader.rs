@@ -122,7 +122,7 @@ impl Checks {
             let last_contact = &leader_state.last_contact;
             let detail =
                 format!("{leader} still leads {quorum} at {now:?}; it heard {last_contact:?}");
-            self.fail(Check::FitToLead, detail);
+            self.fail(Check::LeaderStepsDown, detail);
         }
     }
 

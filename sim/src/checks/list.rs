@@ -27,7 +27,7 @@ pub(crate) enum Check {
     /// heard from its leader.
     QuietPeriod,
     /// A leader steps down if it loses contact with a quorum or its disk stalls.
-    FitToLead,
+    LeaderStepsDown,
     /// TimeoutNow goes to an up-to-date voter, and no proposal is accepted during the transfer.
     LeadershipTransfer,
     /// After an AppendEntries rejection, nextIndex skips back as far as the follower's hint allows.
@@ -124,7 +124,7 @@ pub(super) const ALL: [(Check, &str, &str); 37] = [
         "check.election_timer",
     ),
     (Check::QuietPeriod, "Silence kept", "check.silence"),
-    (Check::FitToLead, "Fit to lead", "check.fit_to_lead"),
+    (Check::LeaderStepsDown, "Fit to lead", "check.fit_to_lead"),
     (Check::LeadershipTransfer, "Handing over", "check.handover"),
     (Check::Backtracking, "Looking back", "check.looking_back"),
     (Check::BoundedLog, "Bounded log", "check.bounded_log"),

@@ -79,7 +79,9 @@ impl Checks {
             "without a committed entry of its own term".to_string()
         } else if !is_safe_step(old, new) {
             "in one step too large".to_string()
-        } else if let Some(node) = added_voters().find(|node| !holds(nodes, **node, old_id)) {
+        } else if let Some(node) =
+            added_voters().find(|node| !has_entry_on_disk(nodes, **node, old_id))
+        {
             format!("with {node}, which has not got them")
         } else {
             let leader = nodes.get(view.id().0 as usize - 1);
@@ -130,8 +132,8 @@ fn is_safe_step(old: &Members, new: &Members) -> bool {
 /// wiped or corrupted. A wiped node never votes again, and a node with a corrupt log does not vote
 /// until it is trusted again. So an election among the others without the entry is no easier than
 /// if the node still had it (pitfalls D3, D9, `faults::tolerance`).
-pub(super) fn holds(nodes: &[Node], node: NodeId, id: LogId) -> bool {
-    let holds = |device: &Device| device.holds(id.index.0, Some(id.term.0));
+pub(super) fn has_entry_on_disk(nodes: &[Node], node: NodeId, id: LogId) -> bool {
+    let holds = |device: &Device| device.has_entry(id.index.0, Some(id.term.0));
     let node = nodes.get(node.0 as usize - 1);
     node.is_some_and(|node| {
         let mut lost_copies = node.disk.corruption.lost_copies.iter();

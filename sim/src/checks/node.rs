@@ -1,7 +1,7 @@
 //! Checks a node after each input against its previous state, the ledger and the disks.
 
 use super::ledger::{CommitRecord, EntryRecord, hash_of};
-use super::members::holds;
+use super::members::has_entry_on_disk;
 use super::quorum::Quorum;
 use super::{Check, Checks};
 use crate::machine::Machine;
@@ -68,7 +68,7 @@ impl Checks {
     }
 
     /// Checks the commit index that a starting node has restored from the applied-index file.
-    pub fn on_recall(&mut self, node: &mut Node) {
+    pub fn on_commit_restored(&mut self, node: &mut Node) {
         let summary = node.summary;
         // A recovered range may restore the bootstrap entry as committed: the entry has the same ID
         // in the range's lost group.
@@ -361,9 +361,12 @@ impl Checks {
             return;
         };
         let id = LogId::new(committed.term, index);
-        if !committed.quorum.majority(|node| holds(nodes, node, id)) {
+        if !committed
+            .quorum
+            .majority(|node| has_entry_on_disk(nodes, node, id))
+        {
             let all = nodes.iter().map(|node| NodeId(node.id));
-            let holders = all.filter(|node| holds(nodes, *node, id));
+            let holders = all.filter(|node| has_entry_on_disk(nodes, *node, id));
             let holders: Vec<String> = holders.map(|node| node.to_string()).collect();
             let voters = committed.quorum;
             let holders = holders.join(" ");
@@ -387,7 +390,7 @@ impl Checks {
         let mut copy = self.clone();
         copy.check_all(nodes, machines);
         self.violation = copy.violation;
-        self.broken = copy.broken;
+        self.failed_checks = copy.failed_checks;
     }
 
     fn check_all(&mut self, nodes: &[Node], machines: &[Machine]) {

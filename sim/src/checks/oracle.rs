@@ -82,11 +82,11 @@ pub(super) struct Oracle {
     /// Each settings revision, with the index of its entry.
     settings: Vec<(u64, Payload)>,
     /// Index of the last migration step; 0 if there was none.
-    last_step: u64,
+    last_migration_index: u64,
     /// The ID of the newest migration, and the index of its first step.
     migration: (u64, u64),
     /// A copy of the real store after each migration step, oldest first.
-    after_steps: Vec<Store>,
+    stores_after_migration_steps: Vec<Store>,
 }
 
 impl Default for Oracle {
@@ -99,9 +99,9 @@ impl Default for Oracle {
             leases: Vec::new(),
             compacted: None,
             settings: Vec::new(),
-            last_step: 0,
+            last_migration_index: 0,
             migration: (0, 0),
-            after_steps: Vec::new(),
+            stores_after_migration_steps: Vec::new(),
         }
     }
 }
@@ -118,7 +118,8 @@ impl Oracle {
         self.start_versions_if_needed(&request.command);
         // A migration may have sealed the keys against writes. The reference store cannot predict
         // that, so it accepts the real store's rejection.
-        let is_sealed = self.last_step > 0 && is_rejected_as_sealed(&request.command, actual);
+        let is_sealed =
+            self.last_migration_index > 0 && is_rejected_as_sealed(&request.command, actual);
         let Some(tag) = request.session else {
             return ExpectedResponse::First(match is_sealed {
                 true => actual.clone(),
@@ -159,7 +160,7 @@ impl Oracle {
         let next_revision = self.revision + 1;
         match command {
             // The key has migrated to another group.
-            _ if self.last_step > 0
+            _ if self.last_migration_index > 0
                 && matches!(actual, CommandResult::Rejected(StoreError::Moved)) =>
             {
                 actual.clone()
@@ -325,7 +326,7 @@ impl Oracle {
         // After a migration, a store may choose any free ID.
         let session = match *actual {
             CommandResult::SessionOpened { session }
-                if self.last_step > 0 && !self.is_open(session) =>
+                if self.last_migration_index > 0 && !self.is_open(session) =>
             {
                 session
             }
@@ -380,7 +381,7 @@ impl Oracle {
         self.changes.push(Change {
             index,
             revision: self.revision,
-            is_migrated: index == self.last_step,
+            is_migrated: index == self.last_migration_index,
             previous_change,
             item,
         });

@@ -12,12 +12,12 @@ use raftwerk_wire::view::show_bytes;
 pub(crate) struct WriteResponse<'a> {
     /// The entry named in the response.
     pub id: LogId,
-    pub answer: &'a CommandResult,
+    pub result: &'a CommandResult,
     /// `None` without a session, and while one is being opened.
     pub tag: Option<SessionTag>,
     pub command: &'a Command,
     /// The highest completed index when the operation began.
-    pub floor: u64,
+    pub completed_at_start: u64,
 }
 
 /// A read and the response that its client received.
@@ -32,7 +32,7 @@ pub(crate) struct ReadResponse<'a> {
     /// The applied index of the state that served the read.
     pub applied: u64,
     /// The highest completed index when the operation began, or `None` for a stale read.
-    pub floor: Option<u64>,
+    pub completed_at_start: Option<u64>,
 }
 
 impl Checks {
@@ -82,7 +82,9 @@ impl Checks {
         let tag = request.session;
         let (check, expected) = match self.oracle.execute(index, request, answer) {
             ExpectedResponse::First(expected) => {
-                if tag.is_some_and(|tag| self.failed.contains(&(tag.session, tag.sequence))) {
+                if tag
+                    .is_some_and(|tag| self.failed_requests.contains(&(tag.session, tag.sequence)))
+                {
                     let detail =
                         format!("index {index} executes a request that was reported as failed");
                     self.fail(Check::Linearizable, detail);
@@ -119,15 +121,15 @@ impl Checks {
             None => self.on_sessionless(&write),
             // `execute` has checked that the request was not executed earlier. A later duplicate
             // may have been.
-            Some(_) if is_rejected_as_sealed(write.command, write.answer) => {}
+            Some(_) if is_rejected_as_sealed(write.command, write.result) => {}
             Some(tag) => self.on_executed(&write, tag),
         }
-        self.finish(index);
+        self.mark_completed(index);
     }
 
     /// A node committed a conflicting entry. Fails if a client response depended on that index.
     pub(super) fn on_commit_overwritten(&mut self, node: u64, id: LogId) {
-        let reported = self.floor;
+        let reported = self.completed_index;
         if id.index.0 <= reported {
             let detail = format!(
                 "S{node} commits {id}, but responses up to index {reported} were already sent"
@@ -139,14 +141,14 @@ impl Checks {
     /// The session must have been opened by the acknowledged entry, after the request began.
     fn on_opened(&mut self, write: &WriteResponse) {
         let index = write.id.index.0;
-        let opened = match *write.answer {
+        let opened = match *write.result {
             CommandResult::SessionOpened { session } => self.oracle.opened_at(session),
             _ => None,
         };
-        if opened != Some(index) || index <= write.floor {
+        if opened != Some(index) || index <= write.completed_at_start {
             let detail = format!(
                 "a client opened a session as {}, after index {}, and got the response {:?}",
-                write.id, write.floor, write.answer
+                write.id, write.completed_at_start, write.result
             );
             self.fail(Check::Linearizable, detail);
         }
@@ -155,17 +157,17 @@ impl Checks {
     /// Without a session, a write takes effect at the entry that its response names.
     fn on_sessionless(&mut self, write: &WriteResponse) {
         let index = write.id.index.0;
-        let is_stored = match (write.command, write.answer) {
+        let is_stored = match (write.command, write.result) {
             (Command::Put { key, value }, CommandResult::Put { revision, .. }) => self
                 .oracle
                 .item_at(key, index)
                 .is_some_and(|item| item.value == *value && item.mod_revision == *revision),
             _ => true,
         };
-        if !is_stored || index <= write.floor {
+        if !is_stored || index <= write.completed_at_start {
             let detail = format!(
                 "{:?} began after index {}, and was acknowledged as {} with {:?}",
-                write.command, write.floor, write.id, write.answer
+                write.command, write.completed_at_start, write.id, write.result
             );
             self.fail(Check::Linearizable, detail);
         }
@@ -176,11 +178,11 @@ impl Checks {
     fn on_executed(&mut self, write: &WriteResponse, tag: SessionTag) {
         let SessionTag { session, sequence } = tag;
         let is_session_expired =
-            *write.answer == CommandResult::UnknownSession && !self.oracle.is_open(session);
+            *write.result == CommandResult::UnknownSession && !self.oracle.is_open(session);
         let problem = match self.oracle.executed(tag) {
-            Some(executed) if executed.answer != *write.answer => {
+            Some(executed) if executed.answer != *write.result => {
                 let expected = &executed.answer;
-                let reported = write.answer;
+                let reported = write.result;
                 let detail =
                     format!("request {sequence} of session {session}: {expected:?}, {reported:?}");
                 return self.fail(Check::SessionResponses, detail);
@@ -189,15 +191,16 @@ impl Checks {
                 format!("does {:?}, not {:?}", executed.command, write.command)
             }
             Some(executed)
-                if executed.index <= write.floor || executed.index > write.id.index.0 =>
+                if executed.index <= write.completed_at_start
+                    || executed.index > write.id.index.0 =>
             {
                 format!(
                     "took effect at index {}, after {} was finished and before {}",
-                    executed.index, write.floor, write.id
+                    executed.index, write.completed_at_start, write.id
                 )
             }
             None if !is_session_expired => {
-                format!("was never executed; its client got {:?}", write.answer)
+                format!("was never executed; its client got {:?}", write.result)
             }
             Some(_) | None => return,
         };
@@ -214,7 +217,7 @@ impl Checks {
             );
             self.fail(Check::Linearizable, detail);
         }
-        self.failed.insert((tag.session, tag.sequence));
+        self.failed_requests.insert((tag.session, tag.sequence));
     }
 
     /// Checks a read's value against the reference store, and its read index against real time.
@@ -234,7 +237,7 @@ impl Checks {
             );
             self.fail(Check::Linearizable, detail);
         }
-        let Some(completed_at_start) = read.floor else {
+        let Some(completed_at_start) = read.completed_at_start else {
             return;
         };
         if read_index < completed_at_start {
@@ -247,7 +250,7 @@ impl Checks {
             );
             self.fail(Check::FreshReads, detail);
         }
-        self.finish(applied);
+        self.mark_completed(applied);
     }
 
     /// Checks that a core releases a read at `index` only after emitting the entries up to it.

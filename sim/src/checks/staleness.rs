@@ -12,9 +12,9 @@ const MAX_SAMPLES: usize = 512;
 /// rises. When the list is full, every second sample of the older half is dropped. This weakens the
 /// check for very old states but causes no false positives.
 #[derive(Clone, Debug, Default)]
-pub(super) struct FinishTimes(VecDeque<(u64, u64)>);
+pub(super) struct CompletionTimes(VecDeque<(u64, u64)>);
 
-impl FinishTimes {
+impl CompletionTimes {
     /// Records that all operations up to `index` have completed by `now`.
     pub fn raise(&mut self, now: u64, index: u64) {
         self.0.push_back((now, index));
@@ -61,9 +61,9 @@ impl Checks {
     }
 
     /// Marks all operations up to `index` as completed.
-    pub(super) fn finish(&mut self, index: u64) {
-        if index > self.floor {
-            self.floor = index;
+    pub(super) fn mark_completed(&mut self, index: u64) {
+        if index > self.completed_index {
+            self.completed_index = index;
             self.finished.raise(self.now, index);
         }
     }

@@ -216,7 +216,7 @@ impl Checks {
                 "{} still leads, although its disk hangs since {since:?}",
                 view.id()
             );
-            self.fail(Check::FitToLead, detail);
+            self.fail(Check::LeaderStepsDown, detail);
         }
     }
 }

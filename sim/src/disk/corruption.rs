@@ -106,7 +106,7 @@ impl Device {
         {
             return are_intact;
         }
-        let covered = self.covered();
+        let covered = self.snapshot_index();
         let end = self.end().0 - 1;
         // Without the snapshot, a log that does not cover it from index 1 cannot be replayed.
         if self.base > 0 || end < covered {
@@ -122,7 +122,7 @@ impl Device {
 
     /// Truncates the log at the first corrupt record and marks the lost range as suspect.
     pub(super) fn recover(&mut self, corruption: &mut Corruption) {
-        let covered = self.covered();
+        let covered = self.snapshot_index();
         if corruption
             .corrupt_indexes
             .first()
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!((suspicion.from, suspicion.to), (Index(4), Some(Index(9))));
         assert_eq!(device.end(), Index(4));
         assert!(
-            corruption.lost_copies[0].holds(9, Some(1)),
+            corruption.lost_copies[0].has_entry(9, Some(1)),
             "the checks keep the log as it was before the loss"
         );
         corruption.corrupt_indexes.insert(2);

@@ -50,7 +50,7 @@ impl Disk {
             && rng.chance(model.tear_per_million)
             && self.fits(&write)
         {
-            self.injected.count(Class::Torn);
+            self.injected.count(Class::TornWrite);
             let kept = rng.below(record_count(&write));
             self.persist(write_prefix(write, kept));
             self.torn = Some(self.device.end());
@@ -77,7 +77,7 @@ impl Disk {
         }
         if self
             .injected
-            .count_if(Class::Reordered, has_records_after_gap)
+            .count_if(Class::ReorderedWrite, has_records_after_gap)
         {
             self.torn = Some(self.device.end());
         }

@@ -49,7 +49,7 @@ impl Device {
             self.entries.truncate(kept as usize);
         }
         if self.entries.len() == 0 {
-            self.base = self.base.max(self.covered());
+            self.base = self.base.max(self.snapshot_index());
         }
         for entry in write.append.iter() {
             assert_eq!(
@@ -88,7 +88,7 @@ impl Device {
 
     fn trim(&mut self, to: u64) {
         assert!(
-            to <= self.covered(),
+            to <= self.snapshot_index(),
             "only entries that the snapshot covers may be trimmed"
         );
         self.drop_up_to(to);
@@ -109,7 +109,7 @@ impl Device {
             .snapshot
             .as_ref()
             .is_some_and(|snapshot| !snapshot.is_intact());
-        if last > self.covered() || (corrupt && last == self.covered()) {
+        if last > self.snapshot_index() || (corrupt && last == self.snapshot_index()) {
             self.snapshot = Some(snapshot);
         }
     }
@@ -120,7 +120,7 @@ impl Device {
     }
 
     /// The active snapshot's last index.
-    pub fn covered(&self) -> u64 {
+    pub fn snapshot_index(&self) -> u64 {
         let snapshot = self.snapshot.as_ref();
         snapshot.map_or(0, |snapshot| snapshot.meta.last.index.0)
     }
@@ -137,15 +137,15 @@ impl Device {
     /// The ID of the log's last entry or, if the log is empty, of the snapshot's.
     pub fn last(&self) -> LogId {
         let last = self.entries.last().map(|entry| entry.id);
-        last.or_else(|| self.id_at(self.covered()))
+        last.or_else(|| self.id_at(self.snapshot_index()))
             .unwrap_or_default()
     }
 
     /// Whether the log or the snapshot holds an entry of this term at `index`. A snapshot holds
     /// only committed entries, and only one entry is ever committed at an index.
-    pub fn holds(&self, index: u64, term: Option<u64>) -> bool {
+    pub fn has_entry(&self, index: u64, term: Option<u64>) -> bool {
         let stored_term = self.id_at(index).map(|id| id.term.0);
-        index <= self.covered() || (stored_term.is_some() && stored_term == term)
+        index <= self.snapshot_index() || (stored_term.is_some() && stored_term == term)
     }
 
     /// The state that a node reads at startup, ignoring corruption.
@@ -253,8 +253,8 @@ mod tests {
         assert_eq!(device.id_at(3), None);
         assert_eq!(device.id_at(4), Some(LogId::new(1, 4)));
         assert_eq!(device.last(), LogId::new(1, 9));
-        assert!(device.holds(2, Some(1)) && device.holds(9, Some(1)));
-        assert!(!device.holds(9, Some(2)) && !device.holds(10, None));
+        assert!(device.has_entry(2, Some(1)) && device.has_entry(9, Some(1)));
+        assert!(!device.has_entry(9, Some(2)) && !device.has_entry(10, None));
     }
 
     /// Pitfall S3: after a crash at any point of a write that installs a snapshot, the disk holds
@@ -300,8 +300,8 @@ mod tests {
     fn older_snapshot_is_ignored() {
         let mut device = device();
         device.activate_snapshot(snapshot(1, 4));
-        assert_eq!(device.covered(), 5);
+        assert_eq!(device.snapshot_index(), 5);
         device.activate_snapshot(snapshot(1, 8));
-        assert_eq!((device.covered(), device.base), (8, 3));
+        assert_eq!((device.snapshot_index(), device.base), (8, 3));
     }
 }

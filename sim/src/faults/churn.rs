@@ -23,9 +23,9 @@ pub(crate) enum AdminAction {
     /// Transfer leadership, to this node or to one that the leader chooses.
     Transfer(Option<u64>),
     /// Make one node a voter or a learner, or remove it.
-    One { node: u64, role: TargetRole },
+    SetRole { node: u64, role: TargetRole },
     /// Change to these members, given as bit sets.
-    Many { voters: u16, learners: u16 },
+    SetMembers { voters: u16, learners: u16 },
     /// Replace a wiped member with the new node on its machine, which joins as a learner first.
     /// With an autopilot, the operator performs only that first step.
     Replace {
@@ -73,7 +73,7 @@ impl ChurnInjector {
         // Three of four transfers name their target, and half of the role changes make a voter.
         let action = match class {
             0 => AdminAction::Transfer((role_choice > 0).then_some(node)),
-            1 => AdminAction::One {
+            1 => AdminAction::SetRole {
                 node,
                 role: [
                     TargetRole::Voter,
@@ -84,7 +84,7 @@ impl ChurnInjector {
             },
             // Bit n stands for node n, so bit 0 is unused. A node cannot be both a voter and a
             // learner.
-            _ => AdminAction::Many {
+            _ => AdminAction::SetMembers {
                 voters: (voters << 1) as u16,
                 learners: (learner_bits as u16)
                     & !((voters << 1) as u16)
@@ -101,7 +101,7 @@ impl AdminAction {
     pub fn members(self, current: &Members) -> Option<Members> {
         match self {
             AdminAction::Transfer(_) => None,
-            AdminAction::Many { voters, learners } => Some(Members {
+            AdminAction::SetMembers { voters, learners } => Some(Members {
                 learners: nodes_in(learners),
                 ..Members::of_voters(nodes_in(voters))
             }),
@@ -110,7 +110,7 @@ impl AdminAction {
                 new,
                 has_autopilot,
             } => next_replacement_step(current, old, new, has_autopilot),
-            AdminAction::One { node, role } => {
+            AdminAction::SetRole { node, role } => {
                 let node = NodeId(node);
                 let without = |list: &[NodeId]| without(list, node);
                 let mut members = Members::of_voters(without(&current.voters));
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn one_node_joins_leaves_or_changes_role() {
-        let change_role = |role| AdminAction::One { node: 3, role };
+        let change_role = |role| AdminAction::SetRole { node: 3, role };
         let with_learner = Members {
             learners: vec![NodeId(3)],
             ..voters(&[1, 2])
@@ -228,7 +228,7 @@ mod tests {
         }
         assert!(drawn.iter().all(|request| [2, 4].contains(&request.leader)));
         let many = drawn.iter().filter_map(|request| match request.action {
-            AdminAction::Many { voters, learners } => Some((voters, learners)),
+            AdminAction::SetMembers { voters, learners } => Some((voters, learners)),
             _ => None,
         });
         for (voters, learners) in many {

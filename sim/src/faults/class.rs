@@ -29,17 +29,17 @@ pub(crate) enum Class {
     /// A single leadership transfer request.
     Transfer,
     /// A membership change request.
-    Members,
+    MembershipChange,
     ClockRate,
     ClockJump,
     PermanentFailure,
     /// A node lost its whole disk.
     Wiped,
     /// A membership change that replaces a wiped node.
-    Replace,
+    ReplaceWipedNode,
     /// Bit rot in a log record.
-    Rot,
-    Misdirected,
+    CorruptRecord,
+    MisdirectedWrite,
     LostWrite,
     /// Bit rot in currentTerm and votedFor.
     CorruptVote,
@@ -48,23 +48,23 @@ pub(crate) enum Class {
     CorruptSnapshot,
     CorruptSnapshotDetected,
     /// A node started with a corrupt log.
-    Suspect,
+    StartWithCorruptLog,
     /// A node with a corrupt log has recovered every entry that it may have acknowledged.
-    Trusted,
-    Lost,
-    Duplicated,
-    Delayed,
+    CorruptLogRepaired,
+    MessageLost,
+    MessageDuplicated,
+    MessageDelayed,
     /// A message was queued on a clogged link.
-    HeldBack,
+    MessageClogged,
     /// A node received a message with another cluster's ID.
     ForeignMessage,
     /// A crash kept an unsynced write.
     UnsyncedWriteKept,
     /// A crash kept only part of a write.
-    Torn,
+    TornWrite,
     /// A crash kept a later write but lost an earlier one.
-    Reordered,
-    Busy,
+    ReorderedWrite,
+    BusyHost,
 }
 
 /// Every class with its report label. The labels are fixed IDs that reports print and tests look
@@ -84,33 +84,33 @@ const ALL: [(Class, &str); 38] = [
     (Class::RestartBurst, "restart in a storm of them"),
     (Class::TransferBurst, "transfer in a storm of them"),
     (Class::Transfer, "transfer"),
-    (Class::Members, "other members"),
+    (Class::MembershipChange, "other members"),
     (Class::ClockRate, "clock at another rate"),
     (Class::ClockJump, "clock jumps"),
     (Class::PermanentFailure, "dead for good"),
     (Class::Wiped, "wiped disk"),
-    (Class::Replace, "members after a wiped disk"),
-    (Class::Rot, "rotten record"),
-    (Class::Misdirected, "misdirected write"),
+    (Class::ReplaceWipedNode, "members after a wiped disk"),
+    (Class::CorruptRecord, "rotten record"),
+    (Class::MisdirectedWrite, "misdirected write"),
     (Class::LostWrite, "lost write"),
     (Class::CorruptVote, "rotten term and vote"),
     (Class::StartRefused, "no start without term and vote"),
     (Class::CorruptSnapshot, "rotten snapshot"),
     (Class::CorruptSnapshotDetected, "rotten snapshot found"),
-    (Class::Suspect, "start with damaged log"),
-    (Class::Trusted, "damaged log trusted again"),
-    (Class::Lost, "lost message"),
-    (Class::Duplicated, "doubled message"),
-    (Class::Delayed, "message held up"),
-    (Class::HeldBack, "message held back by a clogged link"),
+    (Class::StartWithCorruptLog, "start with damaged log"),
+    (Class::CorruptLogRepaired, "damaged log trusted again"),
+    (Class::MessageLost, "lost message"),
+    (Class::MessageDuplicated, "doubled message"),
+    (Class::MessageDelayed, "message held up"),
+    (Class::MessageClogged, "message held back by a clogged link"),
     (Class::ForeignMessage, "message of another cluster"),
     (Class::UnsyncedWriteKept, "unsynced writes kept in a crash"),
-    (Class::Torn, "torn write"),
+    (Class::TornWrite, "torn write"),
     (
-        Class::Reordered,
+        Class::ReorderedWrite,
         "unsynced write on disk without an earlier one",
     ),
-    (Class::Busy, "busy host"),
+    (Class::BusyHost, "busy host"),
 ];
 
 /// Injection counts by fault class.
@@ -162,24 +162,24 @@ impl Fault {
             Fault::TimeOut(_) => Class::EarlyTimeout,
             Fault::Stall(_) => Class::DiskStall,
             Fault::FailDisk(_) => Class::DiskFails,
-            Fault::Fill(..) => Class::DiskFull,
+            Fault::FillDisk(..) => Class::DiskFull,
             Fault::Restart(_) => Class::RestartBurst,
             Fault::BurstTransfer(_) => Class::TransferBurst,
             Fault::Admin(AdminRequest {
                 action: AdminAction::Transfer(_),
                 ..
             }) => Class::Transfer,
-            Fault::Admin(_) => Class::Members,
-            Fault::Rate(..) => Class::ClockRate,
-            Fault::Jump(..) => Class::ClockJump,
+            Fault::Admin(_) => Class::MembershipChange,
+            Fault::ClockRate(..) => Class::ClockRate,
+            Fault::ClockJump(..) => Class::ClockJump,
             Fault::FailPermanently(_) => Class::PermanentFailure,
             Fault::Wipe(_) => Class::Wiped,
-            Fault::Replace(_) => Class::Replace,
-            Fault::Rot(..) => Class::Rot,
-            Fault::Misdirect(..) => Class::Misdirected,
+            Fault::Replace(_) => Class::ReplaceWipedNode,
+            Fault::CorruptRecord(..) => Class::CorruptRecord,
+            Fault::Misdirect(..) => Class::MisdirectedWrite,
             Fault::LoseWrite(_) => Class::LostWrite,
-            Fault::RotVote(_) => Class::CorruptVote,
-            Fault::RotSnapshot(_) => Class::CorruptSnapshot,
+            Fault::CorruptVote(_) => Class::CorruptVote,
+            Fault::CorruptSnapshot(_) => Class::CorruptSnapshot,
         }
     }
 }
@@ -200,8 +200,8 @@ mod tests {
     fn injected_faults_are_counted() {
         let mut total = FaultCounts::default();
         let mut other = FaultCounts::default();
-        total.count(Class::Busy);
-        assert!(other.count_if(Class::Busy, true) && !other.count_if(Class::Busy, false));
+        total.count(Class::BusyHost);
+        assert!(other.count_if(Class::BusyHost, true) && !other.count_if(Class::BusyHost, false));
         total.add(&other);
         let busy = total.by_class().find(|(name, _)| *name == "busy host");
         assert_eq!(busy, Some(("busy host", 2)));

@@ -37,16 +37,16 @@ impl DriftInjector {
             if self.initialized_nodes == state.nodes {
                 self.next = now + rng.within(plan.pause_min, plan.pause_max);
             }
-            return Fault::Rate(self.initialized_nodes, draw_rate(rng, plan.drift_ppm));
+            return Fault::ClockRate(self.initialized_nodes, draw_rate(rng, plan.drift_ppm));
         }
         self.next = now + rng.within(plan.pause_min.max(1), plan.pause_max);
         let node = rng.within(1, state.nodes);
         let rate = draw_rate(rng, plan.drift_ppm);
         let jump = rng.within(1, plan.jump_max.max(1));
         if plan.jump_max > 0 && rng.below(3) == 0 {
-            Fault::Jump(node, jump)
+            Fault::ClockJump(node, jump)
         } else {
-            Fault::Rate(node, rate)
+            Fault::ClockRate(node, rate)
         }
     }
 }
@@ -88,12 +88,12 @@ mod tests {
         }
         for node in 1..=3 {
             let (now, fault) = drawn[node as usize - 1];
-            assert!(matches!(fault, Fault::Rate(drawn_node, _) if drawn_node == node));
+            assert!(matches!(fault, Fault::ClockRate(drawn_node, _) if drawn_node == node));
             assert_eq!(now, 0);
         }
         assert!((10..=20).contains(&drawn[3].0));
         let rates = drawn.iter().filter_map(|(_, fault)| match fault {
-            Fault::Rate(_, rate) => Some(*rate),
+            Fault::ClockRate(_, rate) => Some(*rate),
             _ => None,
         });
         assert!(
@@ -106,7 +106,7 @@ mod tests {
         }
         let jumps = drawn
             .iter()
-            .filter(|(_, fault)| matches!(fault, Fault::Jump(1..=3, 1..=50)));
+            .filter(|(_, fault)| matches!(fault, Fault::ClockJump(1..=3, 1..=50)));
         assert!((50..150).contains(&jumps.count()));
     }
 }

@@ -46,11 +46,11 @@ impl CorruptionInjector {
             offset % 64
         };
         Some(match class {
-            0 => Fault::Rot(node, offset),
+            0 => Fault::CorruptRecord(node, offset),
             1 => Fault::Misdirect(node, offset),
             2 => Fault::LoseWrite(node),
-            3 => Fault::RotVote(node),
-            _ => Fault::RotSnapshot(node),
+            3 => Fault::CorruptVote(node),
+            _ => Fault::CorruptSnapshot(node),
         })
     }
 }

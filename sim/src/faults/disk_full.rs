@@ -43,6 +43,6 @@ impl DiskFullInjector {
             .leader
             .filter(|_| targets_leader)
             .unwrap_or(random_node);
-        (state.down < plan.max_down).then_some((Fault::Fill(node, free_bytes), duration))
+        (state.down < plan.max_down).then_some((Fault::FillDisk(node, free_bytes), duration))
     }
 }

@@ -30,7 +30,7 @@ impl Group {
     /// The names of all checks that have failed so far, in order.
     #[must_use]
     pub fn failed_checks(&self) -> Vec<&'static str> {
-        self.checks.broken()
+        self.checks.failed_checks()
     }
 
     /// Totals of the run so far.
@@ -92,7 +92,7 @@ impl Group {
     /// The node that responded to a client's last operation, or `None`.
     #[must_use]
     pub fn responder(&self, client: u64) -> Option<u64> {
-        let last = self.client(client)?.done.back()?;
+        let last = self.client(client)?.finished.back()?;
         let answered = matches!(
             last.outcome,
             OperationOutcome::Written(_) | OperationOutcome::Read { .. }
@@ -103,7 +103,9 @@ impl Group {
     /// Whether a client's last operation failed or has an unknown outcome.
     #[must_use]
     pub fn last_had_no_response(&self, client: u64) -> bool {
-        let last = self.client(client).and_then(|client| client.done.back());
+        let last = self
+            .client(client)
+            .and_then(|client| client.finished.back());
         last.is_some_and(|last| {
             matches!(
                 last.outcome,
@@ -139,13 +141,14 @@ impl Group {
     /// The last operation that a client finished.
     #[must_use]
     pub fn last_operation(&self, client: u64) -> Option<&FinishedOperation> {
-        self.client(client)?.done.back()
+        self.client(client)?.finished.back()
     }
 
     /// The node's applied index when it served a client's last read.
     #[must_use]
     pub fn read_at(&self, client: u64) -> u64 {
-        self.client(client).map_or(0, |client| client.read_at)
+        self.client(client)
+            .map_or(0, |client| client.last_read_index)
     }
 
     /// Whether the latest key migration rejected a client's write. An older rejection proves
@@ -153,7 +156,7 @@ impl Group {
     pub(crate) fn is_rejected_as_sealed(&self, client: u64) -> bool {
         let migration_start = self.checks.migration_began();
         self.client(client)
-            .is_some_and(|client| client.sealed_at > migration_start)
+            .is_some_and(|client| client.sealed_rejection_index > migration_start)
     }
 
     /// A client's pending operation and its start time.

@@ -77,7 +77,7 @@ impl<'a> GroupView<'a> {
     #[must_use]
     pub fn to_world(self) -> World {
         let mut world = self.world.clone();
-        world.group.selected = self.index;
+        world.groups.selected = self.index;
         world
     }
 

@@ -15,7 +15,7 @@ pub(super) fn replaces_failed_voter(world: &mut World) -> bool {
         return true;
     };
     // Membership requests may have left the dead node as the only voter.
-    if world.faults.gone().is_none() || world.setup().faults.churn.changes_membership() {
+    if world.faults.failed_node().is_none() || world.setup().faults.churn.changes_membership() {
         return true;
     }
     let _ = world.act(&Action::StopTransientFaults);

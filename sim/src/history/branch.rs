@@ -17,7 +17,7 @@ pub(super) struct Branch<S: Simulation = World> {
     pub id: usize,
     pub parent: Option<usize>,
     /// Number of the last event shared with the parent.
-    pub fork: u64,
+    pub fork_position: u64,
     pub fork_time: u64,
     /// Last trace event shared with the parent.
     pub fork_event: u64,
@@ -30,7 +30,7 @@ pub(super) struct Branch<S: Simulation = World> {
     pub snapshots: BTreeMap<u64, S>,
     pub snapshot_bytes: u64,
     /// Events between two snapshots.
-    pub spacing: u64,
+    pub snapshot_interval: u64,
     pub events: EventLog,
     pub times: Times,
     pub timeline: Recorder,
@@ -42,7 +42,7 @@ impl<S: Simulation> Branch<S> {
         let mut branch = Branch {
             id,
             parent,
-            fork: world.events(),
+            fork_position: world.events(),
             fork_time: world.now(),
             fork_event: world.as_world().map_or(0, |world| world.trace_count),
             end: world.events(),
@@ -50,7 +50,7 @@ impl<S: Simulation> Branch<S> {
             remarks: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             snapshot_bytes: 0,
-            spacing: S::SNAPSHOT_INTERVAL,
+            snapshot_interval: S::SNAPSHOT_INTERVAL,
             events: EventLog::default(),
             times: Times::default(),
             timeline,
@@ -79,9 +79,9 @@ impl<S: Simulation> Branch<S> {
 
     /// Drops every second snapshot, but never the first.
     pub fn thin(&mut self) {
-        self.spacing *= 2;
-        let fork = self.fork;
-        let spacing = self.spacing;
+        self.snapshot_interval *= 2;
+        let fork = self.fork_position;
+        let spacing = self.snapshot_interval;
         self.snapshots
             .retain(|position, _| *position == fork || position % spacing == 0);
         self.snapshot_bytes = self.snapshots.values().map(S::memory_estimate).sum();

@@ -181,7 +181,7 @@ impl MessageCache {
             found.is_ok()
         });
         // Add the messages that this event sent.
-        let (peers, clients) = replay_world.flights(self.newest, |_| false);
+        let (peers, clients) = replay_world.in_flight_messages(self.newest, |_| false);
         let clients = clients.into_iter().map(MessageInFlight::Client);
         for sent in peers.into_iter().map(MessageInFlight::Peer).chain(clients) {
             let id = sent.id();

@@ -53,7 +53,7 @@ impl History {
         let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut all = Vec::new();
         for (branch, last) in ancestry.into_iter().rev() {
-            let from = after.max(branch.fork);
+            let from = after.max(branch.fork_position);
             if from >= last {
                 continue;
             }
@@ -63,7 +63,11 @@ impl History {
                 branch.events.landmarks(from, last).chain(actions).collect();
             positions.sort_unstable();
             positions.dedup();
-            let time = |position: u64| branch.times.at((position - branch.fork) as usize - 1);
+            let time = |position: u64| {
+                branch
+                    .times
+                    .at((position - branch.fork_position) as usize - 1)
+            };
             all.extend(
                 positions
                     .into_iter()
@@ -178,7 +182,7 @@ impl<S: Simulation> History<S> {
         for (branch, last) in self.ancestry() {
             let events_in_branch = branch.times.count_until(time);
             if events_in_branch > 0 {
-                return (branch.fork + events_in_branch).min(last);
+                return (branch.fork_position + events_in_branch).min(last);
             }
         }
         0

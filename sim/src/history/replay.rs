@@ -34,7 +34,10 @@ impl<S: Simulation> History<S> {
     pub fn recording_with<T>(&self, setup: T) -> Recording<T, S::Action> {
         let index_of = |id| self.branches.iter().position(|branch| branch.id == id);
         let to_recorded = |branch: &super::Branch<S>| RecordedBranch {
-            from: branch.parent.and_then(index_of).map(|at| (at, branch.fork)),
+            from: branch
+                .parent
+                .and_then(index_of)
+                .map(|at| (at, branch.fork_position)),
             actions: (branch.actions.iter())
                 .map(|(position, (at, action))| RecordedAction {
                     event: position + 1,
@@ -96,7 +99,7 @@ impl<S: Simulation> History<S> {
             history.seek(event);
         } else {
             history.seek(history.position_of_time(saved.at));
-            history.play_until(here.at, last);
+            history.play_until(saved.at, last);
             if let Some(claim) = claim {
                 history.seek(claim.event);
             }

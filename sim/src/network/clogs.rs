@@ -37,7 +37,7 @@ impl Clogs {
     }
 
     /// Whether no direction is clogged.
-    pub fn is_none(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

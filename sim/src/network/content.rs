@@ -78,7 +78,7 @@ pub(crate) struct Reply {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ReplyBody {
     /// Committed as this entry, with this response.
-    Done { id: LogId, answer: CommandResult },
+    Done { id: LogId, result: CommandResult },
     /// Served from the state at `applied`, with read index `read_index`.
     Read {
         item: Option<KeyValue>,
@@ -93,5 +93,5 @@ pub(crate) enum ReplyBody {
     /// Possibly executed.
     Unknown,
     /// Not executed by `main`, because the key belongs to a range.
-    OldMap,
+    StaleMap,
 }

@@ -33,7 +33,7 @@ impl NodeRef<'_> {
     }
 
     /// The last index that the core has emitted for applying in this incarnation.
-    pub fn applicable(&self) -> u64 {
+    pub fn last_emitted_index(&self) -> u64 {
         self.replica().map_or(0, |replica| replica.applicable().0)
     }
 
@@ -42,7 +42,7 @@ impl NodeRef<'_> {
         let installing = self
             .replica()
             .is_some_and(|replica| replica.is_installing());
-        self.applicable() > self.applied() && !installing
+        self.last_emitted_index() > self.applied() && !installing
     }
 }
 
@@ -51,14 +51,15 @@ impl NodeMut<'_> {
     /// takes no time and is therefore already done.
     pub fn begin_apply(&mut self, now: u64, model: &HostModel) -> bool {
         let applied = self.view().applied();
-        if self.applying > applied || self.has_unloadable_snapshot {
+        if self.apply_batch_end > applied || self.has_unloadable_snapshot {
             return false;
         }
-        self.applying = match &self.loading {
+        self.apply_batch_end = match &self.loading {
             Some(snapshot) => snapshot.meta.last.index.0,
-            None if self.view().has_entries_to_apply() => {
-                self.view().applicable().min(applied + model.apply_entries)
-            }
+            None if self.view().has_entries_to_apply() => self
+                .view()
+                .last_emitted_index()
+                .min(applied + model.apply_entries),
             None => return false,
         };
         let latency = self.apply_rng.within(model.apply_min, model.apply_max);
@@ -74,9 +75,9 @@ impl NodeMut<'_> {
         self.apply_at = NEVER;
         let node = self.id;
         let now = self.time(now);
-        let to = Index(self.applying);
+        let to = Index(self.apply_batch_end);
         let loading = self.loading.take();
-        let Some((process, mut host)) = self.hosted() else {
+        let Some((process, mut host)) = self.process_and_host() else {
             return;
         };
         let replica = &process[host.group];
@@ -93,7 +94,7 @@ impl NodeMut<'_> {
                     .apply_limiter()
                     .is_some_and(|limiter| limiter.is_executing())
                 {
-                    self.applying = self.view().applied();
+                    self.apply_batch_end = self.view().applied();
                 }
             }
             return;

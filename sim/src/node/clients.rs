@@ -111,7 +111,7 @@ impl Host for CheckedHost<'_> {
     ) -> Result<Payload, u64> {
         use raftwerk_kv::{MIGRATED_VERSION, Request};
         if let Some(roster) = &mut self.roster {
-            command = roster.in_common_form(command, members, store)?;
+            command = roster.encode_for_members(command, members, store)?;
         }
         if self.state.is_none() || !Request::is_migration(&command) {
             return Ok(command);
@@ -189,7 +189,7 @@ impl Host for CheckedHost<'_> {
 
 impl NodeMut<'_> {
     /// The process and the replica's host interface, while the replica runs.
-    pub fn hosted(&mut self) -> Option<(&mut Process, CheckedHost<'_>)> {
+    pub fn process_and_host(&mut self) -> Option<(&mut Process, CheckedHost<'_>)> {
         let is_running = self.condition != NodeCondition::Crashed;
         let host = CheckedHost {
             node: self.id,
@@ -236,7 +236,7 @@ impl NodeMut<'_> {
     /// Makes a direct call and lets the replica process it. `None` if the replica is not running.
     pub fn submit(&mut self, now: Time, request: Request, caller: Caller) -> Option<()> {
         let is_driven = self.machine.is_driven;
-        let (process, mut host) = self.hosted()?;
+        let (process, mut host) = self.process_and_host()?;
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));
         // A single-group run has no process loop to consume the resulting output.
         while !is_driven && process.poll().is_some() {}
@@ -248,7 +248,7 @@ impl NodeMut<'_> {
     pub fn poll(&mut self, now: Time) -> Option<ReplicaOutput<Caller>> {
         #[cfg(feature = "mutants")]
         let _mutant = self.host_mutant.map(crate::HostMutant::activate);
-        let (process, mut host) = self.hosted()?;
+        let (process, mut host) = self.process_and_host()?;
         process.poll_replica(now, host.group, &mut host)
     }
 
@@ -365,7 +365,7 @@ fn write_reply(outcome: WriteOutcome) -> ReplyBody {
     match outcome {
         WriteOutcome::Applied(write) => ReplyBody::Done {
             id: LogId::new(write.term, write.index),
-            answer: write.result,
+            result: write.result,
         },
         WriteOutcome::Rejected(reason) => ReplyBody::Refused(reason),
         WriteOutcome::NoSpace => ReplyBody::Refused(Refusal::Overloaded),
@@ -373,7 +373,7 @@ fn write_reply(outcome: WriteOutcome) -> ReplyBody {
         | WriteOutcome::Corrupt
         | WriteOutcome::TooOld(_)
         | WriteOutcome::Unauthorized => ReplyBody::Lost,
-        WriteOutcome::StaleMap => ReplyBody::OldMap,
+        WriteOutcome::StaleMap => ReplyBody::StaleMap,
         WriteOutcome::Unknown => ReplyBody::Unknown,
     }
 }

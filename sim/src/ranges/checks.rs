@@ -17,7 +17,7 @@ impl Cluster {
     /// Checks the invariants that must hold after every tick.
     pub(super) fn check(&self) -> Result<(), ClusterError> {
         self.check_lost_groups()?;
-        for group in &self.world.group.all {
+        for group in &self.world.groups.all {
             let number = group.number;
             if let Some(violation) = group.violation() {
                 return Err(ClusterError::Violation(format!(
@@ -157,7 +157,7 @@ impl Cluster {
             }
         }
         self.groups()
-            .for_each(|group| self.in_world(group, crate::World::check_everything));
+            .for_each(|group| self.with_group(group, crate::World::check_everything));
         self.check()?;
         self.check_placement()
     }
@@ -202,7 +202,7 @@ impl Cluster {
     /// Whether a node still has a replica of a range that no longer exists.
     #[must_use]
     pub fn has_retired_replica(&self, node: u64) -> bool {
-        let groups = self.world.group.all.iter();
+        let groups = self.world.groups.all.iter();
         let retired =
             groups.filter(|group| group.lost_at.is_none() && self.map().is_retired(group.number));
         let mut replicas = retired.flat_map(|group| &group.nodes);
@@ -298,7 +298,7 @@ mod tests {
             failure_after(|cluster| cluster.writers.receipts[0].revision += 1).contains("is lost")
         );
         assert!(
-            failure_after(|cluster| cluster.world.group.all[1].nodes[0].stage = Stage::Destroyed)
+            failure_after(|cluster| cluster.world.groups.all[1].nodes[0].stage = Stage::Destroyed)
                 .contains("was destroyed")
         );
     }

@@ -39,7 +39,7 @@ impl Cluster {
             let initial = range
                 .replicas
                 .iter()
-                .filter(|replica| replica.id <= range.founders);
+                .filter(|replica| replica.id <= range.last_initial_replica);
             let running = initial.clone().filter(|replica| !is_down(replica.node));
             self.group(range.group).committed() > 0 || 2 * running.count() > initial.count()
         };

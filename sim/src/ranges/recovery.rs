@@ -32,7 +32,7 @@ impl Cluster {
 
     fn lost(&self) -> impl Iterator<Item = &Group> {
         self.world
-            .group
+            .groups
             .all
             .iter()
             .filter(|group| group.lost_at.is_some())

@@ -1,7 +1,7 @@
 //! A scenario in which every node breaks a rule, and its variant in which they all follow the rule.
 
 use super::ScenarioError;
-use super::file::{ScenarioFile, Step};
+use super::file::{ScenarioFile, ScenarioStep};
 use crate::setup::Setup;
 use serde::Deserialize;
 
@@ -18,7 +18,7 @@ pub struct MutantScenario {
     pub same_until: String,
     /// The remaining steps of the variant without the mutant.
     #[serde(rename = "kept")]
-    pub kept: Vec<Step>,
+    pub steps_without_mutant: Vec<ScenarioStep>,
 }
 
 /// A diff hunk with context.
@@ -37,8 +37,8 @@ impl ScenarioFile {
     #[must_use]
     pub fn without_mutant(&self) -> Option<ScenarioFile> {
         let mut file = self.clone();
-        let mutant = file.broken.take()?;
-        let is_last = |step: &Step| step.id.as_ref() == Some(&mutant.same_until);
+        let mutant = file.mutant.take()?;
+        let is_last = |step: &ScenarioStep| step.id.as_ref() == Some(&mutant.same_until);
         file.steps
             .truncate(self.steps.iter().position(is_last)? + 1);
         for step in &mut file.steps {
@@ -46,7 +46,7 @@ impl ScenarioFile {
             step.task = None;
             step.expect.clear();
         }
-        file.steps.extend(mutant.kept);
+        file.steps.extend(mutant.steps_without_mutant);
         file.id += WITHOUT_MUTANT_SUFFIX;
         Some(file)
     }

@@ -3,7 +3,7 @@
 //! The verdict is never stored. An [`Attempt`] derives it by replaying the run, so a shared link
 //! shows a challenge as solved only if the actions in it solve the challenge.
 
-use super::{CommandText, EvalContext, Expression, ScenarioFile, Step, Trace};
+use super::{CommandText, EvalContext, Expression, ScenarioFile, ScenarioStep, Trace};
 use crate::history::{History, replay_event};
 use crate::{Action, World};
 use raftwerk_wire::text::in_english;
@@ -55,7 +55,7 @@ pub struct Challenge {
     /// Text keys, from the vaguest hint to the most specific.
     pub hints: Vec<String>,
     /// Steps that reach the goals.
-    pub solution: Vec<Step>,
+    pub solution: Vec<ScenarioStep>,
 }
 
 /// An expression with a description.

@@ -60,7 +60,7 @@ pub enum MessageAction {
     /// Deliver the message now.
     Deliver,
     /// Send a second copy.
-    Double,
+    Duplicate,
     /// Hold the message in flight.
     Hold,
     /// Release a held message.
@@ -79,7 +79,7 @@ pub enum Command {
     /// An action on every matching message from now on.
     Always(MessageAction, Pattern),
     /// Cancels all `always` commands.
-    Never,
+    CancelAlways,
     /// An action that must be rejected and have no effect.
     Rejected(Action),
 }
@@ -150,7 +150,7 @@ impl MessageAction {
     const ALL: [(MessageAction, &'static str); 5] = [
         (MessageAction::Drop, "drop"),
         (MessageAction::Deliver, "deliver"),
-        (MessageAction::Double, "double"),
+        (MessageAction::Duplicate, "double"),
         (MessageAction::Hold, "hold"),
         (MessageAction::Release, "release"),
     ];
@@ -175,7 +175,7 @@ impl MessageAction {
         match self {
             MessageAction::Drop => Action::Drop(id),
             MessageAction::Deliver => Action::Deliver(id),
-            MessageAction::Double => Action::Duplicate(id),
+            MessageAction::Duplicate => Action::Duplicate(id),
             MessageAction::Hold => Action::Hold(id),
             MessageAction::Release => Action::Release(id),
         }
@@ -250,7 +250,7 @@ impl Command {
         let words: Vec<&str> = line.split_whitespace().collect();
         let fail = |err: ScenarioError| err.while_parsing(line);
         match words.as_slice() {
-            ["always", "nothing"] => Ok(Command::Never),
+            ["always", "nothing"] => Ok(Command::CancelAlways),
             ["refused", ..] => {
                 let (_, rest) = line.trim().split_at("refused".len());
                 Action::parse(rest).map(Command::Rejected)

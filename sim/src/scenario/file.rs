@@ -106,12 +106,12 @@ pub struct ScenarioFile {
     #[serde(rename = "words")]
     pub texts: BTreeMap<String, Captions>,
     /// The steps, in order.
-    pub steps: Vec<Step>,
+    pub steps: Vec<ScenarioStep>,
     /// Set if every node runs the mutant that the ID names. The `harm` text describes the
     /// consequence.
     #[serde(default)]
     #[serde(rename = "broken")]
-    pub broken: Option<MutantScenario>,
+    pub mutant: Option<MutantScenario>,
     /// Goals for the reader to reach after the steps.
     pub challenge: Option<Challenge>,
     /// Whether the lesson is about an implementation detail.
@@ -165,7 +165,7 @@ impl Default for Times {
 /// One step of a scenario: wait for a condition, run commands, then check and describe the result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Step {
+pub struct ScenarioStep {
     /// An id that `ask` can refer to.
     pub id: Option<String>,
     /// The start condition; see [`When`]. By default, the step starts immediately.
@@ -223,7 +223,7 @@ pub struct Fork {
     /// The branch name, which is also its label's text key.
     pub name: String,
     /// The branch's steps.
-    pub steps: Vec<Step>,
+    pub steps: Vec<ScenarioStep>,
 }
 
 /// When a step begins.
@@ -307,9 +307,9 @@ impl ScenarioFile {
             errors: &mut errors,
         };
         validator.steps("step", &file.steps);
-        if let Some(broken) = &file.broken {
+        if let Some(broken) = &file.mutant {
             validator.require_text("broken", "harm");
-            validator.steps("kept step", &broken.kept);
+            validator.steps("kept step", &broken.steps_without_mutant);
             if file.without_mutant().is_none() {
                 let id = &broken.same_until;
                 validator.report("broken", format!("no step has the id {id:?}"));
@@ -371,7 +371,7 @@ impl ScenarioFile {
         setup.client_timeouts.attempt = ms(times.attempt_timeout);
         setup.client_timeouts.operation = ms(times.operation_timeout);
         setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
-        if self.broken.is_some() {
+        if self.mutant.is_some() {
             errors.extend(break_rule(&mut setup, &self.id).err().map(String::from));
         }
         if let Some(bug) = self
@@ -456,11 +456,12 @@ struct Validator<'a, 'w> {
 }
 
 impl<'a> Validator<'a, '_> {
-    fn challenge(&mut self, challenge: &'a Challenge, setup_steps: &[Step]) {
+    fn challenge(&mut self, challenge: &'a Challenge, setup_steps: &[ScenarioStep]) {
         let location = "challenge";
         // The steps that set up a challenge must run without pausing until the last one.
-        let pauses =
-            |step: &Step| step.caption.is_some() || step.task.is_some() || step.question.is_some();
+        let pauses = |step: &ScenarioStep| {
+            step.caption.is_some() || step.task.is_some() || step.question.is_some()
+        };
         if challenge.goals.is_empty()
             || setup_steps.iter().position(pauses) != setup_steps.len().checked_sub(1)
         {
@@ -490,7 +491,7 @@ impl<'a> Validator<'a, '_> {
         self.steps("solution step", &challenge.solution);
     }
 
-    fn steps(&mut self, location: &str, steps: &'a [Step]) {
+    fn steps(&mut self, location: &str, steps: &'a [ScenarioStep]) {
         if steps.is_empty() {
             self.errors
                 .push(format!("{}: {location}s are missing", self.name));
@@ -508,7 +509,7 @@ impl<'a> Validator<'a, '_> {
         }
     }
 
-    fn step(&mut self, location: &str, step: &'a Step, siblings: &[Step]) {
+    fn step(&mut self, location: &str, step: &'a ScenarioStep, siblings: &[ScenarioStep]) {
         self.report_error(
             location,
             step.when

@@ -302,7 +302,9 @@ impl Lesson {
     #[must_use]
     pub fn time_after(&self, history: &History, from: u64, elapsed: u64) -> Option<u64> {
         let is_on_branch = history.branch() == self.branch;
-        self.tempo.reach(from, elapsed).filter(|_| is_on_branch)
+        self.tempo
+            .time_after(from, elapsed)
+            .filter(|_| is_on_branch)
     }
 
     /// Handles a reader's action. If it is the requested one, continues the lesson and returns

@@ -10,7 +10,7 @@ use super::captions::CapturedText;
 use super::command::{Command, MessageAction, Pattern};
 use super::error::ScenarioError;
 use super::expression::{EvalContext, Expression};
-use super::file::{Fork, QuestionSpec, ScenarioFile, Step, When};
+use super::file::{Fork, QuestionSpec, ScenarioFile, ScenarioStep, When};
 use super::trace::Trace;
 use crate::action::Action;
 use crate::world::World;
@@ -51,7 +51,7 @@ pub enum Note {
 #[derive(Clone, Debug)]
 pub struct Player {
     file: Arc<ScenarioFile>,
-    steps: Arc<Vec<Step>>,
+    steps: Arc<Vec<ScenarioStep>>,
     /// The index of the current step.
     step_index: usize,
     /// Whether the step's start condition has been met.
@@ -231,7 +231,7 @@ impl Player {
     }
 
     /// Whether the step's start condition holds. Fails if it cannot hold before the step times out.
-    fn is_ready(&self, step: &Step, world: &World) -> Result<bool, ScenarioError> {
+    fn is_ready(&self, step: &ScenarioStep, world: &World) -> Result<bool, ScenarioError> {
         let when = step.when.as_deref().map_or(Ok(When::Now), When::parse)?;
         if let Some(due) = self.due(&when) {
             return Ok(world.now() >= due || world.next_time().is_none_or(|next| next > due));
@@ -259,7 +259,7 @@ impl Player {
         Ok(is_ready)
     }
 
-    fn begin(&mut self, step: &Step, world: &World) -> Result<(), ScenarioError> {
+    fn begin(&mut self, step: &ScenarioStep, world: &World) -> Result<(), ScenarioError> {
         self.has_started = true;
         // The next step may wait for an immediate effect of this step's commands.
         self.trace_start = self.trace.len();
@@ -343,7 +343,7 @@ impl Player {
                     )));
                 }
             },
-            Command::Never => {
+            Command::CancelAlways => {
                 self.lines.push("> standing orders end".to_string());
                 self.rules.clear();
             }
@@ -353,7 +353,7 @@ impl Player {
 
     /// Completes a step: checks its expectations, emits its caption, resolves pending questions and
     /// asks the step's own question.
-    fn finish(&mut self, step: &Step, world: &World) -> Result<(), ScenarioError> {
+    fn finish(&mut self, step: &ScenarioStep, world: &World) -> Result<(), ScenarioError> {
         for expect in &step.expect {
             let expression = Expression::parse(expect)?;
             if !self.holds(&expression, world)? {

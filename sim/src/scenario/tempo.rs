@@ -65,7 +65,7 @@ impl Tempo {
     /// The simulated time reached from `from` after `elapsed` microseconds of playback, or `None`
     /// if no speed is set there.
     #[must_use]
-    pub fn reach(&self, from: u64, elapsed: u64) -> Option<u64> {
+    pub fn time_after(&self, from: u64, elapsed: u64) -> Option<u64> {
         let mut at = from;
         let mut remaining = elapsed;
         let is_ahead = |segment: &&Segment| segment.until > from;
@@ -110,12 +110,12 @@ mod tests {
     fn playback_is_faster_between_notable_events() {
         let mut tempo = Tempo::default();
         tempo.add(1_000, &[201_000]);
-        assert_eq!(tempo.reach(1_000, 1_000), Some(21_000));
-        assert_eq!(tempo.reach(180_000, 1_000), Some(181_000));
+        assert_eq!(tempo.time_after(1_000, 1_000), Some(21_000));
+        assert_eq!(tempo.time_after(180_000, 1_000), Some(181_000));
         // The first 175 ms have no notable event and take 8.75 ms to play.
-        assert_eq!(tempo.reach(1_000, 8_750 + 25_000), Some(201_000));
-        assert_eq!(tempo.reach(0, 1_000), None);
-        assert_eq!(tempo.reach(300_000, 1_000), None);
+        assert_eq!(tempo.time_after(1_000, 8_750 + 25_000), Some(201_000));
+        assert_eq!(tempo.time_after(0, 1_000), None);
+        assert_eq!(tempo.time_after(300_000, 1_000), None);
     }
 
     #[test]
@@ -123,7 +123,7 @@ mod tests {
         let notable_times: Vec<u64> = (1..=300).map(|at| at * 100_000).collect();
         let mut tempo = Tempo::default();
         tempo.add(0, &notable_times);
-        let end = tempo.reach(0, MAX_INTERVAL + 1_000);
+        let end = tempo.time_after(0, MAX_INTERVAL + 1_000);
         assert!(end >= Some(30_000_000), "{end:?}");
     }
 }

@@ -92,12 +92,12 @@ impl World {
         self.network.unclog_all(&mut self.queue, self.now);
         for node in 1..=self.setup.nodes {
             let host = &mut self.nodes[node as usize - 1];
-            host.failing = false;
+            host.fails_next_write = false;
             host.disk.free_bytes = None;
             host.disk.corruption.next = None;
-            self.stall(node, false);
+            self.set_disk_stalled(node, false);
             self.restart_or_resume(node);
-            self.run_clock(node, MILLION);
+            self.set_clock_rate(node, MILLION);
         }
         (0..self.clients.len()).for_each(|client_index| {
             self.clients[client_index].stop_workload();
@@ -118,13 +118,17 @@ impl World {
                 self.feed(*node as usize - 1, 0, Input::Fire(Timer::Heartbeat))
             }
             Action::CompleteWrite(node) => self.complete_write(*node as usize - 1),
-            Action::StallDisk(node) => self.stall(*node, true),
-            Action::ResumeDisk(node) => self.stall(*node, false),
+            Action::StallDisk(node) => self.set_disk_stalled(*node, true),
+            Action::ResumeDisk(node) => self.set_disk_stalled(*node, false),
             // The second argument of `cut` is true to cut the links and false to restore them.
-            Action::Isolate(node) => self.cut(&Fault::Isolate(*node).cut_links(nodes), true),
-            Action::Reconnect(node) => self.cut(&Fault::Isolate(*node).cut_links(nodes), false),
-            Action::Cut { from, to } => self.cut(&[(*from, *to)], true),
-            Action::Restore { from, to } => self.cut(&[(*from, *to)], false),
+            Action::Isolate(node) => {
+                self.set_links_cut(&Fault::Isolate(*node).cut_links(nodes), true)
+            }
+            Action::Reconnect(node) => {
+                self.set_links_cut(&Fault::Isolate(*node).cut_links(nodes), false)
+            }
+            Action::Cut { from, to } => self.set_links_cut(&[(*from, *to)], true),
+            Action::Restore { from, to } => self.set_links_cut(&[(*from, *to)], false),
             Action::Partition(groups) => self.partition(groups),
             Action::Heal => {
                 self.network.heal();
@@ -143,10 +147,14 @@ impl World {
                 voters,
                 learners,
             } => self.request_membership_change(*node, members(voters, learners)),
-            Action::CutOff(group) => self.cut(&Fault::of_group(group).cut_links(nodes), true),
-            Action::Rejoin(group) => self.cut(&Fault::of_group(group).cut_links(nodes), false),
-            Action::FailDisk(node) => self.nodes[*node as usize - 1].failing = true,
-            Action::RepairDisk(node) => self.nodes[*node as usize - 1].failing = false,
+            Action::CutOff(group) => {
+                self.set_links_cut(&Fault::of_group(group).cut_links(nodes), true)
+            }
+            Action::Rejoin(group) => {
+                self.set_links_cut(&Fault::of_group(group).cut_links(nodes), false)
+            }
+            Action::FailDisk(node) => self.nodes[*node as usize - 1].fails_next_write = true,
+            Action::RepairDisk(node) => self.nodes[*node as usize - 1].fails_next_write = false,
             Action::StopFaults => self.stop_faults(),
             Action::StopTransientFaults => self.stop_transient_faults(),
             Action::FillDisk { node, left } => {
@@ -161,7 +169,7 @@ impl World {
             Action::LoseWrite(node) => self.corrupt_next_write(*node, NextWrite::Lost),
             Action::CorruptVote(node) => self.corrupt_vote(*node),
             Action::CorruptSnapshot(node) => self.corrupt_snapshot(*node),
-            Action::SetClockRate { node, rate } => self.run_clock(*node, *rate),
+            Action::SetClockRate { node, rate } => self.set_clock_rate(*node, *rate),
             Action::Join(node) => self.join(*node),
             Action::Link { ends, quality } => self.network.overrides.set(*ends, *quality),
             Action::Timeouts(timeouts) => self.set_timeouts(timeouts.as_ref()),
@@ -169,7 +177,7 @@ impl World {
             Action::Propose { node, entry } => {
                 let entry = self
                     .store(*node)
-                    .and_then(|store| action::entry::from_token(entry, store));
+                    .and_then(|store| action::entry::decode_delta(entry, store));
                 let entry = entry.expect("validation has decoded the entry");
                 self.request(*node, Request::Write(entry), Caller::Discard);
             }
@@ -180,7 +188,7 @@ impl World {
             }
             Action::Request { client, node, op } => {
                 let client_index = *client as usize - 1;
-                let (client, mut env) = self.group.client_at(client_index, self.now);
+                let (client, mut env) = self.groups.client_at(client_index, self.now);
                 if let Some((node, request)) = client.start(&mut env, *node, op.clone()) {
                     self.send_request(client_index, node, request);
                 }
@@ -225,7 +233,7 @@ impl World {
     }
 
     /// A stalled disk completes no writes. The pending write completes soon after it resumes.
-    pub(super) fn stall(&mut self, node: u64, stalled: bool) {
+    pub(super) fn set_disk_stalled(&mut self, node: u64, stalled: bool) {
         let node_index = node as usize - 1;
         self.nodes[node_index].stalled = stalled;
         self.mirror_to_ranges(
@@ -239,21 +247,21 @@ impl World {
         self.schedule_node(node_index);
     }
 
-    pub(super) fn run_clock(&mut self, node: u64, rate: u32) {
+    pub(super) fn set_clock_rate(&mut self, node: u64, rate: u32) {
         let node_index = node as usize - 1;
-        self.group.nodes[node_index].clock.set_rate(self.now, rate);
+        self.groups.nodes[node_index].clock.set_rate(self.now, rate);
         self.mirror_to_ranges(node, |node| Action::SetClockRate { node, rate });
         self.schedule_node(node_index);
     }
 
     pub(super) fn jump_clock(&mut self, node: u64, by: u64) {
         let node_index = node as usize - 1;
-        self.group.nodes[node_index].clock.jump(self.now, by);
+        self.groups.nodes[node_index].clock.jump(self.now, by);
         self.mirror_to_ranges(node, |node| Action::JumpClock { node, by });
         self.schedule_node(node_index);
     }
 
-    pub(super) fn cut(&mut self, links: &[(u64, u64)], cut: bool) {
+    pub(super) fn set_links_cut(&mut self, links: &[(u64, u64)], cut: bool) {
         links
             .iter()
             .for_each(|(from, to)| self.network.set_cut(*from, *to, cut));
@@ -277,7 +285,7 @@ impl World {
 
     /// Brings a crashed or frozen node back, unless it has failed permanently or has no disk.
     pub(super) fn restart_or_resume(&mut self, node: u64) {
-        if self.faults.gone() == Some(node) || !self.nodes[node as usize - 1].is_present() {
+        if self.faults.failed_node() == Some(node) || !self.nodes[node as usize - 1].is_present() {
             return;
         }
         match self.nodes[node as usize - 1].condition {

@@ -20,7 +20,7 @@ pub struct Roster {
 impl Roster {
     /// Encodes a command in a format that every member understands. The error is the ID of a member
     /// that is too old for it.
-    pub(crate) fn in_common_form(
+    pub(crate) fn encode_for_members(
         &mut self,
         command: Payload,
         members: &Members,

@@ -177,7 +177,7 @@ impl World {
         Some(match request {
             Request::Write(entry) => Action::Propose {
                 node,
-                entry: action::entry::token(entry, self.store(node)?),
+                entry: action::entry::encode_delta(entry, self.store(node)?),
             },
             Request::Read { .. } => Action::ConfirmMap(node),
             // No action can express a guard. Only the workloads of `raftwerk-lab` use one.
@@ -196,7 +196,7 @@ impl World {
         let now = self.nodes[node_index].time(self.now);
         if !self
             .node_mut(node_index)
-            .hosted()
+            .process_and_host()
             .is_some_and(|(process, mut host)| {
                 process.step(now, host.group, ReplicaWork::Queued, &mut host)
             })

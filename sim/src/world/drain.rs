@@ -34,7 +34,7 @@ impl World {
             self.checks.fail(Check::Node, detail);
             return;
         }
-        let group = &mut *self.group;
+        let group = &mut *self.groups;
         let node = group.nodes[node_index].on(&self.machines);
         if let Some(store) = node.store() {
             group
@@ -44,7 +44,9 @@ impl World {
         }
         group.nodes[node_index].summary = group.checks.on_boot(node);
         if has_applied_index {
-            group.checks.on_recall(&mut group.nodes[node_index]);
+            group
+                .checks
+                .on_commit_restored(&mut group.nodes[node_index]);
         }
         self.drain(node_index, 0);
     }
@@ -56,7 +58,7 @@ impl World {
         let now = self.nodes[node_index].time(self.now);
 
         // First let the replica pass the requests that it has batched to its core.
-        if let Some((process, mut host)) = self.node_mut(node_index).hosted()
+        if let Some((process, mut host)) = self.node_mut(node_index).process_and_host()
             && process.step(now, group, ReplicaWork::Flush, &mut host)
         {
             self.after_input(node_index, cause);
@@ -66,7 +68,7 @@ impl World {
         // Poll until the replica has no more outputs. `last_rank` lets the checks verify their
         // order.
         loop {
-            let applicable = self.node(node_index).applicable();
+            let applicable = self.node(node_index).last_emitted_index();
             match self.node_mut(node_index).poll(now) {
                 None => break,
                 Some(ReplicaOutput::Raft(output)) => {
@@ -81,7 +83,7 @@ impl World {
                     last_rank = 0;
                     if self.check_polled(node_index)
                         && self
-                            .group
+                            .groups
                             .host(node_index, &mut self.machines)
                             .begin_apply(self.now, &self.host)
                     {
@@ -103,13 +105,15 @@ impl World {
         self.node_mut(node_index).end_old_streams();
         self.attribute_causes(node_index, cause, first_new_write);
         self.schedule_node(node_index);
-        let group = &mut *self.group;
+        let group = &mut *self.groups;
         group.nodes[node_index].summary =
             group
                 .checks
                 .on_drained(&group.nodes, &self.machines, node_index);
         let fenced = |raft: &Raft| raft.view().fenced().is_some();
-        if self.nodes[node_index].failed && self.node(node_index).raft().is_some_and(fenced) {
+        if self.nodes[node_index].has_failed_write
+            && self.node(node_index).raft().is_some_and(fenced)
+        {
             // A fenced server exits.
             self.crash(self.nodes[node_index].id);
         }
@@ -133,14 +137,14 @@ impl World {
         if replica.raft().view().commit().0 > node.summary.commit {
             // A membership change has committed more entries: the checks must see them before any
             // client gets a response.
-            self.group.check_input(node_index, &self.machines);
+            self.groups.check_input(node_index, &self.machines);
         }
         true
     }
 
     /// Performs one output of a core. The replica has already handled those that are ignored here.
     fn handle_core_output(&mut self, node_index: usize, output: Output) {
-        let group = &mut *self.group;
+        let group = &mut *self.groups;
         let node = group.nodes[node_index].on(&self.machines);
         let raft = node.raft().expect("the core just emitted this output");
         match output {
@@ -157,7 +161,7 @@ impl World {
             Output::ReadAt { index, .. } => {
                 group
                     .checks
-                    .on_read_released(node.id, node.applicable(), index.0)
+                    .on_read_released(node.id, node.last_emitted_index(), index.0)
             }
             Output::Removed => group.checks.on_removed(raft),
             Output::Trusted => {
@@ -166,7 +170,7 @@ impl World {
                 }
             }
             // Fencing is expected after an injected write error or a lost disk.
-            Output::Fenced(Fence::Storage) if node.failed => {}
+            Output::Fenced(Fence::Storage) if node.has_failed_write => {}
             Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
             Output::Fenced(reason) => {
                 // Only a disk fault may fence a node.
@@ -214,7 +218,7 @@ impl World {
             return;
         }
         let timer = self.node(node_index).local_deadline();
-        let node = &mut self.group.nodes[node_index];
+        let node = &mut self.groups.nodes[node_index];
         let newest = self.step_events.last();
         let node_event = newest.filter(|event| event.event.node.0 == node.id);
         let last = node_event.map_or(cause, |event| event.id);
@@ -235,7 +239,7 @@ impl World {
             return;
         }
         let step = self.events;
-        let mut node = self.group.host(node_index, &mut self.machines);
+        let mut node = self.groups.host(node_index, &mut self.machines);
         let group = node.group;
         while let Some(mut event) = node
             .process_mut()

@@ -44,7 +44,7 @@ impl World {
             }
         };
         let now = self.now;
-        let node = &mut self.group.nodes[node_index];
+        let node = &mut self.groups.nodes[node_index];
         let must_wait = match node.condition {
             NodeCondition::Up => node.is_busy(now, &self.host),
             NodeCondition::Frozen => true,
@@ -73,7 +73,7 @@ impl World {
         }
 
         let now = self.now;
-        let node = &mut self.group.nodes[node_index];
+        let node = &mut self.groups.nodes[node_index];
         if node.busy_until.is_some_and(|until| until <= now) {
             return self.process_backlog(node_index);
         }
@@ -89,7 +89,7 @@ impl World {
     fn process_backlog(&mut self, node_index: usize) {
         let now = self.now;
         let local_events = self.local_events(node_index);
-        let node = &mut self.group.nodes[node_index];
+        let node = &mut self.groups.nodes[node_index];
         node.busy_until = None;
         // A real host may see its disk and timer events anywhere among its messages.
         let mut early = std::mem::take(&mut node.inbox);
@@ -143,7 +143,7 @@ impl World {
                     .iter()
                     .for_each(|arrival| self.checks.on_arrival(arrival));
                 self.handle_input(node_index, envelope.cause, Input::Message(message));
-                let group = &mut *self.group;
+                let group = &mut *self.groups;
                 let node = group.nodes[node_index].on(&self.machines);
                 if let (Some(arrival), Some(raft)) = (arrival, node.raft()) {
                     let now = node.time(self.now);
@@ -185,7 +185,7 @@ impl World {
     /// Collects the trace events of an input, and runs the checks that need no drain.
     pub(super) fn after_input(&mut self, node_index: usize, cause: u64) {
         self.collect_trace_events(node_index, cause);
-        self.group.check_input(node_index, &self.machines);
+        self.groups.check_input(node_index, &self.machines);
     }
 
     /// Completes the pending write now, regardless of its scheduled time.
@@ -197,7 +197,7 @@ impl World {
     /// Completes the running fsync and reports its result to the core. Returns the event that
     /// caused it.
     fn complete_sync(&mut self, node_index: usize) -> u64 {
-        if self.nodes[node_index].failing {
+        if self.nodes[node_index].fails_next_write {
             return self.sync_failed(node_index);
         }
         let Some(synced) = self.nodes[node_index].finish_sync() else {
@@ -264,13 +264,13 @@ impl World {
     pub(super) fn schedule_node(&mut self, node_index: usize) {
         let now = self.now;
         let model = self.setup.disk;
-        let node = &mut self.group.nodes[node_index];
+        let node = &mut self.groups.nodes[node_index];
         if node.condition == NodeCondition::Up {
             node.start_sync(now, &model);
         }
         let due = self.node(node_index).due();
         let due = if due == NEVER { NEVER } else { due.max(now) };
-        self.queue.set(self.group.selected, node_index, due);
+        self.queue.set(self.groups.selected, node_index, due);
         self.schedule_process(self.nodes[node_index].machine);
     }
 }

@@ -16,17 +16,17 @@ impl World {
                 Fault::Crash(node) | Fault::Freeze(node) | Fault::Restart(node) => {
                     self.restart_or_resume(node);
                 }
-                Fault::Fill(node, _) => {
+                Fault::FillDisk(node, _) => {
                     self.nodes[node as usize - 1].disk.free_bytes = None;
                     self.restart_or_resume(node);
                 }
                 Fault::FailDisk(node) => {
-                    self.nodes[node as usize - 1].failing = false;
+                    self.nodes[node as usize - 1].fails_next_write = false;
                     self.restart_or_resume(node);
                 }
-                Fault::Stall(node) => self.stall(node, false),
+                Fault::Stall(node) => self.set_disk_stalled(node, false),
                 Fault::Clog(from, to) => self.unclog(from, to),
-                fault => self.cut(&fault.cut_links(nodes), false),
+                fault => self.set_links_cut(&fault.cut_links(nodes), false),
             }
         } else {
             let count_nodes = |predicate: fn(&Node) -> bool| {
@@ -39,7 +39,7 @@ impl World {
                 stalled: count_nodes(|node| node.stalled) as u64,
                 leader_set: self.leader_set(),
             };
-            if let Some(fault) = self.faults.draw(self.now, &self.group.setup.faults, state) {
+            if let Some(fault) = self.faults.draw(self.now, &self.groups.setup.faults, state) {
                 self.inject(fault);
             }
         }
@@ -52,9 +52,9 @@ impl World {
         let condition = |node: u64| self.nodes[node as usize - 1].condition;
         let validation = match fault {
             Fault::Wipe(node) => self.validate_wipe(node),
-            Fault::RotVote(node) => self.validate_vote_corruption(node),
-            Fault::RotSnapshot(node) => self.validate_snapshot_corruption(node),
-            Fault::Rot(node, _) | Fault::Misdirect(node, _) | Fault::LoseWrite(node) => {
+            Fault::CorruptVote(node) => self.validate_vote_corruption(node),
+            Fault::CorruptSnapshot(node) => self.validate_snapshot_corruption(node),
+            Fault::CorruptRecord(node, _) | Fault::Misdirect(node, _) | Fault::LoseWrite(node) => {
                 self.validate_log_corruption(node)
             }
             _ => Ok(()),
@@ -88,23 +88,23 @@ impl World {
             }
             Fault::Freeze(node) => self.freeze(node),
             Fault::TimeOut(node) => self.time_out(node),
-            Fault::Stall(node) => self.stall(node, true),
+            Fault::Stall(node) => self.set_disk_stalled(node, true),
             Fault::Clog(from, to) => self.network.clog(from, to),
-            Fault::FailDisk(node) => self.nodes[node as usize - 1].failing = true,
+            Fault::FailDisk(node) => self.nodes[node as usize - 1].fails_next_write = true,
             Fault::Wipe(node) => self.wipe(node),
-            Fault::Rot(node, before) => self.corrupt_record(node, before),
+            Fault::CorruptRecord(node, before) => self.corrupt_record(node, before),
             Fault::Misdirect(node, before) => {
                 self.corrupt_next_write(node, NextWrite::Misdirected(before))
             }
             Fault::LoseWrite(node) => self.corrupt_next_write(node, NextWrite::Lost),
-            Fault::RotVote(node) => self.corrupt_vote(node),
-            Fault::RotSnapshot(node) => self.corrupt_snapshot(node),
-            Fault::Fill(node, free_bytes) => {
+            Fault::CorruptVote(node) => self.corrupt_vote(node),
+            Fault::CorruptSnapshot(node) => self.corrupt_snapshot(node),
+            Fault::FillDisk(node, free_bytes) => {
                 self.nodes[node as usize - 1].disk.free_bytes = Some(free_bytes)
             }
-            Fault::Rate(node, rate) => self.run_clock(node, rate),
-            Fault::Jump(node, jump) => self.jump_clock(node, jump),
-            fault => self.cut(&fault.cut_links(self.setup.nodes), true),
+            Fault::ClockRate(node, rate) => self.set_clock_rate(node, rate),
+            Fault::ClockJump(node, jump) => self.jump_clock(node, jump),
+            fault => self.set_links_cut(&fault.cut_links(self.setup.nodes), true),
         }
     }
 }

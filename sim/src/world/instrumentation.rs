@@ -35,7 +35,7 @@ impl World {
             key: label.to_string(),
             value: String::new(),
         };
-        let (client, mut env) = self.group.client_at(client_index, self.now);
+        let (client, mut env) = self.groups.client_at(client_index, self.now);
         if let Some((node, request)) = client.start_with(&mut env, node, op, Some(command)) {
             self.send_request(client_index, node, request);
         }

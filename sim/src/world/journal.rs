@@ -33,7 +33,7 @@ impl World {
             Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
                 Action::Crash(node)
             }
-            Fault::Fill(node, left) => Action::FillDisk { node, left },
+            Fault::FillDisk(node, left) => Action::FillDisk { node, left },
             Fault::Freeze(node) => Action::Freeze(node),
             Fault::Cut(from, to) => Action::Cut { from, to },
             Fault::CutBoth(from, to) => {
@@ -47,17 +47,17 @@ impl World {
             Fault::TimeOut(node) => Action::TimeOut(node),
             Fault::Stall(node) => Action::StallDisk(node),
             Fault::FailDisk(node) => Action::FailDisk(node),
-            Fault::Rate(node, rate) => Action::SetClockRate { node, rate },
-            Fault::Jump(node, by) => Action::JumpClock { node, by },
+            Fault::ClockRate(node, rate) => Action::SetClockRate { node, rate },
+            Fault::ClockJump(node, by) => Action::JumpClock { node, by },
             // Recorded in `send_admin_request`, because the action depends on the leader's
             // membership.
             Fault::Admin(_) | Fault::BurstTransfer(_) | Fault::Replace(_) => return,
             Fault::Wipe(node) => Action::Wipe(node),
-            Fault::Rot(node, before) => Action::CorruptRecord { node, before },
+            Fault::CorruptRecord(node, before) => Action::CorruptRecord { node, before },
             Fault::Misdirect(node, before) => Action::Misdirect { node, before },
             Fault::LoseWrite(node) => Action::LoseWrite(node),
-            Fault::RotVote(node) => Action::CorruptVote(node),
-            Fault::RotSnapshot(node) => Action::CorruptSnapshot(node),
+            Fault::CorruptVote(node) => Action::CorruptVote(node),
+            Fault::CorruptSnapshot(node) => Action::CorruptSnapshot(node),
         };
         self.record_action(action);
     }
@@ -68,14 +68,14 @@ impl World {
             Fault::Crash(node) | Fault::Freeze(node) | Fault::Restart(node) => {
                 return self.record_node_return(node);
             }
-            Fault::Fill(node, _) => {
+            Fault::FillDisk(node, _) => {
                 if self.nodes[node as usize - 1].disk.free_bytes.is_some() {
                     self.record_action(Action::FreeDisk(node));
                 }
                 return self.record_node_return(node);
             }
             Fault::FailDisk(node) => {
-                if self.nodes[node as usize - 1].failing {
+                if self.nodes[node as usize - 1].fails_next_write {
                     self.record_action(Action::RepairDisk(node));
                 }
                 return self.record_node_return(node);
@@ -98,16 +98,16 @@ impl World {
             | Fault::Admin(_)
             | Fault::BurstTransfer(_)
             | Fault::FailPermanently(_) => return,
-            Fault::Wipe(_) | Fault::Replace(_) | Fault::Rot(..) => return,
+            Fault::Wipe(_) | Fault::Replace(_) | Fault::CorruptRecord(..) => return,
             Fault::Misdirect(..) | Fault::LoseWrite(_) => return,
-            Fault::RotVote(_) | Fault::RotSnapshot(_) => return,
-            Fault::Rate(..) | Fault::Jump(..) => return,
+            Fault::CorruptVote(_) | Fault::CorruptSnapshot(_) => return,
+            Fault::ClockRate(..) | Fault::ClockJump(..) => return,
         };
         self.record_action(action);
     }
 
     fn record_node_return(&mut self, node: u64) {
-        if self.faults.gone() == Some(node) || !self.nodes[node as usize - 1].is_present() {
+        if self.faults.failed_node() == Some(node) || !self.nodes[node as usize - 1].is_present() {
             return;
         }
         match self.nodes[node as usize - 1].condition {

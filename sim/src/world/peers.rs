@@ -86,7 +86,7 @@ impl World {
                 self.send_in_order(machine, id.sender, Packet::Response(id, Ok(served.into())))
             }
             Caller::Workload { group, number, .. } => {
-                let events = &mut self.group.all[group].checks.node_events;
+                let events = &mut self.groups.all[group].checks.node_events;
                 events.add(served.replica, &served.store, || {
                     NodeEvent::Replied(number, served.reply)
                 });

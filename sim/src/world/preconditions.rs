@@ -72,11 +72,11 @@ impl World {
                 ActionError::DiskNotStalled(id),
             ),
             Action::FailDisk(id) => ensure(
-                !self.require_node(id)?.failing,
+                !self.require_node(id)?.fails_next_write,
                 ActionError::DiskAlreadyFailing(id),
             ),
             Action::RepairDisk(id) => ensure(
-                self.require_node(id)?.failing,
+                self.require_node(id)?.fails_next_write,
                 ActionError::DiskNotFailing(id),
             ),
             Action::FillDisk { node, .. } => self.require_node(node).map(drop),
@@ -144,7 +144,7 @@ impl World {
             Action::Propose { node, ref entry } => {
                 self.require_running(node)?;
                 let store = self.store(node);
-                let decoded = store.and_then(|store| action::entry::from_token(entry, store));
+                let decoded = store.and_then(|store| action::entry::decode_delta(entry, store));
                 ensure(decoded.is_some(), ActionError::StaleProposal(node))
             }
             Action::Request {

@@ -36,7 +36,7 @@ impl World {
 
     /// The host of a machine's `main` replica, which holds the machine's power state and clock.
     pub(crate) fn main_host(&self, machine: u64) -> &Node {
-        &self.group.all[0].nodes[machine as usize - 1]
+        &self.groups.all[0].nodes[machine as usize - 1]
     }
 
     pub(super) fn process(&mut self, machine: u64) -> Option<&mut Process> {
@@ -116,7 +116,7 @@ impl World {
         self.before_crash(id);
         self.mirror_to_ranges(id, Action::Crash);
         // The machine's range replicas keep their logs, but must be started again.
-        for host in self.group.all[1..]
+        for host in self.groups.all[1..]
             .iter_mut()
             .flat_map(|group| &mut group.nodes)
         {
@@ -139,7 +139,7 @@ impl World {
             return;
         }
         let node_index = id as usize - 1;
-        self.follow_maps();
+        self.create_groups_for_new_maps();
         for (from, packet) in std::mem::take(&mut self.machines[node_index].inbox) {
             self.receive(from, id, packet);
         }
@@ -175,12 +175,12 @@ impl World {
             Output::Failed(Caller::Forwarded(request), error) => {
                 self.reject(machine, request, error)
             }
-            Output::Failed(Caller::Workload { group, number, .. }, error) => self.group.all[group]
+            Output::Failed(Caller::Workload { group, number, .. }, error) => self.groups.all[group]
                 .call_events
                 .push(CallEvent::Ended(number, error)),
             Output::Lock(number, step) => {
                 let (group, event) = lock_event(number, *step);
-                self.group.all[group].call_events.push(event);
+                self.groups.all[group].call_events.push(event);
             }
             Output::RangesChanged(caller, outcome) => {
                 self.notify(Notice::RangesChanged(machine, caller, outcome))

@@ -29,7 +29,7 @@ impl World {
         });
         RunSettings {
             links,
-            own_links: overrides.per_link(),
+            link_overrides: overrides.per_link(),
             links_changed: !overrides.is_default(),
             timeouts: Timeouts {
                 election_min: self.setup.timing.election_min.0,

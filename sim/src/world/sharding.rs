@@ -45,7 +45,7 @@ impl World {
     /// The group numbers and IDs of the replicas that run on a machine.
     #[must_use]
     pub fn replicas_on(&self, machine: u64) -> Vec<(u32, u64)> {
-        let hosts = self.group.all.iter().flat_map(|group| &group.nodes);
+        let hosts = self.groups.all.iter().flat_map(|group| &group.nodes);
         hosts
             .filter(|host| host.machine == machine && host.condition != Crashed)
             .map(|host| (host.group, host.id))
@@ -62,7 +62,7 @@ impl World {
         replica: u64,
         work: impl FnOnce(&mut World) -> T,
     ) -> T {
-        let index = self.group.all.iter().position(|candidate| {
+        let index = self.groups.all.iter().position(|candidate| {
             candidate.number == group && replica <= candidate.nodes.len() as u64
         });
         self.in_group(index.expect("a map has named this replica"), work)
@@ -79,9 +79,9 @@ impl World {
         if self.index != 0 {
             return;
         }
-        for index in 1..self.group.all.len() {
-            for node_index in 0..self.group.all[index].nodes.len() {
-                let host = &self.group.all[index].nodes[node_index];
+        for index in 1..self.groups.all.len() {
+            for node_index in 0..self.groups.all[index].nodes.len() {
+                let host = &self.groups.all[index].nodes[node_index];
                 if host.machine == machine && host.stage != Stage::Destroyed {
                     // Most actions are rejected for a replica that is not running.
                     let _ = self.in_group(index, |world| world.act(&action(node_index as u64 + 1)));
@@ -91,14 +91,14 @@ impl World {
     }
 
     /// Creates the groups and hosts of all newly applied maps, before any process acts on them.
-    pub(super) fn follow_maps(&mut self) {
+    pub(super) fn create_groups_for_new_maps(&mut self) {
         while self.setup.zones.is_some() {
             let Sharding {
                 maps,
                 notices,
                 violation,
             } = &mut self.sharding;
-            match maps.add_next(&self.group.all[0], notices) {
+            match maps.add_next(&self.groups.all[0], notices) {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(err) => {
@@ -116,10 +116,10 @@ impl World {
     /// Makes sure that a range has a group, and a host for each replica. A recovery replaces the
     /// group.
     fn plan_range(&mut self, range: &KeyRange) {
-        let index = match self.group.current(range.group) {
-            Some(index) if self.group.all[index].recoveries >= range.recoveries => index,
+        let index = match self.groups.current(range.group) {
+            Some(index) if self.groups.all[index].recoveries >= range.recoveries => index,
             Some(lost) => {
-                self.group.all[lost].lost_at = Some(self.now);
+                self.groups.all[lost].lost_at = Some(self.now);
                 self.notify(Notice::Recovered(range.group));
                 self.add_range(range)
             }
@@ -134,23 +134,23 @@ impl World {
 
     /// Creates the group for a range, with a setup derived from that of `main`. Returns its index.
     fn add_range(&mut self, range: &KeyRange) -> usize {
-        let mut setup = (*self.group.all[0].initial_setup).clone();
+        let mut setup = (*self.groups.all[0].initial_setup).clone();
         // Give every incarnation of every range its own random streams.
         setup.seed ^= u64::from(range.group) << 32 ^ range.recoveries << 48;
-        setup.nodes = range.founders;
+        setup.nodes = range.last_initial_replica;
         if range.recoveries > 0 {
             // A recovered range starts from one replica. All earlier IDs belong to the lost
             // group.
             setup.nodes = 1;
             // Bits 0 to the last lost replica ID.
-            setup.dead_replicas = (2 << range.lost) - 1;
+            setup.dead_replicas = (2 << range.last_lost_replica) - 1;
         }
         if setup.as_server || setup.has_migrations {
             setup.group = range.group;
             setup.created_at = self.now;
         }
         let index = self.add_group(&setup);
-        let group = &mut self.group.all[index];
+        let group = &mut self.groups.all[index];
         group.number = range.group;
         group.recoveries = range.recoveries;
         group.journal = Some(Vec::new());
@@ -248,7 +248,7 @@ impl World {
 
     /// Records the current cuts in the journal of each range for which they have changed.
     pub(super) fn record_cuts(&mut self) {
-        for index in 1..self.group.all.len() {
+        for index in 1..self.groups.all.len() {
             self.in_group(index, |world| {
                 let cuts = world.cuts();
                 if cuts != world.recorded_cuts {
@@ -284,7 +284,7 @@ fn cuts_as_actions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Action> {
 
 /// The disk that a range's replica is created with.
 fn initial_log(range: &KeyRange, id: u64) -> Durable {
-    if id <= range.lost {
+    if id <= range.last_lost_replica {
         return Durable::default();
     }
     let entries = range.initial_entries(id);

@@ -126,7 +126,7 @@ impl World {
         let is_voter = memberships
             .iter()
             .any(|members| members.is_voter(NodeId(node)));
-        let is_dead = self.faults.gone() == Some(node);
+        let is_dead = self.faults.failed_node() == Some(node);
         is_failure_permanent
             && self.faults.permanent_failure() == Some(node)
             && (is_voter || !is_dead)

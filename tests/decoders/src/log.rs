@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 const WATERMARK_BYTES: usize = 16;
 
 /// The identity of the node that owns the WAL.
-pub const OPENING: FileIdentity = FileIdentity {
+pub const IDENTITY: FileIdentity = FileIdentity {
     format: FORMAT,
     cluster: ClusterId(77),
     node: NodeId(1),
@@ -221,7 +221,7 @@ fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> MemoryDir) -> bool {
     };
     let opened = bounded(input, 400, |input| {
         let files = unpack(input);
-        let opened = Wal::open(files.clone(), OPENING, SIZES);
+        let opened = Wal::open(files.clone(), IDENTITY, SIZES);
         opened.ok().map(|(wal, _)| (files, wal))
     });
     let Some((files, wal)) = opened else {
@@ -240,7 +240,7 @@ fn open_and_reopen(input: &[u8], unpack: impl Fn(&[u8]) -> MemoryDir) -> bool {
             last = entry.id;
         }
     }
-    let Ok((reopened, torn)) = Wal::open(files, OPENING, SIZES) else {
+    let Ok((reopened, torn)) = Wal::open(files, IDENTITY, SIZES) else {
         panic!("a WAL that opened once failed to reopen");
     };
     assert_eq!(

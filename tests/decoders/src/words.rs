@@ -78,8 +78,8 @@ pub fn flag(bytes: &[u8]) -> bool {
     let named = bounded(bytes, 64, |_| member(text));
     if let Ok((id, url)) = &named {
         assert_eq!(
-            member(&format!("{id}={url}")).as_ref(),
-            Ok(&(*id, url.clone()))
+            member(&format!("{id}={url}")).ok(),
+            Some((*id, url.clone()))
         );
     }
     let endpoint = bounded(bytes, 64, |_| client::check(text));

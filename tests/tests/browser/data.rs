@@ -2,7 +2,7 @@
 
 mod changes;
 
-use crate::history::{cli, cluster, fault, leader};
+use crate::history::{cli, cluster, inject_fault, leader};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until_true};
 use serde_json::{Value, json};
@@ -320,7 +320,7 @@ async fn older_server_and_lost_quorum_are_reported() -> Result<()> {
     browser.script("window.fetch = real").await?;
     let survivor = leader(&url)?;
     for node in (1..=3).filter(|node| *node != survivor) {
-        fault(&browser, "crash", node).await?;
+        inject_fault(&browser, "crash", node).await?;
     }
     browser.wait_for_text(".keys", "may be stale").await?;
     wait_for_keys(&browser, &["city", "user/"]).await

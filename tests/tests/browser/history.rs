@@ -14,7 +14,8 @@ pub fn cluster() -> Result<(Raftwerk, String)> {
     Ok((play, format!("http://127.0.0.1:{port}")))
 }
 
-/// Runs a CLI command against the cluster, and returns its trimmed output. Fails if the command does.
+/// Runs a CLI command against the cluster, and returns its trimmed output. Fails if the command
+/// does.
 pub fn cli(url: &str, args: &[&str]) -> Result<String> {
     let run = Command::new(raftwerk_tests::binary()?)
         .args(args)
@@ -31,8 +32,9 @@ pub fn leader(url: &str) -> Result<u64> {
         .context("the cluster has no leader")
 }
 
-/// Injects a fault such as `crash` or `restart` through the chaos API of the browser's current origin.
-pub async fn fault(browser: &Browser, kind: &str, node: u64) -> Result<()> {
+/// Injects a fault such as `crash` or `restart` through the chaos API of the browser's current
+/// origin.
+pub async fn inject_fault(browser: &Browser, kind: &str, node: u64) -> Result<()> {
     let script = format!(
         "return fetch('v1/chaos', {{method: 'POST', headers: {{'content-type': 'application/json'}}, \
          body: JSON.stringify({{fault: '{kind}', node: {node}}})}}).then(answer => answer.ok)"
@@ -56,7 +58,7 @@ pub async fn without_replays(viewport: Viewport) -> Result<Browser> {
 }
 
 /// Opens a file in the web UI by simulating a drag and drop.
-pub async fn choose(browser: &Browser, file: &Path) -> Result<()> {
+pub async fn drop_file(browser: &Browser, file: &Path) -> Result<()> {
     let text = serde_json::to_string(&std::fs::read_to_string(file)?)?;
     let script = format!(
         "const data = new DataTransfer(); data.items.add(new File([{text}], 'past.json')); \
@@ -73,12 +75,12 @@ async fn what_was_before_the_page_is_there_and_can_be_taken_away() -> Result<()>
     let old_leader = leader(&url)?;
     let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=playground")).await?;
-    fault(&browser, "crash", old_leader).await?;
+    inject_fault(&browser, "crash", old_leader).await?;
     until_true("another leader", async || {
         Ok(leader(&url).is_ok_and(|current| current != old_leader))
     })
     .await?;
-    fault(&browser, "restart", old_leader).await?;
+    inject_fault(&browser, "restart", old_leader).await?;
 
     // A page opened after the incident shows the election, and can seek to before the crash.
     browser.goto(&format!("{url}/?mode=live")).await?;
@@ -102,7 +104,7 @@ async fn what_was_before_the_page_is_there_and_can_be_taken_away() -> Result<()>
     let file = play.folder().join("incident.json");
     cli(&url, &["record", &file.display().to_string()])?;
     browser.click("#mode-playground").await?;
-    choose(&browser, &file).await?;
+    drop_file(&browser, &file).await?;
     browser.find("#recorded").await?;
     browser
         .wait_for_text("#live-notice", "A recording of S1, S2, S3")
@@ -116,7 +118,7 @@ async fn what_was_before_the_page_is_there_and_can_be_taken_away() -> Result<()>
     browser.screenshot(&artifact("late-recording.png")).await?;
     // A truncated file is rejected.
     std::fs::write(&file, "{\"past\":1,\"clus")?;
-    choose(&browser, &file).await?;
+    drop_file(&browser, &file).await?;
     browser.wait_for_text(".toast", "damaged").await?;
     browser.click("#close-recording").await?;
     browser.find("#position").await.map(drop)

@@ -213,7 +213,8 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     browser.find("#live-moment[data-live='true']").await?;
     wait_for_condition(&browser, first, "crashed").await?;
 
-    // Dragging on the timeline seeks into history. Dragging past its right edge returns to the present.
+    // Dragging on the timeline seeks into history. Dragging past its right edge returns to the
+    // present.
     let (x, y) = browser.center("#timeline").await?;
     let right = "const r = document.querySelector('#timeline').getBoundingClientRect(); \
                  return r.right";
@@ -236,7 +237,8 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     browser.find("#live-moment[data-live='true']").await?;
     leader(&browser).await?;
 
-    // Without a connection, the last known state stays visible. Afterward the timeline shows the gap.
+    // Without a connection, the last known state stays visible. Afterward the timeline shows the
+    // gap.
     live.cluster.process().kill()?;
     browser
         .wait_for_text("#live-notice", "Connection lost")
@@ -281,7 +283,8 @@ async fn seek_before_crash(browser: &Browser, old_leader_selector: &str) -> Resu
     browser.script(focus_timeline).await?;
     browser.press("ArrowRight").await?;
     browser.find(old_leader_selector).await?;
-    // The URL is updated after a delay, but the share link is always current. Wait until they match.
+    // The URL is updated after a delay, but the share link is always current. Wait until they
+    // match.
     browser.click("#share-open").await?;
     browser
         .wait_for("return document.getElementById('share-link')?.value === location.href")

@@ -1,6 +1,6 @@
 //! Live mode under load. If the UI falls behind, it misses no fault and shows the age of its data.
 
-use super::history::{cli, cluster, fault, leader};
+use super::history::{cli, cluster, inject_fault, leader};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Signal, Viewport, artifact, until_true};
 use serde_json::json;
@@ -89,8 +89,8 @@ async fn a_page_that_stood_still_skips_to_the_present_and_misses_no_fault() -> R
     cli(&url, &["put", "city", "Basel"])?;
     let browser = open(&url, SPY).await?;
     browser.wait_for("return spy.batches > 12").await?;
-    // Synchronous requests block the page's thread while the leader crashes, is replaced and restarts.
-    // The second round also closes the WebSocket.
+    // Synchronous requests block the page's thread while the leader crashes, is replaced and
+    // restarts. The second round also closes the WebSocket.
     for (round, close_socket) in ["", "spy.sockets.at(-1).close();"].into_iter().enumerate() {
         let first = leader(&url)?;
         let incident = format!(
@@ -148,7 +148,7 @@ async fn a_crash_that_is_looked_up_later_is_the_first_line_of_its_moment() -> Re
     let first = leader(&url)?;
     let browser = Browser::open(Viewport::DESKTOP).await?;
     browser.goto(&format!("{url}/?mode=playground")).await?;
-    fault(&browser, "crash", first).await?;
+    inject_fault(&browser, "crash", first).await?;
     until_true(
         "a write",
         async || Ok(cli(&url, &["put", "x", "1"]).is_ok()),
@@ -170,7 +170,8 @@ async fn a_crash_that_is_looked_up_later_is_the_first_line_of_its_moment() -> Re
         return ends.length === 3 && ends.every(end => end > 0 && end === ends[0])";
     browser.wait_for(logs_are_aligned).await?;
 
-    // In the present, the crashed node's log ends before the visible columns, and its row explains that.
+    // In the present, the crashed node's log ends before the visible columns, and its row explains
+    // that.
     browser.press("End").await?;
     cli(&url, &["bench", "--clients", "16", "--requests", "200"])?;
     let row = format!(".log-row[data-row='{first}']");

@@ -1,6 +1,6 @@
 //! Slow-motion replays of real processes: in Live, from a saved file, and on the static site.
 
-use crate::history::{choose, cli, cluster as play, leader};
+use crate::history::{cli, cluster as play, drop_file, leader};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, cluster, until};
 
@@ -67,7 +67,7 @@ async fn a_crash_is_replayed_and_opens_without_a_cluster() -> Result<()> {
         ))
         .await?;
     browser.find("#position").await?;
-    choose(&browser, &file).await?;
+    drop_file(&browser, &file).await?;
     browser.find("#replay-title").await?;
     ensure!(browser.script(PHASES).await? == phases);
     step_until(

@@ -52,7 +52,8 @@ async fn the_console_follows_the_login_and_the_serving_node() -> Result<()> {
         let error = browser.script(&post).await?;
         ensure!(error == "", "{error}");
     }
-    // API clients get a Basic challenge. A browser with a disallowed Host gets an escaped error page.
+    // API clients get a Basic challenge. A browser with a disallowed Host gets an escaped error
+    // page.
     let api = get(ports[0], "localhost", "*/*")?;
     ensure!(
         api.contains("Basic realm") && api.contains("\"status\":401"),

@@ -1,5 +1,5 @@
-//! The web UI as a static site and as an embed. It works under a subpath and in a frame, and requests
-//! only its own files.
+//! The web UI as a static site and as an embed. It works under a subpath and in a frame, and
+//! requests only its own files.
 
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, FileServer, ServerFault, Viewport, artifact, dist};

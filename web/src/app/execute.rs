@@ -169,20 +169,20 @@ impl App {
                 self.before_run_change(ctx);
                 // A user who moved a lesson to the workbench stays there for the next lesson.
                 let keeps_workbench =
-                    self.router.page == Page::Workbench && !self.router.ranges && self.has_lesson();
+                    self.router.page == Page::Workspace && !self.router.ranges && self.has_lesson();
                 self.show_page(
                     ctx,
                     if keeps_workbench {
-                        Page::Workbench
+                        Page::Workspace
                     } else {
-                        Page::Figure
+                        Page::Guided
                     },
                 );
                 self.stage.selection = Selection::Nothing;
                 self.overlays.toast = None;
                 self.stage.layout = Rc::default();
             }
-            LessonCommand::Leave if self.router.page == Page::Figure => {
+            LessonCommand::Leave if self.router.page == Page::Guided => {
                 let index = if self.in_challenge() {
                     Page::Challenges
                 } else {
@@ -231,8 +231,8 @@ impl App {
     pub(super) fn start_run(&mut self, ctx: &Context<Self>, setup: Setup) {
         self.before_run_change(ctx);
         // The settings stay open, so that several can be changed.
-        if self.router.page != Page::Workbench {
-            self.show_page(ctx, Page::Workbench);
+        if self.router.page != Page::Workspace {
+            self.show_page(ctx, Page::Workspace);
         }
         self.stage.names = Rc::default();
         self.stage.picked = None;

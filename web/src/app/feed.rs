@@ -18,7 +18,8 @@ use yew::AttrValue;
 const SNAPSHOT_INTERVAL: f64 = 160.0;
 /// The time between snapshots while the logs or the headline would contradict the stage.
 const FAST_SNAPSHOT_INTERVAL: f64 = 40.0;
-/// The time between snapshots of a live cluster: every second batch. Under load, each replaces every log cell.
+/// The time between snapshots of a live cluster: every second batch. Under load, each replaces
+/// every log cell.
 const REPORT_INTERVAL: f64 = 340.0;
 const TIMELINE_INTERVAL: f64 = 500.0;
 const ANNOUNCE_INTERVAL: f64 = 1_000.0;
@@ -96,7 +97,8 @@ impl Feed {
         };
     }
 
-    /// Rebuilds the timeline of whichever source is shown: a replay, a live cluster or the simulator.
+    /// Rebuilds the timeline of whichever source is shown: a replay, a live cluster or the
+    /// simulator.
     fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
         let replicas = replicas::current_replicas();
         self.periods = None;

@@ -272,7 +272,7 @@ impl Shared {
             return;
         }
         self.drawn_time = now;
-        self.layer.0.borrow_mut().place(now);
+        self.layer.0.borrow_mut().update_positions(now);
         self.draw_indicators(now);
     }
 

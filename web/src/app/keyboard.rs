@@ -98,7 +98,7 @@ impl App {
             KeyCommand::Arrange => self.stage.move_tool = !self.stage.move_tool,
             // Presentations and embeds have no request form.
             KeyCommand::FocusRequestForm(_) | KeyCommand::ReadMode
-                if matches!(self.current_view(), View::Figure | View::Check) =>
+                if matches!(self.current_view(), View::Presentation | View::Check) =>
             {
                 self.show_toast(ctx, t!("app.requests-elsewhere").to_string(), None);
             }

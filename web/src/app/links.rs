@@ -198,8 +198,8 @@ impl App {
         let (page, run, ranges) = match result {
             Err(err) => return self.show_toast(ctx, err, None),
             Ok(OpenedFile::LiveHistory(recording)) => return self.show_recording(ctx, *recording),
-            Ok(OpenedFile::Ranges(link)) if link.in_lesson => (Page::Figure, None, Some(*link)),
-            Ok(OpenedFile::Ranges(link)) => (Page::Workbench, None, Some(*link)),
+            Ok(OpenedFile::Ranges(link)) if link.in_lesson => (Page::Guided, None, Some(*link)),
+            Ok(OpenedFile::Ranges(link)) => (Page::Workspace, None, Some(*link)),
             Ok(OpenedFile::Run(recording)) => {
                 // Stay on the current page if it can show a run, so that replaying a broken rule does not navigate.
                 let page = if self.router.page.has_run() {
@@ -236,7 +236,7 @@ impl App {
             Ok(replay) => replay,
             Err(err) => return self.show_toast(ctx, err.to_string(), None),
         };
-        self.show_page(ctx, Page::Workbench);
+        self.show_page(ctx, Page::Workspace);
         self.router.ranges = false;
         let on_change = ctx.link().callback(|()| Msg::LiveStatusChanged);
         self.attach(ctx, Some(Live::open(recording, on_change)));

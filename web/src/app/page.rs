@@ -21,9 +21,9 @@ pub enum Page {
     /// The rules that can be broken.
     Rules,
     /// A lesson or a run with a disabled rule: the stage, the logs and one caption.
-    Figure,
+    Guided,
     /// The playground or a live cluster, with all panels.
-    Workbench,
+    Workspace,
 }
 
 impl Page {
@@ -31,16 +31,16 @@ impl Page {
     #[must_use]
     pub fn of(recording: &Recording) -> Page {
         if recording.lesson.is_some() {
-            Page::Figure
+            Page::Guided
         } else {
-            Page::Workbench
+            Page::Workspace
         }
     }
 
     /// Whether the page shows a simulated or live cluster, and so accepts its shortcuts.
     #[must_use]
     pub fn has_run(self) -> bool {
-        matches!(self, Page::Figure | Page::Workbench)
+        matches!(self, Page::Guided | Page::Workspace)
     }
 }
 

@@ -61,7 +61,7 @@ impl App {
         self.close_replay();
         self.console.metrics = false;
         self.before_run_change(ctx);
-        self.show_page(ctx, Page::Workbench);
+        self.show_page(ctx, Page::Workspace);
         self.router.ranges = open;
         self.overlays.toast = None;
         self.stage.selection = Selection::Nothing;
@@ -87,15 +87,15 @@ impl App {
     pub(super) fn act_on_ranges(&mut self, ctx: &Context<Self>, action: &Action) -> bool {
         let outcome = match action {
             Action::Lesson(LessonCommand::Start(id)) if lesson_named(id).is_some() => {
-                let keeps_workbench = self.router.page == Page::Workbench && self.has_lesson();
+                let keeps_workbench = self.router.page == Page::Workspace && self.has_lesson();
                 self.before_run_change(ctx);
                 self.set_mode(ctx, Mode::Playground);
                 self.show_page(
                     ctx,
                     if keeps_workbench {
-                        Page::Workbench
+                        Page::Workspace
                     } else {
-                        Page::Figure
+                        Page::Guided
                     },
                 );
                 self.router.ranges = true;
@@ -112,7 +112,7 @@ impl App {
             Action::Lesson(LessonCommand::Start(_)) => return false,
             Action::Lesson(command) => {
                 if matches!(command, LessonCommand::Leave) {
-                    self.show_page(ctx, Page::Workbench);
+                    self.show_page(ctx, Page::Workspace);
                 }
                 let outcome = self
                     .shared
@@ -153,7 +153,7 @@ impl App {
         let (recording, replicas) = self.shared.borrow().sharded().state().group(&name);
         self.open(ctx, Ok(OpenedFile::Run(Box::new(recording))));
         if self.router.display_mode == DisplayMode::Normal {
-            self.show_page(ctx, Page::Workbench);
+            self.show_page(ctx, Page::Workspace);
         }
         self.overlays.toast = None;
         self.shared.borrow_mut().driver.replicas = replicas;

@@ -92,7 +92,8 @@ impl App {
         });
     }
 
-    /// Whether each action is replayed. Only `raftwerk play` defaults to that, since an operator needs the present.
+    /// Whether each action is replayed. Only `raftwerk play` defaults to that, since an operator
+    /// needs the present.
     fn replays_automatically(&self) -> bool {
         self.replays
             .automatic

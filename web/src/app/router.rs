@@ -33,7 +33,7 @@ pub struct Router {
 impl Router {
     pub fn new() -> Router {
         Router {
-            page: Page::Workbench,
+            page: Page::Workspace,
             display_mode: DisplayMode::read(),
             ranges: false,
             loading: false,
@@ -105,7 +105,8 @@ impl App {
         self.stage.selection = Selection::Nothing;
         self.lock.engage();
         let old = std::mem::replace(&mut self.shared.borrow_mut().live, live);
-        // Keep a working connection open in the background, so that its history survives a visit to the playground.
+        // Keep a working connection open in the background, so that its history survives a visit to
+        // the playground.
         let connected = old.filter(|live| live.status().total > 0 && live.recorded_at().is_none());
         self.console.parked = connected.or(self.console.parked.take());
         self.after_seek();
@@ -116,7 +117,7 @@ impl App {
         self.overlays.close_popovers();
         self.stage.picked = None;
         self.lock.pending.clear();
-        if page != Page::Workbench {
+        if page != Page::Workspace {
             self.router.ranges = false;
             self.set_mode(ctx, Mode::Playground);
         }
@@ -150,7 +151,7 @@ impl App {
             self.overlays.host_notice = true;
             return;
         }
-        let leaves_page = self.router.page != Page::Workbench;
+        let leaves_page = self.router.page != Page::Workspace;
         if mode == self.mode() && !leaves_page && !self.is_recorded() {
             if self.router.ranges {
                 self.show_ranges(ctx, false);
@@ -158,7 +159,7 @@ impl App {
             return;
         }
         self.before_run_change(ctx);
-        self.show_page(ctx, Page::Workbench);
+        self.show_page(ctx, Page::Workspace);
         if self.is_recorded() {
             self.set_mode(ctx, Mode::Playground);
         }
@@ -183,7 +184,7 @@ impl App {
     pub(super) fn is_large(&self) -> bool {
         matches!(
             self.current_view(),
-            View::Figure | View::Lesson | View::Check
+            View::Presentation | View::Lesson | View::Check
         )
     }
 
@@ -195,10 +196,10 @@ impl App {
             (Page::Story, ..) => String::new(),
             (Page::Lessons, ..) => "lessons".to_string(),
             (Page::Challenges, ..) => "challenges".to_string(),
-            (Page::Figure, _, Some(lesson)) => format!("lesson={}", lesson.id),
-            (Page::Rules | Page::Figure, ..) => "break".to_string(),
-            (Page::Workbench, Mode::Playground, _) => "mode=playground".to_string(),
-            (Page::Workbench, Mode::Live, _) => "mode=live".to_string(),
+            (Page::Guided, _, Some(lesson)) => format!("lesson={}", lesson.id),
+            (Page::Rules | Page::Guided, ..) => "break".to_string(),
+            (Page::Workspace, Mode::Playground, _) => "mode=playground".to_string(),
+            (Page::Workspace, Mode::Live, _) => "mode=live".to_string(),
         };
         page::remember(&query);
     }

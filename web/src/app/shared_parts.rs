@@ -21,9 +21,9 @@ impl App {
         let shared = self.shared.borrow();
         let callbacks = &self.callbacks;
         let current = match self.router.page {
-            Page::Workbench => Action::Mode(self.mode()),
-            Page::Figure if self.in_challenge() => Action::OpenPage(Page::Challenges),
-            Page::Figure | Page::Rules => Action::OpenPage(Page::Lessons),
+            Page::Workspace => Action::Mode(self.mode()),
+            Page::Guided if self.in_challenge() => Action::OpenPage(Page::Challenges),
+            Page::Guided | Page::Rules => Action::OpenPage(Page::Lessons),
             page => Action::OpenPage(page),
         };
         let live = shared.live.as_ref().map(|live| self.live_status(live));
@@ -110,7 +110,7 @@ impl App {
                 hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
                 clock={&animated.clock} skip={&animated.skip} character_keys={self.prefs.character_keys} {lang} {dispatch} />
             if self.current_view() == View::Lesson {
-                <button id="workbench" onclick={dispatch.reform(|_| Action::OpenPage(Page::Workbench))}>{ t!("bar.workbench") }</button>
+                <button id="workbench" onclick={dispatch.reform(|_| Action::OpenPage(Page::Workspace))}>{ t!("bar.workbench") }</button>
             }
         </> }
     }

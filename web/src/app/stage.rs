@@ -44,7 +44,7 @@ impl App {
                 toolbar={html! { if has_controls { { self.playground_controls() } } else { { self.replay_controls() } } }} caption={self.live_caption()}
                 caps={self.caps()} past={self.is_past()} reduced_motion={self.prefs.reduced_motion} menu={self.stage.menu}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} nudge={self.stage.nudge}
-                layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Figure | View::Check)}
+                layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Presentation | View::Check)}
                 actions={is_free} faults={self.faults()} picked={self.stage.picked.clone()} dispatch={&self.callbacks.dispatch} />
         }
     }

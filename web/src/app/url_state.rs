@@ -117,7 +117,8 @@ impl UrlState {
         let has_view = get(display_mode::PARAMETER).is_some();
         let defaults_to_live =
             is_bare && (Host::is_node() || has_view && Host::current() == Host::Cluster);
-        // `?break=` names a rule to break, which opens like a lesson. Lessons about ranges have their own view.
+        // `?break=` names a rule to break, which opens like a lesson. Lessons about ranges have
+        // their own view.
         let rule = get("break").filter(|rule| rules::scenario_for(rule).is_some());
         let mut lesson = get("lesson").or(rule);
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
@@ -142,17 +143,17 @@ impl UrlState {
         let is_ranges_lesson = ranges.as_ref().is_some_and(|link| link.in_lesson);
         // A lesson opens as a figure with text, and a free run opens in the full workspace.
         let page = match &run {
-            _ if is_ranges_lesson && get("mode").is_none() => Page::Figure,
-            _ if live || ranges.is_some() || get("mode").is_some() => Page::Workbench,
-            RunSource::Lesson(_) => Page::Figure,
+            _ if is_ranges_lesson && get("mode").is_none() => Page::Guided,
+            _ if live || ranges.is_some() || get("mode").is_some() => Page::Workspace,
+            RunSource::Lesson(_) => Page::Guided,
             RunSource::Recorded(recording) => Page::of(recording),
-            RunSource::InvalidLink(_) => Page::Workbench,
-            _ if has_view => Page::Workbench,
+            RunSource::InvalidLink(_) => Page::Workspace,
+            _ if has_view => Page::Workspace,
             _ if get("lessons").or(get("lesson")).is_some() => Page::Lessons,
             _ if get("challenges").is_some() => Page::Challenges,
             _ if get("break").is_some() => Page::Rules,
             _ if is_bare || get("story").is_some() => Page::Story,
-            _ => Page::Workbench,
+            _ => Page::Workspace,
         };
         let starts_run = page.has_run() || matches!(run, RunSource::Unknown(_));
         UrlState {
@@ -196,8 +197,8 @@ impl UrlState {
                 (Page::Lessons, _) => params.set("lessons", ""),
                 (Page::Challenges, _) => params.set("challenges", ""),
                 (Page::Rules, _) => params.set("break", ""),
-                (Page::Figure, _) if fits => {}
-                (Page::Figure | Page::Workbench, _) => params.set("mode", "playground"),
+                (Page::Guided, _) if fits => {}
+                (Page::Guided | Page::Workspace, _) => params.set("mode", "playground"),
             }
             if let Some(RunSource::Recorded(recording)) = &self.run
                 && let Some(saved) = &recording.lesson

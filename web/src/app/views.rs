@@ -24,7 +24,7 @@ pub enum View {
     /// A failed run of `raftwerk check`.
     Check,
     /// A presentation or an embed.
-    Figure,
+    Presentation,
     Lesson,
     Ranges,
     /// A live cluster or a recording of one.
@@ -38,8 +38,8 @@ impl App {
             _ if self.router.loading => View::Check,
             _ if !self.router.page.has_run() => View::Reading,
             Some(live) if live.caption().is_some() => View::Check,
-            _ if self.router.display_mode != DisplayMode::Normal => View::Figure,
-            _ if self.router.page == Page::Figure => View::Lesson,
+            _ if self.router.display_mode != DisplayMode::Normal => View::Presentation,
+            _ if self.router.page == Page::Guided => View::Lesson,
             _ if self.router.ranges => View::Ranges,
             Some(_) => View::Console,
             None => View::Playground,
@@ -50,7 +50,7 @@ impl App {
         match self.current_view() {
             View::Reading => self.reading(ctx),
             View::Check => self.check_view(ctx),
-            View::Figure => self.figure_view(ctx),
+            View::Presentation => self.figure_view(ctx),
             View::Ranges => self.ranges_view(ctx),
             View::Console => self.console_view(ctx),
             View::Lesson | View::Playground => self.workspace_view(ctx),

@@ -43,7 +43,7 @@ pub fn Learn(props: &LearnProps) -> Html {
     };
     let dispatch = &props.dispatch;
     let all = card::lessons();
-    let done = lessons::done();
+    let done = lessons::completed_ids();
     let is_searching = !query.trim().is_empty();
     let found = is_searching.then(|| {
         let others = card::rules().into_iter().chain(card::challenges());
@@ -78,7 +78,7 @@ pub fn Learn(props: &LearnProps) -> Html {
 /// The Challenges page.
 pub fn challenges(dispatch: &Callback<Action>) -> Html {
     let all = card::challenges();
-    let done = lessons::done();
+    let done = lessons::completed_ids();
     html! {
         <div id="challenges" class="course">
             <header>
@@ -98,7 +98,7 @@ pub fn challenges(dispatch: &Callback<Action>) -> Html {
 
 /// A link to the story, which is the first card.
 fn start_button(dispatch: &Callback<Action>) -> Html {
-    let onclick = lessons::follow(dispatch, Action::OpenPage(Page::Story));
+    let onclick = lessons::link_handler(dispatch, Action::OpenPage(Page::Story));
     let label = t!("course.start", title = t!("course.story"));
     html! { <a id="course-next" href="?story" {onclick}>{ label }</a> }
 }
@@ -113,7 +113,7 @@ fn next_button(dispatch: &Callback<Action>, entries: &[Entry], done: &[String]) 
         t!("course.start", title)
     };
     Some(html! {
-        <a id="course-next" href={next.href()} onclick={lessons::open(dispatch, &next.id)}>{ label }</a>
+        <a id="course-next" href={next.href()} onclick={lessons::lesson_link_handler(dispatch, &next.id)}>{ label }</a>
     })
 }
 
@@ -165,7 +165,7 @@ fn track(dispatch: &Callback<Action>, track: Track, all: &[Entry], done: &[Strin
 }
 
 fn story_card(dispatch: &Callback<Action>) -> Html {
-    let onclick = lessons::follow(dispatch, Action::OpenPage(Page::Story));
+    let onclick = lessons::link_handler(dispatch, Action::OpenPage(Page::Story));
     html! {
         <li><a id="to-story" href="?story" {onclick}>
             <div class="thumbnail">{ thumbnail::story() }</div>
@@ -177,7 +177,7 @@ fn story_card(dispatch: &Callback<Action>) -> Html {
 }
 
 fn failover_card(dispatch: &Callback<Action>) -> Html {
-    let onclick = lessons::follow(dispatch, Action::Replay(ReplayAction::Example));
+    let onclick = lessons::link_handler(dispatch, Action::Replay(ReplayAction::Example));
     html! {
         <li><a id="to-failover" href="?mode=live" {onclick}>
             <div class="thumbnail">{ thumbnail::failover() }</div>
@@ -194,7 +194,7 @@ fn rules_card(dispatch: &Callback<Action>, done: &[String]) -> Option<Html> {
     let first = files.first()?;
     let count = files.len();
     let done = files.iter().filter(|file| done.contains(&file.id)).count();
-    let onclick = lessons::follow(dispatch, Action::OpenPage(Page::Rules));
+    let onclick = lessons::link_handler(dispatch, Action::OpenPage(Page::Rules));
     Some(html! {
         <li class="wide"><a id="rules-open" href="?break" {onclick}>
             <div class="thumbnail" aria-hidden="true">{ crate::learn::rules::source(first) }</div>

@@ -58,15 +58,15 @@ pub fn versions(id: &str) -> impl Iterator<Item = Arc<ScenarioFile>> {
 }
 
 /// The IDs of the lessons completed in this browser.
-pub fn done() -> Vec<String> {
+pub fn completed_ids() -> Vec<String> {
     let stored = storage().and_then(|storage| storage.get_item(DONE_KEY).ok().flatten());
     let ids = stored.unwrap_or_default();
     ids.split_whitespace().map(str::to_string).collect()
 }
 
 /// Marks a lesson as completed.
-pub fn finish(id: &str) {
-    let mut ids = done();
+pub fn mark_completed(id: &str) {
+    let mut ids = completed_ids();
     if !ids.iter().any(|done| done == id) {
         ids.push(id.to_string());
         if let Some(storage) = storage() {
@@ -82,15 +82,15 @@ pub fn text<'a>(file: &'a ScenarioFile, key: &str) -> &'a str {
 }
 
 /// The click handler for a link to a lesson.
-pub fn open(dispatch: &Callback<Action>, id: &str) -> Callback<MouseEvent> {
-    follow(
+pub fn lesson_link_handler(dispatch: &Callback<Action>, id: &str) -> Callback<MouseEvent> {
+    link_handler(
         dispatch,
         Action::Lesson(LessonCommand::Start(id.to_string())),
     )
 }
 
 /// The click handler for a link within the app. A modified click is left to the browser.
-pub fn follow(dispatch: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
+pub fn link_handler(dispatch: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
     let dispatch = dispatch.clone();
     Callback::from(move |event: MouseEvent| {
         if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {

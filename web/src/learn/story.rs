@@ -303,7 +303,8 @@ impl Chapter {
         if let (LessonCommand::Leave, Some(lesson)) = (command, self.driver.lesson()) {
             self.free_play.display = DisplayOptions::of_lesson(&lesson);
             if rules::scenario_for(&lesson.id).is_some() {
-                // A rule's script stops the timers and ends in a safety violation, so start a new cluster.
+                // A rule's script stops the timers and ends in a safety violation, so start a new
+                // cluster.
                 let mut setup = self.driver.history().setup().clone();
                 let defaults = crate::app::url_state::default_setup();
                 setup.timing = defaults.timing;
@@ -349,7 +350,10 @@ impl Chapter {
         }
         if !changed {
             // No event ran, so move the messages without a render.
-            self.layer.0.borrow_mut().place(self.driver.playhead());
+            self.layer
+                .0
+                .borrow_mut()
+                .update_positions(self.driver.playhead());
         }
         changed
     }

@@ -98,7 +98,7 @@ impl Aggregator {
                 self.connect(report.node, true);
                 self.apply_report(at, at, at.max(self.arrived), *report);
             }
-            SupervisorEvent::Kept { age_ms, report } => {
+            SupervisorEvent::Cached { age_ms, report } => {
                 let reported_at = at.saturating_sub(age_ms.saturating_mul(1_000));
                 self.apply_report(at, reported_at, reported_at, *report);
             }
@@ -268,7 +268,7 @@ impl Aggregator {
             ReportKind::Hello {
                 members,
                 chaos,
-                unguarded,
+                insecure_warning: unguarded,
                 ..
             } => {
                 self.security_warning = unguarded;

@@ -113,7 +113,7 @@ fn note(props: &ConsoleProps) -> Option<String> {
     let Some(metrics) = &cached.stats else {
         return cached.error.clone();
     };
-    if let Some(age) = cached.too_old() {
+    if let Some(age) = cached.age_if_stale() {
         let reason = cached.error.as_deref().unwrap_or_default();
         return Some(t!("console.metrics_old", age, reason));
     }

@@ -45,7 +45,7 @@ pub struct Gap {
 
 impl Gap {
     /// Whether the time is strictly inside the gap.
-    fn holds(self, moment: u64) -> bool {
+    fn contains(self, moment: u64) -> bool {
         self.from < moment && moment < self.to
     }
 }
@@ -138,7 +138,7 @@ impl LiveHistory {
             for state in stored_node
                 .states
                 .into_iter()
-                .filter(|state| missed.holds(state.at))
+                .filter(|state| missed.contains(state.at))
             {
                 let index = history
                     .states
@@ -188,7 +188,7 @@ impl LiveHistory {
     /// Whether a moment lies in a gap of a node.
     #[must_use]
     pub fn in_gap(&self, id: u64, moment: u64) -> bool {
-        let inside = |gap: &Gap| gap.holds(moment);
+        let inside = |gap: &Gap| gap.contains(moment);
         self.nodes
             .get(&id)
             .is_some_and(|history| history.gaps.iter().rev().any(inside))

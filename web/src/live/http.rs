@@ -1,8 +1,8 @@
 //! An HTTP client on top of `fetch`, with a timeout.
 
 use super::requests::{
-    Outcome, Reply, Request, check_expected_value, conditional_write, describe_problem, initial,
-    no_response_outcome, parse_outcome,
+    Outcome, Reply, Request, check_expected_value, conditional_write, describe_problem,
+    first_request, no_response_outcome, parse_outcome,
 };
 use crate::app::host::Host;
 use crate::text::t;
@@ -51,11 +51,12 @@ pub const RANGES: &str = "v1/ranges";
 
 /// Executes a client operation through `node` and returns its outcome.
 pub async fn execute(op: &Op, node: u64) -> Outcome {
-    let reply = match send(&initial(op, node)).await {
+    let reply = match send(&first_request(op, node)).await {
         Ok(reply) => reply,
         Err(err) => return no_response_outcome(op, &err.to_string()),
     };
-    // The HTTP API compares revisions, so comparing a value takes a read and then a conditional write.
+    // The HTTP API compares revisions, so comparing a value takes a read and then a conditional
+    // write.
     let Op::CompareAndSet {
         key,
         expect: Some(expect),
@@ -76,14 +77,15 @@ pub async fn execute(op: &Op, node: u64) -> Outcome {
 /// Reads a key's full value from `node` with a stale read. Returns an error message if that fails.
 pub async fn value(key: String, node: u64) -> String {
     let mode = ReadMode::Stale;
-    match send(&initial(&Op::Get { key, mode }, node)).await {
+    match send(&first_request(&Op::Get { key, mode }, node)).await {
         Ok(reply) if reply.status == 200 => reply.body,
         Ok(reply) => describe_problem(&reply),
         Err(err) => err.to_string(),
     }
 }
 
-/// Fetches the nodes' recent history. Returns `None` if the request fails or the server lacks the route.
+/// Fetches the nodes' recent history. Returns `None` if the request fails or the server lacks the
+/// route.
 pub async fn fetch_history(window: Option<Window>) -> Option<ClusterRecording> {
     let query = window.map_or(String::new(), |Window { max_age, min_age }| {
         format!(

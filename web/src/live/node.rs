@@ -161,7 +161,7 @@ fn to_browser_clock(mut view: NodeView, offset: i64) -> NodeView {
         transfer.limit = timer(&transfer.limit);
     }
     for peer in &mut view.peers {
-        peer.heard = peer.heard.map(|heard| shifted(heard, offset));
+        peer.last_contact = peer.last_contact.map(|heard| shifted(heard, offset));
     }
     view
 }

@@ -1,5 +1,5 @@
-//! Summarizes the history for the timeline: each node's role over time, gaps in its reports, and marks
-//! for elections and faults. Gaps are never interpolated.
+//! Summarizes the history for the timeline: each node's role over time, gaps in its reports, and
+//! marks for elections and faults. Gaps are never interpolated.
 
 use super::history::{LiveHistory, NodeHistory, RETENTION, State};
 use super::node::SILENCE_TIMEOUT;
@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 
 /// The minimum time span shown (microseconds).
 const MIN_SPAN: u64 = 60_000_000;
-/// Spans shorter than the timeline divided by this are merged into their predecessor, except a leader's.
+/// Spans shorter than the timeline divided by this are merged into their predecessor, except a
+/// leader's.
 const RESOLUTION: u64 = 1_500;
 /// The maximum number of marks. The newest are kept.
 const MAX_MARKS: usize = 300;
@@ -179,8 +180,9 @@ pub fn last_faults(
     faults.into_iter().skip(older).map(landmark).collect()
 }
 
-/// Infers leader failures from the followers' events. Without a supervisor, a crash is not reported, so
-/// the only evidence is the first follower in each term that lost contact with the leader.
+/// Infers leader failures from the followers' events. Without a supervisor, a crash is not
+/// reported, so the only evidence is the first follower in each term that lost contact with the
+/// leader.
 fn inferred_leader_failures(history: &LiveHistory) -> Vec<Landmark> {
     let mut first: Vec<(u64, Landmark)> = Vec::new();
     for record in history
@@ -230,8 +232,8 @@ fn inferred_leader_failures(history: &LiveHistory) -> Vec<Landmark> {
     first.into_iter().map(|(_, mark)| mark).collect()
 }
 
-/// The time of the nearest mark before or after `moment`. Unlike in a simulated run, minor events such as
-/// single pre-votes are skipped, because a real cluster has too many of them.
+/// The time of the nearest mark before or after `moment`. Unlike in a simulated run, minor events
+/// such as single pre-votes are skipped, because a real cluster has too many of them.
 #[must_use]
 pub fn nearest_mark(history: &LiveHistory, moment: u64, backward: bool) -> Option<u64> {
     let all = marks(history).map(|mark| mark.at);
@@ -242,7 +244,8 @@ pub fn nearest_mark(history: &LiveHistory, moment: u64, backward: bool) -> Optio
     }
 }
 
-/// The terms in which `node` led before its own first report, according to the other nodes' reports.
+/// The terms in which `node` led before its own first report, according to the other nodes'
+/// reports.
 fn inferred_leader_spans(history: &LiveHistory, node: u64, from: u64, until: u64) -> Vec<Span> {
     if until <= from {
         return Vec::new();
@@ -282,7 +285,8 @@ fn inferred_leader_spans(history: &LiveHistory, node: u64, from: u64, until: u64
     spans_by_term.values().copied().collect()
 }
 
-/// A lane's spans, with those too short to see merged into their predecessor. A leader's span is always kept.
+/// A lane's spans, with those too short to see merged into their predecessor. A leader's span is
+/// always kept.
 fn spans(node_history: &NodeHistory, from: u64, now: u64) -> Vec<Span> {
     let min_length = (now - from) / RESOLUTION;
     let mut spans: Vec<Span> = Vec::new();

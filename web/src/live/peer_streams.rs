@@ -5,7 +5,7 @@
 
 use super::reader::Item;
 use super::socket::{Socket, SocketEvent};
-use super::{FIRST_PAUSE, Inner, LONGEST_PAUSE, browser_now};
+use super::{Inner, MAX_RETRY_DELAY_MS, MIN_RETRY_DELAY_MS, browser_now};
 use crate::text::t;
 use gloo_timers::callback::Timeout;
 use std::cell::RefCell;
@@ -33,15 +33,15 @@ impl PeerStreams {
 
 /// Opens a stream for each known peer that has none.
 pub fn follow(inner: &Rc<Inner>) {
-    let own = match inner.own.get() {
+    let own = match inner.serving_node.get() {
         Some(own) if !inner.aggregator.borrow().supervisor() => own,
         _ => return,
     };
     inner.aggregator.borrow_mut().discover_members(own);
     let members = inner.aggregator.borrow().members();
     for node in members.into_iter().filter(|node| *node != own) {
-        if !inner.others.0.borrow().contains_key(&node) {
-            open(inner, node, FIRST_PAUSE);
+        if !inner.peers.0.borrow().contains_key(&node) {
+            open(inner, node, MIN_RETRY_DELAY_MS);
         }
     }
 }
@@ -60,7 +60,7 @@ fn open(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
         _retry: None,
         retry_delay_ms,
     };
-    inner.others.0.borrow_mut().insert(node, stream);
+    inner.peers.0.borrow_mut().insert(node, stream);
     if failed {
         schedule_retry(inner, node, retry_delay_ms);
     }
@@ -89,23 +89,23 @@ fn on_socket_event(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
                 .borrow_mut()
                 .on_stream_closed(browser_now(), node);
             let retry_delay_ms = inner
-                .others
+                .peers
                 .0
                 .borrow()
                 .get(&node)
                 .map(|stream| stream.retry_delay_ms);
-            schedule_retry(inner, node, retry_delay_ms.unwrap_or(FIRST_PAUSE));
+            schedule_retry(inner, node, retry_delay_ms.unwrap_or(MIN_RETRY_DELAY_MS));
         }
     }
     inner.dirty.set(true);
 }
 
 fn schedule_retry(inner: &Rc<Inner>, node: u64, retry_delay_ms: u32) {
-    let mut others = inner.others.0.borrow_mut();
+    let mut others = inner.peers.0.borrow_mut();
     let Some(stream) = others.get_mut(&node) else {
         return;
     };
-    let next = (retry_delay_ms * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE);
+    let next = (retry_delay_ms * 2).clamp(MIN_RETRY_DELAY_MS, MAX_RETRY_DELAY_MS);
     let weak: Weak<Inner> = Rc::downgrade(inner);
     stream._retry = Some(Timeout::new(retry_delay_ms, move || {
         if let Some(inner) = weak.upgrade() {

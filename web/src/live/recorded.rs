@@ -5,7 +5,7 @@ mod check;
 
 use super::aggregator::Aggregator;
 use super::cursor::{Cursor, SeekOutcome};
-use super::{BEAT, Inner, Live, backfill, browser_now};
+use super::{Inner, Live, TICK_MS, backfill, browser_now};
 use crate::app::action::Action;
 use crate::text::t;
 use gloo_timers::callback::Interval;
@@ -17,8 +17,8 @@ use yew::Callback;
 
 /// The size limit of a recording file.
 pub const MAX_RECORDING_BYTES: usize = 64 << 20;
-/// The recording's end time on the browser's clock; see `BEGUN`.
-const END: u64 = super::BEGUN;
+/// The recording's end time on the browser's clock; see `PAGE_LOAD_TIME`.
+const END: u64 = super::PAGE_LOAD_TIME;
 
 /// An open recording and its playback state.
 pub struct Recorded {
@@ -62,7 +62,7 @@ pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterRecording>, String>> {
     // Use `from_str` like the event stream does, since `from_slice` would instantiate every type again.
     Some(match serde_json::from_str::<ClusterRecording>(text) {
         // The field `past` holds the format version.
-        Ok(recording) if recording.past > VERSION => Err(t!("recording.newer").to_string()),
+        Ok(recording) if recording.version > VERSION => Err(t!("recording.newer").to_string()),
         Ok(recording) if recording.items.is_empty() => Err(t!("recording.empty").to_string()),
         Ok(recording) => Ok(Box::new(recording)),
         Err(err) => Err(t!("recording.damaged", why = err)),
@@ -90,12 +90,12 @@ impl Live {
         };
         let inner = Rc::new(Inner {
             recorded: Some(recorded),
-            ..Inner::of(aggregator, on_change, Callback::noop())
+            ..Inner::new(aggregator, on_change, Callback::noop())
         });
         inner.cursor.set(Cursor(Some(END)));
         // The timer redraws during playback, and pauses at the end of the span.
         let weak = Rc::downgrade(&inner);
-        *inner.ticker.borrow_mut() = Some(Interval::new(BEAT, move || {
+        *inner.ticker.borrow_mut() = Some(Interval::new(TICK_MS, move || {
             if let Some(inner) = weak.upgrade()
                 && let Some(recorded) = &inner.recorded
                 && let Some(playback) = recorded.playback.get()

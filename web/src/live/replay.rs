@@ -30,7 +30,7 @@ pub use player::{AtEnd, Player};
 use crate::live::flights::flight_id;
 use crate::text::t;
 use gaps::Gap;
-use order::{Step, StepKind};
+use order::{RecordedStep, StepKind};
 use pacing::FLIGHT;
 use raftwerk_core::Time;
 use raftwerk_core::trace::{Cause, IgnoreReason, Kind};
@@ -77,7 +77,7 @@ pub struct Replay {
     /// The cluster before the first step.
     initial: ClusterState,
     /// The steps to show, and the position of each.
-    steps: Vec<Step>,
+    steps: Vec<RecordedStep>,
     positions: Vec<u64>,
     /// The trace events. Each `step` is a position, and each `at` the time since the start.
     events: Vec<EventView>,
@@ -163,7 +163,7 @@ impl Replay {
     }
 
     /// The measured time from the start to a step.
-    fn elapsed(&self, step: &Step) -> u64 {
+    fn elapsed(&self, step: &RecordedStep) -> u64 {
         step.time.abs_diff(self.scope.start)
     }
 
@@ -210,7 +210,8 @@ impl Replay {
         events
     }
 
-    /// Builds the animated messages. One without a recorded arrival is only shown as lost if a link was cut.
+    /// Builds the animated messages. One without a recorded arrival is only shown as lost if a link
+    /// was cut.
     fn build_flights(&self, arrivals: &BTreeMap<usize, usize>) -> Vec<InFlightMessage> {
         let mut state = self.initial.clone();
         let mut flights = Vec::new();
@@ -231,7 +232,8 @@ impl Replay {
             let is_undeliverable = lost || state.condition(*to) == NodeCondition::Crashed;
             let due = arrival.map(|arrival| self.positions[*arrival]);
             let mut content = content.clone();
-            // Recordings omit a message's entries, so look up the last one that the receiver appended.
+            // Recordings omit a message's entries, so look up the last one that the receiver
+            // appended.
             let appended = arrival.and_then(|arrival| {
                 let mut effects = order::effects(&self.steps, *arrival);
                 effects.find_map(|event| match event.kind {
@@ -267,7 +269,7 @@ impl Replay {
         let term = content.term;
         let mut events = earlier
             .filter(|step| step.process() == process)
-            .filter_map(Step::event)
+            .filter_map(RecordedStep::event)
             .take_while(|event| event.term.0 == term);
         if content.accepted == Some(true) {
             let received = events.find_map(|event| match event.kind {
@@ -291,7 +293,7 @@ impl Replay {
     }
 
     /// The faults and recoveries, with their positions.
-    fn faults(&self) -> impl Iterator<Item = (u64, &Step)> {
+    fn faults(&self) -> impl Iterator<Item = (u64, &RecordedStep)> {
         let steps = self.positions.iter().copied().zip(&self.steps);
         steps.filter(|(_, step)| !matches!(step.kind, StepKind::Report(_)))
     }

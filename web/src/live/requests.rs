@@ -130,8 +130,8 @@ pub struct Request {
 }
 
 impl Request {
-    /// The error response for a request that must not be sent. Browsers treat the keys `.` and `..` as
-    /// path segments, however they are encoded, so the request would reach a different route.
+    /// The error response for a request that must not be sent. Browsers treat the keys `.` and `..`
+    /// as path segments, however they are encoded, so the request would reach a different route.
     #[must_use]
     pub fn local_rejection(&self) -> Option<Reply> {
         let route = self.path.split('?').next().unwrap_or_default();
@@ -149,7 +149,7 @@ impl Request {
 
 /// An operation's first request. Only a compare-and-set with an expected value needs a second.
 #[must_use]
-pub fn initial(op: &Op, node: u64) -> Request {
+pub fn first_request(op: &Op, node: u64) -> Request {
     let path = |key: &str, query: &str| format!("v1/kv/{}?{query}node={node}", encode(key));
     match op {
         Op::Put { key, value } => put(path(key, ""), value),
@@ -255,7 +255,8 @@ pub fn parse_outcome(op: &Op, reply: &Reply) -> Outcome {
     }
 }
 
-/// Checks a compare-and-set's read against the expected value, and returns the revision to write at.
+/// Checks a compare-and-set's read against the expected value, and returns the revision to write
+/// at.
 ///
 /// # Errors
 /// The operation's final outcome, if the value differs or could not be read.
@@ -292,7 +293,8 @@ pub fn describe_problem(reply: &Reply) -> String {
     }
 }
 
-/// Parses the problem details in a response. Returns an empty problem if the body has another format.
+/// Parses the problem details in a response. Returns an empty problem if the body has another
+/// format.
 #[must_use]
 pub fn problem(reply: &Reply) -> Problem {
     serde_json::from_str(&reply.body).unwrap_or_default()
@@ -361,7 +363,7 @@ mod tests {
             mode: ReadMode::Stale,
         };
         assert_eq!(
-            initial(&get, 3).path,
+            first_request(&get, 3).path,
             "v1/kv/a%20b%2F%C3%BC?read=stale&node=3"
         );
         let create = Op::CompareAndSet {
@@ -369,13 +371,17 @@ mod tests {
             expect: None,
             value: "1".into(),
         };
-        assert_eq!(initial(&create, 2).path, "v1/kv/x?if_revision=0&node=2");
-        assert_eq!(initial(&write(), 2).body.as_deref(), Some("1"));
+        assert_eq!(
+            first_request(&create, 2).path,
+            "v1/kv/x?if_revision=0&node=2"
+        );
+        assert_eq!(first_request(&write(), 2).body.as_deref(), Some("1"));
     }
 
     #[test]
     fn dot_segment_keys_are_not_sent() {
-        let rejection = |key: &str| initial(&Op::Delete { key: key.into() }, 1).local_rejection();
+        let rejection =
+            |key: &str| first_request(&Op::Delete { key: key.into() }, 1).local_rejection();
         for key in [".", ".."] {
             let rejection = rejection(key).expect("the key is rejected");
             assert!(describe_problem(&rejection).contains("Nothing was done"));

@@ -97,7 +97,7 @@ impl SharedView {
         let (a, b) = (&*self.rest, &*other.rest);
         (a.role, a.term, a.vote, a.leader) == (b.role, b.term, b.vote, b.leader)
             && a.votes == b.votes
-            && (&a.fenced, &a.suspect, &a.outside) == (&b.fenced, &b.suspect, &b.outside)
+            && (&a.fenced, &a.suspect, &a.exclusion) == (&b.fenced, &b.suspect, &b.exclusion)
             && (&a.voters, &a.learners) == (&b.voters, &b.learners)
             && (&a.outgoing, &a.change) == (&b.outgoing, &b.change)
             && a.autopilot == b.autopilot

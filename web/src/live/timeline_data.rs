@@ -23,8 +23,8 @@ pub struct LiveTimeline {
 }
 
 impl LiveTimeline {
-    /// Converts to the timeline widget's format. Times count from `overview.from`, and positions are
-    /// absolute times on the timeline clock.
+    /// Converts to the timeline widget's format. Times count from `overview.from`, and positions
+    /// are absolute times on the timeline clock.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
         let overview = &self.overview;

@@ -52,7 +52,7 @@ impl Scene {
         };
         if self
             .copying()
-            .is_some_and(|migration| migration.spare.is_some())
+            .is_some_and(|migration| migration.unrouted_range.is_some())
             && let Some(decision) = map.migration_decision(switch)
         {
             map.apply(&decision);

@@ -1,5 +1,5 @@
-//! Polls and changes a live cluster's ranges. The last ten minutes of responses are kept, so that the
-//! Ranges view can follow the timeline into the past.
+//! Polls and changes a live cluster's ranges. The last ten minutes of responses are kept, so that
+//! the Ranges view can follow the timeline into the past.
 
 use super::Scene;
 use super::state::{REACHES_LEADER_AGE, REPLICATION_TICKS, Write, animate_migration};
@@ -74,7 +74,7 @@ impl Remote {
         let measured = cached
             .stats
             .as_ref()
-            .filter(|_| is_following && cached.too_old().is_none());
+            .filter(|_| is_following && cached.age_if_stale().is_none());
         let unknown = view
             .nodes
             .iter()

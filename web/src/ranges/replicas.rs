@@ -1,10 +1,11 @@
-//! Translates replica IDs to node IDs, so that `S3` means node 3 even when a range's Raft group is shown.
+//! Translates replica IDs to node IDs, so that `S3` means node 3 even when a range's Raft group is
+//! shown.
 //!
-//! Each range numbers its own replicas, and a replica that moves gets a new ID. The simulator and server
-//! report replica IDs. The app translates views, events and timelines to node IDs as it receives them,
-//! and translates user actions back, so rendering code never sees replica IDs. `ids` locates the IDs in
-//! each type. Text is rendered again from structured values and never parsed, so plain text from a 0.4.0
-//! node keeps its replica IDs.
+//! Each range numbers its own replicas, and a replica that moves gets a new ID. The simulator and
+//! server report replica IDs. The app translates views, events and timelines to node IDs as it
+//! receives them, and translates user actions back, so rendering code never sees replica IDs. `ids`
+//! locates the IDs in each type. Text is rendered again from structured values and never parsed, so
+//! plain text from a 0.4.0 node keeps its replica IDs.
 
 mod ids;
 
@@ -26,7 +27,8 @@ const STREAM_OPEN_TIMEOUT: u64 = 15_000_000;
 
 thread_local! {
     static CURRENT: RefCell<Rc<Replicas>> = RefCell::default();
-    /// The highest replica ID in the last view. Higher IDs were created after the time being viewed.
+    /// The highest replica ID in the last view. Higher IDs were created after the time being
+    /// viewed.
     static NEWEST_REPLICA: Cell<u64> = const { Cell::new(u64::MAX) };
 }
 
@@ -98,8 +100,8 @@ impl Replicas {
             .drain(..self.known.len().saturating_sub(MAX_REPLICAS));
     }
 
-    /// The URL form: the range's name, then each replica's node, with `-` if the replica is retired.
-    /// In `carts.-1.2.3.4`, the first replica has moved from node 1 to node 4.
+    /// The URL form: the range's name, then each replica's node, with `-` if the replica is
+    /// retired. In `carts.-1.2.3.4`, the first replica has moved from node 1 to node 4.
     #[must_use]
     pub fn to_text(&self) -> Option<String> {
         let append = |text: String, replica: &Replica| {
@@ -164,7 +166,7 @@ impl Replicas {
     }
 
     /// Tells which node holds each replica, for text that has only replica numbers.
-    fn key(&self) -> String {
+    fn replica_legend(&self) -> String {
         let pair = |known: &Replica| {
             t!(
                 "ranges.replica_on_node",
@@ -220,7 +222,8 @@ impl Replicas {
         }
     }
 
-    /// Translates a cluster view. Retired replicas are left out, so that their nodes do not look crashed.
+    /// Translates a cluster view. Retired replicas are left out, so that their nodes do not look
+    /// crashed.
     #[must_use]
     pub fn view(&self, mut view: Rc<ClusterView>) -> Rc<ClusterView> {
         if self.range.is_none() {
@@ -247,8 +250,9 @@ impl Replicas {
             .filter(is_visible)
             .map(|card| card.id)
             .collect();
-        // A browser opens its streams one by one, which takes seconds on a busy machine. To avoid showing
-        // that as lost contact, a live range stays hidden until every reachable node has reported.
+        // A browser opens its streams one by one, which takes seconds on a busy machine. To avoid
+        // showing that as lost contact, a live range stays hidden until every reachable node has
+        // reported.
         let is_awaited = |card: &NodeCard| {
             let is_expected =
                 self.reachable.contains(&self.node(card.id)) && card.age < STREAM_OPEN_TIMEOUT;

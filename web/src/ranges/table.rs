@@ -91,8 +91,8 @@ impl RangesProps {
         {
             facts.extend([counted(stats.keys, "key"), format_size(stats.bytes)]);
             facts.push(counted(stats.writes, "write") + "/s");
-            if !stats.trouble.is_empty() {
-                facts.push(stats.trouble.clone() + " " + &stats.remedy);
+            if !stats.problem_summary.is_empty() {
+                facts.push(stats.problem_summary.clone() + " " + &stats.remedy);
             }
         } else if let Some(report) = report.filter(|_| self.section == Section::All) {
             facts.push(t!("ranges.key-count", count = report.keys));

@@ -11,7 +11,8 @@ use raftwerk_wire::view::{ClusterView, NodeCard};
 use std::rc::Rc;
 
 impl State {
-    /// The scene to draw. `tick_ms` is the real duration of a tick in milliseconds, or 0 while paused.
+    /// The scene to draw. `tick_ms` is the real duration of a tick in milliseconds, or 0 while
+    /// paused.
     pub fn scene(&self, tick_ms: u32, is_over: bool) -> Scene {
         let cluster = &self.cluster;
         let mut view = cluster.view().clone();

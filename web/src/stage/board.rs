@@ -70,7 +70,8 @@ impl Stage {
         }
     }
 
-    /// Renders one node. `confirmed` lists the nodes that have persisted a pending membership change.
+    /// Renders one node. `confirmed` lists the nodes that have persisted a pending membership
+    /// change.
     fn node(
         &self,
         props: &StageProps,

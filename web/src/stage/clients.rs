@@ -73,7 +73,8 @@ impl ClientModel {
     }
 }
 
-/// A one-line summary of an operation. Only reads have a `mode`, and a pending operation has no outcome.
+/// A one-line summary of an operation. Only reads have a `mode`, and a pending operation has no
+/// outcome.
 fn status(op: &OperationView) -> String {
     let label = &op.label;
     let node = op.node;

@@ -1,5 +1,5 @@
-//! Display options for the stage and the logs. A lesson hides the concepts that it has not explained
-//! yet, and highlights the elements that its caption mentions.
+//! Display options for the stage and the logs. A lesson hides the concepts that it has not
+//! explained yet, and highlights the elements that its caption mentions.
 //!
 //! `lesson` derives these options from a lesson's file, `mentions` finds what a caption names, and
 //! `sentence` emphasizes those names in the text.

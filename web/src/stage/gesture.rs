@@ -53,7 +53,7 @@ impl Gesture {
     }
 
     /// Makes this gesture move the pressed node.
-    pub fn carry(&mut self, geometry: &Geometry) {
+    pub fn grab_node(&mut self, geometry: &Geometry) {
         if let Some((Target::Node(id), at)) = self.from {
             self.grab_offset = geometry.node_center(id).map(|center| Point {
                 x: center.x - at.x,

@@ -38,7 +38,8 @@ pub struct Glyph {
 }
 
 impl Glyph {
-    /// Chooses a message's shape and label from its type and outcome. `is_compact` selects short labels.
+    /// Chooses a message's shape and label from its type and outcome. `is_compact` selects short
+    /// labels.
     #[must_use]
     pub fn of(message: &Message, view: &ClusterView, is_compact: bool) -> Glyph {
         let content = message.content;
@@ -110,7 +111,8 @@ impl Glyph {
     /// The width in CSS pixels, estimated from the label.
     #[must_use]
     pub fn width(&self) -> f64 {
-        // An average character is 7.7 pixels wide. The other numbers are padding and minimum widths.
+        // An average character is 7.7 pixels wide. The other numbers are padding and minimum
+        // widths.
         let text = 7.7 * self.label.chars().count() as f64;
         match self.shape {
             Shape::Dot => 10.0,

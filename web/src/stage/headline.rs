@@ -145,7 +145,8 @@ impl<'a> Situation<'a> {
             .collect()
     }
 
-    /// The last committed, or the last uncommitted, write in a node's log, according to its commitIndex.
+    /// The last committed, or the last uncommitted, write in a node's log, according to its
+    /// commitIndex.
     fn last_write(self, node: &'a NodeView, committed: bool) -> Option<&'a EntryView> {
         let entries = node.log.entries.iter().filter(|_| !self.reported);
         entries

@@ -5,7 +5,7 @@
 
 use super::geometry::{Endpoints, Geometry};
 use super::glyph::Glyph;
-use super::route::{Route, dead_end};
+use super::route::{Route, blocked_path};
 use super::sprite::{Motion, Sprite};
 use crate::stage::message::{self, Message};
 use raftwerk_wire::view::ClusterView;
@@ -79,7 +79,7 @@ impl Layer {
         messages.sort_by_key(|message| Reverse(message.due));
         let mut dropped = Vec::new();
         messages.retain(|message| {
-            let Some(path) = dead_end(message, geometry) else {
+            let Some(path) = blocked_path(message, geometry) else {
                 return true;
             };
             let is_first = !dropped.contains(&(path, message.sent));
@@ -102,7 +102,7 @@ impl Layer {
             }
         }
         self.sync_timers(root, view);
-        self.place(self.now);
+        self.update_positions(self.now);
     }
 
     /// Sets the time at which the next [`Layer::sync`] places everything.
@@ -214,7 +214,7 @@ impl Layer {
     }
 
     /// Moves everything to its position at `now`.
-    pub fn place(&mut self, now: f64) {
+    pub fn update_positions(&mut self, now: f64) {
         self.now = now;
         for timer in &mut self.timers {
             let elapsed = timer
@@ -228,7 +228,7 @@ impl Layer {
             }
         }
         for sprite in self.sprites.values_mut() {
-            sprite.place(now, self.motion);
+            sprite.update_position(now, self.motion);
         }
     }
 

@@ -210,7 +210,8 @@ fn is_isolated(view: &ClusterView, id: u64) -> bool {
         && others.all(|other| is_cut(view, id, other.id) && is_cut(view, other.id, id))
 }
 
-/// A node's menu: its role and term, the faults that apply to its condition, and membership changes.
+/// A node's menu: its role and term, the faults that apply to its condition, and membership
+/// changes.
 fn node_menu(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let card = view.nodes.iter().find(|card| card.id == id)?;
     let role = match (&card.view, membership::member_kind(view, id)) {

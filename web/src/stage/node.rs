@@ -197,7 +197,7 @@ fn note(view: &NodeView, transient: bool) -> Option<String> {
     let reads: usize = view.reads.iter().map(|read| read.count).sum();
     let note = match () {
         () if view.fenced.is_some() => t!("node.fenced"),
-        () if view.outside.is_some() => t!("node.out"),
+        () if view.exclusion.is_some() => t!("node.out"),
         () if view.suspect.is_some() => t!("inspector.corrupt"),
         () if !transient => return None,
         () if reads > 0 => return Some(t!("node.reads", count = reads)),

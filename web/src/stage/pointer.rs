@@ -39,7 +39,7 @@ impl Stage {
         self.gesture.begin(target, at);
         let moves_node = ctx.props().move_tool || event.alt_key();
         if moves_node && matches!(target, Target::Node(_)) {
-            self.gesture.carry(&self.geometry);
+            self.gesture.grab_node(&self.geometry);
         }
         // On a busy phone, even a quick tap can outlast the timer, and must still press the button.
         if event.pointer_type() == "touch" && !matches!(target, Target::Restart(_)) {

@@ -49,7 +49,8 @@ pub struct Pose {
 }
 
 impl Route {
-    /// Computes a message's route. `queues` counts the messages that already wait on each clogged link.
+    /// Computes a message's route. `queues` counts the messages that already wait on each clogged
+    /// link.
     pub fn new(
         message: &Message,
         glyph: &Glyph,
@@ -57,7 +58,7 @@ impl Route {
         geometry: &Geometry,
         queues: &mut BTreeMap<(u64, u64), u32>,
     ) -> Option<Route> {
-        let path_to_cut = dead_end(message, geometry);
+        let path_to_cut = blocked_path(message, geometry);
         let segment = path_to_cut.or_else(|| geometry.segment(message.endpoints))?;
         let direction = segment.start.direction(segment.end);
         let length = segment.length().max(1.0);
@@ -81,7 +82,8 @@ impl Route {
                 .max(MIN_QUEUE_POSITION)
         });
         let is_crashed = |node: u64| condition(view, node) == NodeCondition::Crashed;
-        // A lost message stops halfway, or at the partition. A message to a crashed node stops there.
+        // A lost message stops halfway, or at the partition. A message to a crashed node stops
+        // there.
         let dropped_at = match (message.lost, path_to_cut) {
             _ if message.held => None,
             (true, None) => Some(stop_before(0.5)),
@@ -132,7 +134,7 @@ impl Route {
 }
 
 /// For a message that a partition drops, the path to the partition's dividing line.
-pub fn dead_end(message: &Message, geometry: &Geometry) -> Option<Segment> {
+pub fn blocked_path(message: &Message, geometry: &Geometry) -> Option<Segment> {
     match message.endpoints {
         Endpoints::Link(from, to) if message.lost && !message.held => geometry.to_cut(from, to),
         _ => None,

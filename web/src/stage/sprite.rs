@@ -104,7 +104,8 @@ impl Sprite {
         self.endpoints = message.endpoints;
         self.is_dropped = false;
         self.held = message.held.then_some(0.5);
-        // The class above lacks `unconfirmed`, so make `update` treat the message as confirmed so far.
+        // The class above lacks `unconfirmed`, so make `update` treat the message as confirmed so
+        // far.
         self.due = Some(0.0);
     }
 
@@ -162,8 +163,9 @@ impl Sprite {
     }
 
     /// Moves the sprite to its position at `now`.
-    pub fn place(&mut self, now: f64, motion: Motion) {
-        // Live views arrive too rarely to add or remove a sprite on time, so hide it outside its flight.
+    pub fn update_position(&mut self, now: f64, motion: Motion) {
+        // Live views arrive too rarely to add or remove a sprite on time, so hide it outside its
+        // flight.
         if motion.live && (now < self.sent || self.due.is_some_and(|due| now > due)) {
             return self.move_to(PARKED);
         }

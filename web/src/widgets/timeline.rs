@@ -44,9 +44,11 @@ pub struct TimelineProps {
     pub now: u64,
     /// Whether nothing is recorded after the playhead.
     pub at_end: bool,
-    /// Whether to mark commits. The Ranges view sets this, because its commits are placement decisions.
+    /// Whether to mark commits. The Ranges view sets this, because its commits are placement
+    /// decisions.
     pub marks_commits: bool,
-    /// Whether the data is from a real cluster. It then fills the width, and elections link to replays.
+    /// Whether the data is from a real cluster. It then fills the width, and elections link to
+    /// replays.
     #[prop_or_default]
     pub is_live: bool,
     /// Periods to draw instead of those derived from the nodes' roles in `data.lanes`.
@@ -139,7 +141,8 @@ fn Track(props: &TrackProps) -> Html {
             width
         };
         let (term, labels) = labels(*phase);
-        // In the Ranges view every range has its own terms, so say that these are the terms of `main`.
+        // In the Ranges view every range has its own terms, so say that these are the terms of
+        // `main`.
         let in_main = |label| t!("timeline.in_main", label);
         let labels = if props.marks_commits {
             labels.into_iter().map(in_main).collect()
@@ -199,7 +202,8 @@ fn Track(props: &TrackProps) -> Html {
     let caption = |(left, text): (f64, String)| {
         html! { <span class="caption" style={format!("left:{left:.1}px")}>{ text }</span> }
     };
-    // Each mark is a clickable dot. Of overlapping dots, only the last and the important ones are drawn.
+    // Each mark is a clickable dot. Of overlapping dots, only the last and the important ones are
+    // drawn.
     let mark = |(index, mark): (usize, &&Landmark)| {
         let left = x(mark.time);
         let is_covered = marks

@@ -20,7 +20,7 @@ pub fn suspicion(lost: Suspicion) -> String {
 }
 
 /// Describes a corruption event. Returns an empty string for any other kind.
-pub(super) fn what(node: NodeId, kind: &Kind) -> String {
+pub(super) fn describe(node: NodeId, kind: &Kind) -> String {
     match kind {
         Kind::FoundRot {
             suspicion: lost,

@@ -37,7 +37,7 @@ pub struct ChunkAck {
     pub last: LogId,
     /// The length of the prefix received so far.
     #[serde(rename = "upto")]
-    pub upto: u64,
+    pub received_bytes: u64,
     /// The whole snapshot is durable and verified, or is no longer needed.
     pub staged: bool,
 }

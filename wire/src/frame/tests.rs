@@ -48,7 +48,7 @@ fn hello() -> PeerHello {
         boot: 5,
         disk: 6,
         to,
-        founders: initial_members_checksum([1, 2, 3]),
+        initial_members_checksum: initial_members_checksum([1, 2, 3]),
         url: "http://127.0.0.1:7901".to_string(),
     }
 }
@@ -150,7 +150,7 @@ fn chunks_and_acks_round_trip() {
         group: 0,
         lane: Lane::default(),
         last: LogId::new(3, 50),
-        upto: 77,
+        received_bytes: 77,
         staged: true,
     };
     assert_eq!(decode(&ack.encode()), Ok(Incoming::ChunkAck(ack)));

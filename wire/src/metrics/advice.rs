@@ -48,7 +48,8 @@ impl ClusterMetrics {
         for range in &mut self.ranges {
             let name = &range.name;
             let split = format!("raftwerk range split {name}");
-            (range.trouble, range.remedy) = if let Some(unavailability) = range.unavailability(view)
+            (range.problem_summary, range.remedy) = if let Some(unavailability) =
+                range.unavailability(view)
             {
                 range.stopped = true;
                 unavailability
@@ -75,9 +76,9 @@ impl ClusterMetrics {
             // A split moves half of the data, and 5 seconds copy about `LARGE_MIGRATION_BYTES`.
             if !range.stopped && range.bytes / 2 > LARGE_MIGRATION_BYTES {
                 let seconds = (range.bytes / 2).div_ceil(LARGE_MIGRATION_BYTES / 5);
-                range.trouble = format!(
+                range.problem_summary = format!(
                     "{} A split in the middle may pause half of its keys for {seconds} seconds.",
-                    range.trouble
+                    range.problem_summary
                 );
             }
         }
@@ -127,7 +128,7 @@ mod tests {
             ..ClusterMetrics::default()
         };
         metrics.advise(view, 10_000);
-        assert_eq!(metrics.ranges[0].trouble, "");
+        assert_eq!(metrics.ranges[0].problem_summary, "");
         metrics.ranges.remove(1)
     }
 
@@ -149,13 +150,13 @@ mod tests {
                 ..RangeMetrics::default()
             };
             let users = advised(&RangesView::default(), nodes, quota, users);
-            assert!(users.trouble.contains(expected), "{users:?}");
+            assert!(users.problem_summary.contains(expected), "{users:?}");
             assert_eq!(
                 users.remedy.ends_with("range split users"),
                 !expected.is_empty()
             );
             assert_eq!(
-                users.trouble.contains("pause"),
+                users.problem_summary.contains("pause"),
                 expected.contains("seconds")
             );
             assert_eq!(
@@ -181,7 +182,7 @@ mod tests {
         view.nodes[1].health = Health::Silent;
         view.nodes[2].health = Health::Dead;
         let users = advised(&view, 3, 0, RangeMetrics::default());
-        assert!(users.stopped && users.trouble.ends_with("from node 2 and node 3."));
+        assert!(users.stopped && users.problem_summary.ends_with("from node 2 and node 3."));
         assert!(users.remedy.ends_with("raftwerk range recover users"));
     }
 }

@@ -35,7 +35,7 @@ pub struct KeyMigration {
     /// A range that owns no interval: a new target before the switch, or an emptied source after
     /// it. Retired when the migration ends.
     #[serde(rename = "spare")]
-    pub spare: Option<KeyRange>,
+    pub unrouted_range: Option<KeyRange>,
     /// Number of keys to migrate, or 0 if not yet known.
     pub keys: u64,
     /// Number of keys copied so far.
@@ -102,8 +102,8 @@ impl KeyMigration {
 
     /// Whether this group owns no interval, so that no request is routed to it.
     #[must_use]
-    pub fn is_spare(&self, group: u32) -> bool {
-        self.spare
+    pub fn is_unrouted(&self, group: u32) -> bool {
+        self.unrouted_range
             .as_ref()
             .is_some_and(|range| range.group == group)
     }
@@ -130,7 +130,7 @@ impl RangeMap {
             MigrationEvent::Begin(new) => new,
             _ => self.migration.as_ref()?,
         };
-        let name = |group| match &state.spare {
+        let name = |group| match &state.unrouted_range {
             Some(spare) if spare.group == group => &spare.name,
             _ => self.name_of(group),
         };
@@ -226,7 +226,7 @@ impl RangeMap {
             .iter()
             .position(|range| range.group == migration.source);
         // A split: the source shrinks, and the new range enters the map.
-        if let Some(new) = migration.spare.take() {
+        if let Some(new) = migration.unrouted_range.take() {
             if let Some(at) = source {
                 let source = &mut self.ranges[at];
                 if source.fenced_keys().is_empty() {
@@ -238,7 +238,7 @@ impl RangeMap {
         }
         // A merge: the source leaves the map, and the adjacent target grows. `main` has no entry.
         self.merge_spans(migration.source, migration.target);
-        migration.spare = source.map(|at| self.ranges.remove(at));
+        migration.unrouted_range = source.map(|at| self.ranges.remove(at));
         match self
             .ranges
             .iter_mut()
@@ -302,7 +302,7 @@ impl RangesView {
             target: new_range.group,
             from: at.into(),
             to: end,
-            spare: Some(new_range),
+            unrouted_range: Some(new_range),
             ..KeyMigration::default()
         }))
     }
@@ -366,7 +366,7 @@ impl RangesView {
         };
         let (target, from, to) = match &decision.action {
             Action::Add(new) => (&*new.name, &new.from, &new.to),
-            Action::Migrate(MigrationEvent::Begin(next)) => match &next.spare {
+            Action::Migrate(MigrationEvent::Begin(next)) => match &next.unrouted_range {
                 Some(new) => (&*new.name, &next.from, &next.to),
                 None => (self.map.name_of(next.target), &next.from, &next.to),
             },

@@ -23,7 +23,7 @@ pub(super) struct NodeLoad {
     pub is_voter: bool,
     replicas: usize,
     /// The number of ranges that the node leads.
-    pub leads: usize,
+    pub leader_count: usize,
 }
 
 /// A view with each node's load, in the same order as its nodes.
@@ -117,7 +117,7 @@ impl<'a> Planner<'a> {
             health: node.health,
             is_voter: node.voter,
             replicas: 0,
-            leads: 0,
+            leader_count: 0,
         });
         let mut planner = Planner {
             view,
@@ -128,7 +128,7 @@ impl<'a> Planner<'a> {
             for replica in &range.replicas {
                 if let Some(at) = view.position(replica.node) {
                     planner.hosts[at].replicas += 1;
-                    planner.hosts[at].leads += usize::from(leader == Some(replica.node));
+                    planner.hosts[at].leader_count += usize::from(leader == Some(replica.node));
                 }
             }
         }
@@ -280,17 +280,17 @@ impl<'a> Planner<'a> {
             .hosts_of(range)
             .filter(|host| host.health == Health::Steady && host.label.accepts_replicas());
         let to = eligible
-            .min_by_key(|host| host.leads)
-            .filter(|to| from.leads >= to.leads + 2)?;
+            .min_by_key(|host| host.leader_count)
+            .filter(|to| from.leader_count >= to.leader_count + 2)?;
         let group = range.group;
         let replica = range.replica_on(to.label.node)?.id;
         let summary = reason!("placement.leader", node = to.label.node, name = range.name);
         let cause = reason!(
             "placement.leader_load",
             from_node = from.label.node,
-            more = from.leads,
+            more = from.leader_count,
             to_node = to.label.node,
-            fewer = to.leads
+            fewer = to.leader_count
         );
         let pinned = false;
         Action::PreferLeader {

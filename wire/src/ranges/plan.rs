@@ -66,7 +66,7 @@ impl RangesView {
                 migration.target,
                 migration.from,
                 migration.to,
-                migration.spare,
+                migration.unrouted_range,
             ),
             _ => return Ok(None),
         };

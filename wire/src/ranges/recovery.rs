@@ -20,10 +20,12 @@ impl KeyRange {
     /// the leader.
     #[must_use]
     pub fn initial_entries(&self, replica: u64) -> Vec<Entry> {
-        if replica > self.founders {
+        if replica > self.last_initial_replica {
             return Vec::new();
         }
-        let initial_members = Members::of_voters((self.lost + 1..=self.founders).map(NodeId));
+        let initial_members = Members::of_voters(
+            (self.last_lost_replica + 1..=self.last_initial_replica).map(NodeId),
+        );
         let mut entries = Durable::bootstrap(&initial_members).entries;
         if self.recoveries > 0 {
             let step = ImportStep::Begin;
@@ -48,8 +50,8 @@ impl KeyRange {
         let last_id = self.last_replica + nodes.len() as u64;
         KeyRange {
             replicas: replicas.collect(),
-            founders: last_id,
-            lost: self.last_replica,
+            last_initial_replica: last_id,
+            last_lost_replica: self.last_replica,
             recoveries: self.recoveries + 1,
             last_replica: last_id,
             preferred: 0,
@@ -76,7 +78,7 @@ impl RangeMap {
     pub fn after_recovery(&self, range: &KeyRange) -> Option<Command> {
         let id = self.migration_count;
         let gone = range.fenced_keys();
-        let step = MigrationStep::Recover { gone };
+        let step = MigrationStep::Recover { moved_away: gone };
         (range.recoveries > 0 && id > 0).then_some(Command::Migration { id, step })
     }
 
@@ -85,7 +87,7 @@ impl RangeMap {
         let unrouted = self
             .migration
             .as_mut()
-            .and_then(|migration| migration.spare.as_mut());
+            .and_then(|migration| migration.unrouted_range.as_mut());
         for range in self.ranges.iter_mut().chain(unrouted) {
             *range = range.with_new_group(&[node]);
         }
@@ -131,7 +133,7 @@ impl RangesView {
             return None;
         }
         let remedy = match (self.map.migration.as_ref(), self.awaited_target(range)) {
-            (Some(state), _) if state.is_spare(range.group) => match state.phase {
+            (Some(state), _) if state.is_unrouted(range.group) => match state.phase {
                 MigrationPhase::Copying => "`raftwerk range abort`".to_string(),
                 // The migration can finish without this range.
                 MigrationPhase::Switched | MigrationPhase::Aborting => return None,

@@ -112,8 +112,8 @@ impl RangesView {
             && let Some(host) = planner.best_target(&range, None, Health::Alive)
             && (range.replicas.is_empty() || may_join(host))
         {
-            let id = range.founders + 1;
-            range.founders = id;
+            let id = range.last_initial_replica + 1;
+            range.last_initial_replica = id;
             range.last_replica = id;
             range.replicas.push(Replica {
                 id,
@@ -121,8 +121,8 @@ impl RangesView {
                 arriving: false,
                 leaving: false,
             });
-            if host.leads < fewest_leaders {
-                fewest_leaders = host.leads;
+            if host.leader_count < fewest_leaders {
+                fewest_leaders = host.leader_count;
                 range.preferred = id;
             }
         }

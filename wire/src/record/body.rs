@@ -21,7 +21,7 @@ pub struct FileIdentity {
 pub struct FileStart {
     /// The file's format and owner.
     #[serde(rename = "opening")]
-    pub opening: FileIdentity,
+    pub identity: FileIdentity,
     /// This file restarts the log after a repair or conversion, and supersedes all earlier files.
     pub replaces: bool,
     /// Each group's state when the file was created.

@@ -90,7 +90,7 @@ pub struct NodeView {
     /// With leases enabled, the time until which it must not vote, which may have passed.
     #[serde(default)]
     #[serde(rename = "quiet")]
-    pub quiet: Option<u64>,
+    pub no_vote_until: Option<u64>,
     /// Descriptions of the actions that wait for an fsync.
     pub held: Vec<String>,
     /// The messages that `held` describes, in the same order. Releases up to 0.4.0 do not report them.
@@ -105,7 +105,7 @@ pub struct NodeView {
     /// Why it does not participate in the cluster.
     #[serde(default)]
     #[serde(rename = "outside")]
-    pub outside: Option<String>,
+    pub exclusion: Option<String>,
     /// Its state machine.
     pub store: StoreView,
     /// The enabled Raft extensions.
@@ -208,7 +208,7 @@ pub struct PeerView {
     pub round: u64,
     /// When the peer last responded in this term, on the leader's clock.
     #[serde(rename = "heard")]
-    pub heard: Option<u64>,
+    pub last_contact: Option<u64>,
     /// The last index of the snapshot being sent to the peer.
     pub snapshot: Option<u64>,
     /// The peer is recovering from log corruption.

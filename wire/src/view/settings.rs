@@ -35,7 +35,7 @@ pub struct RunSettings {
     pub links: LinkQuality,
     /// Per-link overrides, keyed by (lower ID, higher ID).
     #[serde(rename = "own_links")]
-    pub own_links: Vec<((u64, u64), LinkQuality)>,
+    pub link_overrides: Vec<((u64, u64), LinkQuality)>,
     /// Whether any link differs from the start of the run.
     pub links_changed: bool,
     /// Timeouts of the nodes.
@@ -49,7 +49,7 @@ impl RunSettings {
     #[must_use]
     pub fn link_override(&self, a: u64, b: u64) -> Option<LinkQuality> {
         let ends = (a.min(b), a.max(b));
-        let mut overrides = self.own_links.iter();
+        let mut overrides = self.link_overrides.iter();
         overrides
             .find(|(link, _)| *link == ends)
             .map(|(_, quality)| *quality)

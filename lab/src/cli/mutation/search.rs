@@ -17,7 +17,8 @@ const OTHER_SCOPE_STATES: usize = 60_000;
 pub struct Outcome {
     /// The row, with current seeds.
     pub mutant: Mutant,
-    /// A description of the violation, or an error if the mutant is not caught as the row specifies.
+    /// A description of the violation, or an error if the mutant is not caught as the row
+    /// specifies.
     pub result: Result<String>,
 }
 

@@ -200,7 +200,8 @@ const ELECTED_UNANNOUNCED: &[PreludeStep] = &[
     PreludeStep::DropAll,
 ];
 
-/// Granting a vote starts a quiet period (no support for other candidates), just as a message from the leader does.
+/// Granting a vote starts a quiet period (no support for other candidates), just as a message from
+/// the leader does.
 fn lease_votes() -> Scope {
     Scope {
         prelude: ELECTED_UNANNOUNCED,

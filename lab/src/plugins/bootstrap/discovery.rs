@@ -124,7 +124,7 @@ impl Hosts {
         }
         let responses = DiscoveryRound {
             members,
-            newcomers: round.newcomers.into_values().collect(),
+            unassigned: round.newcomers.into_values().collect(),
             unreachable: unresponsive
                 .iter()
                 .map(|host_id| format!("{host_id:?}"))

@@ -54,7 +54,9 @@ impl Hosts {
             boot,
             disk: identity.disk,
             to: NodeId(to),
-            founders: initial_members_checksum(identity.initial_members.iter().copied()),
+            initial_members_checksum: initial_members_checksum(
+                identity.initial_members.iter().copied(),
+            ),
             url: "http://node:1".to_string(),
         })
     }

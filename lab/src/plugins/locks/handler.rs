@@ -204,7 +204,7 @@ impl Handler {
     /// Passes an input to the node, which ignores it unless it has this handler's waiter.
     fn notify_node(&self, cx: &mut Context, input: LockInput) {
         let (group, replica) = self.target;
-        cx.cluster.in_world(MAIN, |world| {
+        cx.cluster.with_group(MAIN, |world| {
             world.in_replica(group, replica, |world| {
                 world.send_lock_input(replica, self.id, input)
             });

@@ -37,7 +37,8 @@ struct Race {
     was_attached: bool,
 }
 
-/// An attachment or revocation that follows the [`LeaseTicket`] protocol. It gives up at the first failure.
+/// An attachment or revocation that follows the [`LeaseTicket`] protocol. It gives up at the first
+/// failure.
 struct Attempt {
     lease: SharedLease,
     ticket: LeaseTicket,

@@ -327,7 +327,7 @@ impl Recovery {
             {
                 return Some(Err(RecoveryAbort::Interrupted));
             }
-            cx.cluster.in_world(range.group, |world| {
+            cx.cluster.with_group(range.group, |world| {
                 if !world.is_idle(RECOVERY_CLIENT) {
                     return None;
                 }

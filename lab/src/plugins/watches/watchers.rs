@@ -124,9 +124,10 @@ impl Watchers {
             return None;
         };
         match &step {
-            MigrationStep::Seal { whole: true, .. } => {
-                self.migrations.insert(id, vec![Keys::all()])
-            }
+            MigrationStep::Seal {
+                retires_source: true,
+                ..
+            } => self.migrations.insert(id, vec![Keys::all()]),
             MigrationStep::Seal { parts, .. } | MigrationStep::Receive { parts } => {
                 self.migrations.insert(id, parts.clone())
             }
@@ -134,7 +135,7 @@ impl Watchers {
         };
         let compacts = matches!(
             step,
-            MigrationStep::Seal { .. } | MigrationStep::Keep { .. }
+            MigrationStep::Seal { .. } | MigrationStep::Activate { .. }
         );
         let parts = self.migrations.get(&id).filter(|_| compacts)?;
         *self.compactions.get_mut(&node)? += 1;

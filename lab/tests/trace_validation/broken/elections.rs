@@ -78,7 +78,8 @@ pub fn elections() -> BTreeSet<&'static str> {
         granted(1, 1, last, last),
         "a vote responds to a request from that candidate with that log",
     );
-    // S1 has sent RequestVote. S2 must not grant it for another term, or after a wrong log comparison.
+    // S1 has sent RequestVote. S2 must not grant it for another term, or after a wrong log
+    // comparison.
     trace.accept(1, 1, released(Held::OwnVote));
     trace.assert_rejects(
         2,

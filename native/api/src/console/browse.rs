@@ -72,7 +72,7 @@ pub async fn browse(State(groups): State<Arc<GroupRouter>>, request: Request<Bod
     let (_, (page, source)) = groups.request(&call, &Search { path, listing }).await?;
     let response = encode(page).await?;
     match source {
-        Some((group, served)) => group.with_range(Ok(served.stamp(response, path))),
+        Some((group, served)) => group.with_range(Ok(served.add_headers(response, path))),
         None => Ok(response),
     }
 }
@@ -207,7 +207,7 @@ pub async fn versions(
     };
     let (group, found) = groups.request(&call, &versions_request).await?;
     let (page, served) = found.split();
-    group.with_range(Ok(served.stamp(encode(page).await?, path)))
+    group.with_range(Ok(served.add_headers(encode(page).await?, path)))
 }
 
 /// A request for the versions of a key.

@@ -28,7 +28,7 @@ use tokio::sync::Semaphore;
 static PERMITS: Semaphore = Semaphore::const_new(HISTORY_REQUESTS);
 
 /// `GET /v1/past?own=&max_age_ms=&min_age_ms=`.
-pub(crate) async fn past(
+pub(crate) async fn history_handler(
     State(main): State<Arc<GroupHandle>>,
     State(console): State<Arc<Console>>,
     request: Request<Body>,
@@ -147,7 +147,7 @@ pub fn encode(
         window.apply(&mut items);
     }
     let recording = ClusterRecording {
-        past: VERSION,
+        version: VERSION,
         cluster,
         taken: end.date,
         items,

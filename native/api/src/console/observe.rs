@@ -152,7 +152,7 @@ pub(crate) async fn opening(group: &GroupHandle, console: &Console) -> Vec<Repor
         cluster: group.node.cluster.clone(),
         members: observed_members(group),
         chaos: console.chaos && group.range.is_none(),
-        unguarded: group.node.exposure_warning().unwrap_or_default(),
+        insecure_warning: group.node.exposure_warning().unwrap_or_default(),
     }];
 
     // If the event loop is busy or stopping, skip the view. Later views follow on the stream.

@@ -9,7 +9,7 @@ mod health;
 mod node_stats;
 mod sampler;
 
-pub use node_stats::{NodeStats, part};
+pub use node_stats::{NodeStats, node_stats_handler};
 pub(crate) use sampler::{Sampler, is_client_request};
 
 use crate::auth::checks::RequiredAccess;
@@ -50,7 +50,10 @@ const SAMPLE_DELAY_MS: u64 = 300;
 static PERMITS: Semaphore = Semaphore::const_new(STATS_REQUESTS);
 
 /// `GET /v1/figures?seconds=`.
-pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> HttpResult {
+pub async fn cluster_stats_handler(
+    State(sampler): State<Arc<Sampler>>,
+    request: Request<Body>,
+) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let _permit = permit(&PERMITS)?;
     let wanted = wanted_seconds(&call)?;
@@ -75,7 +78,11 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
         STATS_TIMEOUT,
         NodeStats::decode,
     );
-    let (local, collected) = join(sampler.part(fetched_seconds, viewer.is_some()), collected).await;
+    let (local, collected) = join(
+        sampler.local_stats(fetched_seconds, viewer.is_some()),
+        collected,
+    )
+    .await;
     let has_unresponsive_node = collected.iter().any(Option::is_none);
     // An unresponsive node gets an empty entry with only its ID.
     let mut all_stats = Vec::from_iter(collected.into_iter().map(Option::unwrap_or_default));

@@ -472,7 +472,7 @@ fn error_response(node: u64, error: ApiError, term: u64) -> Response<Body> {
 
 impl<T> Served<T> {
     /// Adds the headers that say where and when this was read.
-    pub fn stamp(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
+    pub fn add_headers(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
         let response = with_revision_headers(response, self.node, self.term, self.revision);
         with_age(response, self.age_ms.filter(|_| path.is_none()))
     }

@@ -175,7 +175,7 @@ async fn step_down(groups: &GroupRouter, ranges: &Ranges) {
             let successor = members
                 .iter()
                 .filter(|member| member.is_voter && !diverged_ids.contains(&member.id))
-                .filter(|member| node.peers.state(host(member.id)).0)
+                .filter(|member| node.peers.connection_state(host(member.id)).0)
                 .max_by_key(|member| member.match_index);
             let Some(to) = successor.map(|member| host(member.id)) else {
                 continue;
@@ -266,7 +266,7 @@ impl Round<'_> {
         });
         let replicas = Vec::from_iter(located.filter(|(_, host)| {
             let is_upgraded = node.peers.levels.of(*host) >= Some(COMPARISON_LEVEL);
-            *host == node.id || (is_upgraded && node.peers.state(*host).0)
+            *host == node.id || (is_upgraded && node.peers.connection_state(*host).0)
         }));
         let mut best = BTreeMap::new();
         for lead_time in LEAD_TIMES {
@@ -325,7 +325,7 @@ async fn receive(
 ) -> Option<Digest> {
     let mut response = pin!(response);
     let started = Instant::now();
-    while node.peers.state(peer).0 && started.elapsed() < DIGEST_TIMEOUT {
+    while node.peers.connection_state(peer).0 && started.elapsed() < DIGEST_TIMEOUT {
         if let Ok(response) = timeout(Duration::from_secs(1), &mut response).await {
             return serde_json::from_slice(&response.ok()?).ok();
         }

@@ -173,7 +173,7 @@ impl LocalNode {
             let (connected, error) = if member.id == self.id {
                 (true, None)
             } else {
-                self.peers.state(member.id)
+                self.peers.connection_state(member.id)
             };
             member.connected = connected;
             member.last_error = member.last_error.take().or(error);

@@ -37,7 +37,7 @@ impl Trace {
             recent.bytes -= record.bytes;
             self.elections.push(record.at, record.bytes, record.item);
         }
-        self.elections.forget(now, TRACE_BYTES / 2);
+        self.elections.evict(now, TRACE_BYTES / 2);
     }
 
     pub fn record(&mut self, now: u64, report: &Report) {
@@ -54,7 +54,7 @@ impl Trace {
             &mut self.recent
         };
         ring.push(now, EVENT_BYTES, Arc::new(SupervisorEvent::Node(report)));
-        ring.forget(now, TRACE_BYTES / 2);
+        ring.evict(now, TRACE_BYTES / 2);
     }
 
     pub fn records(&self) -> impl Iterator<Item = &Record> {

@@ -79,7 +79,7 @@ impl BackupSource {
         keep_owned_keys(&mut self.store, owns, min_revision(map, group));
         let last = self.unapplied.last();
         let head = BackupHeader {
-            holds: map.groups().next().map(|_| Vec::from_iter(complete)),
+            complete_intervals: map.groups().next().map(|_| Vec::from_iter(complete)),
             omitted_entries: self.unapplied.count(),
             last_term: last.map(|last| last.term.0),
             last_index: last.map(|last| last.index.0),
@@ -109,6 +109,8 @@ impl BackupHeader {
     /// Whether the saved source of a migration had sealed its keys.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
-        self.holds.as_ref().is_some_and(|bounds| !bounds.is_empty())
+        self.complete_intervals
+            .as_ref()
+            .is_some_and(|bounds| !bounds.is_empty())
     }
 }

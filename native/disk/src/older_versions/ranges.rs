@@ -129,7 +129,7 @@ fn merge<F: Files + Clone>(
     let Nested { log: found, .. } = &nested;
     let owner = |candidate: &FileIdentity| (candidate.cluster, candidate.node);
     if let Some(found) = found
-        .opening
+        .owner
         .filter(|candidate| owner(candidate) != owner(&identity))
     {
         return Err(WalError::Foreign { found });

@@ -17,7 +17,7 @@ type StartBody = (FileIdentity, HardState, Index);
 /// Decodes a segment's header record, which has this record number. Format 1 yields no heads.
 #[must_use]
 pub fn read_start(number: u64, body: &[u8]) -> Option<FileStart> {
-    let opening = record::read_opening(body)?;
+    let opening = record::read_identity(body)?;
     let heads = if opening.format == FORMAT {
         let (_, hard_state, end): StartBody = record::read_body(body)?;
         vec![main_head(number, hard_state, end)]
@@ -26,7 +26,7 @@ pub fn read_start(number: u64, body: &[u8]) -> Option<FileStart> {
         Vec::new()
     };
     Some(FileStart {
-        opening,
+        identity: opening,
         replaces: false,
         heads,
     })

@@ -39,7 +39,7 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
             source.clear_migrations(|key| {
                 [migration.source, migration.target].contains(&map.group_of(key))
             });
-            let is_whole_range = migration.is_spare(migration.source);
+            let is_whole_range = migration.is_unrouted(migration.source);
             let anchor = map.key_of(migration.source);
             source.seal_late(migration.id, migration.intervals(), is_whole_range, &anchor);
             role = Role::Partial;

@@ -49,7 +49,7 @@ impl LeaseCopies {
     #[must_use]
     pub fn relink(&self, map: &RangeMap, group: u32, saved: Vec<Lease>) -> Vec<Lease> {
         let mut leases = NewLeases::new(map, group, self);
-        saved.into_iter().for_each(|lease| leases.keep(lease));
+        saved.into_iter().for_each(|lease| leases.add_saved(lease));
         leases.finish()
     }
 }
@@ -93,14 +93,14 @@ impl<'a> NewLeases<'a> {
         }
     }
 
-    pub fn keep(&mut self, lease: Lease) {
+    pub fn add_saved(&mut self, lease: Lease) {
         self.by_id.entry(lease.id).or_default().saved.push(lease);
     }
 
     /// Keeps the leases that a migration of the intervals `taken` would have copied from `store`.
-    /// That store holds the intervals `owned`, and `renewal_key` routes to the group in which its clients
-    /// renew leases.
-    pub fn take(
+    /// That store holds the intervals `owned`, and `renewal_key` routes to the group in which its
+    /// clients renew leases.
+    pub fn add_migrated(
         &mut self,
         store: &dyn SavedStore,
         owned: &[Keys],

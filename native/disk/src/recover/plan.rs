@@ -131,7 +131,7 @@ impl<'a, S: SavedStore> Planner<'a, S> {
                 .iter()
                 .map(|range| range_keys(&range.from, &range.to)),
         );
-        let keys = match &head.holds {
+        let keys = match &head.complete_intervals {
             Some(bounds) => {
                 Vec::from_iter(bounds.iter().flat_map(|(from, to)| range_keys(from, to)))
             }
@@ -275,10 +275,10 @@ impl<S: SavedStore> Plan<'_, S> {
                     .store
                     .leases()
                     .into_iter()
-                    .for_each(|lease| leases.keep(lease));
+                    .for_each(|lease| leases.add_saved(lease));
             }
             if !taken.is_empty() {
-                leases.take(source.store, &source.keys, source.renewal_key(), &taken)?;
+                leases.add_migrated(source.store, &source.keys, source.renewal_key(), &taken)?;
             }
         }
         Ok(leases.finish())

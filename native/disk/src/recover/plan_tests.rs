@@ -57,7 +57,7 @@ fn map(phase: Option<MigrationPhase>) -> RangeMap {
         target: 2,
         from: "m".into(),
         // The range that the split creates. It owns no keys until the switch.
-        spare: Some(range(2, "m")),
+        unrouted_range: Some(range(2, "m")),
         ..KeyMigration::default()
     };
     record(&mut map, MigrationEvent::Begin(migration.into()));
@@ -105,8 +105,8 @@ fn migrated_keys_are_kept_or_reported_missing() {
         Command::put("n", "v"),
         step(MigrationStep::Seal {
             parts,
-            whole: false,
-            home: b"a"[..].into(),
+            retires_source: false,
+            source_anchor: b"a"[..].into(),
         }),
         step(MigrationStep::Drop { fence: true }),
     ];
@@ -118,7 +118,7 @@ fn migrated_keys_are_kept_or_reported_missing() {
     let steps = [
         step(MigrationStep::Receive { parts }),
         step(MigrationStep::Add { leases, items }),
-        step(MigrationStep::Keep { revision: 9 }),
+        step(MigrationStep::Activate { revision: 9 }),
     ];
     let [new, receiving, copied, activated] =
         [0, 1, 2, 3].map(|count| store_after(&steps[..count]));
@@ -303,7 +303,7 @@ fn survivor_links_leases_only_for_missed_migrations() {
             leases: vec![shared_lease(5, "a m")],
             items: Vec::new(),
         }),
-        step(MigrationStep::Keep { revision: 9 }),
+        step(MigrationStep::Activate { revision: 9 }),
     ]);
     let regranted = vec![
         step(MigrationStep::Drop { fence: true }),

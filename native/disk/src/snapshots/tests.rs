@@ -363,7 +363,7 @@ impl Harness {
         let ack = self.acks.recv_timeout(Duration::from_secs(20));
         let ack = ack.expect("an acknowledgment");
         assert_eq!((ack.lane, ack.last), (lane(term), meta.last));
-        (ack.upto, ack.staged)
+        (ack.received_bytes, ack.staged)
     }
 
     fn report(&self) -> SnapshotEvent {

@@ -66,7 +66,7 @@ fn scan_after_corruption<F>(
     lost_from: u64,
 ) -> Option<BTreeMap<u32, GroupState>> {
     let first = segments.get(corruption.segment)?;
-    let opening = first_record(&first.bytes).and_then(record::read_opening);
+    let opening = first_record(&first.bytes).and_then(record::read_identity);
     let mut tail = TailScan {
         intact,
         format: opening.map_or(FORMAT, |opening| opening.format),
@@ -157,8 +157,8 @@ impl TailScan<'_> {
         let (from, heads) = match kind {
             RecordKind::Open => {
                 let start = read_start(self.next, body)?;
-                is_same_wal(start.opening, self.intact.opening).then_some(())?;
-                self.format = start.opening.format;
+                is_same_wal(start.identity, self.intact.owner).then_some(())?;
+                self.format = start.identity.format;
                 (0, start.heads)
             }
             RecordKind::Record => match record::read_body(body)? {

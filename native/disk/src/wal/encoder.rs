@@ -53,7 +53,7 @@ impl Encoder {
 
     /// Encodes the header record of a new segment.
     pub fn start(&mut self, name: &str, start: &FileStart) {
-        self.format = start.opening.format;
+        self.format = start.identity.format;
         self.push(RecordKind::Open, start);
         assert!(
             self.content.add_segment(name, &start.heads),
@@ -67,7 +67,7 @@ impl Encoder {
     /// Encodes the header of a segment that continues the existing WAL.
     pub fn continue_in(&mut self, name: &str, identity: FileIdentity) {
         let start = FileStart {
-            opening: identity,
+            identity,
             replaces: false,
             heads: self.content.heads().collect(),
         };

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 #[derive(Debug)]
 pub struct LogContent {
     /// The owning node and cluster, or `None` if the WAL has no records.
-    pub opening: Option<FileIdentity>,
+    pub owner: Option<FileIdentity>,
     /// The groups after recovery. If recovery would fail, their state before the corruption.
     pub groups: Groups,
     /// Segment names and lengths, oldest first.
@@ -76,7 +76,7 @@ pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
     let segments = recovered.segments.iter();
     let next = recovered.scan.next;
     Ok(LogContent {
-        opening: recovered.opening,
+        owner: recovered.owner,
         groups,
         records: recovered
             .segments

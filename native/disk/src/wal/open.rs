@@ -2,7 +2,7 @@
 
 use super::encoder::Encoder;
 use super::read::{RecoveredWal, TornTail, read};
-use super::scan::End;
+use super::scan::LogEnd;
 use super::segment::{Segment, create_file, save_corrupt_copy};
 use super::{
     Files, LogFile, Sizes, Wal, WalError, io_error, rewrite, sync_dir, sync_error, watermark,
@@ -20,7 +20,7 @@ impl<F: Files> Wal<F> {
     ) -> Result<(Wal<F>, Option<TornTail>), WalError> {
         let mut recovered = read(&files, Some(identity))?;
         // Corruption, or an older version's `suspect` file, requires rewriting the whole WAL.
-        if recovered.end.is_err() || recovered.note.is_some() {
+        if recovered.end.is_err() || recovered.suspect_file.is_some() {
             let groups = recovered.groups()?;
             let first_corrupt = recovered
                 .end
@@ -34,7 +34,7 @@ impl<F: Files> Wal<F> {
             {
                 save_corrupt_copy(&files, &segment.name, &segment.bytes)?;
             }
-            let has_suspect_file = recovered.note.is_some();
+            let has_suspect_file = recovered.suspect_file.is_some();
             // Avoid holding a large WAL in memory twice.
             drop(recovered);
             rewrite(&files, identity, sizes, &groups)?;
@@ -91,7 +91,7 @@ impl<F: Files> Wal<F> {
         sync_dir(&files)?;
         let mut wal = Wal {
             files,
-            opening: identity,
+            owner: identity,
             sizes,
             file,
             name,
@@ -119,7 +119,7 @@ impl<F: Files> Wal<F> {
 ///
 /// After a failed fsync, the page cache can hold data that is marked clean but not on disk. So
 /// records that are not known to be synced are rewritten before the fsync.
-fn sync_tail<F: LogFile>(last: &mut Segment<F>, end: &End) -> Result<u64, WalError> {
+fn sync_tail<F: LogFile>(last: &mut Segment<F>, end: &LogEnd) -> Result<u64, WalError> {
     let mut length = last.bytes.len();
     if end.dirty {
         let what = format!("truncating the torn tail of {}", last.name);

@@ -4,7 +4,7 @@
 //! that is the watermark, a later record's header, or a later segment, which is only started once
 //! the previous one is durable.
 
-use super::scan::{Corruption, End, Scan, Stop, first_record};
+use super::scan::{Corruption, LogEnd, Scan, ScanError, first_record};
 use super::segment::{Segment, read_segments};
 use super::{Files, Groups, MAIN, WalError, corruption, names, watermark};
 use crate::older_versions::suspect_file::SuspectFile;
@@ -25,7 +25,7 @@ pub struct TornTail {
 /// A log as it is on disk.
 pub(super) struct RecoveredWal<F> {
     /// The owning node and cluster, according to the segment headers.
-    pub opening: Option<FileIdentity>,
+    pub owner: Option<FileIdentity>,
     /// The live segments, oldest first.
     pub segments: Vec<Segment<F>>,
     /// Obsolete segments that a rewrite has replaced but not yet deleted.
@@ -33,9 +33,9 @@ pub(super) struct RecoveredWal<F> {
     /// The state after replaying all records before the end or the corruption.
     pub scan: Scan,
     /// The end of the log (`None` if it has no records), or the first corruption.
-    pub end: Result<Option<End>, Corruption>,
+    pub end: Result<Option<LogEnd>, Corruption>,
     /// An older version's `suspect` file.
-    pub note: Option<SuspectFile>,
+    pub suspect_file: Option<SuspectFile>,
 }
 
 /// Reads a WAL. If `owner` is given, fails unless the WAL belongs to that node and cluster.
@@ -52,7 +52,7 @@ pub(super) fn read<F: Files>(
     let mut headers = segments
         .iter()
         .filter_map(|segment| first_record(&segment.bytes));
-    let opening = headers.find_map(record::read_opening);
+    let opening = headers.find_map(record::read_identity);
     let unknown_owner = FileIdentity {
         format: FORMAT,
         cluster: ClusterId(0),
@@ -66,23 +66,23 @@ pub(super) fn read<F: Files>(
     );
     let end = match scan.run(&segments) {
         Ok(end) => Ok(end),
-        Err(Stop::Corruption(corruption)) => Err(corruption),
-        Err(Stop::Error(error)) => return Err(error),
+        Err(ScanError::Corruption(corruption)) => Err(corruption),
+        Err(ScanError::Error(error)) => return Err(error),
     };
     Ok(RecoveredWal {
-        opening,
+        owner: opening,
         segments,
         replaced,
         scan,
         end,
-        note: old_suspect_file,
+        suspect_file: old_suspect_file,
     })
 }
 
 /// Whether this segment is the result of a rewrite, which supersedes all earlier segments.
 fn is_rewrite<F>(segment: &Segment<F>) -> bool {
     let start = first_record(&segment.bytes).and_then(record::read_body::<FileStart>);
-    start.is_some_and(|start| start.opening.format >= record::SHARED_FORMAT && start.replaces)
+    start.is_some_and(|start| start.identity.format >= record::SHARED_FORMAT && start.replaces)
 }
 
 impl<F> RecoveredWal<F> {
@@ -95,14 +95,14 @@ impl<F> RecoveredWal<F> {
         // Version 0.1.0 may have saved the term and vote in its `suspect` file, so no head is
         // needed.
         let has_saved_vote =
-            groups.len() == 1 && self.note.is_some_and(SuspectFile::has_latest_vote);
+            groups.len() == 1 && self.suspect_file.is_some_and(SuspectFile::has_latest_vote);
         if let Err(corruption) = &self.end
             && !has_saved_vote
         {
             let repaired = corruption::repair(&mut groups, &self.segments, &self.scan, corruption);
             repaired.ok_or_else(|| corruption.to_error())?;
         }
-        if let Some(file) = self.note {
+        if let Some(file) = self.suspect_file {
             file.apply(groups.entry(MAIN).or_default())?;
         }
         Ok(groups)

@@ -51,7 +51,7 @@ fn encode(name: &str, first: u64, identity: FileIdentity, groups: &Groups) -> En
         ..state.head(*group, first)
     });
     let start = FileStart {
-        opening: FileIdentity {
+        identity: FileIdentity {
             format: FORMAT,
             ..identity
         },

@@ -10,9 +10,9 @@ use raftwerk_wire::record::{
 };
 
 impl<F> Segment<F> {
-    fn newer(&self, offset: usize, unknown: &str) -> Stop {
+    fn newer(&self, offset: usize, unknown: &str) -> ScanError {
         let what = format!("the log file {} at byte {offset}", self.name);
-        Stop::Error(WalError::Newer(NewerVersionError::new(what, unknown)))
+        ScanError::Error(WalError::Newer(NewerVersionError::new(what, unknown)))
     }
 }
 
@@ -41,13 +41,13 @@ impl Corruption {
 }
 
 /// Why reading stopped before the end.
-pub(super) enum Stop {
+pub(super) enum ScanError {
     Corruption(Corruption),
     Error(WalError),
 }
 
 /// The end of the valid records.
-pub(super) struct End {
+pub(super) struct LogEnd {
     /// The index of the last segment with a valid record.
     pub segment: usize,
     /// The offset after that record. The file may be shorter, if only padding is missing.
@@ -60,7 +60,7 @@ pub(super) struct End {
 
 /// Replays records in order.
 pub(super) struct Scan {
-    pub opening: FileIdentity,
+    pub owner: FileIdentity,
     /// The watermark: the last record that is known to be synced.
     pub last_synced: u64,
     pub content: Content,
@@ -76,7 +76,7 @@ impl Scan {
     /// Prepares to scan a WAL whose first record has the number `next`.
     pub fn new(opening: FileIdentity, last_synced: u64, next: u64) -> Scan {
         Scan {
-            opening,
+            owner: opening,
             last_synced,
             content: Content::default(),
             format: opening.format,
@@ -86,11 +86,11 @@ impl Scan {
     }
 
     /// Replays all segments. Returns `None` if there is no valid record.
-    pub fn run<F>(&mut self, segments: &[Segment<F>]) -> Result<Option<End>, Stop> {
+    pub fn run<F>(&mut self, segments: &[Segment<F>]) -> Result<Option<LogEnd>, ScanError> {
         // Check formats first: a newer version may have written only the last segment, and its WAL
         // must not be repaired.
         if let Some(newer) = segments.iter().find_map(newer_format) {
-            return Err(Stop::Error(newer));
+            return Err(ScanError::Error(newer));
         }
         let mut end = None;
         for (index, segment) in segments.iter().enumerate() {
@@ -126,7 +126,7 @@ impl Scan {
         if self.last_synced >= self.next {
             let (index, offset) = end.as_ref().map_or((0, 0), |end| (end.segment, end.offset));
             let Some(segment) = segments.get(index) else {
-                return Err(Stop::Corruption(Corruption {
+                return Err(ScanError::Corruption(Corruption {
                     segment: 0,
                     file: segment_name(1),
                     offset: 0,
@@ -140,7 +140,11 @@ impl Scan {
     }
 
     /// Replays one segment, up to its end or its first unreadable record.
-    fn replay_segment<F>(&mut self, index: usize, segment: &Segment<F>) -> Result<End, Stop> {
+    fn replay_segment<F>(
+        &mut self,
+        index: usize,
+        segment: &Segment<F>,
+    ) -> Result<LogEnd, ScanError> {
         let bytes = &segment.bytes;
         let mut offset = 0;
         // The number and offset of each record that is not known to be synced.
@@ -176,7 +180,7 @@ impl Scan {
         if Header::is_newer(rest) {
             return Err(segment.newer(offset, "an unknown kind of record"));
         }
-        Ok(End {
+        Ok(LogEnd {
             segment: index,
             offset,
             dirty: rest.iter().any(|byte| *byte != 0),
@@ -192,7 +196,7 @@ impl Scan {
         offset: usize,
         kind: RecordKind,
         body: &[u8],
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, ScanError> {
         let record = match (kind, offset, self.format) {
             (RecordKind::Open, 0, _) => {
                 let start = read_start(self.next, body);
@@ -215,10 +219,10 @@ impl Scan {
     }
 
     /// Replays a segment's header record. Returns false if it contradicts earlier records.
-    fn replay_header(&mut self, name: &str, start: &FileStart) -> Result<bool, Stop> {
-        let found = start.opening;
-        if !is_same_wal(found, self.opening) {
-            return Err(Stop::Error(WalError::Foreign { found }));
+    fn replay_header(&mut self, name: &str, start: &FileStart) -> Result<bool, ScanError> {
+        let found = start.identity;
+        if !is_same_wal(found, self.owner) {
+            return Err(ScanError::Error(WalError::Foreign { found }));
         }
         self.format = found.format;
         self.ends_with_seal = false;
@@ -235,8 +239,8 @@ impl Scan {
         segment: &Segment<F>,
         offset: usize,
         reason: &'static str,
-    ) -> Stop {
-        Stop::Corruption(Corruption {
+    ) -> ScanError {
+        ScanError::Corruption(Corruption {
             segment: index,
             file: segment.name.clone(),
             offset,
@@ -248,7 +252,7 @@ impl Scan {
 
 /// The error for a file in the format of a newer version.
 fn newer_format<F>(segment: &Segment<F>) -> Option<WalError> {
-    let found = first_record(&segment.bytes).and_then(record::read_opening);
+    let found = first_record(&segment.bytes).and_then(record::read_identity);
     let found = found.filter(|found| found.format > FORMAT)?;
     let what = format!("the log file {}", segment.name);
     let unknown = format!("log format {}", found.format);
@@ -262,7 +266,7 @@ pub(super) fn first_record(bytes: &[u8]) -> Option<&[u8]> {
 
 /// Decodes a header record of any supported format. `number` is its record number.
 pub(super) fn read_start(number: u64, body: &[u8]) -> Option<FileStart> {
-    match record::read_opening(body)?.format {
+    match record::read_identity(body)?.format {
         record::SHARED_FORMAT..=FORMAT => record::read_body(body),
         _ => older_versions::records::read_start(number, body),
     }

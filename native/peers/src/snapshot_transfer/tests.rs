@@ -40,7 +40,7 @@ pub fn harness() -> Harness {
             boot: 7,
             disk: 1,
             to,
-            founders: 0,
+            initial_members_checksum: 0,
             url: url.to_string(),
         },
         timing: Config::server(node, CLUSTER, 1).timing,
@@ -100,7 +100,7 @@ impl Harness {
             group: 0,
             lane: lane(),
             last,
-            upto,
+            received_bytes: upto,
             staged,
         };
         self.peers.transfers.on_ack(2, ack);

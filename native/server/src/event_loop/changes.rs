@@ -81,12 +81,15 @@ impl Iteration<'_> {
     /// Warns once about each data loss, on this node or another member.
     pub(super) fn warn_about_data_loss(&mut self) {
         let broken = self.node[self.group].raft().view().broken();
-        if broken != self.driver.broken {
-            for id in broken.iter().filter(|id| !self.driver.broken.contains(id)) {
+        if broken != self.driver.members_with_data_loss {
+            for id in broken
+                .iter()
+                .filter(|id| !self.driver.members_with_data_loss.contains(id))
+            {
                 let node = self.peers.groups.node_of(self.group, *id);
                 warn!("node {node}: {LOST_ENTRIES_MESSAGE}");
             }
-            self.driver.broken = broken;
+            self.driver.members_with_data_loss = broken;
         }
         if !self.driver.status.disk_gone && self.driver.applied.is_data_dir_missing() {
             self.driver.status.disk_gone = true;

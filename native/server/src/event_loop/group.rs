@@ -67,7 +67,7 @@ pub struct GroupDriver {
     /// The last term whose leader this node has seen.
     pub(super) last_leader_term: u64,
     /// Members that lost entries that they had acknowledged to this leader.
-    pub(super) broken: Vec<NodeId>,
+    pub(super) members_with_data_loss: Vec<NodeId>,
     /// The disk failure to report when the node stops.
     pub(super) disk_error: Option<String>,
     /// Set when the node must stop.
@@ -140,7 +140,7 @@ impl GroupDriver {
             staged: Vec::new(),
             installing: None,
             last_leader_term: 0,
-            broken: Vec::new(),
+            members_with_data_loss: Vec::new(),
             disk_error: None,
             exit: None,
             _running: running,

@@ -92,7 +92,7 @@ impl Host for ServerHost {
 
     fn is_connected(&self, member: NodeId) -> bool {
         let node = self.peers.groups.node_of(self.group, member);
-        self.peers.state(node).0
+        self.peers.connection_state(node).0
     }
 
     fn is_used(&self, id: u64) -> bool {

@@ -26,7 +26,7 @@ struct Server<'a> {
 
 impl Environment for Server<'_> {
     fn is_reachable(&self, node: u64) -> bool {
-        self.peers.state(node).0
+        self.peers.connection_state(node).0
     }
 
     fn is_disk_full(&self) -> bool {

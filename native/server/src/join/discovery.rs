@@ -97,7 +97,7 @@ pub async fn survey(options: &NodeOptions, client: &Client) -> (DiscoveryRound, 
         if let Some(unassigned) =
             header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
         {
-            survey.newcomers.push(unassigned);
+            survey.unassigned.push(unassigned);
             continue;
         }
         // A name may list each node with IPv4 and IPv6, although nodes listen on only one.

@@ -137,7 +137,12 @@ impl RunningNode {
 
     /// Waits until no peer is connected, as happens when all nodes are stopped at once.
     async fn all_peers_disconnected(&self) {
-        while self.peers.links.ids().any(|id| self.peers.state(id).0) {
+        while self
+            .peers
+            .links
+            .ids()
+            .any(|id| self.peers.connection_state(id).0)
+        {
             sleep(POLL_INTERVAL).await;
         }
     }

@@ -1,6 +1,7 @@
 //! Carries the signals of the wrapper process to the holder process, one byte each, through a socket.
-//! The end of that stream tells the holder that the wrapper has died. The `wrapper` module describes
-//! the processes: the shell starts the wrapper, whose child, the holder, runs the user's job.
+//! The end of that stream tells the holder that the wrapper has died. The `wrapper` module
+//! describes the processes: the shell starts the wrapper, whose child, the holder, runs the user's
+//! job.
 
 #![allow(unsafe_code)]
 

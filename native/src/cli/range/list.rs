@@ -17,8 +17,8 @@ pub async fn list(endpoints: &Endpoints) -> Result<Output, Failure> {
     // The table already includes the advice for unavailable ranges.
     let unhealthy = reported_metrics
         .iter()
-        .filter(|range| !range.trouble.is_empty() && !range.stopped);
-    let advice = unhealthy.map(|range| format!("{} {}", range.trouble, range.remedy));
+        .filter(|range| !range.problem_summary.is_empty() && !range.stopped);
+    let advice = unhealthy.map(|range| format!("{} {}", range.problem_summary, range.remedy));
     let notes = Vec::from_iter(output.note.into_iter().chain(advice));
     output.note = (!notes.is_empty()).then(|| notes.join("\n"));
     output.json["figures"] = json!(reported_metrics);

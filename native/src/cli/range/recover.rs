@@ -444,8 +444,8 @@ fn add_stores<'a>(
     file.warnings().for_each(|warning| print_stderr(&warning));
     let head = &file.preamble.header;
     // Older backups of a single range do not record which intervals the range owned.
-    let has_no_bounds =
-        head.holds.is_none() && (!head.range.is_empty() || older_versions::has_only_keys(file));
+    let has_no_bounds = head.complete_intervals.is_none()
+        && (!head.range.is_empty() || older_versions::has_only_keys(file));
     if !head.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
         planner.add(Role::Partial, Vec::new(), file);
     } else if has_no_bounds {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 const RESTORE_EVERY: usize = 10;
 
 /// Takes and verifies backups until the workload stops. `keys` is the expected key count.
-pub async fn take(mut caller: Caller, keys: usize) {
+pub async fn take_and_verify(mut caller: Caller, keys: usize) {
     let shared = Arc::clone(&caller.shared);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");

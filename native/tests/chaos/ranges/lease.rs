@@ -28,7 +28,7 @@ pub async fn grant(caller: &mut Caller) -> i64 {
 }
 
 /// Renews the lease in a loop, and checks the remaining TTL in the group of a random key.
-pub async fn keep(mut caller: Caller, lease: i64) {
+pub async fn keep_alive(mut caller: Caller, lease: i64) {
     let path = format!("/v1/leases/{lease}");
     while caller.shared.workload.is_running() {
         let sent = Instant::now();

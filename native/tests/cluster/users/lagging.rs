@@ -24,7 +24,7 @@ pub struct Group {
     pub name: &'static str,
     leader: u64,
     /// Bob may use the keys with this prefix.
-    pub own: &'static str,
+    pub allowed_prefix: &'static str,
     /// A key that Bob may not use.
     secret: &'static str,
 }
@@ -33,13 +33,13 @@ pub const GROUPS: [Group; 2] = [
     Group {
         name: "main",
         leader: 1,
-        own: "m/own",
+        allowed_prefix: "m/own",
         secret: "m/secret",
     },
     Group {
         name: "r",
         leader: 2,
-        own: "r/own",
+        allowed_prefix: "r/own",
         secret: "r/secret",
     },
 ];
@@ -71,7 +71,7 @@ impl Group {
     async fn cut(&self, cluster: &Cluster) {
         for group in &GROUPS {
             let client = group.client(cluster, BEHIND, ROOT);
-            let path = format!("/v1/kv?prefix={}&read=follower", group.own);
+            let path = format!("/v1/kv?prefix={}&read=follower", group.allowed_prefix);
             wait_until(|| client.get(&path), |response| response.status == 200).await;
         }
         let cut = json!({"fault": "cut", "from": self.leader, "to": BEHIND});
@@ -136,7 +136,7 @@ pub async fn sharded_with(configure: impl Fn(&mut NodeOptions)) -> Cluster {
     }
     change(&cluster, json!({"do": "add_role", "role": "own"})).await;
     for group in &GROUPS {
-        let permit = json!({"do": "permit", "role": "own", "right": "readwrite", "key": group.own, "prefix": true});
+        let permit = json!({"do": "permit", "role": "own", "right": "readwrite", "key": group.allowed_prefix, "prefix": true});
         change(&cluster, permit).await;
     }
     for (user, role) in [("root", "root"), ("ada", "root"), ("bob", "own")] {
@@ -233,7 +233,7 @@ fn requests(
             ROUTES.iter().filter(|(.., needs)| selected.contains(needs))
         {
             let request = request
-                .replace("KEY", group.own)
+                .replace("KEY", group.allowed_prefix)
                 .replace("LEASE", &lease.to_string());
             let (target, body) = request.split_once(' ').unwrap_or((&request, ""));
             let mut client = client.clone();
@@ -248,7 +248,7 @@ fn requests(
                 ));
             }
         }
-        for (method, message, needs) in methods(group.own, lease) {
+        for (method, message, needs) in methods(group.allowed_prefix, lease) {
             if selected.contains(&needs) {
                 all.push((client.clone(), Request::Grpc(path_of(method), message)));
             }

@@ -29,8 +29,8 @@ async fn running_work_survives_a_password_change() {
     change(cluster, json!({"do": "enable"})).await;
     for group in &GROUPS {
         let bob = group.client(cluster, BEHIND, &log_in(cluster, "bob").await);
-        let own = group.own;
-        let key_path = format!("/v1/kv/{}", group.own);
+        let own = group.allowed_prefix;
+        let key_path = format!("/v1/kv/{}", group.allowed_prefix);
         // Bob starts two watches, holds a lock, waits for it with lease 9, and renews that lease.
         let mut http = bob.watch(&format!("key={own}")).await;
         let (mut creations, mut etcd) = bob.try_grpc("etcdserverpb.Watch/Watch").await.unwrap();

@@ -76,7 +76,7 @@ impl Contender {
     }
 
     /// Grants the leases 1 to 3, and lets the first one hold the lock.
-    pub async fn hold(&self) {
+    pub async fn acquire_with_first_lease(&self) {
         for id in 1..=3 {
             self.post("lease/grant", json!({"ID": id, "TTL": 600}))
                 .await;

@@ -1,6 +1,6 @@
 //! Cross-origin requests, API errors and startup errors of `raftwerk play`.
 
-use super::supervisor::{Supervisor, runs};
+use super::supervisor::{Supervisor, is_running};
 use crate::common::wait_for;
 use crate::launcher::PROGRAM;
 use hyper::http::{HeaderValue, Method};
@@ -50,8 +50,11 @@ async fn foreign_origins_are_rejected_and_nodes_die_with_supervisor() {
     let pids = play.pids().await;
     assert_eq!(pids.len(), 2);
     play.signal(Signal::KILL);
-    play.end();
-    wait_for("the nodes end", async || !pids.iter().any(|pid| runs(*pid))).await;
+    play.wait_for_exit();
+    wait_for("the nodes end", async || {
+        !pids.iter().any(|pid| is_running(*pid))
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

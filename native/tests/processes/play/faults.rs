@@ -1,6 +1,6 @@
 //! The crashes, freezes and link cuts that the web UI requests are applied to real processes.
 
-use super::supervisor::{Supervisor, runs};
+use super::supervisor::{Supervisor, is_running};
 use crate::common::{wait_blocking, wait_for};
 use crate::launcher::PROGRAM;
 use raftwerk_wire::observe::{ProcessView, SupervisorEvent};
@@ -41,8 +41,8 @@ async fn cluster_survives_leader_crash_and_full_restart() {
     let pids = play.pids().await;
     assert_eq!(pids.len(), 3);
     play.signal(Signal::TERM);
-    assert!(play.end().success());
-    assert!(!pids.iter().any(|pid| runs(*pid)), "{pids:?}");
+    assert!(play.wait_for_exit().success());
+    assert!(!pids.iter().any(|pid| is_running(*pid)), "{pids:?}");
 
     let play = Supervisor::start(temp_dir.path(), 3);
     assert_eq!(play.cli_ok(&["get", "city"]), "Basel");
@@ -76,7 +76,7 @@ async fn faults_are_applied_and_reported() {
         .collect();
     assert_eq!(frozen, [leader]);
     let old = |item: &SupervisorEvent| match item {
-        SupervisorEvent::Kept { report, .. } => report.node == leader,
+        SupervisorEvent::Cached { report, .. } => report.node == leader,
         _ => false,
     };
     assert!(

@@ -108,7 +108,7 @@ impl Supervisor {
             let item: SupervisorEvent = serde_json::from_str(&text).unwrap();
             match &item {
                 SupervisorEvent::Processes { nodes, .. } => processes.clone_from(nodes),
-                SupervisorEvent::Node(report) | SupervisorEvent::Kept { report, .. } => {
+                SupervisorEvent::Node(report) | SupervisorEvent::Cached { report, .. } => {
                     if matches!(report.kind, ReportKind::View(_)) && !views.contains(&report.node) {
                         views.push(report.node);
                     }
@@ -130,7 +130,7 @@ impl Supervisor {
     }
 
     /// Waits for the supervisor to exit.
-    pub fn end(&mut self) -> ExitStatus {
+    pub fn wait_for_exit(&mut self) -> ExitStatus {
         wait_blocking("the supervisor ends", || {
             self.process.exit_status().unwrap()
         })
@@ -142,7 +142,7 @@ pub fn pid(number: u32) -> Pid {
 }
 
 /// Whether a process is alive. A zombie is not.
-pub fn runs(number: u32) -> bool {
+pub fn is_running(number: u32) -> bool {
     let zombie = std::fs::read_to_string(format!("/proc/{number}/stat")).is_ok_and(|stat| {
         stat.rsplit(')')
             .next()

@@ -201,7 +201,7 @@ async fn cancelled_waiter_leaves_queue_at_non_replica_node() {
     let (cluster, view) = Cluster::sharded().await;
     let contender = Contender(cluster.client(non_replica_node(&view, "low")))
         .with_header("raftwerk-range", "low");
-    contender.hold().await;
+    contender.acquire_with_first_lease().await;
     crate::locks::waiters_give_up(&contender).await;
 }
 

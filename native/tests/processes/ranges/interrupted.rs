@@ -48,9 +48,13 @@ impl Cluster {
         let id = migration.id;
         // The source stops serving the migrating key intervals by sealing them.
         let parts = migration.intervals();
-        let whole = migration.spare.is_none();
+        let whole = migration.unrouted_range.is_none();
         let home = view.map.key_of(migration.source);
-        let step = MigrationStep::Seal { parts, whole, home };
+        let step = MigrationStep::Seal {
+            parts,
+            retires_source: whole,
+            source_anchor: home,
+        };
         self.commit(migration.source, Command::Migration { id, step });
         view
     }

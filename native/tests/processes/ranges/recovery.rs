@@ -183,7 +183,11 @@ async fn range_recovers_from_survivor_and_fences_lost_nodes() {
         .iter()
         .for_each(|id| cluster.signal(*id, Signal::CONT));
     for node in lost {
-        let is_new = |view: &RangesView| view.map.named("low").is_some_and(|low| low.lost > 0);
+        let is_new = |view: &RangesView| {
+            view.map
+                .named("low")
+                .is_some_and(|low| low.last_lost_replica > 0)
+        };
         cluster.wait_for_ranges(*node, is_new).await;
         assert_eq!(cluster.run(*node, "get e").unwrap(), "new");
     }

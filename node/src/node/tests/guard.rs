@@ -109,10 +109,10 @@ impl Cluster {
     fn share_lease(&mut self) {
         let seal = MigrationStep::Seal {
             parts: vec![Keys::One(b"moved"[..].into())],
-            whole: false,
-            home: b"a"[..].into(),
+            retires_source: false,
+            source_anchor: b"a"[..].into(),
         };
-        let steps = [seal, MigrationStep::Keep { revision: 0 }];
+        let steps = [seal, MigrationStep::Activate { revision: 0 }];
         let steps = steps.map(|step| Command::Migration { id: 1, step });
         let commands = [attach("moved")].into_iter().chain(steps);
         for command in commands.chain([Command::delete("moved")]) {

@@ -153,7 +153,7 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
         .unwrap();
     let mut expired = replica.leases.pop_expired(Time::NEVER);
     let store = replica.store().clone();
-    replica.leases.hold_shared(&mut expired, &store);
+    replica.leases.defer_shared_to_main(&mut expired, &store);
     // A delayed "too old" rejection arrives. It must not make the range expire the lease locally.
     let too_old = AttemptError::Replied(Reply::Write(WriteOutcome::TooOld(3)));
     cluster.nodes[node_index].expiry_ended(
@@ -166,7 +166,7 @@ fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
         .as_mut()
         .unwrap();
     let mut expired = replica.leases.pop_expired(Time::NEVER);
-    replica.leases.hold_shared(&mut expired, &store);
+    replica.leases.defer_shared_to_main(&mut expired, &store);
     assert!(expired.is_empty(), "only `main` may end it");
     assert!(replica.leases.shared_expiry(&store).is_some());
 }

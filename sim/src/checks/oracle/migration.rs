@@ -32,7 +32,7 @@ pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
 impl Checks {
     /// Records a node's store after a migration step.
     pub fn on_migration(&mut self, store: &Store) {
-        if store.applied() > self.oracle.last_step {
+        if store.applied() > self.oracle.last_migration_index {
             self.oracle.copy_changes_from(store);
         }
     }
@@ -44,7 +44,7 @@ impl Checks {
 
     /// The store after the last migration step up to an index.
     pub fn store_after_step(&self, index: u64) -> Option<&Store> {
-        let stores = &self.oracle.after_steps;
+        let stores = &self.oracle.stores_after_migration_steps;
         stores.iter().rfind(|store| store.applied() <= index)
     }
 }
@@ -52,10 +52,10 @@ impl Checks {
 impl Oracle {
     /// Adopts the keys, leases and revision of the real store after a migration step.
     fn copy_changes_from(&mut self, store: &Store) {
-        self.last_step = store.applied();
+        self.last_migration_index = store.applied();
         self.revision = store.revision();
         if store.last_migration_id() > self.migration.0 {
-            self.migration = (store.last_migration_id(), self.last_step);
+            self.migration = (store.last_migration_id(), self.last_migration_index);
         }
         let mut keys: Vec<Payload> = self.newest.keys().cloned().collect();
         for item in store.range(b"", None, usize::MAX).items {
@@ -63,11 +63,11 @@ impl Oracle {
         }
         for key in &keys {
             if store.get(key).as_ref() != self.item(key) {
-                self.record(self.last_step, key, store.get(key));
+                self.record(self.last_migration_index, key, store.get(key));
             }
         }
         self.leases = store.leases().map(|lease| lease.id).collect();
         self.compacted = Some(store.oldest_revision());
-        self.after_steps.push(store.clone());
+        self.stores_after_migration_steps.push(store.clone());
     }
 }

@@ -46,10 +46,10 @@ fn detects_isolated_leader_staying_on() {
         checks.check_quorum_contact(&raft, now);
         failed_check(&checks)
     };
-    assert_eq!(failure(&[]), Some(check_name(Check::FitToLead)));
+    assert_eq!(failure(&[]), Some(check_name(Check::LeaderStepsDown)));
     assert_eq!(
         failure(&[9]),
-        Some(check_name(Check::FitToLead)),
+        Some(check_name(Check::LeaderStepsDown)),
         "a non-member does not count"
     );
     let follower = followers(leader.0).next().unwrap();

@@ -78,10 +78,10 @@ fn acknowledge(
     let mut checks = checks_after_two_writes();
     checks.on_acknowledged(WriteResponse {
         id,
-        answer,
+        result: answer,
         tag: Some(tag(sequence)),
         command: &Command::put("x", "2"),
-        floor: completed_at_start,
+        completed_at_start,
     });
     failed_check(&checks)
 }
@@ -129,10 +129,10 @@ fn detects_substituted_command() {
     let mut checks = checks_after_two_writes();
     checks.on_acknowledged(WriteResponse {
         id: LogId::new(1, 3),
-        answer: &put(3, Some(item(1))),
+        result: &put(3, Some(item(1))),
         tag: Some(tag(2)),
         command: &Command::put("x", "blue"),
-        floor: 2,
+        completed_at_start: 2,
     });
     assert_eq!(failed_check(&checks), Some(check_name(Check::Linearizable)));
 }
@@ -147,10 +147,10 @@ fn detects_wrong_session_id() {
         let command = &Command::OpenSession;
         checks.on_acknowledged(WriteResponse {
             id,
-            answer,
+            result: answer,
             tag,
             command,
-            floor: completed_at_start,
+            completed_at_start,
         });
         failed_check(&checks)
     };
@@ -228,7 +228,7 @@ fn detects_non_linearizable_reads() {
             item,
             read_index: applied,
             applied,
-            floor: completed_at_start,
+            completed_at_start,
         });
         failed_check(&checks)
     };
@@ -295,9 +295,9 @@ fn detects_non_monotonic_reads() {
             item: Some(item),
             read_index: applied,
             applied,
-            floor: Some(completed_at_start),
+            completed_at_start: Some(completed_at_start),
         });
-        (checks.floor(), failed_check(&checks))
+        (checks.completed_index(), failed_check(&checks))
     };
     assert_eq!(read(&second, 3, 0), (3, None));
     assert_eq!(read(&first, 2, 0), (3, None), "the reads were concurrent");
@@ -316,7 +316,7 @@ fn detects_stale_read_index() {
             item: Some(&second),
             read_index,
             applied: 3,
-            floor: completed_at_start,
+            completed_at_start,
         });
         failed_check(&checks)
     };
@@ -417,7 +417,7 @@ fn detects_understated_staleness() {
     let mut checks = Checks::default();
     for (now, index) in [(1_000_000, 3), (2_000_000, 7)] {
         checks.now = now;
-        checks.finish(index);
+        checks.mark_completed(index);
     }
     checks.now = 3_000_000;
     // Arguments: the applied index, the claimed age in microseconds, and the clock drift in ppm.
@@ -450,7 +450,7 @@ fn detects_understated_staleness() {
     // Thinning out old samples must cause no false positives.
     for index in 8..5_000 {
         checks.now += 1_000;
-        checks.finish(index);
+        checks.mark_completed(index);
     }
     for age_ms in 1..1_900 {
         let applied = 4_999 - age_ms;

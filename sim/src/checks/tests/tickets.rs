@@ -190,13 +190,13 @@ fn tickets_wait_for_quorum_until_crash() {
 #[test]
 fn detects_open_ticket_in_idle_cluster() {
     let (mut world, _) = stable_cluster();
-    world.report_open();
+    world.report_open_requests();
     assert_eq!(world.violation(), None);
     // Simulate a leaked read.
     world
         .checks
         .on_ticket_opened(1, Ticket(1 << 40), TicketKind::Read);
-    world.report_open();
+    world.report_open_requests();
     assert_eq!(
         world.violation().map(|violation| violation.check),
         Some(check_name(Check::Tickets))

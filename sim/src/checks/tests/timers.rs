@@ -170,7 +170,10 @@ fn detects_leader_staying_on_with_stalled_disk() {
     assert_eq!(failed_check(&persisted), None);
     checks.on_persisted(leader, WriteSeq(1));
     checks.check_stalled_leader(raft, now);
-    assert_eq!(failed_check(&checks), Some(check_name(Check::FitToLead)));
+    assert_eq!(
+        failed_check(&checks),
+        Some(check_name(Check::LeaderStepsDown))
+    );
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub fn reports() -> Samples {
         cluster: "4d".to_string(),
         members: vec![(1, "http://127.0.0.1:7001".to_string())],
         chaos: true,
-        unguarded: String::new(),
+        insecure_warning: String::new(),
     };
     let view = NodeView {
         id: 1,
@@ -85,7 +85,7 @@ pub fn reports() -> Samples {
         ),
         (
             "kept",
-            json(&SupervisorEvent::Kept {
+            json(&SupervisorEvent::Cached {
                 age_ms: 9,
                 report: Box::new(report(0, gap)),
             }),

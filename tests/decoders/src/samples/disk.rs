@@ -1,7 +1,7 @@
 //! Samples of the files in a data directory.
 
 use super::{Samples, command, entries, entry, joint, json, snapshot, store, url};
-use crate::log::{MemoryDir, OPENING, SIZES};
+use crate::log::{IDENTITY, MemoryDir, SIZES};
 use raftwerk_core::*;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
 use raftwerk_disk::older_versions::suspect_file::SuspectRecord;
@@ -39,7 +39,7 @@ pub fn records() -> Samples {
         },
     ];
     let start = FileStart {
-        opening: OPENING,
+        identity: IDENTITY,
         replaces: false,
         heads: heads.clone(),
     };
@@ -108,7 +108,7 @@ fn build_logs() -> [Vec<u8>; 3] {
     };
     let build = |writes: &[Write]| {
         let files = MemoryDir::default();
-        let (mut log, _) = Wal::open(files.clone(), OPENING, SIZES).expect("a new log");
+        let (mut log, _) = Wal::open(files.clone(), IDENTITY, SIZES).expect("a new log");
         for write in writes {
             log.append(&[(MAIN, write.clone())])
                 .expect("in-memory writes cannot fail");

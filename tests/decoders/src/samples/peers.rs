@@ -109,7 +109,7 @@ pub fn frames() -> Samples {
         boot: 5,
         disk: u64::MAX,
         to: NodeId(2),
-        founders: 0xdead_beef,
+        initial_members_checksum: 0xdead_beef,
         url: "http://127.0.0.1:7901".to_string(),
     };
     let frame = |body| {
@@ -133,7 +133,7 @@ pub fn frames() -> Samples {
         group: 0,
         lane: LANE,
         last: LogId::new(6, 190),
-        upto: 317,
+        received_bytes: 317,
         staged: true,
     };
     let mut samples = vec![

@@ -67,8 +67,8 @@ fn seal() -> Command {
     let whole = false;
     let step = MigrationStep::Seal {
         parts,
-        whole,
-        home: b"a"[..].into(),
+        retires_source: whole,
+        source_anchor: b"a"[..].into(),
     };
     Command::Migration { id: 3, step }
 }
@@ -91,7 +91,7 @@ fn with_lease_log() -> Store {
 /// A store that has kept the history of its other keys through an aborted migration.
 fn migrated() -> Store {
     let mut store = versions(Store::new());
-    let step = MigrationStep::Keep { revision: 20 };
+    let step = MigrationStep::Activate { revision: 20 };
     let abort = Command::Migration { id: 3, step };
     for command in [seal(), abort, Command::put("a", "4")] {
         let entry = Request::upgrade_format(&Request::from(command).encode(), MIGRATED_VERSION);

@@ -64,7 +64,8 @@ async fn shortcuts_freeze_time_out_and_isolate_a_node() -> Result<()> {
     browser.press("Space").await?;
     let node = leader % 5 + 1;
     let node_with = |state: &str| format!("[data-role][data-node='{node}']{state}");
-    // A digit selects a node. Z toggles freezing, T fires its election timeout, and I toggles isolation.
+    // A digit selects a node. Z toggles freezing, T fires its election timeout, and I toggles
+    // isolation.
     browser.press(&node.to_string()).await?;
     browser.press("z").await?;
     browser

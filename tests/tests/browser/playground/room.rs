@@ -226,7 +226,8 @@ async fn inspector_and_diagram_fit() -> Result<()> {
     browser.script("document.activeElement.blur()").await?;
     browser.press(&follower).await?;
     open_tab(&browser, "node").await?;
-    // Step forward until the inspector shows the withheld response. Its long text must not overflow.
+    // Step forward until the inspector shows the withheld response. Its long text must not
+    // overflow.
     let writes = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
         document.getElementById('forward').click()";
     browser.wait_for(writes).await?;

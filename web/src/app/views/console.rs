@@ -51,7 +51,7 @@ impl App {
     }
 
     /// The server's latest statistics. A recording has none.
-    pub(in crate::app) fn known(&self) -> Rc<CachedStats> {
+    pub(in crate::app) fn cached_metrics(&self) -> Rc<CachedStats> {
         match self.live() {
             Some(live) if live.recorded_at().is_none() => stats::poll(&live),
             _ => Rc::default(),
@@ -60,7 +60,7 @@ impl App {
 
     /// Closes an automatic replay that has ended, and keeps a user without the root role on Data.
     pub(in crate::app) fn refresh_console(&mut self) {
-        self.console.data |= self.known().access == Access::KeysOnly;
+        self.console.data |= self.cached_metrics().access == Access::KeysOnly;
         let mut shared = self.shared.borrow_mut();
         if shared.replay.as_ref().is_some_and(Player::should_close) {
             shared.replay = None;
@@ -133,7 +133,7 @@ impl App {
         let status = self.live().as_ref().map(Live::status).unwrap_or_default();
         let dispatch = &self.callbacks.dispatch;
         let past = self.is_past();
-        let cached = self.known();
+        let cached = self.cached_metrics();
         let is_demo = self.faults() != FaultSupport::None;
         let has_spare = cached.current().and_then(|stats| stats.spare_voters) > Some(0);
         let signed_out = cached.stats.as_ref().is_some_and(|stats| stats.hidden);

@@ -1,4 +1,5 @@
-//! The parts that all tabs of Live mode share: the header status, the notice below it, and the footer.
+//! The parts that all tabs of Live mode share: the header status, the notice below it, and the
+//! footer.
 
 use crate::app::App;
 use crate::app::action::{Action, LivePage, Mode};
@@ -28,7 +29,7 @@ impl App {
         };
         let status = live.status();
         let unlocked = self.lock.unlocked;
-        let has_tabs = self.known().access != Access::KeysOnly;
+        let has_tabs = self.cached_metrics().access != Access::KeysOnly;
         let (long, short) = if unlocked {
             (t!("lock.lock"), t!("lock.lock_short"))
         } else {
@@ -54,7 +55,7 @@ impl App {
 
     /// A notice about the login, the connection or the recording, if there is one.
     pub(in crate::app) fn live_notice(&self, live: &Live) -> Html {
-        let known = self.known();
+        let known = self.cached_metrics();
         let status = live.status();
         let content = match (
             known.access,

@@ -172,7 +172,7 @@ pub fn card(dispatch: &Callback<Action>, entry: &Entry, done: &[String]) -> Html
     let is_challenge = matches!(entry.kind, Kind::Challenge(_));
     html! {
         <li key={entry.id.clone()}>
-            <a href={entry.href()} onclick={lessons::open(dispatch, &entry.id)} data-done={is_done.to_string()}
+            <a href={entry.href()} onclick={lessons::lesson_link_handler(dispatch, &entry.id)} data-done={is_done.to_string()}
                 data-lesson={entry.track().map(|_| entry.id.clone())}
                 data-challenge={is_challenge.then(|| entry.id.clone())}>
                 <div class="thumbnail">{ picture }</div>

@@ -1,6 +1,6 @@
 //! The active lesson's panel: caption, question, task and navigation buttons.
 
-use super::finish;
+use super::mark_completed;
 use crate::app::action::{Action, LessonCommand};
 use crate::learn::challenges::{self, ChallengeStrip};
 use crate::learn::course::after;
@@ -53,7 +53,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
     };
     use_effect_with((lesson.id.clone(), is_finished), |(id, is_finished)| {
         if *is_finished {
-            finish(id);
+            mark_completed(id);
         }
     });
     if let Some(progress) = lesson.challenge {

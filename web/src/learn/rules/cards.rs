@@ -12,11 +12,11 @@ use yew::prelude::*;
 /// A card for each rule that can be disabled.
 pub fn cards(dispatch: &Callback<Action>) -> Html {
     let files = all();
-    let done = lessons::done();
+    let done = lessons::completed_ids();
     let cards = files
         .iter()
         .map(|file| card(dispatch, file, done.contains(&file.id)));
-    let learn = lessons::follow(dispatch, Action::OpenPage(Page::Lessons));
+    let learn = lessons::link_handler(dispatch, Action::OpenPage(Page::Lessons));
     html! {
         <div id="rules">
             <a id="to-learn" href="?lessons" onclick={learn}>{ t!("course.title") }</a>
@@ -28,7 +28,7 @@ pub fn cards(dispatch: &Callback<Action>) -> Html {
 }
 
 fn card(dispatch: &Callback<Action>, file: &ScenarioFile, is_done: bool) -> Html {
-    let onclick = lessons::open(dispatch, &file.id);
+    let onclick = lessons::lesson_link_handler(dispatch, &file.id);
     html! {
         <li>
             <h2>

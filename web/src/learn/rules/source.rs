@@ -6,7 +6,7 @@ use yew::prelude::*;
 
 /// Renders the diff's first hunk, which is the most instructive one.
 pub fn source(file: &ScenarioFile) -> Html {
-    let hunks = file.broken.as_ref().map(|broken| &broken.source[..]);
+    let hunks = file.mutant.as_ref().map(|broken| &broken.source[..]);
     let Some([hunk, others @ ..]) = hunks else {
         return html! {};
     };

@@ -103,7 +103,10 @@ impl Component for Cover {
                 if changed {
                     self.write();
                 } else {
-                    self.layer.0.borrow_mut().place(self.driver.playhead());
+                    self.layer
+                        .0
+                        .borrow_mut()
+                        .update_positions(self.driver.playhead());
                 }
                 changed
             }

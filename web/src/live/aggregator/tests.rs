@@ -101,7 +101,7 @@ fn silent_node_is_unknown_and_reports_show_their_age() {
         cluster: "c".into(),
         members,
         chaos: true,
-        unguarded: String::new(),
+        insecure_warning: String::new(),
     };
     aggregator.on_report(1_000, report(1, 7, 50, hello));
     aggregator.on_report(1_000, report(1, 7, 50, state_report(1, 1, Role::Follower)));
@@ -162,7 +162,7 @@ fn cached_report_keeps_its_age() {
     let report = Box::new(report(1, 7, 0, state_report(1, 4, Role::Leader)));
     aggregator.on_item(
         60_000_000,
-        SupervisorEvent::Kept {
+        SupervisorEvent::Cached {
             age_ms: 40_000,
             report,
         },
@@ -445,7 +445,7 @@ fn relayed_stream_does_not_enable_faults_and_can_close() {
                 cluster: String::new(),
                 members: vec![(1, String::new()), (2, String::new())],
                 chaos,
-                unguarded: String::new(),
+                insecure_warning: String::new(),
             },
         )
     };

@@ -14,7 +14,7 @@ const NOW: u64 = 1_000 * SECOND;
 
 fn recording(items: Vec<RecordingItem>) -> ClusterRecording {
     ClusterRecording {
-        past: 1,
+        version: 1,
         cluster: "c".into(),
         taken: 0,
         items,

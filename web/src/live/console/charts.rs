@@ -22,8 +22,8 @@ const MAX_SAMPLE_AGE: u64 = 4_000_000;
 enum Scale {
     /// From 0 to this number.
     Linear(u64),
-    /// From `10^low` to `10^top`, since one slow request may take a thousand times longer than the rest.
-    /// A value of 0 means that nothing was measured, and is not plotted.
+    /// From `10^low` to `10^top`, since one slow request may take a thousand times longer than the
+    /// rest. A value of 0 means that nothing was measured, and is not plotted.
     Logarithmic(u32, u32),
 }
 
@@ -265,7 +265,8 @@ impl<'a> Plot<'a> {
             / (self.overview.to - self.overview.from).max(1) as f64
     }
 
-    /// The sample whose values are printed: the closest to the selected time, if it is recent enough.
+    /// The sample whose values are printed: the closest to the selected time, if it is recent
+    /// enough.
     fn sample(&self) -> Option<&MetricsSample> {
         let cached = &self.props.stats;
         let shown_time = self.selected.unwrap_or(self.overview.to);

@@ -219,8 +219,8 @@ fn verdict(count: usize, missing: &[usize]) -> String {
     t!("drill.missing", lost, count, numbers = listed.join(", "))
 }
 
-/// The number of writes acknowledged by `moment`, interpolated between acknowledgments. A steady load
-/// then plots as a flat line, however its writes fall into buckets.
+/// The number of writes acknowledged by `moment`, interpolated between acknowledgments. A steady
+/// load then plots as a flat line, however its writes fall into buckets.
 fn acknowledged_by(acknowledged: &[f64], moment: f64) -> f64 {
     let done = acknowledged.partition_point(|at| *at <= moment);
     match (acknowledged[..done].last(), acknowledged.get(done)) {

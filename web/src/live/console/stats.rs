@@ -70,7 +70,7 @@ impl CachedStats {
     /// The statistics, unless they are too old to describe the present.
     #[must_use]
     pub fn current(&self) -> Option<&ClusterMetrics> {
-        let is_current = self.access == Access::Root && self.too_old().is_none();
+        let is_current = self.access == Access::Root && self.age_if_stale().is_none();
         self.stats.as_ref().filter(|_| is_current)
     }
 
@@ -83,7 +83,7 @@ impl CachedStats {
 
     /// The formatted age of the metrics, if they are out of date.
     #[must_use]
-    pub fn too_old(&self) -> Option<String> {
+    pub fn age_if_stale(&self) -> Option<String> {
         let age = browser_now().saturating_sub(self.arrived);
         (age > MAX_AGE).then(|| format_coarse(age))
     }

@@ -142,7 +142,8 @@ fn list(id: &'static str, title: &'static str, count: String, body: Html) -> Htm
     }
 }
 
-/// Renders `(name, detail)` items followed by an optional `footer`, or `empty_text` if there are none.
+/// Renders `(name, detail)` items followed by an optional `footer`, or `empty_text` if there are
+/// none.
 fn item_list(
     items: Vec<(Html, String)>,
     empty_text: &'static str,

@@ -80,7 +80,8 @@ fn lines(old: &str, new: &str) -> Vec<Line> {
         let added = &new[new_next..pair.1];
         let has_changed = !removed.is_empty() || !added.is_empty();
         if has_changed || pair == end {
-            // Emit context after the previous change and before this one, and a note for the lines between.
+            // Emit context after the previous change and before this one, and a note for the lines
+            // between.
             let context = |is_wanted: bool| if is_wanted { CONTEXT_LINES } else { 0 };
             let after = context(!shown.is_empty());
             let before = context(has_changed);

@@ -26,15 +26,15 @@ pub enum Msg {
     History(Rc<QueryResult>),
     Lease(Rc<QueryResult>),
     /// The latest version has loaded with its full value.
-    Current(Rc<Entry>),
-    Form(ValueFormat),
+    CurrentLoaded(Rc<Entry>),
+    SetFormat(ValueFormat),
     /// Shows long values in full.
-    All,
+    ShowAll,
     /// Lists more versions.
     Earlier,
     /// Opens or closes the version at this index of the list.
     Choose(usize),
-    Chosen(Rc<SelectedVersion>),
+    VersionLoaded(Rc<SelectedVersion>),
     Compare(Compare),
     /// Starts editing, from this version if the key exists.
     Edit(Option<Rc<Entry>>),
@@ -76,7 +76,7 @@ pub struct KeyDetails {
     failure: Option<Rc<QueryResult>>,
     /// How many times the user has requested earlier versions.
     depth: usize,
-    following: Option<PollHandle>,
+    poll_handle: Option<PollHandle>,
     /// The newest version, if the key exists.
     current: Option<Rc<Entry>>,
     form: Option<ValueFormat>,
@@ -131,7 +131,11 @@ impl Component for KeyDetails {
     fn update(&mut self, ctx: &Context<KeyDetails>, msg: Msg) -> bool {
         let invalidates_values = matches!(
             msg,
-            Msg::Current(_) | Msg::Form(_) | Msg::All | Msg::Chosen(_) | Msg::Compare(_)
+            Msg::CurrentLoaded(_)
+                | Msg::SetFormat(_)
+                | Msg::ShowAll
+                | Msg::VersionLoaded(_)
+                | Msg::Compare(_)
         );
         match msg {
             Msg::History(result) => return self.on_history(ctx, result),
@@ -139,16 +143,16 @@ impl Component for KeyDetails {
                 .lease
                 .iter_mut()
                 .for_each(|lease| lease.result = Some(result.clone())),
-            Msg::Current(entry) => self.set_current(ctx, entry),
-            Msg::Form(form) => self.form = Some(form),
-            Msg::All => self.shows_all = true,
+            Msg::CurrentLoaded(entry) => self.set_current(ctx, entry),
+            Msg::SetFormat(form) => self.form = Some(form),
+            Msg::ShowAll => self.shows_all = true,
             Msg::Earlier => {
                 self.depth += 1;
                 self.chosen = None;
                 self.start_polling(ctx);
             }
             Msg::Choose(index) => self.select_version(ctx, index),
-            Msg::Chosen(chosen) => {
+            Msg::VersionLoaded(chosen) => {
                 self.chosen = Some(chosen);
                 self.compare = None;
                 // Focusing scrolls the version into view. Skip that for a deleted key, whose last
@@ -200,7 +204,7 @@ impl Component for KeyDetails {
                 self.pending_delete = None;
                 self.failed_change = None;
                 // Stop polling, because a response from before the change would clear `busy`.
-                self.following = None;
+                self.poll_handle = None;
                 let link = ctx.link().clone();
                 spawn_local(async move {
                     link.send_message(Msg::Finished(kind, Rc::new(change.send().await)));
@@ -272,7 +276,7 @@ impl KeyDetails {
             // One extra version is needed to diff the last listed one.
             let query = Query::versions(&self.key, self.version_limit() + 1);
             let on_result = ctx.link().callback(|result| Msg::History(Rc::new(result)));
-            self.following = Some(query.poll(0.0, on_result));
+            self.poll_handle = Some(query.poll(0.0, on_result));
         }
     }
 
@@ -292,7 +296,7 @@ impl KeyDetails {
                 let newest = newest.clone();
                 spawn_local(async move {
                     link.send_message(match newest.with_full_value().await {
-                        Ok(entry) => Msg::Current(entry),
+                        Ok(entry) => Msg::CurrentLoaded(entry),
                         Err(err) => Msg::History(Rc::new(Err(QueryError {
                             status: 0,
                             message: err,
@@ -337,7 +341,7 @@ impl KeyDetails {
             });
         }
         // Polling is stopped while a change is in flight, and `busy` must then stay set.
-        self.busy &= self.following.is_none();
+        self.busy &= self.poll_handle.is_none();
         self.current = Some(entry);
     }
 
@@ -363,7 +367,8 @@ impl KeyDetails {
             }
         };
         let mut lease = base.and_then(|base| base.lease);
-        // When recreating a key after a conflict, drop its expired lease, or use its last known range.
+        // When recreating a key after a conflict, drop its expired lease, or use its last known
+        // range.
         match self.failed_change.as_ref().map(|(_, outcome)| &**outcome) {
             Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if revision == 0 => lease = None,
             Some(Outcome::Conflict(Conflict::Deleted(known))) => range.clone_from(known),
@@ -434,7 +439,7 @@ impl KeyDetails {
 
     /// The handler of the button that expands long values, or `None` once they are expanded.
     fn expand_button(&self, ctx: &Context<KeyDetails>) -> Option<Callback<MouseEvent>> {
-        (!self.shows_all).then(|| callback_for(ctx, Msg::All))
+        (!self.shows_all).then(|| callback_for(ctx, Msg::ShowAll))
     }
 
     fn draw_value(&self, ctx: &Context<KeyDetails>) -> Html {
@@ -448,7 +453,7 @@ impl KeyDetails {
             choice(
                 form.name(),
                 *form == shown,
-                callback_for(ctx, Msg::Form(*form)),
+                callback_for(ctx, Msg::SetFormat(*form)),
             )
         };
         html! { <>

@@ -52,8 +52,8 @@ impl ValueFormat {
     }
 }
 
-/// Renders a value in `format`, or in its best format. If `on_show_all` is set, a long value is truncated and
-/// followed by a button that calls it.
+/// Renders a value in `format`, or in its best format. If `on_show_all` is set, a long value is
+/// truncated and followed by a button that calls it.
 pub fn view(
     value: &[u8],
     format: Option<ValueFormat>,

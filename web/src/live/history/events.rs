@@ -84,7 +84,7 @@ impl EventLog {
             for mut record in history
                 .records
                 .into_iter()
-                .filter(|record| missed.holds(record.at))
+                .filter(|record| missed.contains(record.at))
             {
                 let event = Rc::make_mut(&mut record.event);
                 event.id += shift;

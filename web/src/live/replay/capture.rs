@@ -89,7 +89,8 @@ impl Live {
         }))
     }
 
-    /// Waits for the client's pending request, which has a timeout. Returns `None` unless it succeeded.
+    /// Waits for the client's pending request, which has a timeout. Returns `None` unless it
+    /// succeeded.
     async fn wait_for_success(&self, client: u64) -> Option<()> {
         loop {
             sleep(POLL_INTERVAL).await;

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 /// A node ID and its boot ID. Each process may have its own clock.
 pub type Process = (u64, u64);
 
-/// Without bounds from messages, clocks closer than this are assumed to be on one host (microseconds).
+/// Without bounds from messages, clocks closer than this are assumed to be on one host
+/// (microseconds).
 const SAME_HOST: i64 = 100_000;
 
 /// For each sender and receiver, the smallest difference between the two timestamps of a message.
@@ -20,7 +21,8 @@ pub type Transits = BTreeMap<(Process, Process), i64>;
 /// `estimates` are rough offsets, which include the time that it took to collect the recordings.
 pub fn offsets(estimates: &BTreeMap<Process, i64>, transits: &Transits) -> BTreeMap<Process, i64> {
     let mut offsets = BTreeMap::from_iter(estimates.iter().take(1).map(|(id, at)| (*id, *at)));
-    // Pairs with messages in only one direction rank after all round trips, and those with none rank last.
+    // Pairs with messages in only one direction rank after all round trips, and those with none
+    // rank last.
     let round_trip =
         |(a, b): &(Process, Process)| match (transits.get(&(*a, *b)), transits.get(&(*b, *a))) {
             (Some(there), Some(back)) => there + back,

@@ -56,7 +56,7 @@ fn scrub(item: &mut SupervisorEvent, contents: Contents) -> bool {
             }
             return true;
         }
-        SupervisorEvent::Kept { .. } | SupervisorEvent::Stream { .. } => return false,
+        SupervisorEvent::Cached { .. } | SupervisorEvent::Stream { .. } => return false,
     };
     match &mut report.kind {
         ReportKind::View(view) if contents == Contents::Redacted => redact(view),
@@ -82,5 +82,5 @@ fn redact(view: &mut NodeView) {
     view.store.items.clear();
     // It would confirm a guess of the data.
     view.store.digest = 0;
-    view.outside = None;
+    view.exclusion = None;
 }

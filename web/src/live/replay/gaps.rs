@@ -1,6 +1,6 @@
 //! Finds what a recording lacks, so that a replay can say so instead of guessing.
 
-use super::order::Step;
+use super::order::RecordedStep;
 use super::scope::{PhaseKind, Scope};
 use super::state::ClusterState;
 use raftwerk_wire::observe::ReportKind;
@@ -27,9 +27,9 @@ pub struct Gap {
 }
 
 /// The gaps within `scope`. `initial` is the cluster at its start.
-pub fn find(steps: &[Step], scope: &Scope, initial: &ClusterState) -> Vec<Gap> {
+pub fn find(steps: &[RecordedStep], scope: &Scope, initial: &ClusterState) -> Vec<Gap> {
     let shown = &steps[scope.steps.clone()];
-    let sent = BTreeSet::from_iter(steps.iter().filter_map(Step::sent));
+    let sent = BTreeSet::from_iter(steps.iter().filter_map(RecordedStep::sent));
     let nodes = initial.node_ids();
     let gap = |&node: &u64| {
         let node_steps = || shown.iter().filter(move |step| step.node == node);
@@ -64,13 +64,13 @@ pub fn find(steps: &[Step], scope: &Scope, initial: &ClusterState) -> Vec<Gap> {
     nodes.iter().filter_map(gap).collect()
 }
 
-fn has_any_message(steps: &[Step], node: u64) -> bool {
+fn has_any_message(steps: &[RecordedStep], node: u64) -> bool {
     let mut node_steps = steps.iter().filter(|step| step.node == node);
     node_steps.any(|step| step.sent().or(step.received()).is_some())
 }
 
 /// The time of the last event before the first hole in a node's event IDs.
-fn skipped_event<'a>(steps: impl Iterator<Item = &'a Step>) -> Option<i64> {
+fn skipped_event<'a>(steps: impl Iterator<Item = &'a RecordedStep>) -> Option<i64> {
     let events = Vec::from_iter(steps.filter_map(|step| match step.report()? {
         ReportKind::Event(view) => Some((step, view.id)),
         _ => None,

@@ -26,7 +26,7 @@ enum Dependency {
 
 /// One recorded occurrence on a node: a report, a link change or a process state change.
 #[derive(Clone, Debug)]
-pub struct Step {
+pub struct RecordedStep {
     /// The time on the common clock, on which the recording ends at about 0.
     pub time: i64,
     /// The age of its item in the recording.
@@ -46,7 +46,7 @@ pub enum StepKind {
     Report(ReportKind),
 }
 
-impl Step {
+impl RecordedStep {
     pub fn process(&self) -> Process {
         (self.node, self.boot)
     }
@@ -132,7 +132,7 @@ pub fn signed(micros: u64) -> i64 {
 
 /// The steps of a recording. Times never decrease, each process keeps its own order, and no message
 /// arrives before it is sent.
-pub fn causal_order(items: &[RecordingItem]) -> Result<Vec<Step>, ReplayError> {
+pub fn causal_order(items: &[RecordingItem]) -> Result<Vec<RecordedStep>, ReplayError> {
     let mut reports: BTreeMap<Process, Vec<(u64, &Report)>> = BTreeMap::new();
     for item in items {
         if let SupervisorEvent::Node(report) = &item.item {
@@ -163,7 +163,7 @@ pub fn causal_order(items: &[RecordingItem]) -> Result<Vec<Step>, ReplayError> {
 }
 
 /// The steps of one process, timed by its own clock.
-fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<Step> {
+fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<RecordedStep> {
     reports.sort_by_key(|(_, report)| (report.clock, report.number));
     let mut cuts = &Vec::new();
     let steps = reports.into_iter().filter_map(|(age, report)| {
@@ -177,7 +177,7 @@ fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<Step> {
             | ReportKind::Dropped { .. } => return None,
             kind => StepKind::Report(kind.clone()),
         };
-        Some(Step {
+        Some(RecordedStep {
             time: signed(report.clock),
             age,
             node: report.node,
@@ -189,7 +189,7 @@ fn local_steps(mut reports: Vec<(u64, &Report)>) -> VecDeque<Step> {
 }
 
 /// The process state changes that the supervisor recorded.
-fn conditions(items: &[RecordingItem]) -> VecDeque<Step> {
+fn conditions(items: &[RecordingItem]) -> VecDeque<RecordedStep> {
     let mut known = BTreeMap::new();
     let mut steps = VecDeque::new();
     for item in items {
@@ -199,7 +199,7 @@ fn conditions(items: &[RecordingItem]) -> VecDeque<Step> {
         for process in nodes {
             let before = known.insert(process.node, process.condition);
             if before.unwrap_or_default() != process.condition {
-                steps.push_back(Step {
+                steps.push_back(RecordedStep {
                     time: -signed(item.age),
                     age: item.age,
                     node: process.node,
@@ -213,14 +213,15 @@ fn conditions(items: &[RecordingItem]) -> VecDeque<Step> {
 }
 
 /// A clock's offset according to the ages of its items. The median ignores items that were delayed.
-fn estimate_offset(steps: &VecDeque<Step>) -> i64 {
+fn estimate_offset(steps: &VecDeque<RecordedStep>) -> i64 {
     let mut offsets = Vec::from_iter(steps.iter().map(|step| -signed(step.age) - step.time));
     offsets.sort_unstable();
     offsets[offsets.len() / 2]
 }
 
-/// For each pair of processes, the smallest difference between a cause's and its effect's timestamps.
-fn transits(queues: &BTreeMap<Process, VecDeque<Step>>) -> Transits {
+/// For each pair of processes, the smallest difference between a cause's and its effect's
+/// timestamps.
+fn transits(queues: &BTreeMap<Process, VecDeque<RecordedStep>>) -> Transits {
     let steps = || queues.values().flatten();
     let mut causes = BTreeMap::new();
     for step in steps() {
@@ -244,14 +245,15 @@ fn transits(queues: &BTreeMap<Process, VecDeque<Step>>) -> Transits {
     transits
 }
 
-/// Merges the queues by repeatedly taking the earliest step whose cause is already merged. Offsets are
-/// only estimates, so a step that would go back in time is delayed.
-fn merge(mut queues: Vec<VecDeque<Step>>) -> Vec<Step> {
-    let mut pending = BTreeSet::from_iter(queues.iter().flatten().filter_map(Step::provides));
-    let mut merged: Vec<Step> = Vec::new();
+/// Merges the queues by repeatedly taking the earliest step whose cause is already merged. Offsets
+/// are only estimates, so a step that would go back in time is delayed.
+fn merge(mut queues: Vec<VecDeque<RecordedStep>>) -> Vec<RecordedStep> {
+    let mut pending =
+        BTreeSet::from_iter(queues.iter().flatten().filter_map(RecordedStep::provides));
+    let mut merged: Vec<RecordedStep> = Vec::new();
     loop {
         // Only a corrupt recording has every queue waiting. The earliest step then goes first anyway.
-        let priority = |step: &Step| {
+        let priority = |step: &RecordedStep| {
             let is_blocked = step
                 .requires()
                 .is_some_and(|dependency| pending.contains(&dependency));
@@ -273,7 +275,7 @@ fn merge(mut queues: Vec<VecDeque<Step>>) -> Vec<Step> {
 }
 
 /// The index at which each message arrives, by the index at which it is sent.
-pub fn arrivals(steps: &[Step]) -> BTreeMap<usize, usize> {
+pub fn arrivals(steps: &[RecordedStep]) -> BTreeMap<usize, usize> {
     let mut in_flight = BTreeMap::new();
     let mut arrivals = BTreeMap::new();
     for (index, step) in steps.iter().enumerate() {
@@ -287,10 +289,10 @@ pub fn arrivals(steps: &[Step]) -> BTreeMap<usize, usize> {
 }
 
 /// The events that directly follow the step at `index` on its node.
-pub fn effects(steps: &[Step], index: usize) -> impl Iterator<Item = &Event> {
+pub fn effects(steps: &[RecordedStep], index: usize) -> impl Iterator<Item = &Event> {
     let node = steps[index].node;
     let later = steps[index + 1..].iter();
     later
         .filter(move |step| step.node == node)
-        .map_while(Step::event)
+        .map_while(RecordedStep::event)
 }

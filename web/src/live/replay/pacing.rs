@@ -1,6 +1,6 @@
 //! Gives each step a playback position. All lengths are in microseconds of playback.
 
-use super::order::{self, Step};
+use super::order::{self, RecordedStep};
 use super::scope::Scope;
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::recording::{ReplaySubject, is_heartbeat};
@@ -19,7 +19,11 @@ const MAX_PAUSE: u64 = 1_200_000;
 const MAX_LENGTH: u64 = 30_000_000;
 
 /// The position of each step. They never decrease.
-pub fn positions(steps: &[Step], arrivals: &BTreeMap<usize, usize>, scope: &Scope) -> Vec<u64> {
+pub fn positions(
+    steps: &[RecordedStep],
+    arrivals: &BTreeMap<usize, usize>,
+    scope: &Scope,
+) -> Vec<u64> {
     // Heartbeats are what confirms a read.
     let is_read = matches!(scope.subject, ReplaySubject::Read { .. });
     let animated = arrivals
@@ -51,7 +55,7 @@ pub fn positions(steps: &[Step], arrivals: &BTreeMap<usize, usize>, scope: &Scop
 }
 
 /// False for a heartbeat or a response that changes nothing.
-fn has_effect(steps: &[Step], sent: usize, arrival: usize) -> bool {
+fn has_effect(steps: &[RecordedStep], sent: usize, arrival: usize) -> bool {
     let Some(ReportKind::Sent { content, .. }) = steps[sent].report() else {
         return false;
     };
@@ -61,8 +65,8 @@ fn has_effect(steps: &[Step], sent: usize, arrival: usize) -> bool {
 }
 
 /// Events of one input share a position, so that the narration can give them one sentence.
-fn is_same_input(a: &Step, b: &Step) -> bool {
-    let input = |step: &Step| {
+fn is_same_input(a: &RecordedStep, b: &RecordedStep) -> bool {
+    let input = |step: &RecordedStep| {
         step.event()
             .map(|event| (event.node, event.at, event.cause))
     };

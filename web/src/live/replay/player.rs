@@ -69,7 +69,8 @@ impl Player {
         done.last().map_or(0, |step| self.replay.elapsed(step))
     }
 
-    /// Advances by one frame of `elapsed_ms` milliseconds. Returns whether the view must be rendered again.
+    /// Advances by one frame of `elapsed_ms` milliseconds. Returns whether the view must be
+    /// rendered again.
     pub fn frame(&mut self, elapsed_ms: f64) -> bool {
         if !self.is_playing {
             return false;

@@ -1,6 +1,6 @@
 //! Finds a replay's subject among the steps, and measures its phases.
 
-use super::order::{Step, StepKind, signed};
+use super::order::{RecordedStep, StepKind, signed};
 use crate::live::overview::PARTITION_MERGE_WINDOW;
 use raftwerk_core::trace::{Cause, CommitReason, Event, Kind};
 use raftwerk_wire::observe::ReportKind;
@@ -53,7 +53,7 @@ pub struct Scope {
 }
 
 impl Scope {
-    pub fn find(steps: &[Step], target: ReplayTarget) -> Option<Scope> {
+    pub fn find(steps: &[RecordedStep], target: ReplayTarget) -> Option<Scope> {
         let first = steps.partition_point(|step| step.time < -signed(target.age));
         let search = Search { steps, first };
         match target.subject {
@@ -76,7 +76,7 @@ impl Scope {
 
 /// Searches causally ordered steps. Its methods identify steps by their index in `steps`.
 struct Search<'a> {
-    steps: &'a [Step],
+    steps: &'a [RecordedStep],
     /// Earlier steps only describe the initial state.
     first: usize,
 }
@@ -154,7 +154,8 @@ impl Search<'_> {
                 (from..won).filter(|index| self.steps[*index].event().is_some_and(is_campaign));
             campaigns.find(|index| !self.is_abandoned(*index, won))
         };
-        // The election starts with the first campaign after the leader's fault, if one was recorded.
+        // The election starts with the first campaign after the leader's fault, if one was
+        // recorded.
         let fault = self.leader_fault(search_start..won);
         let fault = fault.filter(|fault| campaign_from(*fault).is_some());
         let campaign = campaign_from(fault.unwrap_or(search_start)).unwrap_or(won);
@@ -217,7 +218,7 @@ impl Search<'_> {
         let node_steps = self.steps[campaign..won]
             .iter()
             .filter(|step| step.node == node);
-        node_steps.filter_map(Step::event).any(|event| {
+        node_steps.filter_map(RecordedStep::event).any(|event| {
             matches!(
                 event.kind,
                 Kind::FoundLeader { .. }
@@ -273,7 +274,8 @@ impl Search<'_> {
         })
     }
 
-    /// The last step shortly after `index` in which a follower learns of that commit or of the new leader.
+    /// The last step shortly after `index` in which a follower learns of that commit or of the new
+    /// leader.
     fn last_catch_up(&self, index: usize) -> usize {
         let limit = match self.steps[index].event().map(|event| &event.kind) {
             Some(Kind::Committed { to, .. }) => to.0,

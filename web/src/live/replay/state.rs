@@ -1,6 +1,6 @@
 //! The state of the cluster during a replay: each node's last recorded state, updated by its events.
 
-use super::order::{Step, StepKind};
+use super::order::{RecordedStep, StepKind};
 use raftwerk_core::LogId;
 use raftwerk_core::trace::{Event, Kind, Pace};
 use raftwerk_wire::observe::ReportKind;
@@ -15,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most nodes on the stage.
 const MAX_NODES: usize = 32;
 
-/// Log entries and stores, collected from all states in a recording. Events refer to them only by index.
+/// Log entries and stores, collected from all states in a recording. Events refer to them only by
+/// index.
 #[derive(Default)]
 pub struct Catalog {
     /// Each entry and the nodes that had it, by index and term.
@@ -25,7 +26,7 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    pub fn of(steps: &[Step]) -> Catalog {
+    pub fn of(steps: &[RecordedStep]) -> Catalog {
         let mut catalog = Catalog::default();
         for step in steps {
             if let Some(ReportKind::View(view)) = step.report() {
@@ -35,7 +36,7 @@ impl Catalog {
                 catalog.stores.insert(view.applied, view.store.clone());
             }
         }
-        for event in steps.iter().filter_map(Step::event) {
+        for event in steps.iter().filter_map(RecordedStep::event) {
             let (id, kind) = match event.kind {
                 Kind::AppendedNoop { id } => (id, "noop"),
                 Kind::AppendedCommand { id, .. } => (id, "command"),
@@ -92,7 +93,7 @@ pub struct ClusterState {
 
 impl ClusterState {
     /// Every node that has a step or is a member, in an unknown state.
-    pub fn with_nodes_of(steps: &[Step]) -> ClusterState {
+    pub fn with_nodes_of(steps: &[RecordedStep]) -> ClusterState {
         let mut ids = BTreeSet::new();
         for step in steps {
             ids.insert(step.node);
@@ -132,7 +133,7 @@ impl ClusterState {
     }
 
     /// Updates the state of the step's node.
-    pub fn apply(&mut self, step: &Step, catalog: &Catalog) {
+    pub fn apply(&mut self, step: &RecordedStep, catalog: &Catalog) {
         let Some(node) = self.nodes.get_mut(&step.node) else {
             return;
         };
@@ -230,7 +231,7 @@ fn apply_election(view: &mut NodeView, event: &Event) {
                 in_flight: 0,
                 full: false,
                 round: 0,
-                heard: None,
+                last_contact: None,
                 snapshot: None,
                 suspect: false,
             };
@@ -271,7 +272,8 @@ fn apply_replication(view: &mut NodeView, event: &Event, catalog: &Catalog) {
             }
         }
         Kind::Applying { to, .. } => {
-            // If no store was recorded at this index, the old keys are only valid after a single no-op.
+            // If no store was recorded at this index, the old keys are only valid after a single
+            // no-op.
             let is_noop = |entry: &EntryView| entry.index == to.0 && entry.kind == "noop";
             let is_unchanged =
                 to.0.saturating_sub(view.applied) <= 1 && view.log.entries.iter().any(is_noop);
@@ -291,7 +293,8 @@ fn extend_log<'a>(log: &mut LogView, last: u64, entry: impl Fn(u64) -> Option<&'
     if last <= log.last {
         return;
     }
-    // Collect the new entries newest first. The old entries are kept only if no unknown one intervenes.
+    // Collect the new entries newest first. The old entries are kept only if no unknown one
+    // intervenes.
     let new = (log.last + 1..=last).rev().take(SHOWN_ENTRIES);
     let mut entries = Vec::from_iter(new.map_while(entry).cloned());
     if entries.len() as u64 == last - log.last {

@@ -2,7 +2,7 @@
 
 use super::Replay;
 use super::gaps::GapKind;
-use super::order::{Step, StepKind};
+use super::order::{RecordedStep, StepKind};
 use super::scope::PhaseKind;
 use crate::panels::narration::node_list;
 use crate::panels::panel::format_duration;
@@ -149,7 +149,7 @@ fn gap_text(kind: GapKind, nodes: &[u64]) -> String {
     }
 }
 
-fn fault_text(step: &Step) -> String {
+fn fault_text(step: &RecordedStep) -> String {
     let node = step.node;
     match &step.kind {
         StepKind::Condition(NodeCondition::Crashed) => t!("live.crashed", node),

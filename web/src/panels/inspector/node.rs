@@ -54,7 +54,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
     changes.record(id, step, [&disk, &volatile_fields, &configuration]);
     html! { <>
         { header(props, card, view) }
-        if let Some(reason) = &view.outside { <p class="empty"><b>{ t!("inspector.excluded") }{ " " }</b>{ reason }</p> }
+        if let Some(reason) = &view.exclusion { <p class="empty"><b>{ t!("inspector.excluded") }{ " " }</b>{ reason }</p> }
         <div class="two-columns">
             <div class="durable">
                 <h3>{ t!("inspector.persistent") }</h3>

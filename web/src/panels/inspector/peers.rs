@@ -18,7 +18,7 @@ fn pace_name(pace: Pace) -> &'static str {
 /// A leader's table of nextIndex, matchIndex and last contact for each peer.
 pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     let row = |peer: &PeerView| {
-        let last_contact = match peer.heard {
+        let last_contact = match peer.last_contact {
             None => t!("inspector.not_yet").to_string(),
             Some(at) if props.caps.reported => format_duration(view.clock.saturating_sub(at)),
             Some(at) => format_duration(props.view.now.saturating_sub(at)),
@@ -66,7 +66,7 @@ pub fn leader_reports(props: &PanelProps, id: u64) -> Html {
         leads.then_some((card, view.term, peer))
     });
     let line = |(card, term, peer): (&raftwerk_wire::view::NodeCard, u64, &PeerView)| {
-        let heard = peer.heard.map_or_else(
+        let heard = peer.last_contact.map_or_else(
             || t!("inspector.never_seen").to_string(),
             |at| {
                 t!(

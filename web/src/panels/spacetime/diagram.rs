@@ -206,7 +206,8 @@ impl Diagram {
         }
     }
 
-    /// Updates a mounted diagram. `frame_ms_used` is the milliseconds that this frame has already used.
+    /// Updates a mounted diagram. `frame_ms_used` is the milliseconds that this frame has already
+    /// used.
     pub fn frame(&self, driver: &Driver, frame_ms_used: f64) {
         if let Some(state) = self.0.borrow_mut().as_mut() {
             state.frame(driver, frame_ms_used);

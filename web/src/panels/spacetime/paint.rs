@@ -382,7 +382,8 @@ impl Painter {
         let _ = context.translate(x, y);
         let _ = context.scale(GLYPH_SCALE, GLYPH_SCALE);
         context.set_stroke_style_str(ink);
-        // A response is hollow with a result mark. A request is filled, with a letter or an entry count.
+        // A response is hollow with a result mark. A request is filled, with a letter or an entry
+        // count.
         if content.reply {
             context.set_line_width(5.0);
             context.stroke_with_path(outline);

@@ -201,7 +201,7 @@ impl Driver {
             let ended = lesson.check_goals(&self.history);
             self.play(!ended);
         }
-        self.clamp();
+        self.clamp_playhead();
         self.refresh();
         outcome.map_err(|err| crate::ranges::replicas::current_replicas().error_text(err))?;
         Ok((self.history.branch() != undo_point.branch).then_some(undo_point))

@@ -1,6 +1,6 @@
 //! Playback pacing for a single Raft group: lessons, reduced motion, idle periods and violations.
 
-use super::play::BUDGET;
+use super::play::FRAME_BUDGET_MS;
 use super::{Driver, real_now};
 use crate::stage::message;
 use raftwerk_sim::scenario::Advance;
@@ -41,7 +41,7 @@ impl Driver {
         let mut result = self.run_next_event(until);
         while result == Advance::Played {
             played = true;
-            if self.is_at_narrated_event() || real_now() - started_at > BUDGET {
+            if self.is_at_narrated_event() || real_now() - started_at > FRAME_BUDGET_MS {
                 break;
             }
             result = self.run_next_event(until);

@@ -5,7 +5,7 @@ use crate::playground::speed::rate;
 use raftwerk_sim::scenario::Advance;
 
 /// The simulation's time budget per frame, in milliseconds.
-pub(super) const BUDGET: f64 = 4.0;
+pub(super) const FRAME_BUDGET_MS: f64 = 4.0;
 /// Events to run between checks of the budget.
 const BATCH_EVENTS: u64 = 16;
 /// A longer gap between frames, as in a hidden tab, is capped at this many milliseconds.
@@ -52,12 +52,12 @@ impl<M: Model> Driver<M> {
                 break;
             }
             // Out of time: let the playhead lag, and continue in the next frame.
-            if real_now() - started_at > BUDGET {
+            if real_now() - started_at > FRAME_BUDGET_MS {
                 self.playhead = self.history.now() as f64;
                 break;
             }
         }
-        self.clamp();
+        self.clamp_playhead();
         if played > 0 || lesson_paused {
             self.stop_at_remark(start_position);
             M::after_playback(self);
@@ -77,7 +77,8 @@ impl<M: Model> Driver<M> {
         (limit, false)
     }
 
-    /// Pauses at the first remark (a user's annotation) that playback has passed since `start_position`.
+    /// Pauses at the first remark (a user's annotation) that playback has passed since
+    /// `start_position`.
     pub(super) fn stop_at_remark(&mut self, start_position: u64) {
         let next = self.history.remark_after(start_position);
         if let Some(at) = next.filter(|at| *at <= self.history.position()) {
@@ -89,7 +90,7 @@ impl<M: Model> Driver<M> {
     }
 
     /// Keeps the playhead between the last event and the next.
-    pub(super) fn clamp(&mut self) {
+    pub(super) fn clamp_playhead(&mut self) {
         self.playhead = self.playhead.max(self.history.now() as f64);
         if let Some(next) = self.history.next_time() {
             self.playhead = self.playhead.min(next as f64);

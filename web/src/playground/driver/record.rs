@@ -35,7 +35,7 @@ impl Driver {
         // Recordings from command-line tools name no event, so they open at the last one replayed.
         let at = position.event.map_or(self.history.now(), |_| position.at);
         self.playhead = at as f64;
-        self.clamp();
+        self.clamp_playhead();
         // Keep the reported violation only if the replay reaches the same state hash.
         let claim = recording.claim.as_ref();
         let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);

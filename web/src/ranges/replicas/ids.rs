@@ -69,7 +69,7 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
     for (ends, _) in view
         .settings
         .iter_mut()
-        .flat_map(|settings| &mut settings.own_links)
+        .flat_map(|settings| &mut settings.link_overrides)
     {
         let from = replicas.node(ends.0);
         let to = replicas.node(ends.1);
@@ -77,7 +77,7 @@ pub fn rewrite_view(view: &mut ClusterView, replicas: &Replicas) {
     }
     if let Some(violation) = &mut view.violation {
         // A violation is plain text, so append a legend that maps its replica IDs to nodes.
-        violation.detail = format!("{} ({})", violation.detail, replicas.key());
+        violation.detail = format!("{} ({})", violation.detail, replicas.replica_legend());
     }
 }
 

@@ -48,7 +48,7 @@ impl DisplayOptions {
             details: shows(Detail::Internals),
             is_lesson: true,
             logs: shows(Detail::Logs),
-            suggestions: file.challenge.is_none() && file.broken.is_none(),
+            suggestions: file.challenge.is_none() && file.mutant.is_none(),
             votes: file.show.votes,
             clients: file.clients <= MAX_SHOWN_CLIENTS,
             key: file.show.key.as_deref().map(Rc::from),

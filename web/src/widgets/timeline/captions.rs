@@ -25,8 +25,9 @@ pub fn text_width(text: &str) -> f64 {
     CHAR_WIDTH * text.chars().count() as f64
 }
 
-/// Returns the captions that fit into `width`, each with its left edge. Within a rank, later captions win.
-/// A request that does not fit next to a fault is merged into the fault's caption, as in "partition, x=2".
+/// Returns the captions that fit into `width`, each with its left edge. Within a rank, later
+/// captions win. A request that does not fit next to a fault is merged into the fault's caption, as
+/// in "partition, x=2".
 pub fn place(mut captions: Vec<Caption>, width: f64) -> Vec<(f64, String)> {
     captions.sort_by(|a, b| a.rank.cmp(&b.rank).then(b.x.total_cmp(&a.x)));
     let mut placed: Vec<(f64, Caption)> = Vec::new();

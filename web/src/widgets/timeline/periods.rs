@@ -29,8 +29,8 @@ pub struct Period {
     pub phase: Phase,
 }
 
-/// The periods in time order. A leader's period ends when its successor's campaign starts, even if the
-/// old leader has not noticed yet.
+/// The periods in time order. A leader's period ends when its successor's campaign starts, even if
+/// the old leader has not noticed yet.
 #[must_use]
 pub fn periods(lanes: &[Lane]) -> Vec<Period> {
     let mut times = Vec::from_iter(
@@ -52,8 +52,8 @@ pub fn periods(lanes: &[Lane]) -> Vec<Period> {
     periods
 }
 
-/// The phase that one node's role implies at `time`, and its priority. The highest priority among the
-/// nodes wins, so a campaign that fails gets 0 and does not interrupt a leader's term.
+/// The phase that one node's role implies at `time`, and its priority. The highest priority among
+/// the nodes wins, so a campaign that fails gets 0 and does not interrupt a leader's term.
 fn implied_phase(lane: &Lane, time: u64) -> Option<(u64, Phase)> {
     let index = lane
         .spans

@@ -82,11 +82,11 @@ pub fn assess_ranges(metrics: &mut ClusterMetrics) {
     problems.retain(|problem| !["range_no_leader", "range_unavailable"].contains(&&*problem.kind));
     // High load is not a health problem, so only the Ranges tab reports it.
     let ranges = metrics.ranges.iter();
-    for range in ranges.filter(|range| !range.trouble.is_empty() && !range.hot) {
+    for range in ranges.filter(|range| !range.problem_summary.is_empty() && !range.hot) {
         problems.push(if range.stopped {
-            Critical.problem("range_unavailable", &range.trouble, &range.remedy)
+            Critical.problem("range_unavailable", &range.problem_summary, &range.remedy)
         } else {
-            Degraded.problem("range_near_limit", &range.trouble, &range.remedy)
+            Degraded.problem("range_near_limit", &range.problem_summary, &range.remedy)
         });
     }
     problems.sort();
@@ -110,9 +110,9 @@ fn broken_links(responding: &[&NodeStats]) -> BTreeSet<(u64, u64)> {
 
 fn reported_problems(stats: &NodeStats) -> Vec<HealthProblem> {
     let node = &stats.node;
-    if node.problems.is_empty() && !node.trouble.is_empty() {
+    if node.problems.is_empty() && !node.problem_summary.is_empty() {
         // Older releases report one problem, without a severity.
-        return vec![Degraded.problem("node_trouble", &node.trouble, &node.remedy)];
+        return vec![Degraded.problem("node_trouble", &node.problem_summary, &node.remedy)];
     }
     node.problems.clone()
 }

@@ -56,7 +56,7 @@ impl NodeStats {
     pub fn decode(body: &[u8]) -> Option<NodeStats> {
         let mut stats: NodeStats = serde_json::from_slice(body).ok()?;
         stats.correct_clock_skew();
-        Some(part)
+        Some(stats)
     }
 
     fn add_leases(&mut self, store: &Store, range: Option<&str>) {
@@ -87,11 +87,16 @@ impl NodeStats {
 }
 
 /// `GET /v1/cluster/figures?seconds=`, which only nodes send.
-pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> HttpResult {
+pub async fn node_stats_handler(
+    State(sampler): State<Arc<Sampler>>,
+    request: Request<Body>,
+) -> HttpResult {
     let call = HttpCall::read(request, JSON_BODY_BYTES).await?;
     let _permit = permit(&PERMITS)?;
     let with_names = sampler.viewer(&call).await.is_some();
-    let part = sampler.part(wanted_seconds(&call)?, with_names).await?;
+    let part = sampler
+        .local_stats(wanted_seconds(&call)?, with_names)
+        .await?;
     large_json(part).await
 }
 
@@ -106,7 +111,7 @@ fn node_metrics(status: &Status) -> NodeMetrics {
     NodeMetrics {
         id: status.node,
         version: status.version.clone(),
-        trouble: worst.map_or(String::new(), |problem| {
+        problem_summary: worst.map_or(String::new(), |problem| {
             format!("S{}: {}.", status.node, problem.message)
         }),
         remedy: worst.map_or(String::new(), |problem| problem.remedy.clone()),
@@ -118,7 +123,11 @@ fn node_metrics(status: &Status) -> NodeMetrics {
 impl Sampler {
     /// This node's statistics, with the samples of the last `seconds`. `with_names` adds the leases
     /// and watched keys.
-    pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<NodeStats, ApiError> {
+    pub(super) async fn local_stats(
+        &self,
+        seconds: u64,
+        with_names: bool,
+    ) -> Result<NodeStats, ApiError> {
         let status = crate::monitor::health::status(&self.groups.main).await?;
         let usage = self.usage();
         let members = status.members.iter();

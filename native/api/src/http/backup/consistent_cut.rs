@@ -142,7 +142,10 @@ impl Coordinator {
         let mut pins = Vec::new();
         loop {
             match next {
-                RoundStep::Round { pause, hold } => {
+                RoundStep::Round {
+                    pause,
+                    pauses_writes: hold,
+                } => {
                     // `pause` is the delay before this round, and `hold` asks the leaders to pause
                     // writes.
                     if pause > Span(0) {
@@ -193,11 +196,11 @@ impl Coordinator {
         map: &RangeMap,
     ) -> Result<Size, ApiError> {
         head.revision = pin.revision;
-        let step = BackupStep::Measure {
+        let step = BackupStep::Prepare {
             group: pin.group,
             head: head.into(),
             // During a key migration, the moving keys must be in exactly one of the two groups.
-            owns_staged: rounds.keeps_staged(pin.group),
+            owns_staged: rounds.owns_staged_keys(pin.group),
             least_revision: min_revision(map, pin.group),
         };
         decode_reply(&self.send_step(pin.node, step).await?)
@@ -209,7 +212,7 @@ impl Coordinator {
             .await
             .is_err()
         {
-            tokio::spawn(self.clone().broadcast(BackupStep::Keep));
+            tokio::spawn(self.clone().broadcast(BackupStep::KeepAlive));
         }
         self.broadcast(BackupStep::Release).await;
     }

@@ -44,13 +44,13 @@ pub enum BackupStep {
     Pin {
         /// Whether to first pause the writes of all groups on this node.
         #[serde(rename = "hold")]
-        hold: bool,
+        pause_writes: bool,
     },
     /// Resume writes.
     Resume,
     /// Prepare a pinned copy for download. Returns its [`Size`].
     #[serde(rename = "Measure")]
-    Measure {
+    Prepare {
         /// The group whose copy to prepare.
         group: u32,
         /// The backup header, with the revision that the copy must have.
@@ -64,7 +64,7 @@ pub enum BackupStep {
     Read(u32),
     /// A keep-alive: the copies are still needed.
     #[serde(rename = "Keep")]
-    Keep,
+    KeepAlive,
     /// Drop the copies.
     Release,
 }
@@ -199,7 +199,7 @@ pub async fn pin(
         pins.open(id)?;
         pins.pause(id);
     }
-    let operation = ForwardedOperation::Backup(id, BackupStep::Pin { hold });
+    let operation = ForwardedOperation::Backup(id, BackupStep::Pin { pause_writes: hold });
     match group
         .locate(origin, BackupRounds::read_path(), &operation)
         .await?
@@ -223,8 +223,10 @@ pub async fn execute_step(
 ) -> Result<Bytes, ApiError> {
     let pins = &group.node.pins;
     match step {
-        BackupStep::Pin { hold } => return Ok(json(&pin(group, origin, id, hold).await?.result)),
-        BackupStep::Measure {
+        BackupStep::Pin { pause_writes: hold } => {
+            return Ok(json(&pin(group, origin, id, hold).await?.result));
+        }
+        BackupStep::Prepare {
             group,
             head,
             owns_staged,
@@ -265,7 +267,9 @@ pub async fn execute_step(
             }
         }
         BackupStep::Resume => pins.resume(id),
-        BackupStep::Keep => pins.with_backup(id, |backup| backup.last_contact = Instant::now())?,
+        BackupStep::KeepAlive => {
+            pins.with_backup(id, |backup| backup.last_contact = Instant::now())?
+        }
         BackupStep::Release => pins.release(id),
     }
     Ok(Bytes::new())

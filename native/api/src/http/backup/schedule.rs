@@ -450,7 +450,7 @@ mod tests {
         let parts = vec![Keys::prefix(b"a")];
         let migration = [
             MigrationStep::Receive { parts },
-            MigrationStep::Keep { revision: 5 },
+            MigrationStep::Activate { revision: 5 },
         ];
         let mut store = after(migration.map(|step| Command::Migration { id: 1, step }));
         assert!(store.origin() > 0 && !is_restored(&store));

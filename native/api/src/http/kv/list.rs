@@ -62,7 +62,7 @@ pub async fn list(State(groups): State<Arc<GroupRouter>>, request: Request<Body>
                 ..=BUDGET_MEDIUM => json(StatusCode::OK, &to_json_page(&page)),
                 _ => large_page::respond(page).await?,
             };
-            group.with_range(Ok(served.stamp(response, path)))
+            group.with_range(Ok(served.add_headers(response, path)))
         }
     }
 }

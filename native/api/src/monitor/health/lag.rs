@@ -96,7 +96,7 @@ impl ReplicaTargets {
         {
             let host = peers.groups.node_of(group.number(), NodeId(member.id));
             // A broken link is already a problem of its own.
-            if member.is_voter && member.match_index < due && peers.state(host).0 {
+            if member.is_voter && member.match_index < due && peers.connection_state(host).0 {
                 let names = overdue.followers.entry(host).or_default();
                 names.push(name_of(group).to_string());
             }

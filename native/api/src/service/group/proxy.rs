@@ -27,7 +27,7 @@ impl GroupHandle {
         let settings = self.node.settings();
         let leader = self.leader.borrow().leader;
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
-        let is_reachable = |node| node == self.node.id || self.node.peers.state(node).0;
+        let is_reachable = |node| node == self.node.id || self.node.peers.connection_state(node).0;
         let best = range
             .and_then(|range| raftwerk_node::node::best_replica_node(range, leader, is_reachable));
         best.ok_or_else(|| match settings.ranges.is_retired(self.number()) {

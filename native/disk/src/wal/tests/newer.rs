@@ -108,7 +108,7 @@ fn wal_with_newer_segment_is_not_repaired() {
         ..OPENING
     };
     let start = FileStart {
-        opening,
+        identity: opening,
         replaces: false,
         heads: Vec::new(),
     };

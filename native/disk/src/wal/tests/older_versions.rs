@@ -14,7 +14,7 @@ fn written(writes: &[Write]) -> MemFiles {
 fn formats(files: &MemFiles) -> Vec<u16> {
     let format = |name: &String| {
         let bytes = files.bytes(name);
-        record::read_opening(Header::read(&bytes)?.body(&bytes)?).map(|found| found.format)
+        record::read_identity(Header::read(&bytes)?.body(&bytes)?).map(|found| found.format)
     };
     let mut formats: Vec<u16> = log_files(files).iter().filter_map(format).collect();
     formats.dedup();

@@ -119,7 +119,7 @@ pub fn start_with(command: Option<Payload>) -> Harness {
         boot: 7,
         disk: 1,
         to: node,
-        founders: 0,
+        initial_members_checksum: 0,
         url: "http://127.0.0.1:1".to_string(),
     };
     let url = PeerUrl::parse("http://127.0.0.1:1").expect("a valid URL");

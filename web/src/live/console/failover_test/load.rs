@@ -1,8 +1,8 @@
 //! The failover test's workload: sequential writes, which are then read back and deleted.
 //!
-//! The writes use a session, so a write with an unknown outcome can be retried and is applied once. The
-//! keys are attached to a lease, so they expire even if the browser tab is closed. Each response names
-//! the leader that sent it, which is how the workload detects a leader change.
+//! The writes use a session, so a write with an unknown outcome can be retried and is applied once.
+//! The keys are attached to a lease, so they expire even if the browser tab is closed. Each
+//! response names the leader that sent it, which is how the workload detects a leader change.
 
 use crate::live::http::send_with;
 use crate::live::requests::{Reply, Request, describe_problem, encode};
@@ -55,7 +55,8 @@ pub enum Phase {
 pub struct WriteOutage {
     /// The old leader and the new one.
     pub leaders: (u64, u64),
-    /// When the first write that the new leader acknowledged was sent, and when it was acknowledged.
+    /// When the first write that the new leader acknowledged was sent, and when it was
+    /// acknowledged.
     pub from: f64,
     pub to: f64,
 }
@@ -139,7 +140,8 @@ impl Load {
             run.acknowledged.len()
         });
         let missing = self.read_back(&prefix, count).await;
-        // Revoking the lease deletes the keys. A 404 means that it had expired, so missing keys prove nothing.
+        // Revoking the lease deletes the keys. A 404 means that it had expired, so missing keys
+        // prove nothing.
         let deleted = self
             .send("DELETE", format!("leases/{lease}"), None, &[])
             .await;
@@ -155,7 +157,8 @@ impl Load {
         }
     }
 
-    /// Writes numbered keys until the test ends or a write fails with an error that cannot be retried.
+    /// Writes numbered keys until the test ends or a write fails with an error that cannot be
+    /// retried.
     async fn write(&self, prefix: &str, lease: &str, session: &str) {
         let started_at = real_now();
         let mut number = 1_usize;
@@ -224,7 +227,8 @@ impl Load {
         Ok(id.ok_or("reload the page")?.to_string())
     }
 
-    /// Returns the body of a successful response. Reads are retried while the cluster is unavailable.
+    /// Returns the body of a successful response. Reads are retried while the cluster is
+    /// unavailable.
     async fn send_with_retries(
         &self,
         method: &'static str,

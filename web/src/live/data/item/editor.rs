@@ -76,7 +76,8 @@ impl Draft {
     /// Applies the text field's new contents.
     pub fn edit(&mut self, field: &str) {
         self.text = if line_endings::normalize(self.original()) == field {
-            // All edits were undone. Restore the original, since deleted lines have lost their endings.
+            // All edits were undone. Restore the original, since deleted lines have lost their
+            // endings.
             self.original().to_string()
         } else {
             line_endings::apply_edit(&self.text, field)

@@ -94,7 +94,7 @@ impl KeyDetails {
         let link = ctx.link().clone();
         wasm_bindgen_futures::spawn_local(async move {
             let values = values(version, before).await;
-            link.send_message(Msg::Chosen(Rc::new(SelectedVersion {
+            link.send_message(Msg::VersionLoaded(Rc::new(SelectedVersion {
                 history,
                 index,
                 values,
