@@ -31,41 +31,36 @@ pub struct Scrub {
 #[hook]
 pub fn use_scrub(on_seek: Callback<f64>) -> Scrub {
     let bar = use_node_ref();
-    let dragging = use_mut_ref(|| false);
-    let scrub = {
-        let bar = bar.clone();
-        move |event: &PointerEvent| {
-            if let Some(bar) = bar.cast::<Element>() {
-                let rect = bar.get_bounding_client_rect();
-                let fraction = (f64::from(event.client_x()) - rect.left()) / rect.width().max(1.0);
+    // The bar's left edge and width when the current drag began. Seeking can resize the bar, as
+    // when "Back to now" appears beside it, so measuring again would make the position oscillate.
+    let drag_bounds = use_mut_ref(|| None::<(f64, f64)>);
+    let moved = {
+        let drag_bounds = drag_bounds.clone();
+        Callback::from(move |event: PointerEvent| {
+            let bounds = *drag_bounds.borrow();
+            if let Some((left, width)) = bounds {
+                let fraction = (f64::from(event.client_x()) - left) / width;
                 on_seek.emit(fraction.clamp(0.0, 1.0));
             }
-        }
+        })
     };
     let down = {
-        let scrub = scrub.clone();
-        let dragging = dragging.clone();
+        let moved = moved.clone();
+        let drag_bounds = drag_bounds.clone();
         let bar = bar.clone();
         Callback::from(move |event: PointerEvent| {
             if event.button() != 0 {
                 return;
             }
-            *dragging.borrow_mut() = true;
             if let Some(bar) = bar.cast::<Element>() {
+                let rect = bar.get_bounding_client_rect();
+                *drag_bounds.borrow_mut() = Some((rect.left(), rect.width().max(1.0)));
                 let _ = bar.set_pointer_capture(event.pointer_id());
-            }
-            scrub(&event);
-        })
-    };
-    let moved = {
-        let dragging = dragging.clone();
-        Callback::from(move |event: PointerEvent| {
-            if *dragging.borrow() {
-                scrub(&event);
+                moved.emit(event);
             }
         })
     };
-    let stop = Callback::from(move |_: PointerEvent| *dragging.borrow_mut() = false);
+    let stop = Callback::from(move |_: PointerEvent| *drag_bounds.borrow_mut() = None);
     Scrub {
         bar,
         down,
