@@ -37,8 +37,8 @@ pub(super) const ROWS: [Row; 14] = [
             ("Committed on a majority of disks", 58),
             ("Committed entries stay", 62),
             ("Acknowledged writes survive", 62),
-            ("Linearizable answers", 74),
-            (LINEARIZABILITY, 74)
+            ("Linearizable answers", 72),
+            (LINEARIZABILITY, 72)
         ],
         "The vote for an incomplete log is detected first, and then the leader that it elects. \
          That leader overwrites the committed entry, and a read misses it."
@@ -49,13 +49,13 @@ pub(super) const ROWS: [Row; 14] = [
         ["Acknowledged writes survive"],
         [
             ("Node invariants", 22),
-            ("Committed on a majority of disks", 69),
-            ("Leader completeness", 78),
-            ("Elected by a majority", 78),
-            ("Committed entries stay", 85),
-            ("Acknowledged writes survive", 85),
-            ("Linearizable answers", 122),
-            (LINEARIZABILITY, 122)
+            ("Committed on a majority of disks", 52),
+            ("Leader completeness", 61),
+            ("Elected by a majority", 61),
+            ("Committed entries stay", 68),
+            ("Acknowledged writes survive", 68),
+            ("Linearizable answers", 100),
+            (LINEARIZABILITY, 100)
         ],
         "Two of four are not a majority: one half commits, and the other elects a leader \
          without that entry, which overwrites it. A read then misses it."
@@ -66,12 +66,12 @@ pub(super) const ROWS: [Row; 14] = [
         ["Acknowledged writes survive"],
         [
             ("On disk before sent", 10),
-            ("Committed on a majority of disks", 48),
-            ("Leader completeness", 61),
-            ("Committed entries stay", 66),
-            ("Acknowledged writes survive", 66),
-            ("Linearizable answers", 85),
-            (LINEARIZABILITY, 85)
+            ("Committed on a majority of disks", 37),
+            ("Leader completeness", 50),
+            ("Committed entries stay", 55),
+            ("Acknowledged writes survive", 55),
+            ("Linearizable answers", 73),
+            (LINEARIZABILITY, 73)
         ],
         "The entry is acknowledged early, so it is committed while on only one disk. After the \
          crash, a leader without it is elected and overwrites it. A read then misses it."
@@ -81,13 +81,13 @@ pub(super) const ROWS: [Row; 14] = [
         "r13-old-term",
         ["Committed entries stay"],
         [
-            ("Commit rule", 14),
-            ("Leader completeness", 89),
-            ("Committed on a majority of disks", 95),
-            ("Committed entries stay", 97),
-            ("Linearizable answers", 108)
+            ("Commit rule", 65),
+            ("Leader completeness", 76),
+            ("Committed on a majority of disks", 82),
+            ("Committed entries stay", 84),
+            ("Linearizable answers", 95)
         ],
-        "The rule is broken in every term, first for the initial membership entry. The next \
+        "An entry from an earlier term is committed by counting its replicas. The next \
          leader lacks the entry, a follower truncates it, and another entry is committed at its \
          index. A read then misses it."
     ),
@@ -123,13 +123,13 @@ pub(super) const ROWS: [Row; 14] = [
         "r1-cut-all",
         ["Acknowledged writes survive"],
         [
-            ("Node invariants", 43),
-            ("Committed on a majority of disks", 47),
-            ("Leader completeness", 52),
-            ("Committed entries stay", 60),
-            ("Acknowledged writes survive", 60),
-            ("Linearizable answers", 70),
-            (LINEARIZABILITY, 70)
+            ("Node invariants", 36),
+            ("Committed on a majority of disks", 40),
+            ("Leader completeness", 45),
+            ("Committed entries stay", 52),
+            ("Acknowledged writes survive", 52),
+            ("Linearizable answers", 59),
+            (LINEARIZABILITY, 59)
         ],
         "S2 truncates an entry that it has acknowledged, which leaves a committed entry on only \
          one disk. S2 is elected without it, and a read misses it."
@@ -138,7 +138,7 @@ pub(super) const ROWS: [Row; 14] = [
         8,
         "l4-no-round",
         [LINEARIZABILITY],
-        [("Read freshness", 70), (LINEARIZABILITY, 70)],
+        [("Read freshness", 58), (LINEARIZABILITY, 58)],
         "Both checks catch the same stale read. One compares it with everything that had \
          completed when it started, and the other uses only the clients' history."
     ),
@@ -146,7 +146,7 @@ pub(super) const ROWS: [Row; 14] = [
         9,
         "l1-no-own-entry",
         [LINEARIZABILITY],
-        [("Read freshness", 74), (LINEARIZABILITY, 74)],
+        [("Read freshness", 61), (LINEARIZABILITY, 61)],
         "Both checks catch the same stale read. One compares it with everything that had \
          completed when it started, and the other uses only the clients' history."
     ),
@@ -184,7 +184,7 @@ pub(super) const ROWS: [Row; 14] = [
         13,
         "m4-direct",
         ["Election safety"],
-        [("Members one step at a time", 39), ("Election safety", 60)],
+        [("Members one step at a time", 37), ("Election safety", 58)],
         "The unsafe change is detected when it is proposed: the old and new majorities need not \
          overlap."
     ),
@@ -193,12 +193,12 @@ pub(super) const ROWS: [Row; 14] = [
         "m1-no-own-entry",
         ["Acknowledged writes survive"],
         [
-            ("Members one step at a time", 93),
-            ("Leader completeness", 126),
-            ("Committed entries stay", 139),
-            ("Acknowledged writes survive", 139),
-            ("Read freshness", 150),
-            (LINEARIZABILITY, 150)
+            ("Members one step at a time", 72),
+            ("Leader completeness", 105),
+            ("Committed entries stay", 118),
+            ("Acknowledged writes survive", 118),
+            ("Read freshness", 129),
+            (LINEARIZABILITY, 129)
         ],
         "The unsafe change is detected when it is proposed. Two leaders then commit under \
          different configurations. The second lacks an acknowledged write, and a read misses it."
