@@ -1,3 +1,5 @@
+//! Tests replays against the recorded failover and variations of it.
+
 use super::file::Contents;
 use super::gaps::GapKind;
 use super::*;
