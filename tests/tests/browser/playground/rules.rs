@@ -16,7 +16,7 @@ const FITS_WIDTH: &str = "return [document.documentElement, document.querySelect
 async fn all_show(browser: &Browser, value: &str) -> Result<()> {
     let script = format!(
         "return [1, 2, 3].every(node => \
-         document.querySelector(`[data-node='${{node}}']`).textContent.includes('{value}'))"
+         document.querySelector(`.log-state[data-state='${{node}}']`).textContent.includes('{value}'))"
     );
     browser.wait_for(&script).await.map(drop)
 }
@@ -32,7 +32,7 @@ async fn acknowledged_write_is_lost_without_rule() -> Result<()> {
     browser.click("[data-rule='e5-no-check']").await?;
     browser.wait_for_text("#lesson ins", "false").await?;
     advance_to_caption(&browser, "confirmed the write").await?;
-    browser.wait_for_text("[data-node='1']", "x=2").await?;
+    browser.wait_for_text("[data-state='1']", "x=2").await?;
     finish_lesson(&browser).await?;
     all_show(&browser, "x=1").await?;
     browser.find("[data-check='Leader completeness']").await?;

@@ -116,7 +116,8 @@ fn stale_leader_is_rejected() {
     let mut run = Run::new();
     let old = run.leader();
     run.act(SimAction::Isolate(old));
-    run.play_until("wins term");
+    // Term 2 ends in a split vote.
+    run.play_until("wins term 3");
     run.act(SimAction::Heal);
     run.act(SimAction::parse(&format!("beat {old}")).unwrap());
     run.play_until(&format!("a message from S{old}, because term 1 is stale"));
