@@ -250,20 +250,30 @@ fn a_job_with_redirected_input_can_prompt_on_the_terminal() {
 #[test]
 fn interrupts_reach_a_job_on_a_terminal_once() {
     let cluster = started(1);
-    let script = "trap 'echo interrupted' INT; trap 'exit 7' TERM; echo started; \
-                  while true; do read line </dev/tty; done";
+    // A shell handles a signal at once in `wait`, but may miss one that arrives just before `read`.
+    let script = "trap '' INT USR1; sleep 600 & trap 'echo interrupted' INT; \
+                  trap 'echo forwarded' USR1; trap 'kill -KILL $!; exit 7' TERM; \
+                  echo started; while true; do wait; done";
     let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
     assert_eq!(job.line(), "started");
     // Ctrl-C.
     keyboard.write_all(b"\x03").unwrap();
     assert_eq!(job.line(), "interrupted");
+    // The job got that signal directly, so the wrapper's copy may still be pending, and the kernel
+    // would merge the next SIGINT with it. A round trip through the wrapper rules that out.
+    job.signal(Signal::USR1);
+    assert_eq!(job.line(), "forwarded");
     job.signal(Signal::INT);
     assert_eq!(job.line(), "interrupted");
     job.signal(Signal::TERM);
     assert_eq!(job.wait_for_exit(), Some(7));
 
-    let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", "echo; exec sleep 600"));
-    job.line();
+    let script = "echo $$; exec sleep 600";
+    let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
+    let name_file = format!("/proc/{}/comm", job.line());
+    wait_blocking("`sleep` has replaced the shell", || {
+        (std::fs::read_to_string(&name_file).unwrap() == "sleep\n").then_some(())
+    });
     keyboard.write_all(b"\x03").unwrap();
     assert_eq!(
         job.wait_for_exit(),
