@@ -23,6 +23,8 @@ pub struct LocalSettings {
     confirmed_until: AtomicU64,
     /// The confirmations from `main` that are still needed to cover the last snapshot of a range.
     confirmations_due: AtomicU64,
+    /// See [`LocalSettings::auth_epoch`].
+    auth_epoch: AtomicU64,
 }
 
 impl LocalSettings {
@@ -64,6 +66,13 @@ impl LocalSettings {
         }
     }
 
+    /// A counter that rises after each sign that authentication may have been enabled. Read it
+    /// before [`LocalSettings::known`]: a check of the latter holds while the counter is unchanged.
+    #[must_use]
+    pub fn auth_epoch(&self) -> u64 {
+        self.auth_epoch.load(SeqCst)
+    }
+
     /// A time by which the change that last enabled authentication was committed.
     #[must_use]
     pub fn enabled_at(&self) -> Time {
@@ -95,11 +104,14 @@ impl LocalSettings {
     pub fn on_range_snapshot(&self) {
         // The next confirmation may have been requested before the snapshot was taken.
         self.confirmations_due.store(2, SeqCst);
+        self.auth_epoch.fetch_add(1, SeqCst);
     }
 
     /// Records that authentication is enabled at a revision.
     pub fn on_auth_enabled(&self, revision: u64) {
-        self.auth_enabled_revision.fetch_max(revision, SeqCst);
+        if self.auth_enabled_revision.fetch_max(revision, SeqCst) < revision {
+            self.auth_epoch.fetch_add(1, SeqCst);
+        }
     }
 
     /// Scans log entries of any group, which may not be applied until long after a restart.
@@ -133,5 +145,22 @@ impl LocalSettings {
         }
         self.applied.send_replace(Arc::clone(settings));
         self.revision.store(settings.revision, SeqCst);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_new_sign_of_authentication_raises_the_epoch() {
+        let settings = LocalSettings::default();
+        settings.on_range_snapshot();
+        assert_eq!(settings.auth_epoch(), 1);
+        settings.on_auth_enabled(5);
+        assert_eq!(settings.auth_epoch(), 2);
+        // Every range repeats the same notice, which must not restart requests.
+        settings.on_auth_enabled(5);
+        assert_eq!(settings.auth_epoch(), 2);
     }
 }

@@ -44,10 +44,12 @@ impl KnownSettings {
         self.applied.max(1) <= self.enabled
     }
 
-    /// Whether a write or renewal has to read `main` first, although authentication seems to be disabled.
+    /// Whether a change has to read `main` first, because the applied settings may wrongly allow
+    /// an anonymous caller.
     #[must_use]
     pub fn must_confirm_change(self, caller: &Caller, group: u32) -> bool {
-        self.may_have_missed_notice && group != MAIN && caller.is_anonymous()
+        let may_have_missed_notice = self.may_have_missed_notice && group != MAIN;
+        caller.is_anonymous() && (self.may_require_auth() || may_have_missed_notice)
     }
 
     /// The read of `main` that has to follow `read`, before the caller's permissions are checked.
@@ -124,7 +126,10 @@ mod tests {
             [lagging, notified, restored, disabled_again].map(|known| known.settings_read(read)),
             [None, follower, follower, None]
         );
-        assert!(restored.must_confirm_change(read.caller, read.group));
-        assert!(!lagging.must_confirm_change(read.caller, read.group));
+        assert_eq!(
+            [lagging, notified, restored, disabled_again]
+                .map(|known| known.must_confirm_change(read.caller, read.group)),
+            [false, true, true, false]
+        );
     }
 }

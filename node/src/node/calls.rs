@@ -17,6 +17,7 @@ use crate::forward::{
     RetryStep,
 };
 use crate::request::{AdminRequest, ReadError, Reply, Request, WriteOutcome};
+use raftwerk_core::trace::Role;
 use raftwerk_core::{ReadPath, Refusal, Time};
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::ranges::KeyRange;
@@ -309,7 +310,7 @@ impl<C: Caller> Node<C> {
         }
         self.calls.insert(id, open);
         match state {
-            CallState::Local => self.attempt_locally(now, id),
+            CallState::Local => self.attempt_locally(now, id, env),
             // The next leader may have been elected during the previous attempt.
             CallState::Waiting { term } if self.group(group).leader.is_after(term) => {
                 self.end_step(id, StepResult::WaitElapsed)
@@ -343,7 +344,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Queues a call at the local replica, if the settings that authorized it are still current.
-    fn attempt_locally(&mut self, now: Time, id: AttemptId) {
+    fn attempt_locally(&mut self, now: Time, id: AttemptId, env: &impl Environment) {
         let call = self.calls.open[&id].call.clone();
         let Call { group, force, .. } = call;
         if matches!(call.replica, LocalReplicaPolicy::Only(replica) if !self.is_running(group, replica))
@@ -356,6 +357,19 @@ impl<C: Caller> Node<C> {
         let settings = self[super::MAIN].settings();
         if call.is_anonymous && settings.is_some_and(|settings| settings.access.enabled) {
             return self.fail(id, AttemptOutcome::Rejected, AttemptError::StaleSettings);
+        }
+        // The applied settings may lag. If this node became the leader while the call waited, it
+        // may have received the entry that enables authentication, or a snapshot that covers it.
+        if let Some(epoch) = call.auth_epoch {
+            if epoch != env.auth_epoch() {
+                return self.fail(id, AttemptOutcome::Rejected, AttemptError::StaleSettings);
+            }
+            // The settings in a snapshot of `main` are unknown until it has been loaded.
+            let main = &self[super::MAIN];
+            let leads_main = main.raft().view().role() == Role::Leader;
+            if group == super::MAIN && leads_main && main.is_installing() {
+                return self.fail(id, AttemptOutcome::NotExecuted, AttemptError::StaleSettings);
+            }
         }
         let request = match call.guard {
             Some(guard) => Request::Guarded(guard, Box::new(call.request)),

@@ -52,6 +52,12 @@ pub trait Environment {
     fn used_ids(&self) -> UsedIds {
         UsedIds::default()
     }
+
+    /// A counter that rises whenever a log entry or snapshot on this node suggests that
+    /// authentication has been enabled. See [`Call::auth_epoch`].
+    fn auth_epoch(&self) -> u64 {
+        0
+    }
 }
 
 /// A healthy cluster.
@@ -76,6 +82,10 @@ pub struct Call {
     /// For a write without a user: it fails with [`AttemptError::StaleSettings`] if authentication has been
     /// enabled by the time that this node leads.
     pub is_anonymous: bool,
+    /// For a change without a user: the [`Environment::auth_epoch`] at which the driver found
+    /// authentication disabled. Once that has risen, a local attempt fails with
+    /// [`AttemptError::StaleSettings`].
+    pub auth_epoch: Option<u64>,
     /// For a write or renewal that changes leases. It applies to the local replica only, so the driver
     /// has to forward its caller.
     pub guard: Option<Arc<LeaseGuard>>,
@@ -127,6 +137,7 @@ impl Call {
             queue_for: Span(0),
             settings: None,
             is_anonymous: false,
+            auth_epoch: None,
             guard: None,
             force: false,
             is_throttled: false,

@@ -38,10 +38,23 @@ impl Host for TestHost {
     }
 }
 
+/// A healthy cluster, in which a test can signal that authentication may have been enabled.
+#[derive(Default)]
+struct TestEnvironment {
+    auth_epoch: u64,
+}
+
+impl Environment for TestEnvironment {
+    fn auth_epoch(&self) -> u64 {
+        self.auth_epoch
+    }
+}
+
 #[derive(Default)]
 struct Cluster {
     nodes: Vec<Node<TestCaller>>,
     now: Time,
+    env: TestEnvironment,
     delays_apply: bool,
     /// Replicas reject stale reads until they have caught up.
     starting: bool,
@@ -132,7 +145,7 @@ impl Cluster {
         self.now = self.now + Span::millis(1);
         let messages = std::mem::take(&mut self.messages);
         for node_index in 0..3 {
-            self.nodes[node_index].advance(self.now, &());
+            self.nodes[node_index].advance(self.now, &self.env);
             while let Some(output) = self.nodes[node_index].poll() {
                 self.handle_output(node_index, output);
             }

@@ -90,7 +90,14 @@ async fn execute(
             .with_replica(number)
             .ok_or_else(ApiError::not_leader)?,
     };
+    // The sender has checked a user's permissions, but may not know that authentication is enabled.
+    let caller = if request.anonymous {
+        Caller::Anonymous
+    } else {
+        Caller::Supervisor
+    };
     let origin = RequestContext {
+        caller: &caller,
         forwarded: true,
         unconfirmed_settings: request.settings,
         skips_confirmation: true,
@@ -111,9 +118,8 @@ async fn execute(
         return Ok(reply);
     }
     if request.anonymous {
-        group.confirm_anonymous(&Caller::Anonymous).await?;
         groups.main.refresh_settings(false).await?;
-        group.node.authorize(&Caller::Anonymous, |_| Ok(()))?;
+        group.node.authorize(&caller, |_| Ok(()))?;
     }
     if request.command.is_empty() {
         return Box::pin(time_to_live(&group, origin, request.lease, request.renew)).await;
@@ -132,9 +138,7 @@ async fn time_to_live(
     renew: bool,
 ) -> Result<ForwardedResponse, ApiError> {
     let found = if renew {
-        let found = group
-            .read(origin, Some(ReadPath::Leader), &ReadQuery::KeepAlive(lease))
-            .await?;
+        let found = group.renew(origin, Some(ReadPath::Leader), lease).await?;
         found.typed::<Option<Lease>>().map(|lease| {
             lease.map_or((None, false), |lease| {
                 (Some(lease.seconds), lease.copies.is_some())

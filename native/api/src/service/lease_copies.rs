@@ -193,7 +193,7 @@ impl GroupRouter {
         }
         // A gap means that a group which should have a copy no longer has one.
         if !search.has_gap() {
-            match self.log(LeaseStep::Renew, lease).await? {
+            match self.log(caller, LeaseStep::Renew, lease).await? {
                 // `Some` tells whether the lease was alive. `None` means that a member is too old
                 // for the lease log.
                 Some(true) => return Ok(true),
@@ -279,7 +279,7 @@ impl GroupRouter {
         // Log the revocation. For other users than root, a ticket orders it with concurrent
         // attachments.
         let was_alive = if is_root {
-            self.log(LeaseStep::Revoke, lease).await?
+            self.log(caller, LeaseStep::Revoke, lease).await?
         } else {
             let ticket = new_ticket(caller);
             let term = take_step(&self.main, &ticket, id).await?.term;
@@ -352,7 +352,9 @@ impl GroupRouter {
             {
                 return Err(old_map());
             }
-            self.log(LeaseStep::Revoke, lease).await
+            // The copies are gone, so the end is logged even if the caller has lost access.
+            self.log(RequestContext::NODE.caller, LeaseStep::Revoke, lease)
+                .await
         };
         let was_alive = end.await.map_err(|error| partly_revoked(&error))?;
         Ok(was_alive.unwrap_or(existed).then_some(revoked))
@@ -369,10 +371,7 @@ impl GroupRouter {
         let level = leader.and_then(|leader| self.node.peers.levels.of(leader));
         let origin = match level {
             Some(..LEASE_GUARD_LEVEL) => RequestContext::NODE,
-            _ => RequestContext {
-                caller,
-                ..RequestContext::NODE
-            },
+            _ => as_user(caller),
         };
         let release = Command::SharedLeases {
             step: LeaseStep::Release,
@@ -387,9 +386,17 @@ impl GroupRouter {
     }
 
     /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
-    async fn log(&self, step: LeaseStep, lease: SharedLease) -> Result<Option<bool>, ApiError> {
+    ///
+    /// The caller's permissions have been checked, but an anonymous one is rejected if authentication
+    /// has been enabled since.
+    async fn log(
+        &self,
+        caller: &Caller,
+        step: LeaseStep,
+        lease: SharedLease,
+    ) -> Result<Option<bool>, ApiError> {
         let entry = shared_entry(step, lease);
-        log_result(Box::pin(self.main.write_despite_alarms(RequestContext::NODE, entry)).await)
+        log_result(Box::pin(self.main.write_despite_alarms(as_user(caller), entry)).await)
     }
 
     /// Like [`GroupRouter::log`], if the ticket's reservation still holds.

@@ -7,6 +7,7 @@ use raftwerk_api::forwarding;
 use raftwerk_channels::call::{Completion, ForwardResult};
 use raftwerk_channels::clock;
 use raftwerk_channels::node::{NodeInput, ReplyChannel};
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::Time;
 use raftwerk_node::admission::{REMOVED, UsedIds};
 use raftwerk_node::forward::AttemptOutcome;
@@ -22,6 +23,7 @@ use tracing::{debug, info, warn};
 struct Server<'a> {
     peers: &'a Peers,
     groups: &'a [GroupDriver],
+    settings: &'a LocalSettings,
 }
 
 impl Environment for Server<'_> {
@@ -35,6 +37,10 @@ impl Environment for Server<'_> {
 
     fn used_ids(&self) -> UsedIds {
         UsedIds::clone(&self.peers.roster.used_ids())
+    }
+
+    fn auth_epoch(&self) -> u64 {
+        self.settings.auth_epoch()
     }
 }
 
@@ -92,9 +98,12 @@ impl EventLoop {
 
     /// Runs the node's timers and pending work, and handles its outputs.
     pub(super) fn advance(&mut self) {
-        let peers = &self.channels.peers;
-        let groups = &self.groups;
-        self.node.advance(clock::now(), &Server { peers, groups });
+        let server = Server {
+            peers: &self.channels.peers,
+            groups: &self.groups,
+            settings: &self.channels.settings,
+        };
+        self.node.advance(clock::now(), &server);
         while let Some(output) = self.node.poll() {
             self.output(output);
         }

@@ -4,6 +4,7 @@ use super::*;
 use crate::access::{self, Change, LeaseGuard, LeaseTicket, Permission, TicketStep};
 use crate::{ReadError, ReadSubject};
 use raftwerk_core::ReadPath;
+use raftwerk_core::trace::Role;
 use raftwerk_kv::{Keys, LeaseStep, MigrationStep, Operation, Put, Transaction};
 use raftwerk_wire::access::PermissionType;
 
@@ -212,6 +213,33 @@ fn an_anonymous_write_is_rejected_once_authentication_is_enabled() {
         cluster.next_result(),
         Err(AttemptError::StaleSettings)
     ));
+}
+
+/// A write without a user waits for an election, which its own node wins. The applied settings
+/// never enable authentication, so only the epoch can show that the write's check is outdated.
+#[test]
+fn an_anonymous_write_is_checked_again_after_waiting_for_a_leader() {
+    // Elections are deterministic, so an identical cluster reveals the winner.
+    let winner = Cluster::new().leader();
+    for learns_of_auth in [false, true] {
+        let mut cluster = Cluster::boot(false);
+        cluster.run_until(|cluster| {
+            cluster.nodes[winner][MAIN].raft().view().role() == Role::Candidate
+        });
+        let mut call = Call::new(MAIN, write(Command::put("a", "1")), RetryWindow::Election);
+        call.is_anonymous = true;
+        call.auth_epoch = Some(cluster.env.auth_epoch);
+        cluster.call(winner, call);
+        cluster.step();
+        assert!(cluster.results.is_empty(), "the write waits");
+
+        cluster.env.auth_epoch += u64::from(learns_of_auth);
+        let result = cluster.next_result();
+        let is_rejected = matches!(result, Err(AttemptError::StaleSettings));
+        assert_eq!(is_rejected, learns_of_auth, "{result:?}");
+        let is_written = cluster.nodes[winner][MAIN].store().get(b"a").is_some();
+        assert_eq!(is_written, !learns_of_auth);
+    }
 }
 
 #[test]

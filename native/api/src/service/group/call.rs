@@ -34,6 +34,15 @@ impl GroupHandle {
                 call.policy.effect = Effect::Idempotent;
             }
         }
+        if let Request::Write(_)
+        | Request::Admin(_)
+        | Request::Read {
+            subject: ReadSubject::Renewal(_),
+            ..
+        } = call.request
+        {
+            call.auth_epoch = origin.auth_epoch;
+        }
         // A guarded request's other reads, such as those of the settings, use the local replica.
         if !origin.leases.is_empty()
             && let Request::Write(_)
@@ -137,19 +146,23 @@ impl GroupHandle {
         operation: &ForwardedOperation,
         describe: impl FnOnce(&GroupHandle, AdminResult) -> Result<T, ApiError>,
     ) -> Result<Served<T>, ApiError> {
-        let mut call = self.prepare(origin, Request::Admin(request));
-        call.force = matches!(operation, ForwardedOperation::Change(change) if change.force);
-        let envelope = Some(self.envelope(origin, operation.clone()));
-        match self
-            .call(
+        let attempt = |auth_epoch: Option<u64>| {
+            let origin = RequestContext {
+                auth_epoch,
+                ..origin
+            };
+            let mut call = self.prepare(origin, Request::Admin(request.clone()));
+            call.force = matches!(operation, ForwardedOperation::Change(change) if change.force);
+            let envelope = Some(self.envelope(origin, operation.clone()));
+            self.call(
                 origin,
                 call,
                 ReadQuery::Barrier,
                 envelope,
                 Reservation::default(),
             )
-            .await?
-        {
+        };
+        match self.with_anonymous_check(origin.caller, attempt).await? {
             Completion::Admin(AdminOutcome::Completed(end)) => Ok(Served {
                 node: self.node.id,
                 term: end.term,

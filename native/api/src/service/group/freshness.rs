@@ -39,14 +39,31 @@ impl GroupHandle {
         })
     }
 
-    /// Checks an anonymous change of a range again, if a snapshot may have hidden the notice.
-    pub async fn confirm_anonymous(&self, caller: &Caller) -> Result<(), ApiError> {
-        let known = self.node.local_settings.known();
-        if known.must_confirm_change(caller, self.number()) {
-            Box::pin(self.main().sync_settings(RequestContext::NODE)).await?;
-            self.node.authorize(caller, |_| Ok(()))?;
+    /// Runs a write, renewal or membership change. If the caller is anonymous, it runs only while
+    /// authentication is disabled.
+    ///
+    /// `attempt` may wait for memory, a queue or a leader, so it gets a
+    /// [`RequestContext::auth_epoch`]. The node rejects the request if that is outdated when it
+    /// reaches the replica, and the check is then repeated.
+    pub(super) async fn with_anonymous_check<T, F: Future<Output = Result<T, ApiError>>>(
+        &self,
+        caller: &Caller,
+        attempt: impl Fn(Option<u64>) -> F,
+    ) -> Result<T, ApiError> {
+        let settings = &self.node.local_settings;
+        let current_epoch = || caller.is_anonymous().then(|| settings.auth_epoch());
+        loop {
+            let epoch = current_epoch();
+            if settings.known().must_confirm_change(caller, self.number()) {
+                Box::pin(self.main().sync_settings(RequestContext::NODE)).await?;
+                self.node.authorize(caller, |_| Ok(()))?;
+            }
+            match attempt(epoch).await {
+                Err(error)
+                    if error.kind() == ErrorKind::StaleSettings && current_epoch() != epoch => {}
+                result => return result,
+            }
         }
-        Ok(())
     }
 
     /// Writes to a range's log that authentication is enabled, unless this node already has.

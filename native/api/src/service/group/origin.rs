@@ -30,6 +30,8 @@ pub struct RequestContext<'a> {
     pub has_session: bool,
     /// The settings revision that authenticated the caller, unless it is confirmed to be current.
     pub unconfirmed_settings: Option<u64>,
+    /// For an anonymous change: see [`raftwerk_node::node::Call::auth_epoch`].
+    pub auth_epoch: Option<u64>,
     /// Another step of the request confirms the settings, so a read of a range does not.
     pub skips_confirmation: bool,
     /// The leases that the request changes. The leader checks that the caller may write their keys.
@@ -49,6 +51,7 @@ impl RequestContext<'static> {
         has_explicit_range: true,
         has_session: false,
         unconfirmed_settings: None,
+        auth_epoch: None,
         skips_confirmation: false,
         leases: &[],
         ticket: None,

@@ -42,13 +42,11 @@ impl GroupHandle {
                 permissions.keys(PermissionType::Read, &range.keys)
             })?;
         }
-        if let ReadQuery::KeepAlive(_) = query {
-            self.confirm_anonymous(origin.caller).await?;
-        }
         let found = match query {
             ReadQuery::KeepAlive(id) if self.is_checked(origin.caller) => {
                 Box::pin(self.renew_checked(origin, path, id)).await?
             }
+            ReadQuery::KeepAlive(id) => Box::pin(self.renew(origin, path, id)).await?,
             ReadQuery::LeaseToChange(id) if origin.ticket.is_some() => {
                 let leases = &[id];
                 let origin = RequestContext { leases, ..origin };
@@ -88,9 +86,26 @@ impl GroupHandle {
             leases: &[lease],
             ..origin
         };
-        let query = ReadQuery::KeepAlive(lease);
-        self.guarded(origin, || self.read(origin, path, &query))
+        self.guarded(origin, || self.renew(origin, path, lease))
             .await
+    }
+
+    /// Renews a lease. Its keys are checked only if it is in [`RequestContext::leases`].
+    pub async fn renew(
+        &self,
+        origin: RequestContext<'_>,
+        path: Option<ReadPath>,
+        lease: i64,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        let query = &ReadQuery::KeepAlive(lease);
+        let attempt = |auth_epoch: Option<u64>| {
+            let origin = RequestContext {
+                auth_epoch,
+                ..origin
+            };
+            self.read(origin, path, query)
+        };
+        self.with_anonymous_check(origin.caller, attempt).await
     }
 
     /// After a linearizable read of `main`: checks that the caller was identified by current settings.

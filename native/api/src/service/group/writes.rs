@@ -72,7 +72,22 @@ impl GroupHandle {
         entry: Payload,
         lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
-        self.confirm_anonymous(origin.caller).await?;
+        let attempt = |auth_epoch: Option<u64>| {
+            let origin = RequestContext {
+                auth_epoch,
+                ..origin
+            };
+            self.propose_once(origin, entry.clone(), lane)
+        };
+        self.with_anonymous_check(origin.caller, attempt).await
+    }
+
+    async fn propose_once(
+        &self,
+        origin: RequestContext<'_>,
+        entry: Payload,
+        lane: Lane,
+    ) -> Result<AppliedWrite, ApiError> {
         let mut memory = Reservation::default();
         if entry.len() > BUDGET_SMALL && !origin.forwarded {
             let admitted = Box::pin(timeout(
