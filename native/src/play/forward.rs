@@ -2,9 +2,8 @@
 //! and then any running node. A request fails over only if it was not sent or is idempotent.
 
 use super::event_hub::EventHub;
-use axum::body::Body;
+use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use raftwerk_api::limits::GRACE;
@@ -13,7 +12,7 @@ use raftwerk_net::client::{Client, ClientError};
 use raftwerk_net::open_files::SocketLimits;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::ProxyRequest;
-use raftwerk_wire::client::HEADER_NODE;
+use raftwerk_wire::client::{HEADER_NODE, Problem};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeCondition;
 use std::sync::{Arc, LazyLock};
@@ -69,11 +68,35 @@ pub async fn watch(State(forwarder): State<Forwarder>, request: Request) -> Resp
     response.map(|body| Body::from_stream(body.into_data_stream().take_until(down)))
 }
 
-/// Whether a response leaves the outcome of an earlier attempt open. Credentials and permissions are
-/// checked before the session, and may have changed since that attempt.
-fn is_inconclusive(status: StatusCode, is_write: bool) -> bool {
-    let is_denied = matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
-    status.is_server_error() || (is_write && is_denied)
+/// Returns the response to a retry, unless it leaves the outcome of an earlier attempt open.
+async fn if_conclusive(response: Response, is_write: bool) -> Option<Response> {
+    let status = response.status();
+    if status.is_server_error() {
+        return None;
+    }
+    if !is_write || !status.is_client_error() {
+        return Some(response);
+    }
+    // The status is not enough: 404 can mean a missing key or a missing range.
+    let (head, body) = response.into_parts();
+    let body = to_bytes(body, MAX_BODY_BYTES).await.ok()?;
+    let problem: Problem = serde_json::from_slice(&body).ok()?;
+    if may_reject_only_the_retry(problem.error_kind()) {
+        return None;
+    }
+    Some(Response::from_parts(head, Body::from(body)))
+}
+
+/// Whether a node returns this error before it looks up the session, for a reason that may not have
+/// applied to an earlier attempt: permissions, ranges, members or the connection.
+fn may_reject_only_the_retry(kind: ErrorKind) -> bool {
+    use ErrorKind::{AcrossRanges, BrokenBody, NoSuchRange, NotLeader, SlowBody, TooOld};
+    let is_denied = matches!(kind.status(), 401 | 403);
+    is_denied
+        || matches!(
+            kind,
+            NoSuchRange | AcrossRanges | TooOld | NotLeader | SlowBody | BrokenBody
+        )
 }
 
 impl Forwarder {
@@ -104,7 +127,11 @@ impl Forwarder {
             // A rejection says nothing about an earlier attempt that may have been executed.
             let in_doubt = matches!(failure, Some(ClientError::Unknown(_)));
             match self.attempt(node, &request, deadline).await {
-                Ok(response) if in_doubt && is_inconclusive(response.status(), is_write) => {}
+                Ok(response) if in_doubt => {
+                    if let Some(response) = if_conclusive(response, is_write).await {
+                        return Ok(response);
+                    }
+                }
                 Ok(response) => return Ok(response),
                 // Keep an earlier error, which may mean that the outcome is unknown.
                 Err(error @ (ClientError::NotSent(_) | ClientError::Invalid(_))) => {
@@ -204,5 +231,57 @@ impl Forwarder {
         };
         let detail = format!("node {node} is {state}. Nothing was done; try another node");
         Err(ApiError::new(ErrorKind::NodeDown, detail))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The error that the client gets if a retry fails with `kind`, unless that is inconclusive.
+    async fn relayed(kind: ErrorKind, is_write: bool) -> Option<ErrorKind> {
+        let response = ApiError::new(kind, "detail").into_response();
+        let response = if_conclusive(response, is_write).await?;
+        assert_eq!(response.status().as_u16(), kind.status());
+        let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        let problem: Problem = serde_json::from_slice(&body).unwrap();
+        Some(problem.error_kind())
+    }
+
+    #[tokio::test]
+    async fn rejection_before_the_session_lookup_is_relayed_only_for_reads() {
+        for kind in [
+            ErrorKind::NoSuchRange,
+            ErrorKind::AcrossRanges,
+            ErrorKind::TooOld,
+            ErrorKind::SlowBody,
+            ErrorKind::Unauthenticated,
+            ErrorKind::Denied,
+        ] {
+            assert_eq!(relayed(kind, true).await, None, "{kind:?}");
+            assert_eq!(relayed(kind, false).await, Some(kind));
+        }
+    }
+
+    #[tokio::test]
+    async fn result_of_a_write_is_relayed() {
+        for kind in [
+            ErrorKind::NotFound,
+            ErrorKind::UnknownLease,
+            ErrorKind::PreconditionFailed,
+            ErrorKind::StaleSequence,
+            ErrorKind::BadKey,
+        ] {
+            assert_eq!(relayed(kind, true).await, Some(kind));
+        }
+        let success = Response::new(Body::empty());
+        assert!(if_conclusive(success, true).await.is_some());
+    }
+
+    #[tokio::test]
+    async fn server_error_is_never_conclusive() {
+        for is_write in [false, true] {
+            assert_eq!(relayed(ErrorKind::NoLeader, is_write).await, None);
+        }
     }
 }
