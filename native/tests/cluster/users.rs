@@ -1,5 +1,6 @@
 //! Users and roles over HTTP.
 
+mod enabling;
 mod lagging;
 mod rotation;
 mod routes;

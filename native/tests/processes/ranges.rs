@@ -4,6 +4,7 @@ mod backup;
 mod browse;
 mod etcd;
 mod failover;
+mod format_1;
 mod history;
 mod interrupted;
 mod leases;
