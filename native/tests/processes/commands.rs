@@ -8,6 +8,7 @@ mod health;
 mod lease;
 mod lock;
 mod manual;
+mod orphans;
 mod outcomes;
 mod proxied;
 mod reference;
