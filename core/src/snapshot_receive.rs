@@ -60,6 +60,9 @@ impl Raft {
     /// Reports that a complete [snapshot](crate#snapshots) has arrived, with the `lane` and `meta`
     /// from the leader's `Stream` output. Keep it apart from the current snapshot until a `Write`
     /// installs it or a `Discard` releases it.
+    ///
+    /// A duplicate of the snapshot that is being installed gets no `Discard`. If you store each
+    /// arrival separately, delete the remaining copies with that `meta` at [`Output::Install`].
     pub fn staged(&mut self, now: Time, lane: Lane, meta: SnapshotMeta) {
         self.enter(now, Cause::Snapshot(meta.last));
         if self.fenced.is_some() {
@@ -70,7 +73,8 @@ impl Raft {
             self.snapshots.discarded.push(meta);
             return self.ignore(from, IgnoreReason::Malformed);
         }
-        // A duplicate of the snapshot that is being installed.
+        // A duplicate of the snapshot that is being installed. Hosts key staged snapshots by `meta`,
+        // so a `Discard` could delete the copy that the pending write needs.
         if self.is_installing() && self.snapshots.latest.as_ref() == Some(&meta) {
             return;
         }
