@@ -120,7 +120,19 @@ pub struct DataDir {
     path: PathBuf,
     /// A warning about the directory's permissions, for the caller to log.
     pub permission_warning: Option<String>,
-    lock: File,
+    lock: DirLock,
+}
+
+/// A locked file, which is unlocked on drop. Closing it is not enough: a child that another thread is
+/// starting shares the lock until it calls `exec`.
+#[derive(Debug)]
+pub(crate) struct DirLock(pub(crate) File);
+
+impl Drop for DirLock {
+    fn drop(&mut self) {
+        // If this fails, the lock ends when the last copy of the file is closed.
+        let _ = self.0.unlock();
+    }
 }
 
 impl DataDir {
@@ -144,7 +156,7 @@ impl DataDir {
             Ok(()) => Ok(DataDir {
                 path: path.to_path_buf(),
                 permission_warning: warning,
-                lock,
+                lock: DirLock(lock),
             }),
             Err(std::fs::TryLockError::WouldBlock) => Err(DataError::Unusable(format!(
                 "another process is using {}. Stop it first, or choose another directory",
@@ -157,7 +169,7 @@ impl DataDir {
     /// Releases the lock early. Nothing may be written to the directory afterwards.
     pub fn unlock(&self) {
         // If this fails, the lock ends with the process.
-        let _ = self.lock.unlock();
+        let _ = self.lock.0.unlock();
     }
 
     /// The directory's path.
@@ -363,6 +375,16 @@ mod tests {
             disk,
             initial_members: vec![1, 2, 3],
         }
+    }
+
+    #[test]
+    fn lock_is_released_although_a_child_has_inherited_it() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::lock(temp.path()).unwrap();
+        let _inherited = dir.lock.0.try_clone().unwrap();
+        assert!(DataDir::lock(temp.path()).is_err());
+        drop(dir);
+        assert!(DataDir::lock(temp.path()).is_ok());
     }
 
     #[test]

@@ -8,7 +8,7 @@ mod ranges;
 
 pub use ranges::{Replica, SharedWal};
 
-use crate::identity::{Addresses, Identity, check_layout, read_json};
+use crate::identity::{Addresses, DirLock, Identity, check_layout, read_json};
 use crate::older_versions::{self, suspect_file::SUSPECT_FILE};
 use crate::snapshots::boot;
 use crate::snapshots::directory::SnapshotDir;
@@ -192,7 +192,7 @@ enum Lock {
     /// Held by another process.
     Taken,
     /// Held by this process during the inspection, or there is no lock file.
-    Held { _file: Option<File> },
+    Held { _file: Option<DirLock> },
 }
 
 fn lock(path: &Path) -> io::Result<Lock> {
@@ -203,7 +203,9 @@ fn lock(path: &Path) -> io::Result<Lock> {
         opened => opened?,
     };
     match file.try_lock() {
-        Ok(()) => Ok(Lock::Held { _file: Some(file) }),
+        Ok(()) => Ok(Lock::Held {
+            _file: Some(DirLock(file)),
+        }),
         Err(TryLockError::WouldBlock) => Ok(Lock::Taken),
         Err(TryLockError::Error(error)) => Err(error),
     }
