@@ -21,7 +21,7 @@ pub struct Port {
 impl Port {
     fn claim(number: u16) -> Option<Port> {
         let _claim = UdpSocket::bind((Ipv4Addr::LOCALHOST, number)).ok()?;
-        TcpListener::bind((Ipv4Addr::LOCALHOST, number)).ok()?;
+        stop_listening(TcpListener::bind((Ipv4Addr::LOCALHOST, number)).ok()?);
         Some(Port { number, _claim })
     }
 
@@ -36,6 +36,18 @@ impl Port {
         found.expect("a free port")
     }
 }
+
+/// Frees the port at once. Closing is not enough: a child that another thread is starting holds a
+/// copy of the socket until it calls `exec`, and the server could not bind the port until then.
+#[cfg(target_os = "linux")]
+fn stop_listening(listener: TcpListener) {
+    let socket = std::net::TcpStream::from(std::os::fd::OwnedFd::from(listener));
+    let _ = socket.shutdown(std::net::Shutdown::Both);
+}
+
+/// Other systems cannot shut down a listening socket, so it is only closed.
+#[cfg(not(target_os = "linux"))]
+fn stop_listening(_: TcpListener) {}
 
 /// Reserves a port until this process exits. The 39 ports above it are skipped, because `raftwerk
 /// play` uses some of them for its nodes.

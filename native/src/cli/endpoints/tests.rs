@@ -4,7 +4,7 @@ use super::*;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 /// A mock node. It responds to status probes with a fixed leader, and counts all other requests.
 struct Mock {
@@ -51,10 +51,14 @@ async fn node(leader: Option<u64>, respond: fn(usize) -> &'static str) -> Mock {
     Mock { url, requests }
 }
 
-/// Returns a URL with no listener.
-async fn unused_url() -> String {
+/// Returns a URL with no listener. Its port is the local end of the returned connection, so no other
+/// test can listen there.
+async fn unused_url() -> (String, (TcpStream, TcpListener)) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    format!("http://{}", listener.local_addr().unwrap())
+    let address = listener.local_addr().unwrap();
+    let stream = TcpStream::connect(address).await.unwrap();
+    let url = format!("http://{}", stream.local_addr().unwrap());
+    (url, (stream, listener))
 }
 
 const OK_RESPONSE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nhi";
@@ -74,7 +78,7 @@ async fn send(urls: &[&str], method: Method) -> Result<String, Failure> {
 
 #[tokio::test]
 async fn fails_over_when_request_had_no_effect() {
-    let gone = unused_url().await;
+    let (gone, _connection) = unused_url().await;
     let good = node(IS_FOLLOWER, |_| OK_RESPONSE).await;
     let leaderless = node(NO_LEADER, |_| LEADERLESS).await;
     for method in [Method::GET, Method::PUT] {
@@ -198,8 +202,8 @@ async fn proxy_error_makes_write_outcome_unknown() {
 
 #[tokio::test]
 async fn unreachable_error_suggests_a_fix() {
-    let first = unused_url().await;
-    let second = unused_url().await;
+    let (first, _first_connection) = unused_url().await;
+    let (second, _second_connection) = unused_url().await;
     for urls in [&[first.as_str()][..], &[&first, &second]] {
         let error = send(urls, Method::GET).await.unwrap_err();
         assert!(!error.unknown && error.kind == "unreachable", "{error:?}");

@@ -218,12 +218,10 @@ fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {
 async fn etcdctl_reaches_a_range_through_its_listener() {
     let (mut cluster, view) = Cluster::sharded().await;
     let node = non_replica_node(&view, "low");
-    let listener_url = Cluster::new(1, &[]).url(1);
+    let port = raftwerk_launcher::Port::for_node();
+    let listener_url = format!("http://127.0.0.1:{}", port.number);
     cluster.kill(node);
-    let range = format!(
-        "--etcd-range={}=low",
-        listener_url.rsplit(':').next().unwrap()
-    );
+    let range = format!("--etcd-range={}=low", port.number);
     cluster
         .flags
         .extend([format!("--etcd-listen={listener_url}"), range]);
