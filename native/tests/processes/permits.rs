@@ -8,9 +8,9 @@ use hyper::http::Request;
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_wire::peer_url::PeerUrl;
-use std::time::Instant;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::timeout;
 
 /// The open-file limit, which allows 100 client connections and 25 others.
 const FILES: usize = 200;
@@ -187,6 +187,9 @@ async fn concurrent_prev_writes_via_follower_have_known_outcomes() {
 /// The maximum size of a list page.
 const MAX_PAGE_BYTES: usize = 4 << 20;
 
+/// Lists all keys. The node closes the connection after its response, even if that is a short error.
+const LIST: &[u8] = b"GET /v1/kv HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
+
 #[tokio::test]
 async fn stalled_readers_use_bounded_memory() {
     let cluster = start(1, 1_024).await;
@@ -203,23 +206,23 @@ async fn stalled_readers_use_bounded_memory() {
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(4_096).unwrap();
         let mut stream = socket.connect(address).await.unwrap();
-        // On a slow machine, some requests get a short error instead of the page. Without
-        // `connection: close`, those clients would stay connected.
-        let list_request = b"GET /v1/kv HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
-        stream.write_all(list_request).await.unwrap();
+        stream.write_all(LIST).await.unwrap();
         slow.push(stream);
     }
-    // A client that reads gets its page while the others are still stalled.
-    let deadline = Instant::now() + TIMEOUT;
+    // Once its first bytes have arrived, a response holds all the memory that it needs.
     let mut peak = 0;
-    let page = async || cluster.client(1).try_get("/v1/kv").await;
-    while !page().await.is_ok_and(|response| response.status == 200) {
-        assert!(
-            Instant::now() < deadline,
-            "the reading client never got its page"
-        );
+    for stream in &slow {
+        timeout(TIMEOUT, stream.readable()).await.unwrap().unwrap();
         peak = peak.max(cluster.memory(1));
     }
+    // A client that reads still gets its page. A low-priority thread encodes it, which on a busy host
+    // takes longer than the test client's timeout.
+    let mut reader = cluster.client(1).tcp().await;
+    reader.write_all(LIST).await.unwrap();
+    let mut page = Vec::new();
+    let read = timeout(TIMEOUT, reader.read_to_end(&mut page)).await;
+    read.expect("the reading client gets its page").unwrap();
+    assert!(page.starts_with(b"HTTP/1.1 200") && page.len() > 4 * value.len());
     peak = peak.max(cluster.memory(1));
     assert!(peak < before + (130 << 20), "{before} bytes before, {peak}");
     // The stalled clients are disconnected.
