@@ -2,7 +2,9 @@
 
 use super::{Client, Cluster, Worker, Workload, random_delay};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinHandle;
+use tokio::time::sleep;
 
 const WRITERS: u64 = 3;
 const SESSIONS: u64 = 2;
@@ -18,11 +20,19 @@ pub struct Writers {
 }
 
 impl Writers {
+    /// Starts workers that write as fast as they can.
     pub fn start(cluster: &Cluster) -> Writers {
+        Writers::with_pause(cluster, Duration::ZERO)
+    }
+
+    /// Starts workers that pause after each write. Without pauses they use every core, which slows a
+    /// long test and all that run beside it.
+    pub fn with_pause(cluster: &Cluster, pause: Duration) -> Writers {
         let workload = Workload::new(cluster);
         let worker = |id| workload.worker(SEED ^ id);
-        let plain = (1..=WRITERS).map(|id| tokio::spawn(write_new_keys(worker(id), id)));
-        let sessions = (1..=SESSIONS).map(|id| tokio::spawn(increment(worker(100 + id), id)));
+        let plain = (1..=WRITERS).map(|id| tokio::spawn(write_new_keys(worker(id), id, pause)));
+        let sessions =
+            (1..=SESSIONS).map(|id| tokio::spawn(increment(worker(100 + id), id, pause)));
         let tasks = plain.chain(sessions).collect();
         Writers { workload, tasks }
     }
@@ -56,7 +66,7 @@ impl Writers {
 }
 
 /// Writes the keys `wID/000000`, `wID/000001` and so on, without retries.
-async fn write_new_keys(mut worker: Worker, id: u64) -> Vec<Expected> {
+async fn write_new_keys(mut worker: Worker, id: u64, pause: Duration) -> Vec<Expected> {
     let mut expected = Vec::new();
     let mut number = 0;
     while worker.workload.is_running() {
@@ -66,12 +76,13 @@ async fn write_new_keys(mut worker: Worker, id: u64) -> Vec<Expected> {
             expected.push((key, value, 1));
         }
         number += 1;
+        sleep(pause).await;
     }
     expected
 }
 
 /// Counts up in the key `sID`, retrying each write in a session until it is acknowledged.
-async fn increment(mut worker: Worker, id: u64) -> Vec<Expected> {
+async fn increment(mut worker: Worker, id: u64, pause: Duration) -> Vec<Expected> {
     let session = loop {
         match worker.any_node().try_open_session().await {
             Some(session) => break session,
@@ -89,6 +100,7 @@ async fn increment(mut worker: Worker, id: u64) -> Vec<Expected> {
                 break;
             }
         }
+        sleep(pause).await;
     }
     vec![(format!("s{id}"), count.to_string(), count)]
 }

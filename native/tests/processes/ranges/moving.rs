@@ -3,6 +3,7 @@
 use crate::common::{Cluster, Writers};
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
+use std::time::Duration;
 
 /// Each plain writer gets its own range, and the session writers use `main`. Frequent snapshots
 /// make new replicas need one.
@@ -11,6 +12,9 @@ pub(super) const FLAGS: [&str; 3] = [
     "--autopilot-stable-ms=500",
     "--snapshot-entries=50",
 ];
+
+/// Replicas move one at a time, so these tests are long. Several writes still overlap each move.
+const WRITE_PAUSE: Duration = Duration::from_millis(25);
 
 fn voters(view: &RangesView) -> usize {
     view.nodes.iter().filter(|node| node.voter).count()
@@ -27,7 +31,7 @@ async fn started(nodes: usize, more: &[&str]) -> Cluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn cluster_grows_and_shrinks_without_losing_writes() {
     let mut cluster = started(3, &["--expect=3", "--leave"]).await;
-    let writers = Writers::start(&cluster);
+    let writers = Writers::with_pause(&cluster, WRITE_PAUSE);
     writers.wait_for_writes(600).await;
     let _ = (cluster.join(1), cluster.join(1));
     let view = cluster.wait_until_settled(1, 5).await;
@@ -75,7 +79,7 @@ async fn cluster_grows_and_shrinks_without_losing_writes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn spare_takes_over_vote_and_replicas_of_dead_node() {
     let mut cluster = started(3, &["--expect=3", "--autopilot-dead-ms=4000"]).await;
-    let writers = Writers::start(&cluster);
+    let writers = Writers::with_pause(&cluster, WRITE_PAUSE);
     cluster.join(1);
     assert_eq!(voters(&cluster.wait_until_settled(1, 4).await), 3);
     cluster.kill(2);
@@ -89,7 +93,7 @@ async fn spare_takes_over_vote_and_replicas_of_dead_node() {
 async fn drain_survives_full_restart_and_can_be_undone() {
     let mut cluster = started(5, &[]).await;
     let generation = cluster.wait_until_settled(2, 5).await.map.generation;
-    let writers = Writers::start(&cluster);
+    let writers = Writers::with_pause(&cluster, WRITE_PAUSE);
     writers.wait_for_writes(50).await;
     let error = cluster.run(2, "member remove 1").unwrap_err();
     assert!(error.contains("raftwerk drain 1"), "{error}");
