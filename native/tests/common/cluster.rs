@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{Item, ListPage, Status};
 use raftwerk_wire::observe::{Report, ReportKind};
+use raftwerk_wire::view::NodeView;
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
@@ -168,6 +169,12 @@ impl Cluster {
     }
 
     async fn digest(&self, id: u64) -> (u64, u64) {
+        let store = self.view(id).await.store;
+        (store.digest, store.revision)
+    }
+
+    /// A node's current Raft state in `main`.
+    pub async fn view(&self, id: u64) -> Box<NodeView> {
         let mut socket = self.client(id).websocket("/v1/observe").await;
         loop {
             let next = tokio::time::timeout(TIMEOUT, socket.next()).await;
@@ -175,7 +182,7 @@ impl Cluster {
             if let Ok(report) = serde_json::from_slice::<Report>(&message.into_data())
                 && let ReportKind::View(view) = report.kind
             {
-                return (view.store.digest, view.store.revision);
+                return view;
             }
         }
     }

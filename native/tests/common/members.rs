@@ -13,6 +13,10 @@ pub const TIMING: [&str; 6] = [
     "600",
 ];
 
+/// Long election timeouts keep the leader in place on a busy host. A test needs them if it expects a
+/// request to succeed at once, because a leader change makes the outcome unknown.
+pub const STABLE_TIMING: [&str; 2] = ["--election-ms-min=1500", "--election-ms-max=2000"];
+
 pub async fn members(cluster: &Cluster, id: u64) -> Option<MemberList> {
     cluster.client(id).try_json("/v1/cluster/members").await
 }

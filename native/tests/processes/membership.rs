@@ -1,7 +1,7 @@
 //! Membership changes on a running cluster (thesis 4): manual ones, and the autopilot's replacement
 //! of a dead voter.
 
-use crate::common::members::{TIMING, wait_for_members};
+use crate::common::members::{STABLE_TIMING, TIMING, wait_for_members};
 use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::Transferred;
@@ -46,7 +46,7 @@ async fn autopilot_replaces_a_dead_voter_with_a_spare() {
 
 #[tokio::test]
 async fn manual_membership_changes_and_their_errors() {
-    let mut cluster = Cluster::start(3, &TIMING);
+    let mut cluster = Cluster::start(3, &STABLE_TIMING);
     cluster.leader_of(&[1, 2, 3]).await;
     let spare = cluster.join(1);
     wait_for_members(&cluster, 1, &[1, 2, 3], &[4]).await;

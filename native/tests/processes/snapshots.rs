@@ -54,6 +54,13 @@ fn bytes_in(dir: &Path) -> u64 {
     sizes.map(|meta| meta.len()).sum()
 }
 
+/// Waits until a node's log is within its bound. It is trimmed only when a snapshot is complete, which
+/// happens in the background.
+async fn wait_for_small_log(cluster: &Cluster, id: u64) {
+    let probe = async || (id, bytes_in(&cluster.data(id).join("log")));
+    wait_until(probe, |(_, bytes)| *bytes <= 8 << 20).await;
+}
+
 /// Reads a key from the node's local store.
 async fn read_local(cluster: &Cluster, id: u64, key: u64) -> String {
     let path = format!("/v1/kv/key{key}?read=stale");
@@ -84,10 +91,9 @@ async fn lagging_and_new_nodes_catch_up_by_snapshot() {
     let revision = write_in_session(&cluster, leader, session).await;
     cluster.kill(lagging);
     // About 14 MiB of writes to 600 keys.
-    for round in 0..3 {
+    for _ in 0..3 {
         fill(&cluster, other, 0, 600).await;
-        let log = bytes_in(&cluster.data(leader).join("log"));
-        assert!(log <= 8 << 20, "round {round}: a log of {log} bytes");
+        wait_for_small_log(&cluster, leader).await;
     }
     // Kill the follower after varying delays, to interrupt its snapshot transfer at different
     // points.
@@ -117,8 +123,7 @@ async fn lagging_and_new_nodes_catch_up_by_snapshot() {
         // The session survives in the snapshot, so a retry at any node returns the original
         // revision.
         assert_eq!(write_in_session(&cluster, id, session).await, revision);
-        let log = bytes_in(&cluster.data(id).join("log"));
-        assert!(log <= 8 << 20, "node {id} has a log of {log} bytes");
+        wait_for_small_log(&cluster, id).await;
     }
     for id in cluster.ids() {
         let snapshots = files(&cluster.data(id).join("snapshots"));

@@ -1,10 +1,10 @@
 //! Unsafe membership changes are rejected with a reason before anything changes.
 
 use super::membership::change;
-use crate::common::members::{TIMING, wait_for_members};
-use crate::common::{Cluster, TIMEOUT, problem};
+use crate::common::members::{STABLE_TIMING, TIMING, wait_for_members};
+use crate::common::{Cluster, problem, wait_for};
 use raftwerk_wire::client::Problem;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Sends a change that must be rejected with 409, and returns the error.
 async fn expect_rejection(cluster: &Cluster, id: u64, body: &str) -> Problem {
@@ -19,7 +19,7 @@ fn remove(id: u64, force: bool) -> String {
 
 #[tokio::test]
 async fn removal_that_loses_quorum_is_rejected() {
-    let mut cluster = Cluster::start(3, &TIMING);
+    let mut cluster = Cluster::start(3, &STABLE_TIMING);
     let leader = cluster.leader_of(&[1, 2, 3]).await;
     let dead = leader % 3 + 1;
     let healthy = (leader + 1) % 3 + 1;
@@ -55,7 +55,7 @@ async fn removal_that_loses_quorum_is_rejected() {
 /// has to retry.
 #[tokio::test]
 async fn concurrent_changes_are_serialized() {
-    let mut cluster = Cluster::start(3, &TIMING);
+    let mut cluster = Cluster::start(3, &STABLE_TIMING);
     cluster.leader_of(&[1, 2, 3]).await;
     cluster.join(1);
     cluster.join(2);
@@ -77,8 +77,8 @@ async fn concurrent_changes_are_serialized() {
 
 #[tokio::test]
 async fn promotion_of_unreachable_learner_is_rejected_or_cancelled() {
-    let cluster = Cluster::start(3, &TIMING);
-    cluster.leader_of(&[1, 2, 3]).await;
+    let cluster = Cluster::start(3, &STABLE_TIMING);
+    let leader = cluster.leader_of(&[1, 2, 3]).await;
     let add = r#"{"do":"add","id":8,"url":"http://127.0.0.1:1"}"#;
     assert_eq!(
         change(&cluster, 1, add).await.status,
@@ -103,22 +103,15 @@ async fn promotion_of_unreachable_learner_is_rejected_or_cancelled() {
         cluster.client(1).post(path, body).await
     };
     let others = async {
-        let deadline = Instant::now() + TIMEOUT;
-        let path = "/v1/cluster/members";
-        loop {
-            let body = r#"{"do":"demote","id":3}"#;
-            let response = cluster.client(2).post(path, body).await;
-            if response.status == 409 {
-                let reported = problem(&response);
-                assert_eq!(reported.kind, "change_pending", "{reported:?}");
-                for expected in ["node 8 becomes a voter", "node 8 is still"] {
-                    assert!(reported.detail.contains(expected), "{reported:?}");
-                }
-                break;
-            }
-            // The demotion arrived before the promotion, so undo it and try again.
-            assert!(Instant::now() < deadline, "{response:?}");
-            change(&cluster, 2, r#"{"do":"promote","id":3}"#).await;
+        let is_pending = async || cluster.view(leader).await.change.is_some();
+        wait_for("the promotion is in progress", is_pending).await;
+        let body = r#"{"do":"demote","id":3}"#;
+        let response = cluster.client(2).post("/v1/cluster/members", body).await;
+        assert_eq!(response.status, 409, "{response:?}");
+        let reported = problem(&response);
+        assert_eq!(reported.kind, "change_pending", "{reported:?}");
+        for expected in ["node 8 becomes a voter", "node 8 is still"] {
+            assert!(reported.detail.contains(expected), "{reported:?}");
         }
     };
     let (forced, ()) = tokio::join!(force_change(), others);

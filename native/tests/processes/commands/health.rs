@@ -89,11 +89,12 @@ fn corruption_and_unfinished_restores_are_critical() {
 #[test]
 fn a_failing_backup_is_a_warning_until_one_succeeds() {
     let cluster = Cluster::new(4, &[]);
+    // A file takes the place of the directory, which the node would create at its first attempt.
+    std::fs::write(cluster.directory().join("saved"), "").unwrap();
     let _node = cluster.launch_node(
         1,
         &format!("{SINGLE_NODE} --backup-dir saved --backup-interval 1"),
     );
-    std::fs::write(cluster.directory().join("saved"), "").unwrap();
     cluster.expect_cli("put a 1 --endpoint @1", SUCCESS);
     assert_reported(&cluster, "backup_failing", "warning", "File exists");
     std::fs::remove_file(cluster.directory().join("saved")).unwrap();

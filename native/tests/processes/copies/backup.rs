@@ -1,6 +1,7 @@
 //! `raftwerk backup` and `raftwerk restore`.
 
 use super::{content, fill, raftwerk, records, run_captured, run_ok, text, wait_until_writable};
+use crate::common::members::STABLE_TIMING;
 use crate::common::{Cluster, wait_blocking};
 use raftwerk_wire::ranges::RangesView;
 use std::os::unix::fs::PermissionsExt;
@@ -9,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_under_load_restores_to_a_new_cluster() {
     let temp_dir = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start(3, &STABLE_TIMING);
     let leader = cluster.leader_of(&[1, 2, 3]).await;
     fill(&cluster, 50).await;
     let follower = cluster.url(leader % 3 + 1);

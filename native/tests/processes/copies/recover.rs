@@ -2,6 +2,7 @@
 
 use super::{PROGRAM, content, fill, run_captured, run_ok, text, wait_until_writable};
 use crate::common::Cluster;
+use crate::common::members::STABLE_TIMING;
 use raftwerk_launcher::{Process, free_port};
 use std::path::Path;
 use std::process::Command;
@@ -28,7 +29,7 @@ fn files(path: &Path) -> Vec<std::ffi::OsString> {
 #[tokio::test(flavor = "multi_thread")]
 async fn surviving_directory_becomes_a_new_cluster() {
     let temp_dir = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(3, &["--snapshot-entries", "20"]);
+    let mut cluster = Cluster::start(3, &[STABLE_TIMING, ["--snapshot-entries", "20"]].concat());
     cluster.leader_of(&[1, 2, 3]).await;
     fill(&cluster, 70).await;
     let all = content(&cluster.url(3), temp_dir.path());

@@ -1,5 +1,6 @@
 //! Nodes stagger their snapshots.
 
+use crate::common::members::STABLE_TIMING;
 use crate::common::{Cluster, TIMEOUT};
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -16,7 +17,8 @@ fn snapshot_positions(cluster: &Cluster, id: u64) -> BTreeSet<String> {
 
 #[tokio::test]
 async fn nodes_snapshot_at_different_indexes() {
-    let cluster = Cluster::start(3, &["--disk-reserve", "0", "--snapshot-entries", "240"]);
+    let flags = ["--disk-reserve=0", "--snapshot-entries=240"];
+    let cluster = Cluster::start(3, &[STABLE_TIMING, flags].concat());
     let leader = cluster.leader_of(&[1, 2, 3]).await;
     let deadline = Instant::now() + TIMEOUT;
     while cluster

@@ -1,5 +1,6 @@
 //! Graceful shutdown on SIGTERM, including leadership transfer (thesis 3.10).
 
+use crate::common::members::STABLE_TIMING;
 use crate::common::{Client, Cluster, TIMEOUT, Workload, wait_for};
 use raftwerk_net::client::ClientError;
 use rustix::process::Signal;
@@ -31,7 +32,8 @@ async fn write(url: String, workload: Arc<Workload>) {
 /// down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_shutdown_leaves_no_write_unknown() {
-    let mut cluster = Cluster::start(3, &["--disk-reserve", "0"]);
+    let flags = [STABLE_TIMING, ["--disk-reserve", "0"]].concat();
+    let mut cluster = Cluster::start(3, &flags);
     let workload = Workload::new(&cluster);
     cluster.leader_of(&[1, 2, 3]).await;
     let writers: Vec<_> = (0..6)
