@@ -12,7 +12,7 @@ mod ready;
 mod transactions;
 mod watch;
 
-use crate::common::{Cluster, number, problem};
+use crate::common::{Cluster, number, problem, wait_for};
 use axum::http::Method;
 use raftwerk_wire::client::{ListPage, SessionOpened, WriteResult};
 
@@ -299,8 +299,10 @@ async fn health_probe_and_metrics() {
     let cluster = Cluster::started(3).await;
     written(&cluster.put(1, "x", b"1").await);
     for id in [1, 2, 3] {
-        // After a follower read, this node has the entry in its log.
         assert_eq!(cluster.get(id, "x?read=follower").await.body, "1");
+        // A node may apply the write, which is the third entry, before it has synced its own copy.
+        let is_durable = async || cluster.metric(id, "log_durable_index").await >= 3;
+        wait_for("the node has synced the write", is_durable).await;
         let text = async |path: &str| {
             let response = cluster.client(id).get(path).await;
             assert_eq!(response.status, 200);
@@ -321,7 +323,6 @@ async fn health_probe_and_metrics() {
         };
         assert!(value("raftwerk_term") >= 1.0 && value("raftwerk_peers_connected") == 2.0);
         assert!(value("raftwerk_log_sync_seconds_count") >= 1.0);
-        assert!(value("raftwerk_log_durable_index") >= 3.0);
     }
 }
 

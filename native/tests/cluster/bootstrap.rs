@@ -4,6 +4,7 @@
 
 use super::corruption::{joining_options, options};
 use crate::common::{Cluster, problem, wait_until};
+use crate::launcher::with_stable_leader;
 use axum::http::Method;
 use raftwerk_server::options::ClusterInfo;
 use std::time::{Duration, Instant};
@@ -137,7 +138,7 @@ async fn wiped_majority_does_not_bootstrap_again() {
 /// Returns a cluster of three voters with one key. Node 1 bootstrapped it, and the others joined.
 async fn grown_cluster() -> Cluster {
     let mut cluster = Cluster::new(3);
-    cluster.start_with(options(&cluster, 1, &[1]));
+    cluster.start_with(with_stable_leader(options(&cluster, 1, &[1])));
     cluster.leader_of(&[1]).await;
     for id in [2, 3] {
         let cluster_info = ClusterInfo {
@@ -145,7 +146,7 @@ async fn grown_cluster() -> Cluster {
             urls: cluster.urls[..id as usize - 1].to_vec(),
         };
         let options = joining_options(&cluster, id, &[1], Some(cluster_info));
-        cluster.start_with(options);
+        cluster.start_with(with_stable_leader(options));
         let promote = format!("{{\"do\":\"promote\",\"id\":{id}}}");
         super::members::change(&cluster, 1, &promote).await;
     }

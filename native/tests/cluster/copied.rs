@@ -38,8 +38,9 @@ async fn clone_of_a_running_node_is_rejected() {
     let mut options = cluster.options(3);
     options.data = cluster.path.join("copy");
     copy(&cluster.data(3), &options.data);
-    cluster.start(3);
+    cluster.start_with(cluster.stable_options(3));
     cluster.leader().await;
+    cluster.wait_until_connected().await;
 
     // Start the copy as a second node 3 on another port. Both peers must reject it.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -77,18 +78,18 @@ async fn rolled_back_data_directory_is_detected() {
     let data = cluster.data(old);
     let outdated = cluster.path.join("old");
     copy(&data, &outdated);
-    cluster.start(old);
+    cluster.start_with(cluster.stable_options(old));
     cluster.leader().await;
     // With the third node down, the write can commit only if this node acknowledges it.
     let third = old % 3 + 1;
     cluster.stop(third).await;
     assert_eq!(cluster.put(leader, "x", b"1").await.status, 200);
-    cluster.start(third);
+    cluster.start_with(cluster.stable_options(third));
     cluster.leader().await;
     cluster.stop(old).await;
     std::fs::remove_dir_all(&data).expect("the path should exist");
     std::fs::rename(&outdated, &data).expect("it is put back");
-    cluster.start(old);
+    cluster.start_with(cluster.stable_options(old));
     let noticed = |status: &Status| last_error(status, old).contains("it has lost entries");
     cluster.wait_for_status(leader, "noticed", noticed).await;
 }

@@ -3,6 +3,7 @@
 //! (`kv/src/entry.rs`).
 
 use crate::common::{Cluster, wait_until};
+use crate::launcher::with_stable_leader;
 use raftwerk_core::{ClusterId, Entry, EntryBody, LogId, Members, NodeId, Write, WriteSeq};
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, Wal};
 use raftwerk_kv::Request;
@@ -18,7 +19,12 @@ use std::time::{Duration, Instant};
 async fn with_snapshots(initial_members: &[u64], all: usize) -> Cluster {
     let mut cluster = Cluster::new(all);
     for id in initial_members {
-        cluster.start_with(options(&cluster, *id, initial_members));
+        let mut node_options = options(&cluster, *id, initial_members);
+        // A sole voter cannot lose its leadership.
+        if initial_members.len() > 1 {
+            node_options = with_stable_leader(node_options);
+        }
+        cluster.start_with(node_options);
     }
     cluster.leader_of(initial_members).await;
     cluster
@@ -128,7 +134,7 @@ async fn voter_recovers_lost_snapshot_without_peer_addresses() {
     cluster.stop(victim).await;
     corrupt_snapshots(&cluster, victim);
     let lost = joining_options(&cluster, victim, &[victim % 3 + 1], None);
-    cluster.start_with(lost);
+    cluster.start_with(with_stable_leader(lost));
     let status = cluster.status(victim).await;
     assert!(status.disk.starts_with("suspect"), "{}", status.disk);
     cluster

@@ -273,13 +273,18 @@ fn corrupt_wal_record(cluster: &Cluster, id: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_with_corrupt_log_does_not_vote_until_recovered() {
     let mut cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
+    let victim = leader % 3 + 1;
     for n in 0..20 {
         assert_eq!(
             cluster.put(1 + n % 3, &format!("k{n}"), b"v").await.status,
             200
         );
+        // A write commits without the victim, whose log must get one record for each.
+        let last = cluster.status(leader).await.last;
+        let is_durable = async || cluster.metric(victim, "log_durable_index").await >= last;
+        wait_for("the victim has synced the write", is_durable).await;
     }
-    let victim = cluster.leader().await % 3 + 1;
     let second = victim % 3 + 1;
     let third = (victim + 1) % 3 + 1;
     for id in [1, 2, 3] {

@@ -6,11 +6,13 @@ use raftwerk_core::ClusterId;
 use raftwerk_launcher::Port;
 use raftwerk_server::RunningNode;
 use raftwerk_server::options::NodeOptions;
+use raftwerk_wire::client::Status;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
+use tokio::time::timeout;
 
 pub const REQUEST_TIMEOUT: Duration = TIMEOUT;
 /// Whether a started node may fail to respond. Here, its socket is bound before it starts.
@@ -51,18 +53,35 @@ impl Cluster {
         for id in 1..=last {
             cluster.start_with(cluster.stable_options(id));
         }
+        cluster.wait_until_connected().await;
         // Trigger the first election instead of waiting for the long timeout.
-        let has_met_all = async || {
-            let status = cluster.status(last).await;
-            status.members.iter().all(|member| member.connected)
-        };
-        wait_for("the nodes are connected", has_met_all).await;
         if cluster.status(last).await.leader.is_none() {
             let time_out = format!(r#"{{"fault":"time_out","node":{last}}}"#);
             cluster.chaos(last, &time_out).await;
         }
         cluster.leader().await;
         cluster
+    }
+
+    /// Waits until every running node is connected to all members. Agreeing on a leader shows only
+    /// that they are connected to the leader.
+    pub async fn wait_until_connected(&self) {
+        let has_met_all = |status: &Status| status.members.iter().all(|member| member.connected);
+        for id in self.ids() {
+            self.wait_for_status(id, "connected", has_met_all).await;
+        }
+    }
+
+    /// Makes a node the first leader of a cluster whose election timers do not fire.
+    pub async fn elect(&self, id: u64) {
+        let time_out = format!(r#"{{"fault":"time_out","node":{id}}}"#);
+        // Elections fail until all nodes participate. Each gets time to finish, because the next
+        // timeout would cancel it.
+        wait_for("the node leads", async || {
+            self.chaos(id, &time_out).await;
+            timeout(Duration::from_secs(1), self.leader()).await == Ok(id)
+        })
+        .await;
     }
 
     #[track_caller]
@@ -74,6 +93,14 @@ impl Cluster {
     pub fn start_with(&mut self, options: NodeOptions) {
         self.try_start_with(options).expect("the node starts");
     }
+}
+
+/// Long election timeouts keep the leader in place on a busy host. A test needs them if it expects a
+/// write to succeed at once, because a leader change makes the outcome unknown.
+pub fn with_stable_leader(mut options: NodeOptions) -> NodeOptions {
+    options.election_ms_min = Some(1_500);
+    options.election_ms_max = Some(2_000);
+    options
 }
 
 impl Launcher {
@@ -92,13 +119,9 @@ impl Launcher {
         options
     }
 
-    /// Long election timeouts keep the leader in place on a busy host. A test needs them if it expects a
-    /// write to succeed at once, because a leader change makes the outcome unknown.
+    /// The options of a node, [`with_stable_leader`].
     pub fn stable_options(&self, id: u64) -> NodeOptions {
-        let mut options = self.options(id);
-        options.election_ms_min = Some(1_500);
-        options.election_ms_max = Some(2_000);
-        options
+        with_stable_leader(self.options(id))
     }
 
     pub fn try_start(&mut self, id: u64) -> Result<(), NodeError> {

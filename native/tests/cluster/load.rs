@@ -14,7 +14,6 @@ use raftwerk_net::client::channel::Responses;
 use raftwerk_wire::client::ListPage;
 use serde_json::{Value, json};
 use std::pin::pin;
-use std::time::Duration;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message as SocketMessage;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
@@ -55,12 +54,7 @@ async fn writes_outwait_request_timeout_when_log_is_full() {
         options.election_ms_max = Some(60_000);
         cluster.start_with(options);
     }
-    // Elections fail until both nodes participate. The long timeouts keep node 2 from campaigning.
-    wait_for("node 1 leads", async || {
-        cluster.chaos(1, r#"{"fault":"time_out","node":1}"#).await;
-        timeout(Duration::from_secs(1), cluster.leader()).await == Ok(1)
-    })
-    .await;
+    cluster.elect(1).await;
     let nodes = [1, 2].map(|id| cluster.client(id));
     nodes[1].put_sized("first".into(), 1).await;
 

@@ -1,6 +1,6 @@
 //! The `/v1/observe` event stream is complete and resumable, and rejects cross-origin clients.
 
-use crate::common::{Cluster, TIMEOUT};
+use crate::common::{Cluster, TIMEOUT, wait_for};
 use futures_util::StreamExt;
 use raftwerk_channels::limits::OBSERVE_SUBSCRIBERS;
 use raftwerk_core::trace::{Cause, Kind};
@@ -72,6 +72,14 @@ async fn write_is_traceable_across_nodes() {
     let cluster = Cluster::started(3).await;
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
+    // The read waits for the leader's first entry to commit. Until a follower has acknowledged that
+    // entry, the leader sends it no other.
+    assert_eq!(cluster.get(leader, "x").await.status, 404);
+    wait_for("both followers have caught up", async || {
+        let view = cluster.view(leader).await;
+        view.peers.iter().all(|peer| peer.matched >= view.commit)
+    })
+    .await;
     let mut at_leader = open(cluster.url(leader), "", None)
         .await
         .expect("the socket should be open");

@@ -65,11 +65,7 @@ async fn proxy_restarts_cause_no_election() {
         cluster.start_with(options);
     }
     wait_for_connections(&cluster).await;
-    let has_leader = async || {
-        cluster.chaos(1, r#"{"fault":"time_out","node":1}"#).await;
-        cluster.status(1).await.leader == Some(1)
-    };
-    wait_for("node 1 leads", has_leader).await;
+    cluster.elect(1).await;
     cluster.put_with_retry(2, "key", "value").await;
     let term = cluster.status(1).await.term;
 
