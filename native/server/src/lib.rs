@@ -76,9 +76,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<ExitR
         }
     };
     let span = logging::node(options.id);
-    if let Err(err) = systemd::notify_ready() {
-        warn!(parent: &span, "cannot notify systemd: {err}");
-    }
+    systemd::notify_ready(&span);
     if let Some(warning) = file_limit_warning {
         warn!(parent: &span, "{warning}");
     }

@@ -4,10 +4,17 @@ use std::io;
 #[cfg(target_os = "linux")]
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use tracing::{Span, warn};
 
-/// Reports that the node is listening. Waiting for a leader would deadlock tools that start the
-/// members one at a time.
-pub fn notify_ready() -> io::Result<()> {
+/// Reports that the node is listening. Waiting for peers or a leader would deadlock tools that start
+/// the members one at a time. systemd ignores a second notification.
+pub fn notify_ready(span: &Span) {
+    if let Err(err) = send_ready() {
+        warn!(parent: span, "cannot notify systemd: {err}");
+    }
+}
+
+fn send_ready() -> io::Result<()> {
     let path = std::env::var_os("NOTIFY_SOCKET").unwrap_or_default();
     let address = match path.as_encoded_bytes() {
         [] => return Ok(()),

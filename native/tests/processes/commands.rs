@@ -13,6 +13,7 @@ mod outcomes;
 mod proxied;
 mod reference;
 mod running;
+mod startup;
 pub mod tls;
 mod txn;
 mod unused;

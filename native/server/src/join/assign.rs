@@ -6,6 +6,7 @@ use crate::limits::JOIN_TIMEOUT;
 use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
 use crate::start::open_for_probes;
+use crate::systemd;
 use axum::http::Method;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
@@ -84,6 +85,11 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     let tls = tls.filter(|_| options.listen_tls);
     let record = record::read(&options.data)?.map_or_else(|| record::new(false), Ok)?;
     record::write(&record, &options.data)?;
+    // The other nodes may be started only after this one is ready. Without --expect, the wait has a
+    // deadline, and missing it must fail the start.
+    if options.placement.expect.is_some() {
+        systemd::notify_ready(&logging::node(0));
+    }
     let search = Discovery {
         record,
         url: options.advertise.clone().unwrap_or_default(),
