@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 
-from client import ALL, PASSWORD
+from client import ALL
 
 
 def save(node, path):
@@ -62,7 +62,7 @@ def test_S1_a_store_moves_in_and_back_with_its_numbers(running, pytestconfig, tm
         assert old.login("ada").get(b"k1").version == 2
 
 
-def test_S2_users_of_raftwerk_get_new_passwords_in_etcd(running, tmp_path):
+def test_S2_users_of_raftwerk_keep_their_passwords_in_etcd(running, tmp_path):
     with running(real=True) as etcd, running(real=False) as ours:
         old, new = etcd.nodes[0], ours.nodes[0]
         new.put(b"k")
@@ -71,10 +71,6 @@ def test_S2_users_of_raftwerk_get_new_passwords_in_etcd(running, tmp_path):
         new.enable_auth()
         before = content(new)
 
-        new.login("root").AuthDisable()
-        start_from(save(new, tmp_path / "out.db"), old)
-        for name in ["root", "ada"]:
-            old.UserChangePassword(name=name, password=PASSWORD)
-        old.AuthEnable()
+        start_from(save(new.login("root"), tmp_path / "out.db"), old)
         assert content(old) == before
         assert old.login("ada").get(b"k").version == 1

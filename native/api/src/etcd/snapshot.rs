@@ -57,8 +57,7 @@ struct StoredLease {
 struct StoredUser {
     #[prost(string, tag = "1")]
     name: String,
-    /// A bcrypt hash in text form. A password set in Raftwerk is stored as JSON, which never
-    /// matches in etcd.
+    /// A bcrypt hash in text form. A PBKDF2 hash is stored as JSON, which never matches in etcd.
     #[prost(bytes = "bytes", tag = "2")]
     password: Bytes,
     #[prost(string, repeated, tag = "3")]

@@ -7,8 +7,15 @@ use ring::hmac;
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use std::num::NonZeroU32;
 
-/// PBKDF2 iterations for a new password. An unoptimized build would take seconds at the full count.
-const ROUNDS: u32 = if cfg!(debug_assertions) {
+/// The bcrypt cost of a new password, which is etcd's default. An unoptimized build would take
+/// seconds at that cost, so it uses the minimum.
+const BCRYPT_COST: u32 = if cfg!(debug_assertions) { 4 } else { 10 };
+
+/// bcrypt reads this many bytes of a password and its terminating NUL, and ignores the rest.
+const BCRYPT_KEY_BYTES: usize = 72;
+
+/// PBKDF2 iterations for a new password that bcrypt cannot represent. Also lower in a debug build.
+const PBKDF2_ROUNDS: u32 = if cfg!(debug_assertions) {
     6_000
 } else {
     600_000
@@ -41,17 +48,33 @@ fn key(secret: &Secret) -> hmac::Key {
 /// A hash that no password matches. Checking it takes the usual time, which hides whether a user
 /// exists.
 pub(super) fn decoy() -> Password {
-    let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
-    Password::Pbkdf2 {
-        rounds,
-        salt: random_secret(),
-        hash: Secret::default(),
+    // The 22 characters of the salt and the 31 of the digest, all encoding zero.
+    let zeros = ".".repeat(22 + 31);
+    Password::Bcrypt(format!("$2a${BCRYPT_COST:02}${zeros}"))
+}
+
+/// Hashes a password, which blocks the thread. Every supported peer version verifies both kinds of
+/// hash.
+pub(super) fn new_password(text: &str) -> Password {
+    // bcrypt relies on the terminating NUL to tell a password from a longer one with the same start.
+    let fits_bcrypt = text.len() < BCRYPT_KEY_BYTES && !text.contains('\0');
+    if fits_bcrypt {
+        hash_with_bcrypt(text)
+    } else {
+        hash_with_pbkdf2(text)
     }
 }
 
-/// Hashes a password, which blocks the thread.
-pub(super) fn new_password(text: &str) -> Password {
-    let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
+fn hash_with_bcrypt(text: &str) -> Password {
+    let mut salt = [0; 16];
+    salt.copy_from_slice(&random_secret().0[..16]);
+    let hash = bcrypt::hash_with_salt(text, BCRYPT_COST, salt).expect("the cost is valid");
+    // `$2a$` is the variant that etcd writes.
+    Password::Bcrypt(hash.format_for_version(bcrypt::Version::TwoA))
+}
+
+fn hash_with_pbkdf2(text: &str) -> Password {
+    let rounds = NonZeroU32::new(PBKDF2_ROUNDS).expect("not zero");
     let salt = random_secret();
     let mut hash = Secret::default();
     pbkdf2::derive(
@@ -168,4 +191,57 @@ fn feistel(
             .fold(0, |acc, byte| (acc << 8) | u64::from(*byte));
         number ^ ((round_output & mask) << (HALF_BITS - source_shift))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The cost of a well-formed bcrypt hash.
+    fn bcrypt_cost(password: &Password) -> Option<u32> {
+        let Password::Bcrypt(hash) = password else {
+            return None;
+        };
+        Some(hash.parse::<bcrypt::HashParts>().ok()?.get_cost())
+    }
+
+    #[test]
+    fn new_password_is_salted_bcrypt() {
+        let password = new_password("secret");
+        assert_eq!(bcrypt_cost(&password), Some(BCRYPT_COST));
+        assert!(matches(&password, "secret") && !matches(&password, "Secret"));
+        assert_ne!(password, new_password("secret"));
+    }
+
+    #[test]
+    fn long_password_is_never_truncated() {
+        for length in [71, 72, 73] {
+            let text = "x".repeat(length);
+            let password = new_password(&text);
+            assert_eq!(bcrypt_cost(&password).is_some(), length == 71);
+            assert!(matches(&password, &text), "{length}");
+            assert!(!matches(&password, &text[1..]), "{length}");
+            assert!(!matches(&password, &format!("{text}x")), "{length}");
+        }
+    }
+
+    /// bcrypt repeats a password and its terminator, so it would give these two the same hash.
+    #[test]
+    fn password_with_nul_differs_from_its_prefix() {
+        let password = new_password("ab\0ab");
+        assert!(matches(&password, "ab\0ab") && !matches(&password, "ab"));
+    }
+
+    #[test]
+    fn existing_pbkdf2_hash_still_verifies() {
+        let password = hash_with_pbkdf2("secret");
+        assert!(matches(&password, "secret") && !matches(&password, "Secret"));
+    }
+
+    /// A malformed decoy would be rejected at once, and so reveal that the user does not exist.
+    #[test]
+    fn decoy_costs_as_much_as_a_real_hash() {
+        assert_eq!(bcrypt_cost(&decoy()), Some(BCRYPT_COST));
+        assert!(!matches(&decoy(), ""));
+    }
 }
