@@ -242,10 +242,13 @@ struct ClientFlags {
     /// Command timeout. Requests that are known to have had no effect are retried until it expires.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = units::within::<i64>(units::seconds, 1..=600))]
     timeout: i64,
-    /// Credentials. Prefer the environment variable, because other local users can see command-line
-    /// arguments [env: RAFTWERK_USER]
+    /// Credentials, or only a name with --password-file. Other local users can see a password in
+    /// command-line arguments [env: RAFTWERK_USER]
     #[arg(long = "user", value_name = "NAME:PASSWORD")]
     login: Option<String>,
+    /// File whose first line is the password of --user [env: RAFTWERK_PASSWORD_FILE]
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<std::path::PathBuf>,
     /// Range to operate on, or `main`. Required for leases in a range. Limits a backup to that range
     /// [default: route by key]
     #[arg(long, value_name = "NAME", value_parser = raftwerk_server::options::placement::name)]
@@ -261,7 +264,8 @@ impl ClientFlags {
     /// The endpoints, with TLS, credentials and the selected range.
     fn connect(&self) -> Result<Endpoints, Failure> {
         let mut endpoints = self.configured_endpoints()?.with_tls(&self.tls)?;
-        endpoints.credentials = access::credentials(self.login.as_deref())?;
+        endpoints.credentials =
+            access::credentials(self.login.as_deref(), self.password_file.as_deref())?;
         Ok(endpoints.in_range(self.range.as_ref().and_then(|name| name.parse().ok())))
     }
 

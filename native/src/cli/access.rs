@@ -11,7 +11,9 @@ use hyper::http::{HeaderMap, HeaderValue, Method, header};
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
-use std::io::{BufRead, IsTerminal};
+use std::fs::File;
+use std::io::{BufRead, BufReader, IsTerminal};
+use std::path::Path;
 use std::time::Duration;
 
 pub const HELP: &str = "\
@@ -21,7 +23,7 @@ Examples:
   raftwerk access add-user root -
   raftwerk access grant root root
   raftwerk access enable
-  export RAFTWERK_USER=root:PASSWORD
+  export RAFTWERK_USER=root RAFTWERK_PASSWORD_FILE=root.password
   raftwerk access add-role shop
   raftwerk access permit shop readwrite shop/ --prefix";
 
@@ -43,24 +45,50 @@ pub struct AccessFlags {
     pub(super) client_flags: ClientFlags,
 }
 
-/// Builds the `Authorization` header from `--user` or `RAFTWERK_USER`.
-pub fn credentials(login: Option<&str>) -> Result<HeaderMap, Failure> {
-    let login = login.map_or_else(
+/// Builds the `Authorization` header from `--user` and `--password-file`, or their variables.
+pub fn credentials(user: Option<&str>, password_file: Option<&Path>) -> Result<HeaderMap, Failure> {
+    let user = user.map_or_else(
         || std::env::var("RAFTWERK_USER").unwrap_or_default(),
         String::from,
     );
-    if login.is_empty() {
+    let default_file = std::env::var_os("RAFTWERK_PASSWORD_FILE").filter(|path| !path.is_empty());
+    let default_file = default_file.as_deref().map(Path::new);
+    let Some(login) = complete_login(&user, password_file, default_file)? else {
         return Ok(HeaderMap::new());
-    }
-    if !login.contains(':') {
-        return Err(Failure::new(
-            "usage",
-            "--user and RAFTWERK_USER must have the form NAME:PASSWORD",
-        ));
-    }
+    };
     let value = HeaderValue::try_from(format!("Basic {}", BASE64_STANDARD.encode(login)));
     let value = value.expect("base64 is plain text");
     Ok(HeaderMap::from_iter([(header::AUTHORIZATION, value)]))
+}
+
+/// Returns `NAME:PASSWORD`, or `None` without a user. `default_file` is from the environment, which
+/// applies to many commands, so only an unused `password_file` is an error.
+fn complete_login(
+    user: &str,
+    password_file: Option<&Path>,
+    default_file: Option<&Path>,
+) -> Result<Option<String>, Failure> {
+    let needs_password = !user.is_empty() && !user.contains(':');
+    if !needs_password {
+        if password_file.is_some() {
+            let message =
+                "--password-file needs --user NAME or RAFTWERK_USER=NAME, without a password";
+            return Err(Failure::new("usage", message));
+        }
+        return Ok((!user.is_empty()).then(|| user.to_string()));
+    }
+    let Some(path) = password_file.or(default_file) else {
+        let message = "--user and RAFTWERK_USER must have the form NAME:PASSWORD, unless \
+                       --password-file is set";
+        return Err(Failure::new("usage", message));
+    };
+    let unusable = |reason: String| {
+        let message = format!("cannot use the password file {}: {reason}", path.display());
+        Failure::new("input", message)
+    };
+    let file = File::open(path).map_err(|err| unusable(err.to_string()))?;
+    let password = password_from(BufReader::new(file)).map_err(|err| unusable(err.detail))?;
+    Ok(Some(format!("{user}:{password}")))
 }
 
 /// `access [CHANGE]`.
@@ -179,6 +207,34 @@ mod tests {
                 assert_eq!(read(" a b ").unwrap(), " a b ");
                 assert!(read("").is_err());
             }
+        }
+    }
+
+    #[test]
+    fn password_file_completes_a_user_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("password");
+        let missing = dir.path().join("missing");
+        std::fs::write(&file, "\u{feff}a:b\r\n").unwrap();
+        let file = Some(file.as_path());
+        let missing = Some(missing.as_path());
+        let expected = Ok(Some("ada:a:b".to_string()));
+        assert_eq!(complete_login("ada", file, missing), expected);
+        assert_eq!(complete_login("ada", None, file), expected);
+        let failure = complete_login("ada", missing, file).unwrap_err();
+        assert!(failure.detail.contains("missing"), "{failure:?}");
+        assert!(complete_login("ada", None, None).is_err());
+    }
+
+    #[test]
+    fn unused_password_file_is_an_error_only_as_a_flag() {
+        let file = Some(Path::new("unread"));
+        for (user, expected) in [("", None), ("ada:secret", Some("ada:secret"))] {
+            assert_eq!(
+                complete_login(user, None, file).unwrap().as_deref(),
+                expected
+            );
+            assert_eq!(complete_login(user, file, None).unwrap_err().kind, "usage");
         }
     }
 }

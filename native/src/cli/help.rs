@@ -20,7 +20,7 @@ const COMMANDS: [Group; 7] = [
 const OTHER: &str = "TOOLS";
 
 #[rustfmt::skip]
-const CLIENT_FLAGS: [Group; 1] = [("Client options", "endpoint timeout user range json cacert cert key")];
+const CLIENT_FLAGS: [Group; 1] = [("Client options", "endpoint timeout user password-file range json cacert cert key")];
 
 #[rustfmt::skip]
 const NODE_FLAGS: [Group; 5] = [

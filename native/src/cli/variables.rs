@@ -9,7 +9,7 @@ const PREFIX: &str = "RAFTWERK_";
 
 /// Variables that client commands read or that `lock` sets, without the prefix.
 #[rustfmt::skip]
-const CLIENT_VARIABLES: [&str; 7] = ["ENDPOINT", "USER", "CACERT", "CERT", "CERT_KEY", "LOCK_KEY", "LOCK_REVISION"];
+const CLIENT_VARIABLES: [&str; 8] = ["ENDPOINT", "USER", "PASSWORD_FILE", "CACERT", "CERT", "CERT_KEY", "LOCK_KEY", "LOCK_REVISION"];
 
 /// Variables that the build and the tests use, without the prefix.
 #[rustfmt::skip]
