@@ -11,6 +11,7 @@ pub mod paths;
 pub mod placement;
 mod tls;
 pub mod urls;
+mod warnings;
 
 pub use listen::ListenUrl;
 pub use raftwerk_api::options::units;

@@ -102,7 +102,7 @@ impl NodeCommand {
         if has_data {
             options.check_data()?;
         }
-        let warnings = options.tls_warnings();
+        let warnings = options.warnings();
         options.check_explicit_flags()?;
         Ok(warnings)
     }

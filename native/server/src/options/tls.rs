@@ -69,8 +69,7 @@ impl NodeOptions {
     }
 
     /// Warnings for flags that seem to require a certificate from every client, but do not.
-    #[must_use]
-    pub fn tls_warnings(&self) -> Vec<String> {
+    pub(super) fn tls_warnings(&self) -> Vec<String> {
         if self.tls.require_client_cert {
             let plain = self.listen_urls().filter(|url| !url.tls);
             let warning = |url| {

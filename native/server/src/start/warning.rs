@@ -1,5 +1,4 @@
-//! Startup warnings for a reachable node without TLS or authentication, and for ways in which
-//! clients can avoid presenting a certificate.
+//! Logs the warnings about a node's flags, and about a reachable node without TLS or authentication.
 
 use crate::options::NodeOptions;
 use raftwerk_channels::inbox::{Inbox, PriorityEvent};
@@ -17,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Logs the warnings, if there are any.
 pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, settings: Arc<LocalSettings>) {
-    for warning in options.tls_warnings() {
+    for warning in options.warnings() {
         warn!("{warning}");
     }
     if options.exposure_warning(false).is_none() {

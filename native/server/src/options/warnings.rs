@@ -1,0 +1,84 @@
+//! Warnings about settings that a node accepts, but that are unlikely to work as intended.
+//!
+//! They are not errors, because a node that runs with such a setting must still start after an
+//! upgrade.
+
+use super::NodeOptions;
+use raftwerk_disk::limits::SNAPSHOT_BYTES;
+use raftwerk_wire::ranges::MAX_RANGES;
+
+/// A smaller memory limit is probably a number whose unit was forgotten.
+const MIN_MEMORY_BYTES: u64 = 64 << 20;
+
+impl NodeOptions {
+    /// All warnings that depend only on the flags.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.tls_warnings();
+        warnings.extend(self.limit_warnings());
+        warnings
+    }
+
+    fn limit_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let bounds = &self.api.bounds;
+        if bounds.quota() > Some(SNAPSHOT_BYTES) {
+            warnings.push(format!(
+                "--quota-bytes exceeds {} GiB, the largest store that fits in a snapshot. Lower \
+                 it, and use ranges for more data",
+                SNAPSHOT_BYTES >> 30
+            ));
+        }
+        if let Some(bytes @ 1..MIN_MEMORY_BYTES) = bounds.memory_bytes {
+            warnings.push(format!(
+                "--memory-bytes is only {bytes} bytes, so the cluster may reject all new data. Use \
+                 at least {}MiB; a number without a unit means bytes",
+                MIN_MEMORY_BYTES >> 20
+            ));
+        }
+        let ranges = self.placement.ranges.len();
+        if ranges > MAX_RANGES {
+            warnings.push(format!(
+                "--ranges lists {ranges} ranges, but a cluster can have only {MAX_RANGES}, so \
+                 some will not be created"
+            ));
+        }
+        warnings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::{Args, Command, FromArgMatches};
+
+    fn warnings_for(flag: &str, value: &str) -> Vec<String> {
+        let command = NodeOptions::augment_args(Command::new("node"));
+        let matches = command.try_get_matches_from(["node", "--data=.", flag, value]);
+        let options = NodeOptions::from_arg_matches(&matches.unwrap());
+        options.unwrap().warnings()
+    }
+
+    fn range_list(count: usize) -> String {
+        let ranges = (100..100 + count).map(|key| format!("r{key}=k{key}..k{}", key + 1));
+        Vec::from_iter(ranges).join(",")
+    }
+
+    #[test]
+    fn warns_only_past_each_limit() {
+        let most_ranges = range_list(MAX_RANGES);
+        let too_many_ranges = range_list(MAX_RANGES + 1);
+        for (flag, within, past) in [
+            ("--quota-bytes", "8GiB", "9GiB"),
+            ("--memory-bytes", "64MiB", "63MiB"),
+            ("--memory-bytes", "0", "6"),
+            ("--ranges", most_ranges.as_str(), too_many_ranges.as_str()),
+        ] {
+            assert!(warnings_for(flag, within).is_empty(), "{flag} {within}");
+            assert!(
+                warnings_for(flag, past)[0].starts_with(flag),
+                "{flag} {past}"
+            );
+        }
+    }
+}
