@@ -131,13 +131,29 @@ impl EtcdSettings {
         if !rejected.is_empty() {
             bail!(rejected.join("\n"));
         }
-        // A node that is configured only with etcd's settings also gets etcd's default ports.
         let replaces_etcd = !has_own_data && !self.0.is_empty();
         if replaces_etcd {
-            settings.set_default("listen", "localhost:2380")?;
-            settings.set_default("etcd-listen", "localhost:2379")?;
+            self.apply_defaults(settings)?;
         }
         self.apply_cluster_flags(settings, replaces_etcd)
+    }
+
+    /// Gives a node that is configured with etcd's settings the defaults that those rely on.
+    fn apply_defaults(&self, settings: &mut Settings) -> Result<()> {
+        settings.set_default("listen", "localhost:2380")?;
+        settings.set_default("etcd-listen", "localhost:2379")?;
+        if !settings.is_set("data") {
+            let data = format!("{}.etcd", settings.member_name());
+            settings.warnings.push(format!(
+                "--data-dir is not set, so the data is stored in {data} in the working directory"
+            ));
+            settings.set_default("data", &data)?;
+        }
+        // A heartbeat interval that was chosen for etcd assumes etcd's longer election timeout.
+        if self.value("heartbeat-interval").is_some() && !settings.is_set("election-ms-max") {
+            settings.set_default("election-ms-min", "1000")?;
+        }
+        Ok(())
     }
 
     /// Records a value unless a higher-precedence source already set one.
@@ -208,7 +224,7 @@ impl EtcdSettings {
             settings.warnings.extend(unused);
             return Ok(());
         }
-        let name = settings.text("name").unwrap_or("default".to_string());
+        let name = settings.member_name();
         let url = settings.text("advertise");
         let single_node_list = format!(
             "{name}={}",
@@ -360,6 +376,11 @@ impl Settings {
         Some(value.to_string_lossy().into_owned())
     }
 
+    /// `--name`, or etcd's default.
+    fn member_name(&self) -> String {
+        self.text("name").unwrap_or("default".to_string())
+    }
+
     fn is_set(&self, flag: &str) -> bool {
         self.get(flag)
             .is_some_and(|setting| setting.source != Source::Default)
@@ -371,5 +392,53 @@ impl Settings {
             .find(flag)
             .expect("the table names only flags of a node");
         setting.set_if_unset(value.into(), Source::Etcd)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::config::{Setting, flags};
+
+    /// The node settings that these etcd flags produce.
+    fn translated(line: &str) -> Settings {
+        let unset = |flag| Setting {
+            flag,
+            value: None,
+            source: Source::Default,
+        };
+        let mut settings = Settings {
+            all: flags().into_iter().map(unset).collect(),
+            warnings: Vec::new(),
+        };
+        let mut args: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
+        let etcd = EtcdSettings::take_flags(&mut args);
+        assert!(args.is_empty(), "{args:?}");
+        etcd.apply(&mut settings).unwrap();
+        settings
+    }
+
+    fn warns(settings: &Settings, text: &str) -> bool {
+        settings.warnings.iter().any(|line| line.contains(text))
+    }
+
+    #[test]
+    fn enable_v2_is_ignored_with_a_warning() {
+        let warning = "--enable-v2 has no effect";
+        assert!(warns(&translated("--enable-v2=true"), warning));
+        assert!(!warns(&translated("--enable-v2=false"), warning));
+    }
+
+    #[test]
+    fn missing_settings_get_etcd_defaults() {
+        let settings = translated("--heartbeat-interval 200");
+        assert_eq!(settings.text("data").unwrap(), "default.etcd");
+        assert_eq!(settings.text("election-ms-min").unwrap(), "1000");
+        assert!(warns(&settings, "--data-dir is not set"));
+
+        let settings = translated("--data-dir d --heartbeat-interval 200 --election-timeout 3000");
+        assert_eq!(settings.text("data").unwrap(), "d");
+        assert_eq!(settings.text("election-ms-min").unwrap(), "3000");
+        assert!(!warns(&settings, "--data-dir is not set"));
     }
 }

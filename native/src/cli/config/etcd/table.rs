@@ -103,7 +103,8 @@ const TABLE: &[(&str, Handling)] = &[
       discovery-endpoints",
      Rejected(&[], "use `--join NAME:PORT` or `--join srv://DOMAIN`, with `--expect`")),
     ("force-new-cluster", Rejected(&["false"], "use `raftwerk recover`")),
-    ("enable-v2 enable-v2v3 proxy",
+    ("enable-v2", Ignored(&["false"], "there is no v2 API, so only v3 clients work")),
+    ("enable-v2v3 proxy",
      Rejected(&["false", "off"], "there is no v2 API; every node forwards requests")),
     ("auth-token",
      Rejected(&["simple"], "JWT is not supported; signed tokens are valid on all nodes \
