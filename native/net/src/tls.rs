@@ -181,6 +181,11 @@ impl Tls {
         self.sources.options.require_peer_cert
     }
 
+    /// Whether this node still uses plaintext with peers that have not switched to TLS.
+    pub(crate) fn is_migrating(&self) -> bool {
+        self.sources.options.tls_migration
+    }
+
     /// Tracks a connection, so that it is closed when its certificate expires or is revoked.
     pub(crate) fn track_connection(
         &self,

@@ -61,8 +61,7 @@ pub(super) async fn run(peers: Arc<Peers>, join: Vec<String>) {
 
 /// Queries all nodes that a URL resolves to, and records the addresses of unreachable members.
 async fn query(peers: &Arc<Peers>, url: &str, unreachable: &BTreeSet<u64>) {
-    let tls = peers.hello.url.starts_with("https://");
-    let (seeds, _) = seeds::resolve(&[url.to_string()], tls).await;
+    let (seeds, _) = seeds::resolve(&[url.to_string()], peers.requires_tls()).await;
     let queries = seeds.iter().map(|seed| async move {
         if let Ok(status) = seed.status(&peers.client).await {
             learn_from(peers, &url_of(seed, &status), status, unreachable);
@@ -111,12 +110,13 @@ fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, unreachable: &BTree
     let members = members.map(|member| (member.id, member.url));
     // The address at which the node responded is known to work, whatever it advertises.
     for (id, url) in members.chain([(status.node, url.to_string())]) {
-        let Some(url) = PeerUrl::parse(&url)
+        let Some(mut url) = PeerUrl::parse(&url)
             .ok()
             .filter(|_| unreachable.contains(&id))
         else {
             continue;
         };
+        url.tls |= peers.requires_tls();
         match peers.links.find(id) {
             Some(link) => link.add_candidate(&url),
             None => drop(peers.add_peer(id, &url)),

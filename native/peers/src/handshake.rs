@@ -67,7 +67,9 @@ pub async fn validate_sender(
     peer_hello: &PeerHello,
 ) -> Result<(), HandshakeError> {
     let node = peer_hello.node.0;
-    let url = check_handshake(&peers.hello, peer_hello)?;
+    let mut url = check_handshake(&peers.hello, peer_hello)?;
+    // A peer with `--tls-migration` advertises `http://`, which stops working when it switches.
+    url.tls |= peers.requires_tls();
     if !peers.contacts.is_sole_process(peer_hello).await {
         return Err(HandshakeError::AlreadyConnected(node));
     }

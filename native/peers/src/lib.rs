@@ -243,6 +243,11 @@ impl Peers {
         Ok(())
     }
 
+    /// Whether this node reaches all its peers with TLS.
+    fn requires_tls(&self) -> bool {
+        self.hello.url.starts_with("https://")
+    }
+
     /// Records that peers report that this node has lost its data. They may not be in its
     /// membership, but must stay connected.
     pub fn on_data_loss_reported(&self) {

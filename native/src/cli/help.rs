@@ -29,7 +29,7 @@ const NODE_FLAGS: [Group; 5] = [
     ("Storage", "snapshot-entries snapshot-bytes snapshot-keep disk-reserve quota-bytes memory-bytes history-seconds \
                  history-bytes backup-dir backup-interval backup-keep"),
     ("TLS", "tls-dir tls-cert tls-key client-ca require-client-cert client-crl peer-cert peer-key peer-ca require-peer-cert \
-             cipher-suites tls-min-version tls-max-version"),
+             tls-migration cipher-suites tls-min-version tls-max-version"),
     ("etcd API", "etcd-listen etcd-advertise etcd-range etcd-version name max-concurrent-streams max-request-bytes \
                   max-txn-ops watch-progress-notify-interval"),
 ];

@@ -33,7 +33,7 @@ pub struct NodeCommand {
     cluster: Option<ClusterId>,
     /// Listen address for clients, peers and the web UI. A bare port such as :7001 binds to
     /// loopback. An https:// prefix enables TLS, with mutual TLS between peers; all nodes must use
-    /// the same scheme.
+    /// the same scheme, except during --tls-migration.
     #[arg(long, value_name = "ADDR", default_value_t = DEFAULT_LISTEN.into())]
     listen: Listen,
     #[command(flatten)]

@@ -137,6 +137,7 @@ impl Client {
         let config = match &self.trust {
             Trust::NoTls => None,
             Trust::Cli(config) => url.tls.then(|| Arc::clone(config)),
+            Trust::Node(tls) if tls.is_migrating() && !url.tls => None,
             // Ignore the URL's scheme, so that a typo cannot make a node send its log unencrypted.
             Trust::Node(tls) => tls
                 .current()

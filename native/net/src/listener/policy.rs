@@ -102,6 +102,8 @@ impl ListenerPolicy {
         let socket = Socket::new(stream, permit);
         if first != [HANDSHAKE_RECORD] {
             if self.plain {
+                // The peer port serves both protocols only with `--tls-migration`.
+                remote.node_routes = self.nodes;
                 return Some(Either::Left(socket));
             }
             let reason = "this port requires TLS: use https:// in the URL";

@@ -39,6 +39,10 @@ pub struct TlsOptions {
     /// Require a certificate on the --listen address. Does not affect --etcd-listen.
     #[arg(long)]
     pub require_peer_cert: bool,
+    /// Accept TLS as well as plaintext on an http:// --listen address, and use TLS to reach peers
+    /// that listen on https://. Set it on all nodes, then switch them to https:// one at a time.
+    #[arg(long)]
+    pub tls_migration: bool,
     #[command(flatten)]
     pub protocols: super::Protocols,
 }

@@ -39,7 +39,7 @@ impl NodeOptions {
         }
         errors.extend(
             self.tls
-                .check_files(self.listen_tls)
+                .check_files(self.accepts_peer_tls())
                 .err()
                 .map(|err| err.to_string()),
         );

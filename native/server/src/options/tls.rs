@@ -8,8 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl NodeOptions {
-    /// Only `--listen` enables TLS between nodes. Without it, any option that needs TLS is an error.
+    /// Whether peers can connect to `--listen` with TLS.
+    pub(crate) fn accepts_peer_tls(&self) -> bool {
+        self.listen_tls || self.tls.tls_migration
+    }
+
+    /// Only `--listen` and `--tls-migration` enable TLS between nodes. Without them, any option that
+    /// needs TLS is an error.
     pub(super) fn check_tls(&self, urls: &mut BTreeMap<u64, PeerUrl>, errors: &mut Vec<String>) {
+        if self.tls.tls_migration {
+            return errors.extend(self.migration_error(urls).map(String::from));
+        }
         if self.listen_tls {
             return urls.values_mut().for_each(|url| url.tls = true);
         }
@@ -26,14 +35,28 @@ impl NodeOptions {
             None => "a certificate flag".to_string(),
         };
         errors.push(format!(
-            "{needs_tls} needs TLS: use --listen https://{}",
+            "{needs_tls} needs TLS: use --listen https://{}, or --tls-migration to convert a \
+             running cluster",
             self.listen
         ));
     }
 
+    /// A migrating node still uses plaintext, so it rejects every setting that promises otherwise.
+    fn migration_error(&self, urls: &BTreeMap<u64, PeerUrl>) -> Option<&'static str> {
+        if self.listen_tls {
+            Some("--listen https:// completes this node's migration: omit --tls-migration")
+        } else if self.tls.require_peer_cert {
+            Some("--tls-migration accepts plaintext peers: omit --require-peer-cert until it ends")
+        } else if urls.get(&self.id).is_some_and(|url| url.tls) {
+            Some("this node's https:// URL needs --listen https://, without --tls-migration")
+        } else {
+            None
+        }
+    }
+
     /// Rejects an unused `--tls-dir`, because an operator would assume that its CA is trusted.
     pub(super) fn check_tls_dir(&self, errors: &mut Vec<String>) {
-        if self.tls.tls_dir.is_some() && !self.tls.needs_built_in_ca(self.listen_tls) {
+        if self.tls.tls_dir.is_some() && !self.tls.needs_built_in_ca(self.accepts_peer_tls()) {
             let message = "--tls-dir has no effect because all certificates are set explicitly: omit \
                        it";
             errors.push(message.to_string());
@@ -41,7 +64,7 @@ impl NodeOptions {
     }
 
     fn uses_tls(&self) -> bool {
-        self.all_urls().any(|url| url.tls)
+        self.tls.tls_migration || self.all_urls().any(|url| url.tls)
     }
 
     /// Loads the certificates, if the node needs any.
@@ -56,7 +79,7 @@ impl NodeOptions {
         hosts.extend(self.all_urls().map(|url| url.address.ip().to_string()));
         let own_hosts = self.own_hosts(checked);
         hosts.extend(own_hosts.iter().map(|host| host.replace(['[', ']'], "")));
-        let peer_url = self.listen_tls.then(|| &checked.urls[&self.id]);
+        let peer_url = self.accepts_peer_tls().then(|| &checked.urls[&self.id]);
         let loaded = Tls::load(Sources {
             options: self.tls.clone(),
             ca_dir: self.tls.tls_dir.clone().unwrap_or(self.data.join("tls")),
@@ -192,5 +215,26 @@ mod tests {
                 .unwrap()
                 .contains(":2 without TLS")
         );
+    }
+
+    #[test]
+    fn migration_allows_https_peers_but_no_promise_of_tls() {
+        let mut migrating = options("http://a:1");
+        migrating.initial_cluster.push((2, "https://b:1".into()));
+        assert!(migrating.check().unwrap_err()[0].contains("needs TLS"));
+        migrating.tls.tls_migration = true;
+        let urls = migrating.check().unwrap().urls;
+        assert!(!urls[&1].tls && urls[&2].tls);
+        assert!(migrating.warnings()[0].contains("plaintext"));
+
+        let mut finished = migrating.clone();
+        finished.listen_tls = true;
+        let mut guarded = migrating.clone();
+        guarded.tls.require_peer_cert = true;
+        let mut advertised = migrating;
+        advertised.advertise = Some("https://a:1".into());
+        for invalid in [finished, guarded, advertised] {
+            assert!(invalid.check().unwrap_err()[0].contains("--tls-migration"));
+        }
     }
 }

@@ -15,6 +15,11 @@ impl NodeOptions {
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.tls_warnings();
+        if self.tls.tls_migration {
+            let warning = "this node accepts plaintext peers without a certificate. Once all nodes \
+                           have --tls-migration, replace it with --listen https:// on each";
+            warnings.push(warning.to_string());
+        }
         warnings.extend(self.limit_warnings());
         warnings
     }

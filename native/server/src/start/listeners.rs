@@ -26,11 +26,12 @@ pub fn open(
 ) -> Result<Vec<Listener>, NodeError> {
     let (socket, address) = adopt(primary)?;
     options.listen = address;
-    let primary = ListenUrl {
-        address,
-        tls: options.listen_tls,
+    let primary_policy = ListenerPolicy {
+        plain: !options.listen_tls,
+        tls: tls.filter(|_| options.accepts_peer_tls()).cloned(),
+        ..ListenerPolicy::OPEN
     };
-    let mut listeners = vec![(socket, policy(&[primary], tls))];
+    let mut listeners = vec![(socket, primary_policy)];
     listeners.extend(open_extra(&mut options.etcd_listen, "--etcd-listen", tls)?);
     listeners.extend(open_for_probes(&mut options.listen_metrics_urls, tls)?);
     Ok(listeners)
@@ -66,19 +67,13 @@ fn open_extra(
         same.for_each(|url| url.address = address);
         let policy = ListenerPolicy {
             nodes: false,
-            ..policy(&urls, tls)
+            plain: urls.iter().any(|url| !url.tls),
+            tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
+            ..ListenerPolicy::OPEN
         };
         listeners.push((socket, policy));
     }
     Ok(listeners)
-}
-
-fn policy(urls: &[ListenUrl], tls: Option<&Arc<Tls>>) -> ListenerPolicy {
-    ListenerPolicy {
-        plain: urls.iter().any(|url| !url.tls),
-        tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
-        ..ListenerPolicy::OPEN
-    }
 }
 
 fn bind(address: SocketAddr, flag: &str) -> Result<TcpListener, NodeError> {

@@ -135,7 +135,23 @@ impl EtcdSettings {
         if replaces_etcd {
             self.apply_defaults(settings)?;
         }
+        self.apply_tls_migration(settings)?;
         self.apply_cluster_flags(settings, replaces_etcd)
+    }
+
+    /// In etcd, peer certificates with an `http://` peer URL are the first step of enabling TLS, and
+    /// the port does not require a certificate yet.
+    fn apply_tls_migration(&self, settings: &mut Settings) -> Result<()> {
+        let listen = settings.text("listen").unwrap_or_default();
+        if self.value("peer-cert-file").is_none() || listen.trim().starts_with("https://") {
+            return Ok(());
+        }
+        if let Some(required) = settings.find("require-peer-cert")
+            && required.source == Source::Etcd
+        {
+            required.value = Some("false".into());
+        }
+        settings.set_default("tls-migration", "true")
     }
 
     /// Gives a node that is configured with etcd's settings the defaults that those rely on.
@@ -440,5 +456,17 @@ mod tests {
         assert_eq!(settings.text("data").unwrap(), "d");
         assert_eq!(settings.text("election-ms-min").unwrap(), "3000");
         assert!(!warns(&settings, "--data-dir is not set"));
+    }
+
+    #[test]
+    fn peer_certificates_start_a_migration_until_the_url_is_https() {
+        let files = "--peer-cert-file c --peer-key-file k --peer-trusted-ca-file ca";
+        let plain = translated(&format!("{files} --listen-peer-urls http://127.0.0.1:1"));
+        assert_eq!(plain.text("tls-migration").unwrap(), "true");
+        assert_eq!(plain.text("require-peer-cert").unwrap(), "false");
+
+        let secure = translated(&format!("{files} --listen-peer-urls https://127.0.0.1:1"));
+        assert!(!secure.is_set("tls-migration"));
+        assert_eq!(secure.text("require-peer-cert").unwrap(), "true");
     }
 }

@@ -2,8 +2,11 @@
 
 use super::PROGRAM;
 use super::running::Running;
+use super::tls::authority::Authority;
 use crate::common::{Cluster, TIMEOUT};
 use std::os::unix::net::UnixDatagram;
+
+const SUCCESS: &str = "status: 0";
 
 #[test]
 fn node_waiting_for_first_peers_notifies_systemd() {
@@ -18,4 +21,40 @@ fn node_waiting_for_first_peers_notifies_systemd() {
     let mut message = [0; 7];
     systemd.recv(&mut message).unwrap();
     assert_eq!(&message, b"READY=1");
+}
+
+/// Both nodes are needed for a quorum, so each write shows that they can reach each other.
+#[test]
+fn cluster_migrates_to_tls_one_node_at_a_time() {
+    let cluster = Cluster::new(2, &[]);
+    Authority::new(cluster.directory(), "ca").sign("peer");
+    let flags =
+        "--initial-cluster 1=@1,2=@2 --peer-cert peer.pem --peer-key peer.key --peer-ca ca.pem";
+    let launch_secure = |id| cluster.launch_node(id, &format!("{flags} --listen https://@{id}"));
+    let [first, second] = [1, 2]
+        .map(|id| cluster.launch_node(id, &format!("{flags} --listen @{id} --tls-migration")));
+    cluster.expect_cli("put stage plain --endpoint @1", SUCCESS);
+    cluster.expect_cli("get stage --cacert ca.pem --endpoint https://@2", "plain");
+
+    drop(first);
+    let _first = launch_secure(1);
+    cluster.expect_cli("put stage mixed --endpoint @2", SUCCESS);
+    cluster.expect_cli("get stage --cacert ca.pem --endpoint https://@1", "mixed");
+
+    drop(second);
+    let second = launch_secure(2);
+    cluster.expect_cli(
+        "status --check --cacert ca.pem --endpoint https://@1",
+        SUCCESS,
+    );
+    cluster.expect_cli("get stage --endpoint @1", "use https://");
+
+    // A member that returns without TLS stays out.
+    drop(second);
+    let _second = cluster.launch_node(2, "--initial-cluster 1=@1,2=@2 --listen @2");
+    cluster.expect_log(1, "it does not use TLS");
+    cluster.expect_curl(
+        "--cacert ca.pem https://@1/metrics",
+        "peers_connected{node=\"1\"} 0",
+    );
 }
