@@ -7,6 +7,7 @@
 mod bootstrap;
 mod group;
 mod messages;
+mod partial_bootstrap;
 mod progress;
 
 pub use group::{Booted, GroupDisk, Writers};
@@ -82,7 +83,7 @@ impl Disk {
             warn!("cannot record the log format in identity.json: {error}");
         }
         let main = main?;
-        let start = StartState::of(options.id, &identity.initial_members, &main.loaded.durable);
+        let mut start = StartState::of(options.id, &identity.initial_members, &main.loaded.durable);
         if start.is_new
             && !options.join.is_empty()
             && identity.initial_members.contains(&options.id)
@@ -94,10 +95,7 @@ impl Disk {
             )));
         }
         if start.is_new && dir.data_loss_reports()?.is_empty() {
-            info!(
-                "{}",
-                bootstrap_message(&options.data, &start.required_peers)
-            );
+            start_bootstrap(options, &identity, &mut start)?;
         }
         Ok(Disk {
             removed: dir.removed()?,
@@ -146,6 +144,39 @@ impl Disk {
             .iter()
             .for_each(|note| warn!("{note}"));
     }
+}
+
+/// Applies `--bootstrap-members` to a new initial member, and logs what the node waits for.
+fn start_bootstrap(
+    options: &NodeOptions,
+    identity: &Identity,
+    start: &mut StartState,
+) -> Result<(), NodeError> {
+    let listed = &options.bootstrap_members;
+    if !listed.is_empty() {
+        let required = partial_bootstrap::required_peers(listed, identity)
+            .map_err(|err| NodeError::Options(vec![err.to_string()]))?;
+        if let Some(peers) = required {
+            warn!(
+                "bootstrapping a new cluster once the nodes in --bootstrap-members have connected"
+            );
+            start.required_peers = peers;
+            return Ok(());
+        }
+        warn!("--bootstrap-members has no effect, because it does not list this data directory");
+    }
+    info!(
+        "{}",
+        bootstrap_message(&options.data, &start.required_peers)
+    );
+    // With fewer than three initial members, a majority is all of them.
+    if identity.initial_members.len() >= 3 {
+        info!(
+            "the bootstrap ID of this data directory is {}={}",
+            identity.node, identity.disk
+        );
+    }
+    Ok(())
 }
 
 fn data_error(path: &Path, error: &dyn Display) -> NodeError {

@@ -46,6 +46,10 @@ pub struct NodeOptions {
     /// Initial members, such as 1=host:port,2=host:port. Not needed on restart.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = member)]
     pub initial_cluster: Vec<(u64, String)>,
+    /// Bootstrap with only this majority of the initial members, given by the bootstrap IDs in
+    /// their logs. Use it only if the other initial members have never been started.
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = bootstrap_id)]
+    pub bootstrap_members: Vec<(u64, String)>,
     /// Join a running cluster as a learner through these nodes. A host name expands to all its
     /// addresses; srv://DOMAIN or srv://DOMAIN@NAMESERVER expands to its SRV targets.
     #[arg(
@@ -402,6 +406,16 @@ fn with_flags(reason: &str) -> String {
     FLAGS
         .iter()
         .fold(reason, |text, (name, flag)| text.replace(name, flag))
+}
+
+/// Parses `NODE=DISK`: a node ID, and the disk ID of its data directory.
+fn bootstrap_id(text: &str) -> Result<(u64, String), &'static str> {
+    const EXPECTED: &str = "expected a bootstrap ID from a node's log, such as 1=6c0f2d9a51e84b37";
+    let (node, disk) = text.trim().split_once('=').ok_or(EXPECTED)?;
+    match (node.parse::<u64>(), u64::from_str_radix(disk, 16)) {
+        (Ok(node), Ok(disk)) => Ok((node, format!("{disk:016x}"))),
+        _ => Err(EXPECTED),
+    }
 }
 
 /// Converts a flag's milliseconds, capped to prevent overflow.

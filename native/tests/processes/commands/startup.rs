@@ -58,3 +58,33 @@ fn cluster_migrates_to_tls_one_node_at_a_time() {
         "peers_connected{node=\"1\"} 0",
     );
 }
+
+#[test]
+fn majority_bootstraps_only_with_the_listed_directories() {
+    let cluster = Cluster::new(3, &[]);
+    let launch = |id: u64, extra: &str| {
+        let members = "--initial-cluster 1=@1,2=@2,3=@3";
+        cluster.launch_node(id, &format!("--listen @{id} {members} {extra}"))
+    };
+    let bootstrap_ids = [1, 2].map(|id| {
+        let _waiting = launch(id, "");
+        let log = cluster.log(id);
+        let (_, rest) = log.split_once("ID of this data directory is ").unwrap();
+        rest.split_whitespace().next().unwrap().to_string()
+    });
+    let flag = format!("--bootstrap-members {}", bootstrap_ids.join(","));
+    let majority = [1, 2].map(|id| launch(id, &flag));
+    cluster.expect_cli("put city Basel --endpoint @1", SUCCESS);
+    let third = launch(3, "");
+    cluster.expect_cli("get city --read stale --endpoint @3", "Basel");
+
+    // The same flag must not let two wiped nodes form a second cluster.
+    drop(third);
+    drop(majority);
+    let _wiped = [1, 2].map(|id| {
+        std::fs::remove_dir_all(cluster.directory().join(format!("n{id}"))).unwrap();
+        launch(id, &flag)
+    });
+    cluster.expect_log(1, "--bootstrap-members has no effect");
+    cluster.expect_curl("@1/v1/kv/city", "It waits for node 3:");
+}

@@ -1,0 +1,81 @@
+//! `--bootstrap-members`: bootstraps a cluster while a minority of its initial members is absent.
+//!
+//! A new initial member normally waits for all the others, because an empty directory may also mean
+//! that it has lost its data and forgotten a vote. The operator can waive that for the absent
+//! members. The flag names each directory by its random disk ID, so a flag that is left in the
+//! configuration waives nothing for a directory that is wiped later.
+
+use raftwerk_disk::identity::Identity;
+use std::collections::BTreeSet;
+
+/// Why `--bootstrap-members` cannot be used.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidMembers {
+    #[error("--bootstrap-members lists node {0}, which is not an initial member")]
+    NotInitial(u64),
+    #[error("--bootstrap-members must list a majority of the {0} initial members")]
+    NoMajority(usize),
+}
+
+/// The peers that must confirm this new node, according to the `listed` node IDs and disk IDs.
+/// Returns `None` if the list does not name this data directory.
+pub fn required_peers(
+    listed: &[(u64, String)],
+    identity: &Identity,
+) -> Result<Option<Vec<u64>>, InvalidMembers> {
+    let initial = &identity.initial_members;
+    let mut nodes: BTreeSet<u64> = listed.iter().map(|(node, _)| *node).collect();
+    if let Some(node) = nodes.iter().find(|node| !initial.contains(node)) {
+        return Err(InvalidMembers::NotInitial(*node));
+    }
+    // Any two majorities share a node, so different lists cannot bootstrap independently.
+    if nodes.len() <= initial.len() / 2 {
+        return Err(InvalidMembers::NoMajority(initial.len()));
+    }
+    if !listed.contains(&(identity.node, identity.disk.clone())) {
+        return Ok(None);
+    }
+    nodes.remove(&identity.node);
+    Ok(Some(Vec::from_iter(nodes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_disk::identity::FORMAT;
+
+    /// The result for node 1 of three, whose disk ID is `a`.
+    fn required(listed: &[(u64, &str)]) -> Result<Option<Vec<u64>>, InvalidMembers> {
+        let identity = Identity {
+            format: FORMAT,
+            cluster: "c0".to_string(),
+            node: 1,
+            disk: "a".to_string(),
+            initial_members: vec![1, 2, 3],
+        };
+        let listed = listed
+            .iter()
+            .map(|(node, disk)| (*node, (*disk).to_string()));
+        required_peers(&Vec::from_iter(listed), &identity)
+    }
+
+    #[test]
+    fn listed_directory_waits_only_for_listed_peers() {
+        assert_eq!(required(&[(1, "a"), (2, "b")]), Ok(Some(vec![2])));
+    }
+
+    #[test]
+    fn wiped_or_unlisted_directory_gets_no_waiver() {
+        assert_eq!(required(&[(1, "old"), (2, "b")]), Ok(None));
+        assert_eq!(required(&[(2, "a"), (3, "c")]), Ok(None));
+    }
+
+    #[test]
+    fn list_must_be_a_majority_of_initial_members() {
+        let no_majority = Err(InvalidMembers::NoMajority(3));
+        assert_eq!(required(&[(1, "a")]), no_majority);
+        assert_eq!(required(&[(1, "a"), (1, "b")]), no_majority);
+        let outsider = required(&[(1, "a"), (4, "d")]);
+        assert_eq!(outsider, Err(InvalidMembers::NotInitial(4)));
+    }
+}
