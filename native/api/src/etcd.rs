@@ -77,6 +77,8 @@ pub(super) struct Etcd {
     cluster_id: u64,
     /// The version that is reported to clients.
     pub version: String,
+    /// Raftwerk's own version, for the metrics.
+    pub server_version: &'static str,
     /// The ports of `--etcd-range`, with their ranges.
     range_ports: Vec<(u16, String)>,
     /// The maximum concurrent calls per gRPC connection. As in etcd, the gateway counts as one
@@ -105,6 +107,7 @@ impl Etcd {
             users,
             cluster_id: (info.cluster.0 ^ (info.cluster.0 >> 64)) as u64,
             version: options.etcd_version.clone().unwrap_or(VERSION.into()),
+            server_version: info.version,
             range_ports: options.etcd_range.clone(),
             max_streams,
             limits: options.bounds.request_limits(),

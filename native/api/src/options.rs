@@ -81,6 +81,8 @@ pub struct NodeInfo {
     pub id: u64,
     /// The id of its cluster.
     pub cluster: ClusterId,
+    /// The server's version, with its build metadata.
+    pub version: &'static str,
     /// The URL at which peers reach this node.
     pub own_url: PeerUrl,
     /// `--data`, whose free space is reported in the metrics.

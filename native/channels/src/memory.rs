@@ -122,7 +122,7 @@ pub fn resident_memory() -> Option<u64> {
 }
 
 /// Parses a line such as `VmRSS: 1024 kB`, and returns the size in bytes.
-fn kibibytes(text: &str, name: &str) -> Option<u64> {
+pub(crate) fn kibibytes(text: &str, name: &str) -> Option<u64> {
     let (_, rest) = text.split_once(name)?;
     let kibibytes: u64 = rest.split_whitespace().next()?.parse().ok()?;
     Some(kibibytes << 10)

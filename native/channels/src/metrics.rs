@@ -6,6 +6,7 @@
 mod durations;
 mod etcd;
 mod labeled;
+mod process;
 mod text;
 
 pub use durations::Durations;
@@ -66,6 +67,10 @@ pub struct Metrics {
     pub received: PerKind,
     /// Messages dropped by a full queue or a failed link.
     pub dropped: PerKind,
+    /// Bytes of Raft messages, snapshot chunks and leader reports written to peers.
+    pub peer_sent_bytes: Counter,
+    /// The same for those read from peers.
+    pub peer_received_bytes: Counter,
     /// Current term.
     pub term: Gauge,
     /// 0 follower, 1 pre-candidate, 2 candidate, 3 leader.

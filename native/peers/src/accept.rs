@@ -174,6 +174,9 @@ async fn receive_frames(
             received = timeout(idle_timeout, socket.recv()) => received,
             _ = &mut registration.closed => break "it is not a member".to_string(),
         };
+        if let Ok(Some(Ok(Ws::Binary(bytes)))) = &received {
+            peers.metrics.peer_received_bytes.inc_by(bytes.len() as u64);
+        }
         match received {
             Err(_) => break "silence".to_string(),
             Ok(None | Some(Err(_) | Ok(Ws::Close(None)))) => return,

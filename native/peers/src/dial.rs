@@ -357,6 +357,7 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
             &outgoing.message,
         ) {
             Ok(bytes) => {
+                peers.metrics.peer_sent_bytes.inc_by(bytes.len() as u64);
                 let sent = socket.feed(Ws::binary(bytes)).await;
                 sent.map_err(|error| Disconnect::Lost(error.to_string()))?;
             }
@@ -365,6 +366,7 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
     }
     let leaders = link.queue().leaders.take();
     for bytes in leaders.into_iter().chain(bulk) {
+        peers.metrics.peer_sent_bytes.inc_by(bytes.len() as u64);
         let sent = socket.feed(Ws::binary(bytes)).await;
         sent.map_err(|error| Disconnect::Lost(error.to_string()))?;
     }

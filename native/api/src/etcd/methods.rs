@@ -201,7 +201,11 @@ fn dispatch(mut call: EtcdCall, requests: Messages) -> Responses {
         };
         let response = ready!(account.enter(|| responses.poll_next_unpin(context)));
         call.code = match &response {
-            Some(Ok(_)) => return Poll::Ready(response),
+            Some(Ok(message)) => {
+                let calls = &call.main.local().metrics.calls;
+                calls.sent_bytes.inc_by(message.length() as u64);
+                return Poll::Ready(response);
+            }
             Some(Err(status)) => Some(status.code),
             None => None,
         };
@@ -241,6 +245,7 @@ where
 {
     let response = async move {
         let request = first_request(requests).await?;
+        count_request(&call, &request);
         let limit = call.etcd.limits.value_bytes;
         let bytes = request.clone();
         let decoded = decoding::decode(bytes.len(), move || decode_within(limit, bytes)).await??;
@@ -366,7 +371,13 @@ async fn first_request(mut requests: Messages) -> Result<Bytes, Status> {
     requests.next().await.ok_or(missing)?
 }
 
+fn count_request(call: &EtcdCall, request: &[u8]) {
+    let calls = &call.etcd.groups.main.local().metrics.calls;
+    calls.received_bytes.inc_by(request.len() as u64);
+}
+
 fn decode<Q: Message + Default>(call: &EtcdCall, request: Bytes) -> Result<Q, Status> {
+    count_request(call, &request);
     decode_within(call.etcd.limits.value_bytes, request)
 }
 

@@ -75,6 +75,7 @@ pub async fn metrics(
     }
     text(main.local().metrics.render(&Scrape {
         node: main.node.id,
+        version: etcd.server_version,
         etcd_version: &etcd.version,
         quota: main.node.quota_bytes,
         gauges,

@@ -5,9 +5,9 @@ use super::Metrics;
 use super::durations::{Durations, Histogram};
 use super::labeled::Labeled;
 use super::text::{Counts, Labels, SYNC_HELP, Scrape, gauge};
-use crate::memory::resident_memory;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::registry::Registry;
+use raftwerk_disk::limits::SNAPSHOT_BYTES;
 use raftwerk_kv::{CommandResult, OperationResult};
 use raftwerk_net::grpc::Code;
 use std::borrow::Cow;
@@ -16,6 +16,10 @@ use std::time::Duration;
 /// Counts and times etcd API calls.
 #[derive(Debug, Default)]
 pub struct CallCounts {
+    /// Bytes of request messages, without framing.
+    pub received_bytes: Counter,
+    /// Bytes of response messages, without framing.
+    pub sent_bytes: Counter,
     /// By path.
     started: Labeled<&'static str>,
     /// By code and path; no code means success.
@@ -115,14 +119,6 @@ impl Metrics {
         node: (Cow<'static, str>, Cow<'static, str>),
     ) {
         self.calls.register(registry);
-        if let Some(bytes) = resident_memory() {
-            gauge(
-                registry,
-                "process_resident_memory_bytes",
-                "Resident memory size (Linux only)",
-                bytes,
-            );
-        }
         let etcd = registry.sub_registry_with_prefix("etcd");
         let pending = self.last.get().saturating_sub(self.commit.get());
         #[rustfmt::skip]
@@ -156,6 +152,26 @@ impl Metrics {
             ),
             ("mvcc_put", "Puts applied", &self.puts),
             ("mvcc_delete", "Deletes that removed keys", &self.deletes),
+            (
+                "network_client_grpc_received_bytes",
+                "Size of etcd API requests",
+                &self.calls.received_bytes,
+            ),
+            (
+                "network_client_grpc_sent_bytes",
+                "Size of etcd API responses",
+                &self.calls.sent_bytes,
+            ),
+            (
+                "network_peer_received_bytes",
+                "Size of Raft messages and snapshots received from peers",
+                &self.peer_received_bytes,
+            ),
+            (
+                "network_peer_sent_bytes",
+                "Size of Raft messages and snapshots sent to peers",
+                &self.peer_sent_bytes,
+            ),
         ] {
             etcd.register(name, help, counter.clone());
         }
@@ -168,14 +184,9 @@ impl Metrics {
         let name = "network_peer_round_trip_time_seconds";
         let help = "Round-trip time to peers";
         etcd.register(name, help, self.round_trips.metric());
-        if let Some(quota) = scrape.quota {
-            gauge(
-                etcd,
-                "server_quota_backend_bytes",
-                "Storage quota. Requires --quota-bytes",
-                quota,
-            );
-        }
+        let help = "Storage quota, or the largest supported store size if --quota-bytes is not set";
+        let quota = scrape.quota.unwrap_or(SNAPSHOT_BYTES);
+        gauge(etcd, "server_quota_backend_bytes", help, quota);
         let full = scrape.etcd_version;
         let (minor, _patch) = full.rsplit_once('.').unwrap_or_default();
         for (name, version) in [("server_version", full), ("cluster_version", minor)] {

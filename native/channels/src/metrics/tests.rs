@@ -11,6 +11,7 @@ fn render(metrics: &Metrics) -> String {
     };
     metrics.render(&Scrape {
         node: 7,
+        version: "0.5.0+1a2b3c4d",
         etcd_version: "3.4.23",
         quota: Some(900),
         gauges: vec![
@@ -142,6 +143,30 @@ fn exports_series_used_by_etcd_alerts() {
     }
     let has_memory = text.contains("\nprocess_resident_memory_bytes ");
     assert_eq!(has_memory, cfg!(target_os = "linux"));
+}
+
+#[test]
+fn exports_build_traffic_and_process_metrics() {
+    let metrics = Metrics::default();
+    metrics.calls.received_bytes.inc_by(1);
+    metrics.calls.sent_bytes.inc_by(2);
+    metrics.peer_received_bytes.inc_by(3);
+    metrics.peer_sent_bytes.inc_by(4);
+    let text = render(&metrics);
+    for line in [
+        "raftwerk_build_info{node=\"7\",version=\"0.5.0+1a2b3c4d\"} 1",
+        "etcd_network_client_grpc_received_bytes_total 1",
+        "etcd_network_client_grpc_sent_bytes_total 2",
+        "etcd_network_peer_received_bytes_total 3",
+        "etcd_network_peer_sent_bytes_total 4",
+        "# TYPE process_cpu_seconds_total counter",
+    ] {
+        assert!(text.lines().any(|found| found == line), "{line} in\n{text}");
+    }
+    for name in ["open_fds", "start_time_seconds", "virtual_memory_bytes"] {
+        let is_exported = text.contains(&format!("\nprocess_{name} "));
+        assert_eq!(is_exported, cfg!(target_os = "linux"), "{name}");
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The metric names and text format of `GET /metrics`.
 
-use super::{Gauge, KINDS, Metrics};
+use super::{Gauge, KINDS, Metrics, process};
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
@@ -15,6 +15,8 @@ pub(super) const SYNC_HELP: &str = "Latency of writing and fsyncing one WAL batc
 pub struct Scrape<'a> {
     /// The id of the node.
     pub node: u64,
+    /// Raftwerk's version, with its build metadata.
+    pub version: &'a str,
     /// The etcd version reported to clients.
     pub etcd_version: &'a str,
     /// `--quota-bytes`.
@@ -86,10 +88,17 @@ impl Metrics {
         for (name, help, value) in &scrape.gauges {
             gauge(ours, name, help, *value as u64);
         }
+        let build = Gauges(vec![(vec![("version", scrape.version.to_string())], 1)]);
+        ours.register(
+            "build_info",
+            "Always 1, labeled with the server's version",
+            build,
+        );
         self.register_counters(ours);
         ours.register("log_sync_seconds", SYNC_HELP, self.sync_seconds.metric());
         register_ranges(ours.sub_registry_with_prefix("range"), &scrape.ranges);
         self.register_etcd(&mut registry, scrape, node);
+        process::register(&mut registry);
         let mut text = String::new();
         encode_registry(&mut text, &registry).expect("every value can be encoded");
         to_prometheus_text(&text)

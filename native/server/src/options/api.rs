@@ -12,6 +12,7 @@ impl NodeOptions {
         NodeInfo {
             id: self.id,
             cluster: self.cluster,
+            version: self.version,
             client_urls: self.client_urls(&own_url),
             own_url,
             data: self.data.clone(),
