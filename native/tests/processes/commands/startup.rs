@@ -52,7 +52,7 @@ fn cluster_migrates_to_tls_one_node_at_a_time() {
     // A member that returns without TLS stays out.
     drop(second);
     let _second = cluster.launch_node(2, "--initial-cluster 1=@1,2=@2 --listen @2");
-    cluster.expect_log(1, "it does not use TLS");
+    cluster.expect_log(2, "400 Bad Request");
     cluster.expect_curl(
         "--cacert ca.pem https://@1/metrics",
         "peers_connected{node=\"1\"} 0",
