@@ -6,6 +6,7 @@
 
 use crate::config::Config;
 use crate::durability::Durability;
+use crate::errors::InvalidLog;
 use crate::io::{Condition, Durable, Suspicion};
 use crate::lease::QuietPeriod;
 use crate::log::Log;
@@ -47,6 +48,10 @@ impl fmt::Display for BootError {
 
 impl std::error::Error for BootError {}
 
+fn invalid_log(err: InvalidLog) -> BootError {
+    BootError::Log(err.to_string())
+}
+
 impl Durable {
     /// The initial state for each member of a new cluster: a single entry with the membership.
     ///
@@ -82,28 +87,26 @@ impl Raft {
         let suspect = suspicion(condition, hard_state.term)?;
         let was_member = mentions_member(config.id, snapshot.as_ref(), &entries);
         let first = entries.first().map(|entry| entry.id.index);
-        let log = Log::restore(snapshot.as_ref(), entries).map_err(BootError::Log)?;
+        let log = Log::restore(snapshot.as_ref(), entries).map_err(invalid_log)?;
         if log.last().term > hard_state.term {
-            let reason = format!(
-                "entry {} is newer than the stored term {}",
-                log.last(),
-                hard_state.term
-            );
-            return Err(BootError::Log(reason));
+            return Err(invalid_log(InvalidLog::EntryNewerThanTerm {
+                entry: log.last(),
+                term: hard_state.term,
+            }));
         }
         let last = log.last().index;
         // A log that ends before the snapshot would leave a gap, so the first write deletes it.
-        let stale = first.filter(|first| log.base().index == last && *first < last);
+        let truncate_from = first.filter(|first| log.base().index == last && *first < last);
         // Figure 2, State: `commitIndex` and `lastApplied` start at 0, or at the end of the
         // snapshot.
-        let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
+        let snapshot_index = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
         let snapshots = Snapshots::new(snapshot, &config.limits);
         let mut raft = Raft {
             rng: Rng::new(config.seed),
             config,
             now,
             hard_state,
-            durability: Durability::new(hard_state, last, stale),
+            durability: Durability::new(hard_state, last, truncate_from),
             log,
             state: State::Follower,
             leader: None,
@@ -111,10 +114,10 @@ impl Raft {
             failover: Default::default(),
             election: Deadline::default(),
             leader_match: Match::default(),
-            leader_commit: covered,
-            commit_index: covered,
-            applying: covered,
-            last_applied: covered,
+            leader_commit: snapshot_index,
+            commit_index: snapshot_index,
+            applying: snapshot_index,
+            last_applied: snapshot_index,
             held_vote: None,
             blocks_election: Default::default(),
             no_vote_period: QuietPeriod::default(),
@@ -184,11 +187,11 @@ impl Raft {
     }
 }
 
-/// Extracts and validates the suspicion, if there is one.
+/// Extracts and validates the record of log corruption, if there is one.
 fn suspicion(condition: Condition, term: Term) -> Result<Option<Suspicion>, BootError> {
     match condition {
         Condition::Suspect(suspicion) => {
-            suspicion.check(term).map_err(BootError::Log)?;
+            suspicion.check(term).map_err(invalid_log)?;
             Ok(Some(suspicion))
         }
         Condition::Clean | Condition::TornTail { .. } => Ok(None),

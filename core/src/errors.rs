@@ -3,8 +3,67 @@
 use crate::invariants::Violation;
 use crate::io::{Abort, Fence, Refusal};
 use crate::membership::BadMembers;
+use crate::types::{Index, LogId, Term};
 use std::error::Error;
 use std::fmt;
+
+/// How a node's stored state contradicts itself. The host gets the message in `BootError::Log`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum InvalidLog {
+    /// The snapshot's last index or membership is impossible.
+    InvalidSnapshot { last: LogId },
+    /// The first entry does not follow the snapshot's last entry.
+    GapAfterSnapshot { last: LogId, first: LogId },
+    /// Two neighboring entries do not have consecutive indexes.
+    Gap { prev: LogId, next: LogId },
+    /// An entry has a lower term than the one before it.
+    TermDecreases { prev: LogId, next: LogId },
+    /// The log has a different entry at the snapshot's last index.
+    SnapshotConflict { last: LogId, in_log: LogId },
+    /// A retained entry contradicts the snapshot's membership.
+    MembershipConflict { membership: LogId, entry: LogId },
+    /// The last entry's term is above `currentTerm`.
+    EntryNewerThanTerm { entry: LogId, term: Term },
+    /// The corruption record names a term above `currentTerm`.
+    CorruptionInFutureTerm { since: Term, term: Term },
+    /// The corruption record's range is reversed or starts at index 0.
+    InvalidCorruptRange { from: Index },
+}
+
+impl fmt::Display for InvalidLog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            InvalidLog::InvalidSnapshot { last } => {
+                write!(f, "the snapshot that ends at {last} is invalid")
+            }
+            InvalidLog::GapAfterSnapshot { last, first } => write!(
+                f,
+                "entries are missing: the snapshot ends at {last}, the log starts at {first}"
+            ),
+            InvalidLog::Gap { prev, next } => write!(f, "entry {next} does not follow {prev}"),
+            InvalidLog::TermDecreases { prev, next } => {
+                write!(f, "the term decreases from {prev} to {next}")
+            }
+            InvalidLog::SnapshotConflict { last, in_log } => {
+                write!(f, "the snapshot ends at {last}, the log has {in_log} there")
+            }
+            InvalidLog::MembershipConflict { membership, entry } => write!(
+                f,
+                "the snapshot has the members of entry {membership}, which entry {entry} contradicts"
+            ),
+            InvalidLog::EntryNewerThanTerm { entry, term } => {
+                write!(f, "entry {entry} is newer than the stored term {term}")
+            }
+            InvalidLog::CorruptionInFutureTerm { since, term } => write!(
+                f,
+                "damage was found in term {since}, but the stored term is {term}"
+            ),
+            InvalidLog::InvalidCorruptRange { from } => {
+                write!(f, "no entries can be lost from {from} on")
+            }
+        }
+    }
+}
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -66,6 +125,7 @@ impl fmt::Display for Fence {
     }
 }
 
+impl Error for InvalidLog {}
 impl Error for Refusal {}
 impl Error for BadMembers {}
 impl Error for Abort {}

@@ -34,7 +34,7 @@
 //! The old `matchIndex` may exceed what the peer still has, and it never decreases within a
 //! session. A suspect peer's first reply therefore starts a new session, and the leader resends the
 //! missing entries. `commitIndex` is unaffected. A peer that loses entries *without* reporting
-//! corruption is not repaired (see `broke_promise`).
+//! corruption is not repaired (see `detect_lost_entries`).
 //!
 //! # Limits
 //!
@@ -42,6 +42,7 @@
 //! every entry is readable somewhere. A sole voter stays suspect forever, which
 //! [`View::suspect_alone`](crate::View::suspect_alone) reports.
 
+use crate::errors::InvalidLog;
 use crate::io::Suspicion;
 use crate::progress::Progress;
 use crate::raft::Raft;
@@ -50,22 +51,21 @@ use crate::trace::{Kind, TrustReason};
 use crate::types::{Index, LogId, NodeId, Round, Term};
 
 impl Suspicion {
-    /// Validates the suspicion against the stored term.
-    pub(crate) fn check(&self, term: Term) -> Result<(), String> {
+    /// Validates this record of log corruption against the stored term.
+    pub(crate) fn check(&self, term: Term) -> Result<(), InvalidLog> {
         if self.since > term {
             let since = self.since;
-            return Err(format!(
-                "damage was found in term {since}, but the stored term is {term}"
-            ));
+            return Err(InvalidLog::CorruptionInFutureTerm { since, term });
         }
         if self.from == Index(0) || self.to.is_some_and(|to| to < self.from) {
-            return Err(format!("no entries can be lost from {} on", self.from));
+            return Err(InvalidLog::InvalidCorruptRange { from: self.from });
         }
         Ok(())
     }
 }
 
 impl Raft {
+    /// Whether this node is recovering from log corruption.
     pub(crate) fn is_suspect(&self) -> bool {
         self.suspect.is_some()
     }
@@ -75,7 +75,7 @@ impl Raft {
         self.members().is_voter(self.id()) && self.other_voters().is_empty()
     }
 
-    /// Ends the suspicion once the lost entries are durable again.
+    /// Ends the recovery from log corruption once the lost entries are durable again.
     pub(crate) fn restore_trust(&mut self) {
         let Some(suspicion) = self.suspect else {
             return;
@@ -106,7 +106,8 @@ impl Raft {
         newer.then_some(TrustReason::NewerTerm { since })
     }
 
-    /// Traces the suspicion. It precedes the `Booted` event.
+    /// Traces that the node started with a corrupt log (`FoundRot`). This precedes the `Booted`
+    /// event.
     pub(crate) fn trace_suspicion(&mut self) {
         if let Some(suspicion) = self.suspect {
             let alone = self.is_only_voter();
@@ -114,13 +115,14 @@ impl Raft {
         }
     }
 
-    /// Traces that a suspect node skipped an election.
+    /// Traces that this node skipped an election because its log is corrupt.
     pub(crate) fn trace_forgone_election(&mut self) {
         if let Some(suspicion) = self.suspect {
             self.trace(|_| Kind::ElectionForgone { suspicion });
         }
     }
 
+    /// Whether a peer's log is corrupt, or it has lost entries that it acknowledged.
     pub(crate) fn is_peer_suspect(&self, node: NodeId) -> bool {
         let State::Leader(leading) = &self.state else {
             return false;
@@ -129,7 +131,8 @@ impl Raft {
         peer.is_some_and(Progress::is_suspect)
     }
 
-    /// Handles a successful AppendEntries result from a suspect peer.
+    /// Handles a successful AppendEntries result from a peer with a corrupt log. The first such
+    /// result starts a new replication session, because the old `matchIndex` may be too high.
     pub(crate) fn on_regaining(
         &mut self,
         from: NodeId,
@@ -162,6 +165,8 @@ impl Raft {
         let peer = self.peer(node);
         let mut lane = peer.lane;
         lane.generation += 1;
+
+        // Remember the most that the peer ever acknowledged, since earlier commits relied on it.
         let promised = peer.promised.max(peer.match_index);
         *peer = Progress {
             promised,

@@ -4,10 +4,11 @@
 
 use super::Log;
 use super::runs::Runs;
+use crate::errors::InvalidLog;
 use crate::types::{Entry, EntryBody, LogId, SnapshotMeta};
 
-/// Restored entries form runs of this length, because a trim copies the rest of the run that it
-/// cuts.
+/// Restored entries are stored in shared slices (runs) of this length, because compaction copies
+/// the rest of the run in which it stops.
 const RUN_ENTRIES: u64 = 1_024;
 
 impl Log {
@@ -15,7 +16,10 @@ impl Log {
     ///
     /// Entries from before the snapshot's end are retained for slightly lagging peers. The first of
     /// them becomes `base`, because its predecessor's term is unknown.
-    pub fn restore(snapshot: Option<&SnapshotMeta>, entries: Vec<Entry>) -> Result<Log, String> {
+    pub fn restore(
+        snapshot: Option<&SnapshotMeta>,
+        entries: Vec<Entry>,
+    ) -> Result<Log, InvalidLog> {
         let mut log = Log {
             base: LogId::ORIGIN,
             last: LogId::ORIGIN,
@@ -29,14 +33,14 @@ impl Log {
         let last = snapshot.last;
         let first = entries.first().map(|entry| entry.id);
         if !snapshot.is_valid() {
-            return Err(format!("the snapshot that ends at {last} is invalid"));
+            return Err(InvalidLog::InvalidSnapshot { last });
         }
         log = Log::after(snapshot);
         if let Some(first) = first.filter(|first| first.index > last.index.next()) {
-            return Err(format!(
-                "entries are missing: the snapshot ends at {last}, the log starts at {first}"
-            ));
+            return Err(InvalidLog::GapAfterSnapshot { last, first });
         }
+
+        // A log that ends before the snapshot is obsolete.
         if entries
             .last()
             .is_none_or(|entry| entry.id.index < last.index)
@@ -53,14 +57,20 @@ impl Log {
     }
 
     /// Appends entries read from disk. Fails if they contradict the log so far.
-    fn extend(&mut self, entries: impl IntoIterator<Item = Entry>) -> Result<(), String> {
+    fn extend(&mut self, entries: impl IntoIterator<Item = Entry>) -> Result<(), InvalidLog> {
         for entry in entries {
             let last = self.last();
             if last.index.following() != Some(entry.id.index) {
-                return Err(format!("entry {} does not follow {}", entry.id, last));
+                return Err(InvalidLog::Gap {
+                    prev: last,
+                    next: entry.id,
+                });
             }
             if entry.id.term < last.term {
-                return Err(format!("the term decreases from {} to {}", last, entry.id));
+                return Err(InvalidLog::TermDecreases {
+                    prev: last,
+                    next: entry.id,
+                });
             }
             self.push(entry);
             if self.last.index.0.is_multiple_of(RUN_ENTRIES) {
@@ -71,14 +81,12 @@ impl Log {
     }
 
     /// Checks that the retained entries agree with the snapshot's last entry and membership.
-    fn check_start(&self, snapshot: &SnapshotMeta) -> Result<(), String> {
+    fn check_start(&self, snapshot: &SnapshotMeta) -> Result<(), InvalidLog> {
         let last = snapshot.last;
         let membership = &snapshot.membership;
         if self.term_at(last.index) != Some(last.term) {
-            let mine = self.id_at(last.index).unwrap_or(self.last());
-            return Err(format!(
-                "the snapshot ends at {last}, the log has {mine} there"
-            ));
+            let in_log = self.id_at(last.index).unwrap_or(self.last());
+            return Err(InvalidLog::SnapshotConflict { last, in_log });
         }
         for entry in self.range(self.first(), last.index) {
             let members = match &entry.body {
@@ -92,11 +100,10 @@ impl Log {
                 entry.id == membership.id && members == Some(&membership.members);
             let is_later_command = entry.id.index > membership.id.index && members.is_none();
             if !(before || is_same_membership || is_later_command) {
-                let id = entry.id;
-                return Err(format!(
-                    "the snapshot has the members of entry {}, which entry {id} contradicts",
-                    membership.id
-                ));
+                return Err(InvalidLog::MembershipConflict {
+                    membership: membership.id,
+                    entry: entry.id,
+                });
             }
         }
         Ok(())
@@ -122,6 +129,8 @@ mod tests {
         }
     }
 
+    /// The log must continue right after the snapshot, in the same or a later term (pitfall S4).
+    /// `noop` and `snapshot` take a term and an index.
     #[test]
     fn s4_gap_after_the_snapshot_is_rejected() {
         let restore = |entries| Log::restore(Some(&snapshot(2, 5)), entries);
@@ -140,6 +149,8 @@ mod tests {
         assert_eq!(log.membership().map(Membership::index), Some(Index(1)));
     }
 
+    /// Entries from before the snapshot's end are kept only if they reach its last entry (pitfall
+    /// S4).
     #[test]
     fn s4_retained_entries_must_reach_the_snapshot() {
         let restore = |entries| Log::restore(Some(&snapshot(2, 5)), entries);
@@ -156,14 +167,15 @@ mod tests {
         );
         assert!(
             restore(vec![noop(2, 4), noop(3, 5)]).is_err(),
-            "another entry there (S1)"
+            "the entry conflicts with the snapshot"
         );
         assert!(
             restore(vec![noop(2, 5), noop(3, 7)]).is_err(),
-            "a hole (R7)"
+            "the log has a gap"
         );
     }
 
+    /// A retained membership entry must be the one that the snapshot records (pitfall S6).
     #[test]
     fn s6_membership_must_agree_with_the_snapshot() {
         let mut meta = snapshot(2, 5);
@@ -189,6 +201,7 @@ mod tests {
         assert_eq!(log.membership_at(Index(5)), Some(&meta.membership));
     }
 
+    /// A snapshot with an impossible index or membership is rejected (pitfall S5).
     #[test]
     fn s5_invalid_snapshot_is_rejected() {
         let corruptions: [fn(&mut SnapshotMeta); 4] = [
