@@ -137,6 +137,8 @@ impl Autopilot {
     /// Records an observation, and returns the change to make now, if any.
     pub fn look(&mut self, now: Time, observation: &Observation<'_>) -> Option<Decision> {
         self.update_health(now, observation);
+
+        // `free` means that no other change or transfer is running. Only tests disable a guard.
         if (!observation.free && self.is_enabled(Guard::Free))
             || (now < self.paused_until && self.is_enabled(Guard::Pause))
         {

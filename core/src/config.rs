@@ -396,7 +396,8 @@ mod tests {
         }
     }
 
-    /// Paper 5.6 recommends timeouts of 150 to 300 ms. Small limits make flow control visible.
+    /// The demo preset uses the recommended timeouts of 150 to 300 ms (paper 5.6). Its small limits
+    /// make flow control visible.
     #[test]
     fn p5_6_demo_config_uses_the_papers_timeouts() {
         let id = NodeId(1);

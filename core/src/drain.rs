@@ -13,6 +13,7 @@ use crate::time::Time;
 use crate::trace::Kind;
 use crate::types::{Index, LogId, Ticket};
 
+/// Whether to check the invariants and the fast path after building outputs.
 const SELF_CHECKS: bool = cfg!(all(feature = "self-checks", debug_assertions));
 
 impl Raft {
@@ -26,6 +27,8 @@ impl Raft {
         self.outputs.pop()
     }
 
+    /// Builds the outputs for all inputs since the last call. In the steady state, in which only
+    /// replication is going on, it takes a fast path.
     fn drain(&mut self) {
         if self.steady.0 {
             self.drain_replication();
@@ -57,7 +60,8 @@ impl Raft {
         }
     }
 
-    /// The full drain: advances every pending operation, and then builds all outputs.
+    /// Advances every pending operation, and then builds all outputs. A fenced (halted) node only
+    /// reports its failed requests and the halt.
     #[inline(never)]
     fn drain_all(&mut self) {
         if self.fenced.is_none() {
@@ -135,6 +139,8 @@ impl Raft {
         let Some(seq) = self.durability.issue(self.hard_state, last, self.now) else {
             return self.fence(Fence::Overflow);
         };
+
+        // `cut_from` truncates a conflicting suffix of the log, and `trim_to` compacts a prefix.
         self.outputs.push_first(|| {
             Output::Write(Write {
                 seq,
@@ -171,7 +177,8 @@ impl Raft {
         }
     }
 
-    /// Figure 2, Leaders: respond to a client after its entry is applied.
+    /// Figure 2, Leaders: respond to a client after its entry is applied. This queues the outcome
+    /// under the request's ticket (its ID).
     #[inline(always)]
     fn settle_committed(&mut self) {
         let applying = self.applying;
@@ -197,20 +204,22 @@ impl Raft {
     fn drain_responses(&mut self) {
         let applying = self.applying;
         self.settle_committed();
+
+        // A membership change is complete once its final entry has been delivered for applying.
         if let State::Leader(leading) = &mut self.state
             && let Some(change) = &leading.change
             && let Stage::Final(id) = change.stage
             && id.index <= applying
         {
-            let ended = change.ticket.map(|ticket| (ticket, Outcome::Committed(id)));
-            self.settled.extend(ended);
+            let finished = change.ticket.map(|ticket| (ticket, Outcome::Committed(id)));
+            self.settled.extend(finished);
             leading.change = None;
         }
         self.finish_handover();
         self.drain_settled();
         let reads = &self.reads;
-        let ended = !reads.ready.is_empty() || !reads.failed.is_empty();
-        if ended || !self.quorum_reads.waiting.is_empty() {
+        let finished = !reads.ready.is_empty() || !reads.failed.is_empty();
+        if finished || !self.quorum_reads.waiting.is_empty() {
             self.drain_reads(applying);
         }
     }
@@ -242,7 +251,8 @@ impl Raft {
         });
     }
 
-    /// Reports changes of leader, membership and health, each exactly once.
+    /// Reports each change of leader or membership once, and also a removal, a recovered log or a
+    /// halt.
     fn drain_notifications(&mut self) {
         let leader = (self.hard_state.term, self.leader);
         let new_leader = self.reported_leader != leader;

@@ -147,7 +147,8 @@ mod tests {
         Durability::new(HardState::default(), Index(0), None)
     }
 
-    /// A write completes after its entries were truncated and replaced in memory.
+    /// A write that completes after its entries were replaced in memory does not make the
+    /// replacements durable (pitfall R18).
     #[test]
     fn r18_stale_write_does_not_cover_replaced_entries() {
         let mut disk = fresh();
@@ -171,7 +172,8 @@ mod tests {
         assert_eq!((disk.index, disk.in_flight()), (Index(2), 0));
     }
 
-    /// A write of the old log completes while the snapshot is still in flight.
+    /// A write of the old log that completes during a snapshot install counts only up to the commit
+    /// index (pitfall S3).
     #[test]
     fn s3_stale_write_does_not_cover_the_snapshot() {
         let mut disk = fresh();

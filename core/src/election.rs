@@ -46,6 +46,8 @@ impl Raft {
             self.election.due = self.election.due.max(self.no_vote_period.until);
             return self.trace(|_| Kind::ElectionPutOff { why, left });
         }
+
+        // A learner whose log blocked an election gets only this one attempt.
         let may_campaign = self.may_campaign();
         self.blocks_election.0 = false;
         if !may_campaign {
@@ -73,15 +75,17 @@ impl Raft {
     /// snapshot.
     pub(crate) fn may_campaign(&self) -> bool {
         let stalled = self.disk_stalled_due().is_some_and(|due| self.now >= due);
-        // `open` means that the latest membership is not committed yet.
-        let votes = |membership: &Membership| membership.members.is_voter(self.id());
-        let newest = self.membership();
-        let open = newest.is_some_and(|newest| newest.index() > self.commit_index);
-        let before = self.log.membership_before().filter(|_| open);
+
+        let is_voter = |membership: &Membership| membership.members.is_voter(self.id());
+        let latest = self.membership();
+        let is_uncommitted = latest.is_some_and(|latest| latest.index() > self.commit_index);
+        let before = self.log.membership_before().filter(|_| is_uncommitted);
         !stalled
             && !self.is_installing()
             && !self.is_suspect()
-            && (newest.is_some_and(votes) || before.is_some_and(votes) || self.blocks_election.0)
+            && (latest.is_some_and(is_voter)
+                || before.is_some_and(is_voter)
+                || self.blocks_election.0)
     }
 
     /// Forgets the leader, as a candidate or pre-candidate must.
@@ -91,6 +95,8 @@ impl Raft {
         self.fail_follower_reads(Refusal::LeaderLost);
     }
 
+    /// Asks the voters whether they would elect this node, without incrementing the term (thesis
+    /// 9.6).
     pub(crate) fn start_pre_vote(&mut self) {
         let Some(proposed) = self.hard_state.term.next() else {
             return self.fence(Fence::Overflow);
@@ -181,6 +187,8 @@ impl Raft {
         let State::Leader(leading) = std::mem::replace(&mut self.state, State::Follower) else {
             unreachable!("checked above");
         };
+
+        // `settled` queues each request's outcome for the host.
         for (_, ticket) in leading.pending {
             self.settled.push_back((ticket, Outcome::Unknown));
         }
@@ -359,8 +367,8 @@ impl Raft {
         }
     }
 
-    /// Sends the vote or the RequestVote messages that were waiting for `currentTerm` and
-    /// `votedFor` to become durable.
+    /// Sends the granted vote (`held_vote`) or the RequestVote messages that were waiting for
+    /// `currentTerm` and `votedFor` to become durable.
     pub(crate) fn on_hard_state_durable(&mut self) {
         if self.held_vote.is_none() && !matches!(self.state, State::Candidate { .. }) {
             return;
@@ -428,8 +436,9 @@ impl Raft {
         };
         // Keyed by voter, so a duplicate reply counts once.
         votes.insert(from, granted);
-        let counts = |(node, granted): &(&NodeId, &bool)| **granted && members.is_voter(**node);
-        let yes = votes.iter().filter(counts).count();
+        let is_counted_grant =
+            |(node, granted): &(&NodeId, &bool)| **granted && members.is_voter(**node);
+        let yes = votes.iter().filter(is_counted_grant).count();
         let tally = quorum::tally(&members, |node| votes.get(&node).copied());
         let need = quorum::majority(members.voters.len());
         self.trace(|_| Kind::CountedVote {

@@ -102,13 +102,8 @@ impl Raft {
             .membership()
             .is_some_and(|membership| membership.members.is_voter(peer))
         {
-            let delay = Span(
-                self.config
-                    .timing
-                    .heartbeat
-                    .0
-                    .saturating_mul(RECONNECT_HEARTBEATS),
-            );
+            let heartbeat = self.config.timing.heartbeat;
+            let delay = Span(heartbeat.0.saturating_mul(RECONNECT_HEARTBEATS));
             self.failover.cancel();
             self.failover.not_before = self.now + delay;
         }
@@ -143,10 +138,10 @@ impl Raft {
     /// Schedules an early pre-vote after `delay`. Voters are staggered by ID to avoid split votes.
     fn schedule_pre_vote(&mut self, stopped: NodeId, delay: Span) {
         let voters = self.other_voters().into_iter();
-        let ahead = voters.filter(|voter| *voter != stopped && *voter < self.id());
+        let earlier_voters = voters.filter(|voter| *voter != stopped && *voter < self.id());
         let slot = self.config.timing.heartbeat.0 / SLOTS_PER_HEARTBEAT;
         let start = (self.now + delay).max(self.failover.not_before);
-        let due = start + Span(slot * (ahead.count() as u64 + 1));
+        let due = start + Span(slot * (earlier_voters.count() as u64 + 1));
         self.failover.next = Some(EarlyPreVote { stopped, due });
     }
 }

@@ -55,6 +55,8 @@ impl Raft {
         // An empty request is a heartbeat (new round), a probe (unacknowledged index) or a commit
         // notification. The last needs no reply, because the next heartbeat repeats it.
         let needs_reply = entry_count > 0 || received > self.ack.acknowledged;
+
+        // New entries are acknowledged only once they are durable. Anything else is answered now.
         if received > durable && entry_count > 0 {
             let what = Held::Acknowledgement {
                 to: from,
@@ -97,8 +99,8 @@ impl Raft {
         self.reset_election_timer();
     }
 
-    /// Schedules an immediate reply to a new session or round. The echo only confirms that this
-    /// node has no higher term, so it need not wait for the disk.
+    /// Schedules an immediate reply to a new replication session (`lane`) or heartbeat round. The
+    /// reply only confirms that this node has no higher term, so it need not wait for the disk.
     pub(crate) fn note_contact(&mut self, lane: Lane, round: Round) {
         if lane > self.ack.lane {
             self.ack.lane = lane;
@@ -181,7 +183,7 @@ impl Raft {
         Some(count)
     }
 
-    /// Appends entries. A membership among them takes effect immediately.
+    /// Appends a batch of entries. A membership among them takes effect immediately.
     fn append_run(&mut self, run: Entries) {
         let is_membership = |entry: &Entry| matches!(entry.body, EntryBody::Membership(_));
         if !run.iter().any(is_membership) {
@@ -222,7 +224,8 @@ impl Raft {
         }
     }
 
-    /// Records that the latest membership in the log has changed.
+    /// Records that the latest membership in the log has changed. `rolled_back` means that a
+    /// truncation restored an earlier one.
     pub(crate) fn note_membership(&mut self, rolled_back: bool) {
         self.leave_steady_state();
         if let Some(latest) = self.membership().cloned() {
@@ -262,7 +265,8 @@ impl Raft {
         }
     }
 
-    /// Sends a successful AppendEntries result if more entries are durable or a reply is due.
+    /// Sends a successful AppendEntries result if more entries are durable or a reply is due. A
+    /// snapshot announcement (an offer) gets a reply of its own kind.
     #[inline(always)]
     pub(crate) fn acknowledge(&mut self) {
         let Some(leader) = self.leader.filter(|leader| *leader != self.id()) else {

@@ -20,6 +20,9 @@ impl Raft {
         if self.fenced.is_some() {
             return;
         }
+
+        // A leader checks its quorum, transfer, disk and heartbeat timers. `cause` labels the trace
+        // events of each step.
         if matches!(self.state, State::Leader(_)) {
             if self.check_quorum_due().is_some_and(|due| now >= due) {
                 self.cause = Cause::Timer(Timer::CheckQuorum);
@@ -108,16 +111,18 @@ impl Raft {
     /// # Panics
     /// If no write with this number has been issued.
     pub fn persisted(&mut self, now: Time, seq: WriteSeq) {
+        // `dirty` means that the next `poll` must build outputs. Every input sets it, and it is
+        // reset below if this one turns out to need none.
         let was_dirty = self.dirty;
-        let commit = self.commit_index;
+        let previous_commit = self.commit_index;
         self.enter_replication(now, Cause::Disk(seq));
-        let before = self.durability.index;
+        let previous_durable = self.durability.index;
         if self.fenced.is_some() || !self.durability.persisted(seq) {
             return;
         }
         let durable = self.durability.index;
         self.trace(|_| Kind::Persisted { seq, durable });
-        self.reply_if_installed(before);
+        self.reply_if_installed(previous_durable);
         self.on_hard_state_durable();
         let is_leader = matches!(self.state, State::Leader(_));
         if is_leader {
@@ -125,7 +130,7 @@ impl Raft {
         }
         self.trim_step();
         // The leader's own write usually completes first and commits nothing, so skip the drain.
-        let is_idle = is_leader && self.commit_index == commit && !self.has_unwritten();
+        let is_idle = is_leader && self.commit_index == previous_commit && !self.has_unwritten();
         self.dirty = was_dirty || !is_idle || self.needs_drain();
         self.assert_drain_not_needed();
     }
@@ -216,12 +221,17 @@ impl Raft {
         }
         let role_deadline = match &self.state {
             State::Leader(leading) => {
-                let quorum = self.check_quorum_due().unwrap_or(Time::NEVER);
+                let check_quorum = self.check_quorum_due().unwrap_or(Time::NEVER);
                 // During a transfer the limit of the transfer applies.
-                let disk = self.retire_due().filter(|_| leading.transfer.is_none());
-                let disk = disk.unwrap_or(Time::NEVER);
-                let members = self.membership_due();
-                leading.heartbeat.due.min(quorum).min(disk).min(members)
+                let disk_stall = self.retire_due().filter(|_| leading.transfer.is_none());
+                let disk_stall = disk_stall.unwrap_or(Time::NEVER);
+                let membership_timeout = self.membership_due();
+                leading
+                    .heartbeat
+                    .due
+                    .min(check_quorum)
+                    .min(disk_stall)
+                    .min(membership_timeout)
             }
             _ => self.election.due.min(self.failover.due()),
         };

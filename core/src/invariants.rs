@@ -38,6 +38,8 @@ impl Raft {
     /// # Errors
     /// Returns the first violation.
     pub fn check(&self) -> Result<(), Violation> {
+        // `applying` is the last index handed to the state machine, and `applied` the last one that
+        // it has finished.
         let last = self.log.last();
         let applied = self.last_applied;
         let applying = self.applying;
@@ -118,28 +120,28 @@ impl Raft {
     fn check_waiting(&self) -> Result<(), Violation> {
         let broken = |name, detail| self.broken(name, detail);
         let disk = &self.durability;
-        let mine = self.hard_state;
+        let in_memory = self.hard_state;
         let on_disk = disk.hard_state;
         let last = self.log.last();
         let written = disk.index;
         // State that is not durable must be part of a write in flight.
-        let covered = on_disk == mine && written == last.index && !self.is_installing();
+        let covered = on_disk == in_memory && written == last.index && !self.is_installing();
         if !covered && disk.in_flight() == 0 {
-            let detail = format!("{mine:?} to {last}, disk {on_disk:?} to {written}");
+            let detail = format!("{in_memory:?} to {last}, disk {on_disk:?} to {written}");
             return broken("what the disk lacks is on its way", detail);
         }
         // A vote reply is withheld only while `votedFor` is not durable.
         if let Some(to) = self.held_vote
-            && (mine.vote != Some(to) || on_disk == mine)
+            && (in_memory.vote != Some(to) || on_disk == in_memory)
         {
-            let detail = format!("for {to}: {mine:?}, disk {on_disk:?}");
+            let detail = format!("for {to}: {in_memory:?}, disk {on_disk:?}");
             return broken("a vote is held while the disk lacks it", detail);
         }
         if let State::Candidate { votes, .. } = &self.state {
             let own_id = self.config.id;
             let counted = votes.contains_key(&self.config.id);
-            if mine.vote != Some(own_id) || counted != (on_disk == mine) {
-                let detail = format!("counted: {counted}, {mine:?}, disk {on_disk:?}");
+            if in_memory.vote != Some(own_id) || counted != (on_disk == in_memory) {
+                let detail = format!("counted: {counted}, {in_memory:?}, disk {on_disk:?}");
                 return broken(
                     "a candidate counts itself when the disk has its vote",
                     detail,
@@ -153,7 +155,7 @@ impl Raft {
         }
         // The last index known to match the current leader's log. A follower must acknowledge the
         // durable part of that prefix, and nothing beyond the prefix.
-        let proven = if self.leader_match.leader_term == mine.term {
+        let proven = if self.leader_match.leader_term == in_memory.term {
             self.leader_match.index
         } else {
             Index(0)
@@ -212,6 +214,7 @@ impl Raft {
         })
     }
 
+    /// Checks a leader's durable state, peers and commit index. Other roles pass.
     fn check_leader(&self) -> Result<(), Violation> {
         let State::Leader(leading) = &self.state else {
             return Ok(());
@@ -251,8 +254,8 @@ impl Raft {
         // A leader commits only entries that a quorum has. Entries from before its term or the
         // latest membership may be on fewer of the current voters.
         let own_durable = self.durability.index;
-        let quorum_of = |has: fn(&Progress) -> Index| {
-            let matched = |node: NodeId| leading.peers.get(&node).map_or(own_durable, has).0;
+        let quorum_of = |index_of: fn(&Progress) -> Index| {
+            let matched = |node: NodeId| leading.peers.get(&node).map_or(own_durable, index_of).0;
             Index(quorum::agreed(&membership.members, matched))
         };
         // Acknowledgements from before a peer's corruption were valid at the time.

@@ -60,6 +60,8 @@ impl Raft {
             due: Time::NEVER,
         };
         let voters = votes.clone();
+
+        // Figure 2, State: each peer's `nextIndex` starts at the no-op, and its `matchIndex` at 0.
         self.state = State::Leader(Box::new(LeaderState {
             peers: others
                 .map(|node| (node, Progress::new(lane, noop)))

@@ -130,6 +130,8 @@ impl Raft {
         let membership = self
             .membership()
             .filter(|_| self.config.switches.lease_reads)?;
+
+        // After TimeoutNow, the transfer target can be elected at any moment.
         let handing_over = leading.transfer.is_some_and(|transfer| transfer.sent);
         if handing_over || self.transfer_target_may_win() {
             return None;
@@ -238,6 +240,8 @@ mod tests {
     use crate::config::Config;
     use crate::types::ClusterId;
 
+    /// A lease is `election_min` less twice the maximum drift and the safety margin (pitfall L6).
+    /// Times are in microseconds.
     #[test]
     fn l6_lease_subtracts_drift_and_margin() {
         let mut timing = Config::server(NodeId(1), ClusterId(1), 1).timing;
@@ -251,6 +255,8 @@ mod tests {
         assert_eq!(timing.lease(), Span(0));
     }
 
+    /// A peer's promise not to vote counts from the start of the heartbeat round that it answered
+    /// (echoed) (pitfall L6).
     #[test]
     fn l6_echoes_count_from_the_round_start() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
@@ -281,6 +287,7 @@ mod tests {
         );
     }
 
+    /// A round's start time is forgotten once the next round is more than an election timeout old.
     #[test]
     fn round_start_times_are_coalesced_and_expire() {
         let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;

@@ -184,16 +184,16 @@ impl Log {
     /// least one entry.
     pub fn head(&self, end: Index, entries: u64, bytes: u64) -> Index {
         let end = end.min(Index(self.base.index.0.saturating_add(entries)));
-        let mut last = self.first();
+        let mut prefix_end = self.first();
         let mut total = 0;
         for entry in self.range(self.first(), end) {
             total += entry.size();
             if total > bytes {
                 break;
             }
-            last = entry.id.index;
+            prefix_end = entry.id.index;
         }
-        last
+        prefix_end
     }
 
     /// The index before the longest suffix that ends at `end` and fits both limits.
@@ -274,6 +274,7 @@ mod tests {
         Members::of_voters((1..=voters).map(NodeId))
     }
 
+    /// An index beyond the log has no term, rather than term 0 (pitfall R6).
     #[test]
     fn r6_missing_entry_has_no_term() {
         let log = log(&[1, 1, 2]);
@@ -292,6 +293,7 @@ mod tests {
         assert_eq!(voters(&log), 3);
     }
 
+    /// A batch holds at least one entry, even if that exceeds the byte limit (pitfall R8).
     #[test]
     fn r8_a_batch_holds_at_least_one_entry() {
         let mut log = log(&[1, 1, 1]);
@@ -305,6 +307,7 @@ mod tests {
         assert_eq!(batch(4, 64), (0, 0));
     }
 
+    /// The search for a matching entry skips all entries of newer terms in one step (pitfall R9).
     #[test]
     fn r9_backtracking_skips_whole_terms() {
         let log = log(&[1, 1, 4, 4, 4]);
@@ -313,12 +316,14 @@ mod tests {
         assert_eq!(log.last_possible_match(Index(4), Term(0)), LogId::ORIGIN);
     }
 
+    /// A stored log with a gap or a decreasing term cannot be restored (pitfall R7).
     #[test]
     fn r7_gaps_and_decreasing_terms_are_rejected() {
         assert!(Log::restore(None, vec![noop(1, 2)]).is_err());
         assert!(Log::restore(None, vec![noop(2, 1), noop(1, 2)]).is_err());
     }
 
+    /// After compaction, only the last compacted entry (the base) still has a term (pitfall R6).
     #[test]
     fn r6_s5_compaction_keeps_only_the_base_term() {
         let mut log = log(&[1, 1, 2, 3]);
@@ -366,6 +371,8 @@ mod tests {
         assert_eq!(log.tail(Index(2), 9, 999), Index(2));
     }
 
+    /// Truncating every membership entry in the log restores the membership from before the
+    /// compaction (pitfall S6).
     #[test]
     fn s6_truncation_reverts_to_the_base_membership() {
         let entries = vec![

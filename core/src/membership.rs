@@ -191,8 +191,8 @@ mod tests {
         assert!(Members::default().is_empty());
     }
 
-    /// Thesis 4.1 and 4.3: for any change among seven nodes, the quorums of consecutive steps
-    /// overlap. Joint consensus is used exactly when more than one voter changes.
+    /// For any change among seven nodes, the quorums of consecutive steps overlap (pitfall M4).
+    /// Joint consensus is used exactly when more than one voter changes (thesis 4.1 and 4.3).
     #[test]
     fn m4_quorums_overlap_at_every_step() {
         for (from, to) in (1..1u32 << 7).flat_map(|from| (1..1u32 << 7).map(move |to| (from, to))) {

@@ -45,6 +45,7 @@ pub(crate) fn settle(raft: &mut Raft) -> Vec<Output> {
     outputs
 }
 
+/// A single-node cluster whose node has been elected.
 pub(crate) fn leading() -> Raft {
     let mut raft = single_node(0);
     raft.fire(Time(0), Timer::Election);
@@ -53,11 +54,13 @@ pub(crate) fn leading() -> Raft {
     raft
 }
 
+/// Whether the last output reports that the node halted because of an overflow.
 fn fenced(outputs: &[Output]) -> bool {
     let last = outputs.last();
     last == Some(&Output::Fenced(Fence::Overflow))
 }
 
+/// A node in the maximum term halts when it would start an election (pitfall E18).
 #[test]
 fn e18_term_overflow_halts() {
     for pre_vote in [true, false] {
@@ -69,6 +72,7 @@ fn e18_term_overflow_halts() {
     }
 }
 
+/// The maximum term itself is still usable (pitfall E18).
 #[test]
 fn e18_maximum_term_can_have_a_leader() {
     let mut raft = single_node(u64::MAX - 1);
@@ -78,6 +82,8 @@ fn e18_maximum_term_can_have_a_leader() {
     assert_eq!(raft.view().term(), Term(u64::MAX));
 }
 
+/// A leader halts when the heartbeat round number overflows, whether a heartbeat or a read starts
+/// the round (pitfall E18).
 #[test]
 fn e18_round_overflow_halts() {
     for by_read in [false, true] {
@@ -95,9 +101,12 @@ fn e18_round_overflow_halts() {
         let outputs = settle(&mut raft);
         assert!(fenced(&outputs));
         let refusal = Refusal::Fenced;
-        let lost = |output: &Output| matches!(output, Output::ReadFailed { .. });
+        let is_read_failure = |output: &Output| matches!(output, Output::ReadFailed { .. });
         assert_eq!(
-            outputs.iter().filter(|output| lost(output)).count(),
+            outputs
+                .iter()
+                .filter(|output| is_read_failure(output))
+                .count(),
             usize::from(by_read)
         );
         assert_eq!(
@@ -107,6 +116,8 @@ fn e18_round_overflow_halts() {
     }
 }
 
+/// A node halts when its write sequence number overflows, and still reports the pending proposal's
+/// outcome (pitfall E18).
 #[test]
 fn e18_write_sequence_overflow_halts() {
     let mut raft = leading();
@@ -141,7 +152,7 @@ fn e18_write_sequence_overflow_halts() {
     );
 }
 
-/// An impossible index in a message must not halt the receiver.
+/// An impossible index in a message does not halt the receiver (pitfall E18).
 #[test]
 fn e18_impossible_indexes_are_ignored() {
     let mut raft = single_node(1);
@@ -179,6 +190,7 @@ fn e18_impossible_indexes_are_ignored() {
     }
 }
 
+/// Index arithmetic returns `None` instead of wrapping (pitfall E18).
 #[test]
 fn e18_index_arithmetic_is_checked() {
     assert_eq!(Index(u64::MAX - 2).following(), Some(Index::LAST));

@@ -47,9 +47,10 @@ pub(crate) struct Progress {
     pub in_flight_bytes: u64,
     /// While probing, only one request is in flight at a time.
     pub probe_in_flight: bool,
-    /// Highest round the peer echoed.
+    /// The highest heartbeat round that the peer has answered.
     pub echoed: Round,
-    /// The latest token from the peer (see `staleness`).
+    /// The latest token on the peer's replies, which lets it date the leader's proofs of leadership
+    /// (see `staleness`).
     pub age_token: AgeToken,
     /// When that token first arrived.
     pub age_token_at: Time,
@@ -59,7 +60,8 @@ pub(crate) struct Progress {
     pub sent_round: Round,
     /// Highest commit index sent to the peer.
     pub sent_commit: Index,
-    /// Highest round of an offer of a snapshot. Offers carry no commit index.
+    /// The last heartbeat round in which the peer got a `SnapshotOffer`, which carries no commit
+    /// index.
     pub offer_round: Round,
     /// The last index that the peer reported in memory, and the round in which that changed.
     pub reported: (Round, Index),
@@ -242,6 +244,8 @@ mod tests {
         peer
     }
 
+    /// Either limit of the flow control window stops further requests (pitfall R11). `may_send`
+    /// takes the message and byte limits.
     #[test]
     fn r11_full_window_blocks_sends() {
         let mut peer = peer();
@@ -250,7 +254,8 @@ mod tests {
         assert!(!peer.may_send(2, 10) && !peer.may_send(1, 11));
     }
 
-    /// A request counts as lost only after both a later echo and a timeout.
+    /// A request counts as lost only after both a reply to a later heartbeat round and a timeout
+    /// (pitfall R11).
     #[test]
     fn r11_loss_needs_a_later_round_and_a_timeout() {
         let mut peer = peer();
@@ -260,7 +265,8 @@ mod tests {
         assert!(!peer.lost_before(Round(6), Time(100)));
     }
 
-    /// Replies within a round can be reordered.
+    /// A lower index means lost entries only in a later heartbeat round, because replies within a
+    /// round can be reordered (pitfall R11).
     #[test]
     fn r11_lower_index_in_a_later_round_is_a_regression() {
         let mut peer = peer();

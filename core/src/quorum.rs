@@ -70,7 +70,7 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
         if half.is_empty() {
             continue;
         }
-        let at = match half[..] {
+        let majority_value = match half[..] {
             // Fast path for three voters, because this runs for every acknowledgement.
             [a, b, c] => {
                 let [a, b, c] = [value(a), value(b), value(c)];
@@ -81,7 +81,7 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
             }
             _ => agreed_by(half, &mut value),
         };
-        lowest = Some(lowest.map_or(at, |low: u64| low.min(at)));
+        lowest = Some(lowest.map_or(majority_value, |low: u64| low.min(majority_value)));
     }
     lowest.unwrap_or(0)
 }
@@ -123,7 +123,8 @@ mod tests {
         half.is_empty() || count * 2 > half.len()
     }
 
-    /// Against brute force for all pairs of halves over five nodes.
+    /// `reached` and `agreed` match brute force for every joint membership of five nodes (pitfall
+    /// R14). Sets of nodes are bit masks.
     #[test]
     fn r14_reached_equals_brute_force_for_all_joint_sets() {
         for incoming in 1..32u32 {
@@ -144,7 +145,8 @@ mod tests {
         }
     }
 
-    /// The agreed value is the largest that a majority has reached, sizes one to seven.
+    /// `agreed` returns the largest value that a majority has reached, for one to seven voters
+    /// (pitfall R14).
     #[test]
     fn r14_agreed_equals_brute_force_up_to_seven_nodes() {
         for size in 1..=7u32 {
@@ -168,6 +170,7 @@ mod tests {
         }
     }
 
+    /// A membership without voters has no quorum (pitfall R14).
     #[test]
     fn r14_no_voters_never_win() {
         let nobody = Members::default();
@@ -176,6 +179,7 @@ mod tests {
         assert_eq!(agreed(&nobody, |_| 9), 0);
     }
 
+    /// An election is lost as soon as a majority has rejected it (paper 5.2).
     #[test]
     fn p5_2_vote_is_lost_when_a_majority_is_impossible() {
         let five = Members::of_voters((1..=5).map(NodeId));

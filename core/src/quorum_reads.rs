@@ -81,19 +81,19 @@ impl QuorumReads {
     /// leader.
     pub fn due(&self, now: Time) -> Time {
         let round = self.round.iter();
-        let open = round.clone().flat_map(|round| &round.reads);
+        let in_round = round.clone().flat_map(|round| &round.reads);
         let waiting = self.waiting.iter().map(|pending| &pending.read);
-        let reads = self.queued.iter().chain(open).chain(waiting);
+        let reads = self.queued.iter().chain(in_round).chain(waiting);
         // Reads that will also try ReadIndex, because their index may never commit.
         let escalations = self
             .waiting
             .iter()
             .filter(|pending| pending.ask_leader > now);
-        let pause = self.round.is_none() && !self.queued.is_empty();
+        let is_paused = self.round.is_none() && !self.queued.is_empty();
         let times = reads.map(|read| read.deadline);
         let times = times.chain(round.map(|round| round.retry));
         let times = times.chain(escalations.map(|pending| pending.ask_leader));
-        let times = times.chain(pause.then_some(self.pause));
+        let times = times.chain(is_paused.then_some(self.pause));
         times.min().unwrap_or(Time::NEVER)
     }
 }
@@ -215,9 +215,9 @@ impl Raft {
         self.tally_marks();
     }
 
-    /// Once a majority has replied, the read index is the largest of their indexes. (The largest
-    /// pair of term and index would be wrong: a voter may follow a newer leader with which it
-    /// shares only a short prefix so far.)
+    /// Completes a quorum read round once a majority has reported their last log indexes (marks).
+    /// The read index is the largest one. The largest pair of term and index would be wrong: a
+    /// voter may follow a newer leader with which it shares only a short prefix so far.
     fn tally_marks(&mut self) {
         let Some(round) = &self.quorum_reads.round else {
             return;
@@ -229,6 +229,9 @@ impl Raft {
         let Some(round) = self.quorum_reads.round.take() else {
             return;
         };
+
+        // A newer membership may have arrived during the round. `basis` is the one whose voters
+        // were asked.
         let newest = self.membership().map(|newest| newest.id);
         if !self.is_newest(newest, round.basis.id) {
             return self.fall_back(round.reads, self.id(), newest);
@@ -246,6 +249,9 @@ impl Raft {
             index,
             reads,
         });
+
+        // The entry at the read index may never commit, so try ReadIndex too after a heartbeat
+        // interval.
         let ask_leader = self.now + self.config.timing.heartbeat;
         let pending = round.reads.into_iter().map(|read| PendingRead {
             read,
@@ -276,9 +282,9 @@ impl Raft {
         }
     }
 
-    /// Adds reads whose mark is still uncommitted after a heartbeat interval to a ReadIndex
-    /// request. Both indexes are valid, so the lower one is used. Returns whether there were any
-    /// such reads.
+    /// Adds quorum reads whose read index is still uncommitted after a heartbeat interval to a
+    /// ReadIndex request. Both indexes are valid, so the lower one is used. Returns whether there
+    /// were any such reads.
     pub(crate) fn ask_leader_for_quorum_reads(&mut self, request: u64) -> bool {
         let now = self.now;
         let commit = self.commit_index;
@@ -403,8 +409,8 @@ impl Raft {
         }
     }
 
-    /// Replies with the last index in memory. This is valid in any term, because the log contains
-    /// every committed entry that this node acknowledged.
+    /// Answers a quorum read's request with the last index in memory. This is valid in any term,
+    /// because the log contains every committed entry that this node acknowledged.
     pub(crate) fn on_read_mark(&mut self, to: NodeId, request: u64) {
         // A node that knows no members may be a voter that lost its disk.
         let Some(membership) = self.membership().map(|newest| newest.id) else {

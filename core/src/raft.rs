@@ -85,8 +85,8 @@ pub struct Raft {
     /// This node has been a member, and its removal has not been reported yet.
     pub(crate) was_member: bool,
     pub(crate) reported_fence: bool,
-    /// Outputs that the host has not polled yet. Inputs add only messages, and the next drain adds
-    /// the rest.
+    /// Outputs that the host has not polled yet. Inputs add only messages, and the next `poll`
+    /// builds the rest (a *drain*).
     pub(crate) outputs: Outputs,
     /// An input has arrived since the last drain.
     pub(crate) dirty: bool,
@@ -102,8 +102,10 @@ impl Raft {
     /// Handles a message from a peer. Duplicate, stale and misaddressed messages are harmless.
     pub fn receive(&mut self, now: Time, message: Message) {
         self.enter_replication(now, Cause::Message { from: message.from });
-        let replicates = matches!(message.body, Body::Append { .. } | Body::AppendReply { .. });
-        if !replicates || message.term != self.hard_state.term {
+
+        // Only replication messages of the current term can stay on the fast path.
+        let is_replication = matches!(message.body, Body::Append { .. } | Body::AppendReply { .. });
+        if !is_replication || message.term != self.hard_state.term {
             self.leave_steady_state();
         }
         if self.fenced.is_some() {
@@ -118,8 +120,8 @@ impl Raft {
         {
             return self.ignore(from, IgnoreReason::WrongAddress);
         }
-        let bound = mine.0.saturating_add(self.config.limits.term_jump);
-        if theirs.0 > bound {
+        let max_term = mine.0.saturating_add(self.config.limits.term_jump);
+        if theirs.0 > max_term {
             return self.ignore(from, IgnoreReason::TermJump { theirs });
         }
         // A removed node that still campaigns has missed its removal.
@@ -169,6 +171,8 @@ impl Raft {
             }
             Body::Vote { last, transfer } => self.on_vote(from, last, transfer),
             Body::VoteReply { granted } => self.on_vote_reply(from, granted),
+            // `lane` is the replication session, and `standing` an optional proof of recent
+            // leadership that bounds the age of stale reads.
             Body::Append {
                 lane,
                 round,
@@ -263,7 +267,7 @@ impl Raft {
         self.leave_steady_state();
     }
 
-    /// Like `enter`, for replication inputs, which can stay on the fast path (see `steady`).
+    /// Like `begin_input`, for replication inputs, which can stay on the fast path (see `steady`).
     pub(crate) fn enter_replication(&mut self, now: Time, cause: Cause) {
         assert!(
             self.dirty || self.outputs.is_empty(),

@@ -164,6 +164,7 @@ impl Raft {
         Ok(())
     }
 
+    /// Traces whether a lease read was confirmed at once or fell back to ReadIndex.
     fn trace_lease_read(&mut self, lease: Option<Time>) {
         let reads = 1;
         let last = self.reads.ready.last().map(|read| read.index);
@@ -351,6 +352,7 @@ impl Raft {
         }
     }
 
+    /// Gives the reads of the pending ReadIndex request their read index.
     pub(crate) fn on_read_index_reply(&mut self, request: u64, index: Option<Index>) {
         // The leader was deposed or overloaded. The retry timer sends the request again.
         let Some(index) = index else {

@@ -187,8 +187,11 @@ impl Raft {
         };
         // Wait until the last membership and an entry of this term are committed. Append nothing
         // after TimeoutNow.
-        let sent = leading.transfer.is_some_and(|transfer| transfer.sent);
-        if !self.is_committed(membership.index()) || !self.has_committed_in_term(leading) || sent {
+        let sent_timeout_now = leading.transfer.is_some_and(|transfer| transfer.sent);
+        if !self.is_committed(membership.index())
+            || !self.has_committed_in_term(leading)
+            || sent_timeout_now
+        {
             return;
         }
         if membership.members.is_joint() {
@@ -198,6 +201,9 @@ impl Raft {
         if leading.transfer.is_some() {
             return;
         }
+
+        // Once every new voter has caught up, move toward the target, directly or through joint
+        // consensus.
         if let Some(change) = &leading.change
             && let Stage::CatchingUp(rounds) = &change.stage
             && rounds.values().all(|round| round.done)
@@ -287,28 +293,30 @@ impl Raft {
     }
 
     /// Aborts the membership change while this node is still the leader.
-    pub(crate) fn abort_change(&mut self, why: Abort) {
+    pub(crate) fn abort_change(&mut self, reason: Abort) {
         if let State::Leader(leading) = &mut self.state
             && let Some(change) = leading.change.take()
         {
-            let ended = change.ticket.map(|ticket| (ticket, Outcome::Aborted(why)));
+            let ended = change
+                .ticket
+                .map(|ticket| (ticket, Outcome::Aborted(reason)));
             self.settled.extend(ended);
-            self.trace(|_| Kind::ChangeAborted { why });
+            self.trace(|_| Kind::ChangeAborted { why: reason });
         }
     }
 
-    /// Settles the change on loss of leadership. Once the voters have changed in the log, its
-    /// outcome depends on the next leader.
+    /// Reports the change's outcome on loss of leadership. Once the voters have changed in the log,
+    /// that depends on the next leader.
     pub(crate) fn settle_interrupted_change(&mut self, change: Change) {
-        let why = Abort::LeadershipLost;
+        let reason = Abort::LeadershipLost;
         let outcome = match change.stage {
-            Stage::CatchingUp(_) => Outcome::Aborted(why),
+            Stage::CatchingUp(_) => Outcome::Aborted(reason),
             Stage::Joint | Stage::Final(_) => Outcome::Unknown,
         };
         self.settled
             .extend(change.ticket.map(|ticket| (ticket, outcome)));
         if outcome != Outcome::Unknown {
-            self.trace(|_| Kind::ChangeAborted { why });
+            self.trace(|_| Kind::ChangeAborted { why: reason });
         }
     }
 }

@@ -72,6 +72,9 @@ impl Raft {
         };
         let is_peer = leading.peers.contains_key(&from);
         let full = leading.removed_peers.len() >= MAX_REMOVED_PEERS;
+
+        // A reply from a newer term would depose this leader, so a later leader notifies such a
+        // node.
         if !is_non_member || is_peer || full || theirs > term {
             return;
         }
@@ -111,8 +114,10 @@ impl Raft {
                 continue;
             };
             // Each reply extends the timeout, because catching up can take a long time.
-            let first = removed_peer.until.unwrap_or(now + timeout);
-            let until = peer.heard.map_or(first, |heard| first.max(heard + timeout));
+            let previous_deadline = removed_peer.until.unwrap_or(now + timeout);
+            let until = peer.heard.map_or(previous_deadline, |heard| {
+                previous_deadline.max(heard + timeout)
+            });
             removed_peer.until = Some(until);
             // An uncapped `leaderCommit` can cover entries that the peer does not have yet.
             let usable_commit = peer.sent_commit.min(peer.match_index);
@@ -133,6 +138,8 @@ impl Raft {
             leading.removed_peers.remove(peer);
             leading.peers.remove(peer);
         }
+
+        // `told` is false if the leader gave up before the peer confirmed its removal.
         for (peer, told) in released {
             self.trace(|_| Kind::Parted { peer, told });
         }

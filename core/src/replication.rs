@@ -99,7 +99,7 @@ impl Raft {
         };
         // `pace` is the peer's replication mode: probe, replicate (pipelining) or snapshot.
         let is_caught_up = |peer: &Progress| peer.pace == Pace::Replicate && peer.next_index > last;
-        let mut has_offers = false;
+        let mut has_new_snapshots = false;
         for (to, peer) in leading.peers.iter_mut() {
             let mut sent = false;
             // Figure 2, Leaders: if the last log index is at least `nextIndex`, send the entries
@@ -112,9 +112,9 @@ impl Raft {
                     .expect("next follows something that is in the log");
                 // Probes are rejected until the snapshot is ready, so one entry is enough.
                 let is_waiting = self.snapshots.is_needed && peer.pace == Pace::Probe;
-                // The byte limit for this request.
-                let most = if is_waiting { 1 } else { limits.append_bytes };
-                let (entries, bytes) = self.log.batch(peer.next_index, most);
+
+                let max_bytes = if is_waiting { 1 } else { limits.append_bytes };
+                let (entries, bytes) = self.log.batch(peer.next_index, max_bytes);
                 match entries.last() {
                     Some(entry) => peer.note_sent(entry.id.index, bytes, round, now),
                     // The entries that the peer lacks may all have been compacted. An empty probe
@@ -128,9 +128,12 @@ impl Raft {
                     .push(|| message(to, append(peer, header, prev, entries)));
                 sent = true;
             }
+
+            // A peer that got no entries may still need a heartbeat, a new commit index, or the
+            // announcement (offer) of a snapshot.
             let snapshot = peer.snapshot.as_ref();
             let offer_due = snapshot.is_some_and(|snapshot| !snapshot.requested);
-            has_offers |= offer_due;
+            has_new_snapshots |= offer_due;
             // An offer of a snapshot carries no commit index.
             let commit_due = snapshot.is_none() && commit.min(peer.match_index) > peer.sent_commit;
             let has_update = round > peer.sent_round || commit_due || offer_due;
@@ -142,7 +145,7 @@ impl Raft {
             self.outputs
                 .push(|| message(to, heartbeat(peer, header, prev)));
         }
-        if has_offers {
+        if has_new_snapshots {
             self.request_streams();
         }
     }
@@ -178,7 +181,7 @@ impl Raft {
                 self.on_accepted(from, round, durable, received);
             }
             AppendResult::Refused { probe, hint } => {
-                if !self.broke_promise(from, round, probe) {
+                if !self.detect_lost_entries(from, round, probe) {
                     self.on_refused(from, probe, hint);
                 }
             }
@@ -236,6 +239,8 @@ impl Raft {
         }
         let lost_if_sent_before = self.now - self.config.timing.heartbeat;
         let first = self.log.first();
+
+        // This reply may make an earlier TimeoutNow harmless, which restores the lease.
         let lease_blocked = self.transfer_target_may_win();
         let peer = self.peer(from);
         let pace = peer.pace;
@@ -248,6 +253,8 @@ impl Raft {
         peer.release_received(received);
         let regressed = peer.note_received(round, received);
         let lost = peer.lost_before(round, lost_if_sent_before);
+
+        // Update the peer's replication mode (`pace`) and `nextIndex`.
         match pace {
             // The probe matched, so start pipelining.
             Pace::Probe if received >= peer.next_index.prev() => peer.replicate(received),
@@ -256,6 +263,9 @@ impl Raft {
                 peer.probe_in_flight = false;
                 peer.next_index = peer.next_index.max(peer.match_index.next());
             }
+
+            // The peer lost unsynced entries in a crash, or a request was lost. Resend from what it
+            // has.
             Pace::Replicate if regressed || lost => {
                 peer.start_probing(received.next(), first);
             }
@@ -292,7 +302,7 @@ impl Raft {
     /// Replies within a round can be reordered, so only a rejection from a later round is proof.
     /// The leader does not backtrack, because further replies would be no more reliable. The peer
     /// stops counting toward commits and should be replaced.
-    fn broke_promise(&mut self, from: NodeId, round: Round, probe: LogId) -> bool {
+    fn detect_lost_entries(&mut self, from: NodeId, round: Round, probe: LogId) -> bool {
         let peer = self.peer(from);
         let broken = probe.index <= peer.match_index && round > peer.matched_in;
         if broken {

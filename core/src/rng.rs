@@ -55,7 +55,7 @@ mod tests {
         assert_eq!(numbers, published);
     }
 
-    /// Election timeouts rely on a half-open range.
+    /// `between` excludes its upper bound, as election timeouts require (paper 5.2).
     #[test]
     fn p5_2_between_stays_in_range() {
         let mut rng = Rng::new(1);

@@ -26,8 +26,8 @@ pub(crate) struct Snapshots {
     pub latest: Option<SnapshotMeta>,
     /// The size of the entries applied since that snapshot.
     pub bytes: u64,
-    /// The applied index and the value of `bytes` at which the next snapshot is due.
-    due: (Index, u64),
+    /// When the next snapshot is due.
+    due: SnapshotThreshold,
     /// An incremental trim in progress: its last index, and the peer for which it stops early.
     trimming: Option<(Index, Option<NodeId>)>,
     /// The last index of each eviction whose entries are still on disk, oldest first.
@@ -38,6 +38,15 @@ pub(crate) struct Snapshots {
     pub staged: Option<StagedSnapshot>,
     /// Received snapshots that are not needed, reported at the next drain.
     pub discarded: Vec<SnapshotMeta>,
+}
+
+/// The next snapshot is due once either value is reached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct SnapshotThreshold {
+    /// A value of `lastApplied`.
+    index: Index,
+    /// A value of `Snapshots::bytes`.
+    bytes: u64,
 }
 
 /// Hashes trims and evictions only while they are in progress, so that saved runs keep their
@@ -92,10 +101,10 @@ impl Snapshots {
 
     /// Schedules the next snapshot for when the log has grown past `from` by either limit.
     fn schedule_next(&mut self, from: Index, limits: &Limits) {
-        self.due = (
-            Index(from.0.saturating_add(limits.snapshot_entries)),
-            self.bytes.saturating_add(limits.snapshot_bytes),
-        );
+        self.due = SnapshotThreshold {
+            index: Index(from.0.saturating_add(limits.snapshot_entries)),
+            bytes: self.bytes.saturating_add(limits.snapshot_bytes),
+        };
     }
 
     /// The last entry in the latest snapshot, or `LogId::ORIGIN`.
@@ -139,10 +148,12 @@ impl Raft {
             last.index <= self.last_applied,
             "a snapshot holds only what was applied"
         );
+
+        // A snapshot that was written in the background may have been overtaken by a newer one.
         if last.index <= self.snapshots.last().index {
             let newest = self.snapshots.last();
-            let why = SnapshotUseless::Older { newest };
-            return self.trace(|_| Kind::SnapshotIgnored { last, why });
+            let reason = SnapshotUseless::Older { newest };
+            return self.trace(|_| Kind::SnapshotIgnored { last, why: reason });
         }
         assert_eq!(
             self.log.id_at(last.index),
@@ -156,6 +167,8 @@ impl Raft {
         );
         let bytes = meta.bytes;
         self.snapshots.replace(meta, &self.config.limits);
+
+        // Entries that were applied while the snapshot was being written count toward the next one.
         self.snapshots.bytes = self.log.size(last.index.next(), self.last_applied);
         self.trace(|_| Kind::SnapshotTaken { last, bytes });
         self.renew_offers();
@@ -163,7 +176,8 @@ impl Raft {
     }
 
     /// Changes [`Limits::snapshot_bytes`], for a host whose free memory varies. A lower limit also
-    /// shortens the tail that was kept from before the last snapshot. This is an input: drain afterward.
+    /// drops entries that were retained behind the last snapshot. That can produce a `Write`, so
+    /// call [`poll`](Raft::poll) afterward.
     ///
     /// # Panics
     /// If `bytes` is zero.
@@ -171,13 +185,16 @@ impl Raft {
         assert!(bytes > 0, "snapshot_bytes must be above zero");
         let last = self.snapshots.last();
         self.enter(now, Cause::Snapshot(last));
-        let old = std::mem::replace(&mut self.config.limits.snapshot_bytes, bytes);
-        let (_, due_bytes) = &mut self.snapshots.due;
-        let counted_from = due_bytes.saturating_sub(old);
-        *due_bytes = counted_from.saturating_add(bytes);
-        // A received snapshot may not be installed yet.
+        let old_limit = std::mem::replace(&mut self.config.limits.snapshot_bytes, bytes);
+
+        // The threshold was set to the byte count at the time plus the limit. Swap in the new limit.
+        let threshold = &mut self.snapshots.due.bytes;
+        *threshold = threshold.saturating_sub(old_limit).saturating_add(bytes);
+
+        // A lower limit also retains fewer entries behind the snapshot. There are none to drop if
+        // the log starts at its end, or while a received snapshot is still being installed.
         let has_tail = (self.log.first()..=self.last_applied).contains(&last.index);
-        if bytes < old && has_tail && self.fenced.is_none() {
+        if bytes < old_limit && has_tail && self.fenced.is_none() {
             self.trim_log();
         }
     }
@@ -191,9 +208,8 @@ impl Raft {
     /// Whether the log has grown past a limit since the last snapshot, or the last request for one.
     pub(crate) fn snapshot_due(&self) -> bool {
         let Snapshots { bytes, due, .. } = self.snapshots;
-        let (due_index, due_bytes) = due;
-        let due = self.last_applied >= due_index || bytes >= due_bytes;
-        due && self.config.switches.snapshots && self.fenced.is_none()
+        let is_due = self.last_applied >= due.index || bytes >= due.bytes;
+        is_due && self.config.switches.snapshots && self.fenced.is_none()
     }
 
     fn request_snapshot_if_due(&mut self) {
@@ -235,7 +251,8 @@ impl Raft {
         self.trim_step();
     }
 
-    /// Continues an incremental trim. It runs once per completed write, so the disk sets the pace.
+    /// Compacts the next bounded part of the log. It runs once per completed write, so compaction
+    /// never outruns the disk.
     pub(crate) fn trim_step(&mut self) {
         if self.trim_evicted() {
             return;
@@ -266,6 +283,8 @@ impl Raft {
         let State::Leader(leading) = &mut self.state else {
             return;
         };
+
+        // `pace` is the peer's replication mode. A peer in snapshot mode needs no entries yet.
         let behind = leading.peers.iter_mut();
         let behind =
             behind.filter(|(_, peer)| peer.pace != Pace::Snapshot && peer.next_index < first);

@@ -31,7 +31,7 @@ impl Raft {
         let meta = meta.expect("what is gone from the log is in a snapshot");
         let last = meta.last;
         self.peer(to).send_snapshot(meta);
-        self.trace_pace(to);
+        self.trace_replication_mode(to);
         self.trace(|_| Kind::SnapshotSent {
             peer: to,
             last,
@@ -39,7 +39,8 @@ impl Raft {
         });
     }
 
-    fn trace_pace(&mut self, node: NodeId) {
+    /// Traces the peer's new replication mode.
+    fn trace_replication_mode(&mut self, node: NodeId) {
         let peer = self.peer(node);
         let pace = peer.pace;
         let next = peer.next_index;
@@ -65,7 +66,7 @@ impl Raft {
         }
     }
 
-    /// Asks the host to send the snapshots that are offered in this drain.
+    /// Asks the host to send the data of each snapshot that has just been announced to a peer.
     pub(crate) fn request_streams(&mut self) {
         let State::Leader(leading) = &mut self.state else {
             return;
@@ -103,7 +104,8 @@ impl Raft {
         }
     }
 
-    fn give_up_snapshot(&mut self, to: NodeId, why: SendEnd) {
+    /// Ends a snapshot transfer that did not succeed, and returns the peer to probing.
+    fn give_up_snapshot(&mut self, to: NodeId, reason: SendEnd) {
         let first = self.log.first();
         let peer = self.peer(to);
         let snapshot = peer.snapshot.as_ref();
@@ -112,9 +114,9 @@ impl Raft {
         self.trace(|_| Kind::SnapshotUnsent {
             peer: to,
             last,
-            why,
+            why: reason,
         });
-        self.trace_pace(to);
+        self.trace_replication_mode(to);
     }
 
     /// Abandons delivered snapshots that the peer has not confirmed within an election timeout. It
@@ -138,7 +140,8 @@ impl Raft {
         }
     }
 
-    /// Handles the reply to a snapshot offer like a successful AppendEntries result.
+    /// Handles the reply to a snapshot announcement like a successful AppendEntries result. `lane`
+    /// is the replication session.
     pub(crate) fn on_snapshot_reply(
         &mut self,
         from: NodeId,
@@ -167,7 +170,7 @@ impl Raft {
         } else {
             0
         };
-        let bound = self.config.limits.snapshot_bytes.max(resend_cost);
+        let max_retained_bytes = self.config.limits.snapshot_bytes.max(resend_cost);
         let log = &self.log;
         let State::Leader(leading) = &mut self.state else {
             return (to, None);
@@ -180,7 +183,11 @@ impl Raft {
             };
             let alive = peer.heard.is_some_and(|heard| now.since(heard) < timeout);
             let is_compacted = keep < log.base().index;
-            if !alive || is_compacted || keep >= to || log.size(keep.next(), to) > bound {
+            if !alive
+                || is_compacted
+                || keep >= to
+                || log.size(keep.next(), to) > max_retained_bytes
+            {
                 // Keep the reservation until the transfer ends.
                 if peer.pace != Pace::Snapshot {
                     peer.retain_after = None;

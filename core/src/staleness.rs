@@ -115,7 +115,8 @@ impl Raft {
         }
     }
 
-    /// The start of the latest heartbeat round that a quorum has echoed.
+    /// The start of the latest heartbeat round that a quorum has answered, which proves leadership
+    /// at that time.
     fn confirmed_at(&self, now: Time) -> Option<Time> {
         let State::Leader(leading) = &self.state else {
             return None;
@@ -157,7 +158,8 @@ impl Raft {
         AgeToken(state.token)
     }
 
-    /// Handles the proof of leadership that came with an append.
+    /// Handles the proof of recent leadership (`standing`) in an AppendEntries. It echoes a token
+    /// from this node's replies, whose send time dates the proof on this node's clock.
     pub(crate) fn on_leadership_proof(&mut self, from: NodeId, standing: Standing) {
         let Some(proof) = standing.0 else {
             return;

@@ -67,6 +67,7 @@ mod tests {
     use crate::overflow::{leading, settle};
     use crate::{Index, Output, ReadPath, Ticket, Time};
 
+    /// Proposals stay on the fast path (`steady`), and a read leaves it until it has been served.
     #[test]
     fn commands_keep_a_leader_steady_and_a_read_does_not() {
         let mut raft = leading();
@@ -83,6 +84,7 @@ mod tests {
         assert!(raft.steady.0);
     }
 
+    /// A completed write that only compacted the log leaves no outputs to build (`dirty`).
     #[test]
     fn a_write_that_commits_nothing_needs_no_drain() {
         let mut raft = leading();

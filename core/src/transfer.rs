@@ -27,6 +27,7 @@ pub(crate) struct Transfer {
     pub ticket: Option<Ticket>,
     /// The next leader.
     pub to: NodeId,
+    /// Whether a client asked for it, or the leader is removed or has a stalled disk.
     pub why: TransferReason,
     /// When it began and when it is aborted.
     pub limit: Deadline,
@@ -197,7 +198,7 @@ impl Raft {
     }
 
     /// Aborts the transfer while this node is still the leader.
-    fn abort_transfer(&mut self, why: Abort) {
+    fn abort_transfer(&mut self, reason: Abort) {
         let first = self.log.first();
         let State::Leader(leading) = &mut self.state else {
             return;
@@ -214,15 +215,16 @@ impl Raft {
             peer.lane.generation += 1;
             peer.start_probing(peer.match_index.next(), first);
         }
-        self.end_transfer(transfer, why);
+        self.end_transfer(transfer, reason);
     }
 
-    fn end_transfer(&mut self, transfer: Transfer, why: Abort) {
+    /// Traces an aborted transfer, and queues its outcome for the caller, if there is one.
+    fn end_transfer(&mut self, transfer: Transfer, reason: Abort) {
         let to = transfer.to;
-        self.trace(|_| Kind::TransferAborted { to, why });
+        self.trace(|_| Kind::TransferAborted { to, why: reason });
         let ended = transfer
             .ticket
-            .map(|ticket| (ticket, Outcome::Aborted(why)));
+            .map(|ticket| (ticket, Outcome::Aborted(reason)));
         self.settled.extend(ended);
     }
 
@@ -260,9 +262,9 @@ impl Raft {
         running.or(handover).unwrap_or(Time::NEVER)
     }
 
-    /// Handles TimeoutNow. A stale one has an older session or a different last entry. A newer
-    /// session is valid, because a repeated transfer can arrive before that session's first
-    /// AppendEntries.
+    /// Handles TimeoutNow. A stale one has an older replication session (`lane`) or a different
+    /// last entry. A newer session is valid, because a repeated transfer can arrive before that
+    /// session's first AppendEntries.
     pub(crate) fn on_timeout_now(&mut self, from: NodeId, last: LogId, lane: Lane) {
         let mine = self.log.last();
         let refusal = if self.leader != Some(from) {

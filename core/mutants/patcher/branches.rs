@@ -78,6 +78,9 @@ fn groups<'a>(lines: &[&str], mut placed: Vec<PlacedEdit<'a>>) -> Vec<Vec<Placed
         let mut groups: Vec<Vec<PlacedEdit>> = Vec::new();
         for edit in placed {
             let span = edit.span.clone();
+
+            // An edit that overlaps the previous group joins it, and widens the span of all its
+            // edits.
             let last = groups.last_mut();
             match last.filter(|group| span == group[0].span || span.start < group[0].span.end) {
                 Some(group) => {

@@ -57,6 +57,8 @@ pub fn rule_enum(rules: &[Mutant]) -> String {
         .iter()
         .filter(|rule| !rule.section.is_empty())
         .collect();
+
+    // Concatenates one piece of generated code per mutant.
     let list =
         |part: &dyn Fn(&Mutant) -> String| rules.iter().map(|rule| part(rule)).collect::<String>();
     let kinds = list(&|rule| {

@@ -52,6 +52,8 @@ fn is_boundary(lines: &[&str], at: usize, level: usize) -> bool {
     let (Some(before), Some(after)) = (before, lines[at..].iter().find(is_code)) else {
         return false;
     };
+
+    // The previous line ends a statement if it opens the block, or ends with a terminator.
     let ended = match indent(before) {
         less if less < level => true,
         same if same == level => before.ends_with([';', '}', ',']),

@@ -97,6 +97,8 @@ fn demo() -> Policy {
 
 const ONE_MINUTE: Span = Span::millis(60_000);
 
+/// A learner that has kept up for `stable_after` is promoted while there are too few voters.
+/// `members` takes voters and learners.
 #[test]
 fn steady_learner_is_promoted() {
     let mut fixture = Fixture::new(demo(), members(&[1, 2], &[4]));
@@ -150,6 +152,7 @@ fn corrupt_member_is_neither_dead_nor_steady() {
     assert_eq!(decision.target, members(&[1, 3, 4], &[2]));
 }
 
+/// A voter that stays silent is swapped for a caught-up learner (a spare).
 #[test]
 fn dead_voter_is_replaced_by_a_spare() {
     let mut fixture = Fixture::new(demo(), members(&[1, 2, 3], &[4, 5]));
@@ -188,6 +191,8 @@ fn dead_voter_stays_without_a_spare() {
     );
 }
 
+/// With too many voters, the autopilot demotes one at a time: silent ones first, and then lagging
+/// ones.
 #[test]
 fn shrink_demotes_the_least_healthy_voter() {
     let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4, 5], &[]));
@@ -219,6 +224,7 @@ fn shrink_demotes_the_least_healthy_voter() {
     fixture.apply(&second);
     assert_eq!(fixture.run(ONE_MINUTE), None);
 
+    // Another change blocks decisions until S3 counts as dead, which the reason then reports.
     let mut fixture = Fixture::new(demo(), members(&[1, 2, 3, 4], &[5]));
     fixture.free = false;
     fixture.silent.insert(3);
@@ -317,12 +323,14 @@ fn short_gap_keeps_health_timers() {
     assert_eq!(took.0 + demo().contact.0, demo().stable_after.0);
 }
 
+/// Three, five and seven voters tolerate one, two and three failures (thesis 4.4).
 #[test]
 fn t4_4_fault_tolerance_by_size() {
     let tolerated = [3, 5, 7].map(|target| Policy::demo(target).tolerated());
     assert_eq!(tolerated, [1, 2, 3]);
 }
 
+/// `Policy::wrong` returns one message per invalid setting.
 #[test]
 fn invalid_policy_reports_each_problem() {
     let server = crate::Config::server(NodeId(1), crate::ClusterId(1), 0).timing;

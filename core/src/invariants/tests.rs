@@ -22,7 +22,7 @@ fn voter_of_three() -> Raft {
     raft
 }
 
-/// Drains. Returns the numbers of the writes.
+/// Polls all outputs, checks the invariants, and returns the sequence numbers of the writes.
 fn drain(raft: &mut Raft) -> Vec<WriteSeq> {
     let outputs: Vec<Output> = std::iter::from_fn(|| raft.poll()).collect();
     raft.check().expect("invariants hold");
@@ -33,7 +33,7 @@ fn drain(raft: &mut Raft) -> Vec<WriteSeq> {
     outputs.iter().filter_map(seq).collect()
 }
 
-/// Drains the node, completing each write immediately.
+/// Handles outputs until the node is idle, completing each write immediately.
 fn settle(raft: &mut Raft) {
     while let Some(seq) = drain(raft).last() {
         raft.persisted(raft.now, *seq);
@@ -58,6 +58,7 @@ fn noop(term: u64, index: u64) -> Entry {
     }
 }
 
+/// The first replication session of term 1.
 fn lane() -> Lane {
     Lane {
         term: Term(1),
@@ -110,6 +111,7 @@ fn violation_after(mut raft: Raft, change: impl FnOnce(&mut Raft)) -> &'static s
     raft.check().expect_err("broken by the change").name
 }
 
+/// The commit index must be neither behind nor ahead of what a majority has on disk.
 #[test]
 fn detects_wrong_commit_index() {
     let mut raft = leading();
@@ -142,6 +144,7 @@ fn detects_wrong_commit_index() {
     );
 }
 
+/// Each case corrupts one index. `applying` is the last index handed to the state machine.
 #[test]
 fn detects_inconsistent_indexes() {
     let applied = |raft: &mut Raft| raft.last_applied = Index(1);
@@ -158,6 +161,7 @@ fn detects_inconsistent_indexes() {
     assert_eq!(violation_after(voter_of_three(), dropped), name);
 }
 
+/// Each case corrupts the `nextIndex`, `matchIndex` or flow control window of every peer.
 #[test]
 fn detects_inconsistent_peer_progress() {
     let change = |peer: fn(&mut Progress)| {
@@ -214,6 +218,7 @@ fn detects_wrong_election_timer() {
     );
 }
 
+/// State that is not durable must be part of a write in flight.
 #[test]
 fn detects_missing_write() {
     let lost = |raft: &mut Raft| {
@@ -230,6 +235,7 @@ fn detects_missing_write() {
     }
 }
 
+/// A vote reply may be withheld only for the chosen candidate, and only until the vote is durable.
 #[test]
 fn detects_needlessly_held_vote() {
     let mut raft = voter_of_three();
@@ -261,6 +267,8 @@ fn detects_miscounted_own_vote() {
     assert_eq!(violation_after(campaigning(), another), name);
 }
 
+/// A follower must acknowledge exactly the durable entries that it has matched ("proven") against
+/// the leader's log.
 #[test]
 fn detects_early_or_late_acknowledgement() {
     let name = "what is on disk and proven is acknowledged";
@@ -303,6 +311,8 @@ fn detects_timer_beyond_the_maximum_timeout() {
     assert_eq!(violation_after(raft, longer), name);
 }
 
+/// The message has the node, the invariant and the values. "Proven" is the last index known to
+/// match the leader's log.
 #[test]
 fn violation_names_node_invariant_and_values() {
     let mut raft = voter_of_three();

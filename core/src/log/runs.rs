@@ -310,6 +310,8 @@ mod tests {
         hasher.finish()
     }
 
+    /// A run is a shared slice of entries. Requesting exactly one run returns the same allocation,
+    /// and any other range is copied.
     #[test]
     fn whole_runs_are_shared_and_partial_runs_copied() {
         let mut runs = Runs::default();

@@ -168,6 +168,8 @@ impl Kind {
             | Kind::SnapshotUnsent { .. }
             | Kind::InstallingSnapshot { .. }
             | Kind::SnapshotInstalled { .. }
+
+            // Recovery from log corruption.
             | Kind::FoundRot { .. }
             | Kind::ElectionForgone { .. }
             | Kind::Trusted { .. }
@@ -200,7 +202,8 @@ mod tests {
         Kind::BecameFollower { was, reason }
     }
 
-    /// One event has several sections if different rules can cause it.
+    /// One kind of event cites different sections if different rules can cause it. "P" is the
+    /// paper, and "T" the thesis.
     #[test]
     fn section_depends_on_the_reason() {
         let heard = Span(1);
@@ -238,6 +241,7 @@ mod tests {
         }
     }
 
+    /// `is_landmark` selects the events at which a user who steps through a run should stop.
     #[test]
     fn only_significant_events_are_landmarks() {
         let lost = FollowerReason::VoteLost;
