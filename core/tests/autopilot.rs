@@ -64,6 +64,7 @@ fn off_unless_configured() {
     assert!(cluster.view(S1).autopilot().is_none() && decisions(&cluster, S1).is_empty());
 }
 
+/// With a target of five voters, the autopilot promotes both caught-up learners in turn.
 #[test]
 fn steady_learners_are_promoted_one_at_a_time() {
     let mut cluster = autopilot_cluster(5);
@@ -102,6 +103,8 @@ fn steady_learners_are_promoted_one_at_a_time() {
     );
 }
 
+/// The autopilot swaps an unreachable voter for a learner, and traces the decision before the
+/// change.
 #[test]
 fn dead_voter_is_replaced_and_traced() {
     let mut cluster = autopilot_cluster(3);
@@ -159,6 +162,7 @@ fn dead_voter_is_replaced_and_traced() {
     assert!(!voters(&cluster, S1).contains(&2));
 }
 
+/// The autopilot decides nothing while a manual membership change is running.
 #[test]
 fn waits_for_an_operators_change() {
     let mut cluster = autopilot_cluster(5);
@@ -181,6 +185,7 @@ fn waits_for_an_operators_change() {
     assert_eq!(voters(&cluster, S1), [1, 2, 3, 4, 5]);
 }
 
+/// A new leader measures a voter's silence from its own election, not from the start of the outage.
 #[test]
 fn new_leader_restarts_health_timers() {
     let mut cluster = autopilot_cluster(3);
@@ -209,6 +214,7 @@ fn new_leader_restarts_health_timers() {
     assert!(when.since(elected) >= Policy::demo(3).dead_after);
 }
 
+/// A node that an operator adds as a learner is promoted by the autopilot.
 #[test]
 fn joined_learner_is_promoted() {
     let mut cluster = Cluster::with(2, |config| config.autopilot = Some(Policy::demo(3)));
@@ -238,6 +244,7 @@ fn invalid_policy_fails_boot() {
     assert!(Raft::boot(invalid, disk, Time(0)).is_err());
 }
 
+/// The leader's view shows which members are unreachable, and the autopilot's last decision.
 #[test]
 fn view_reports_health_and_last_decision() {
     let mut cluster = autopilot_cluster(5);
@@ -254,10 +261,13 @@ fn view_reports_health_and_last_decision() {
         .autopilot()
         .expect("the node is the leader")
         .health();
-    let silent: Vec<_> = health
+    let is_silent_by_node: Vec<_> = health
         .map(|(node, health)| (node.0, health.silent.is_some()))
         .collect();
-    assert_eq!(silent, [(2, false), (3, false), (4, false), (5, true)]);
+    assert_eq!(
+        is_silent_by_node,
+        [(2, false), (3, false), (4, false), (5, true)]
+    );
     cluster.run_for(config(1).timing.heartbeat);
     let autopilot = cluster
         .view(S1)

@@ -6,15 +6,14 @@ use raftwerk_core::*;
 /// S1 leads, and eviction keeps two entries.
 fn new_cluster() -> Cluster {
     let mut cluster = Cluster::with(3, |config| {
-        (
-            config.limits.snapshot_entries,
-            config.limits.retained_entries,
-        ) = (2, 2);
+        config.limits.snapshot_entries = 2;
+        config.limits.retained_entries = 2;
     });
     cluster.elect(S1);
     cluster
 }
 
+/// Commits ten commands, and then evicts the applied entries from every node's memory.
 fn commit_and_evict(cluster: &mut Cluster) {
     cluster.commit_all(S1, &["x"; 10]);
     for id in 1..=3 {

@@ -48,6 +48,8 @@ fn the_first_follower_takes_over_within_a_heartbeat() {
     }
 }
 
+/// A hint reports that the leader's process has stopped. The follower with the committed entry
+/// wins, although its first pre-vote fails because the other follower has no hint yet.
 #[test]
 fn the_newest_log_wins_even_if_another_hint_is_late() {
     for (ahead, behind) in [(2, 3), (3, 2)] {
@@ -134,12 +136,14 @@ fn a_false_hint_and_a_restarted_voter_do_not_depose_the_leader() {
     }
 }
 
+/// After a voter reconnects, a hint that the leader has stopped takes effect only three heartbeat
+/// intervals (150 ms) later.
 #[test]
 fn a_hint_waits_until_the_leader_can_reach_a_restarted_voter() {
     let mut cluster = new_cluster(3, |_| {});
     cluster.partition(&[S1], &[S2, S3]);
     cluster.restart(S3);
-    cluster.feed(S2, [Input::Link(NodeId(3), true)]);
+    cluster.feed(S2, [Input::Link(NodeId(3), LINK_UP)]);
     report_leader_stopped(&mut cluster, [2]);
     cluster.run_for(Span::millis(150));
     assert!(!has_campaigned(&cluster, S2));
@@ -158,14 +162,16 @@ fn a_reconnect_cancels_the_hint() {
     cluster
         .blocked_links
         .retain(|(from, to)| *from == 1 || *to == 1);
-    cluster.feed(S2, [Input::Link(NodeId(3), true)]);
-    cluster.feed(S3, [Input::Link(NodeId(2), true)]);
+    cluster.feed(S2, [Input::Link(NodeId(3), LINK_UP)]);
+    cluster.feed(S3, [Input::Link(NodeId(2), LINK_UP)]);
     cluster.run_for(Span::millis(200));
     cluster.blocked_links.clear();
     cluster.run_for(Span::millis(3_000));
     assert_leads(&cluster, S1, Term(1));
 }
 
+/// A follower that gets a failover hint probes the leader with a ReadIndex request. The reply to
+/// that probe must not confirm a read that started later.
 #[test]
 fn a_late_response_to_the_probe_serves_no_read() {
     let is_response = |message: &Message| matches!(message.body, Body::ReadIndexReply { .. });
@@ -199,6 +205,7 @@ fn a_voter_without_a_hint_waits_for_the_election_timeout() {
     assert_eq!(cluster.leaders().len(), 1);
 }
 
+/// The pre-votes that a failover hint triggers stop once the ordinary election timer fires.
 #[test]
 fn early_pre_votes_end_at_the_election_timeout() {
     let mut cluster = new_cluster(3, |_| {});

@@ -16,10 +16,12 @@ fn s3_lagging(uncapped: bool) -> Cluster {
 
 /// Makes S1 resend the missing entry, and delivers only that request to S3.
 fn resend_to_s3(cluster: &mut Cluster) {
-    cluster.feed(S1, [Input::Link(NodeId(S3), false)]);
+    cluster.feed(S1, [Input::Link(NodeId(S3), LINK_DOWN)]);
     assert_eq!(cluster.deliver_if(|message| message.to == NodeId(S3)), 1);
 }
 
+/// By default, `leaderCommit` is capped at the follower's `matchIndex`, so the commit needs a
+/// second message. Without the cap, it arrives with the entries.
 #[test]
 fn follower_learns_the_commit_with_the_entries() {
     for (uncapped, commit) in [(false, Index(2)), (true, Index(3))] {

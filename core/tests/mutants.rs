@@ -28,6 +28,8 @@ fn patched(edit: &str) -> Result<String, String> {
     Ok(text.split_whitespace().collect())
 }
 
+/// The patcher wraps each mutated statement, binding or match arm in a condition, here `BROKEN`.
+/// Each case is a diff and the code expected from it.
 #[test]
 fn each_kind_of_edit_becomes_a_branch() {
     let cases = [

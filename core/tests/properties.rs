@@ -18,6 +18,10 @@ use raftwerk_core::*;
 use std::collections::BTreeMap;
 use world::World;
 
+/// Values for `run`'s `is_recording`: whether each node's inputs are kept for replay.
+const RECORDED: bool = true;
+const NOT_RECORDED: bool = false;
+
 fn schedule() -> impl Strategy<Value = Vec<Action>> {
     prop::collection::vec(action(), 1..250)
 }
@@ -82,14 +86,14 @@ proptest! {
     fn schedules_are_safe_and_settle_every_ticket(
         setup in setup(), actions in schedule()
     ) {
-        let mut world = run(setup, &actions, false, |_| {});
+        let mut world = run(setup, &actions, NOT_RECORDED, |_| {});
         world.heal();
         world.check_end();
     }
 
     #[test]
     fn replay_is_deterministic_with_or_without_tracing(setup in setup(), actions in schedule()) {
-        let mut world = run(setup, &actions, true, |_| {});
+        let mut world = run(setup, &actions, RECORDED, |_| {});
         world.heal();
         let nodes = world.cluster.nodes.values();
         for recording in nodes.clone().map(|node| &node.recording).chain(&world.cluster.past_recordings) {
@@ -102,9 +106,10 @@ proptest! {
         }
     }
 
+    /// Polling an idle node, or calling `expire` before its deadline, has no observable effect.
     #[test]
     fn extra_poll_and_early_expire_change_nothing((setup, actions) in any_run()) {
-        run(setup, &actions, false, |world| {
+        run(setup, &actions, NOT_RECORDED, |world| {
             let now = world.cluster.now;
             for node in world.cluster.nodes.values() {
                 let mut raft = node.raft.clone();
@@ -120,10 +125,11 @@ proptest! {
         });
     }
 
-    /// Otherwise a host that sleeps until the deadline would spin.
+    /// Firing the timers at the deadline must move the deadline, or a host that sleeps until then
+    /// would spin.
     #[test]
     fn expire_always_advances_the_deadline((setup, actions) in any_run()) {
-        run(setup, &actions, false, |world| {
+        run(setup, &actions, NOT_RECORDED, |world| {
             for node in world.cluster.nodes.values() {
                 let mut raft = node.raft.clone();
                 let due = raft.deadline().max(world.cluster.now);
@@ -137,7 +143,8 @@ proptest! {
     }
 }
 
-/// Guards against schedules that are too tame to exercise the core.
+/// Guards against schedules that are too tame to exercise the core: 200 of them must produce each
+/// important trace event and request outcome at least five times.
 #[test]
 fn schedules_cover_all_events() {
     let mut runner = TestRunner::deterministic();
@@ -145,7 +152,7 @@ fn schedules_cover_all_events() {
     for _ in 0..200 {
         let tree = (setup(), schedule()).new_tree(&mut runner);
         let (setup, actions) = tree.expect("a schedule").current();
-        let world = run(setup, &actions, false, |_| {});
+        let world = run(setup, &actions, NOT_RECORDED, |_| {});
         for node in world.cluster.nodes.values() {
             let kinds = node.events.iter().map(|event| format!("{:?}", event.kind));
             let outcomes = node
@@ -153,38 +160,39 @@ fn schedules_cover_all_events() {
                 .iter()
                 .map(|(_, outcome)| format!("Settled{outcome:?}"));
             for text in kinds.chain(outcomes) {
+                // The variant's name is the first word of its `Debug` output.
                 let name = text.split([' ', '(']).next().unwrap_or_default();
                 *counts.entry(name.to_string()).or_default() += 1;
             }
         }
     }
-    let expect = [
+    let required_events = [
         "AcceptedAppend",
         "Backtracked",
         "BecameLeader",
         "ChangeAborted",
-        "ChangedPace",
+        "ChangedPace", // A peer switched between probing, pipelining and snapshot mode.
         "CommitWithheld",
         "Committed",
-        "CutLog",
-        "Fenced",
-        "FoundRot",
-        "HeldForDisk",
+        "CutLog",      // A follower truncated conflicting entries.
+        "Fenced",      // A node halted.
+        "FoundRot",    // A node started with a corrupt log.
+        "HeldForDisk", // A reply waited for a write.
         "LearnerCaughtUp",
         "MembershipInForce",
-        "PeerSuspect",
+        "PeerSuspect", // The leader learned that a peer's log is corrupt.
         "ReadFailed",
         "ReadServed",
         "RefusedAppend",
         "RefusedVote",
-        "Released",
+        "Released", // A reply that had waited for a write was sent.
         "SentTimeoutNow",
-        "SettledCommitted",
+        "SettledCommitted", // `Settled...` is the outcome of a client request.
         "SettledHandedOver",
         "SettledUnknown",
-        "Trusted",
+        "Trusted", // A node finished recovering its corrupt log.
     ];
-    for name in expect {
+    for name in required_events {
         let count = counts.get(name).copied().unwrap_or_default();
 
         assert!(count >= 5, "{name}: {count} of {counts:?}");

@@ -23,12 +23,13 @@ fn committed_but_unsynced_on_s3(pre_vote: bool) -> Cluster {
     ));
     cluster.messages.clear();
     cluster.partition(&[S1], &[S2, S3]);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster
 }
 
-/// If S3 requested votes before its write completed, it could crash, lose "x", campaign in the same
-/// term and win with the earlier replies.
+/// A candidate sends RequestVote only after its log and term are durable (pitfall E1). If S3
+/// requested votes before its write completed, it could crash, lose "x", campaign in the same term
+/// and win with the earlier replies.
 #[test]
 fn e1_request_vote_waits_for_the_disk() {
     let mut cluster = committed_but_unsynced_on_s3(false);
@@ -49,7 +50,8 @@ fn e1_request_vote_waits_for_the_disk() {
     );
 }
 
-/// S3 loses "x" in a restart. Replies to its earlier requests must not elect it.
+/// Vote replies from before a candidate's restart do not elect it (pitfall E4). S3 loses the
+/// committed "x" in that restart.
 #[test]
 fn e4_votes_from_before_a_restart_do_not_count() {
     let mut cluster = committed_but_unsynced_on_s3(true);
@@ -82,6 +84,8 @@ fn e4_votes_from_before_a_restart_do_not_count() {
     );
 }
 
+/// A ReadIndex reply from before a restart must not confirm a new read, because its index misses
+/// later writes (pitfall L3).
 #[test]
 fn l3_read_index_reply_from_before_a_restart_is_ignored() {
     let mut cluster = Cluster::new(3);
@@ -94,6 +98,8 @@ fn l3_read_index_reply_from_before_a_restart_is_ignored() {
     cluster.deliver_if(|message| matches!(message.body, Body::ReadIndex { .. }));
     cluster.deliver_if(|message| matches!(message.body, Body::Append { .. }));
     cluster.deliver_if(|message| matches!(message.body, Body::AppendReply { .. }));
+
+    // Hold back the leader's reply, restart S3, and commit another write.
     let late = cluster
         .messages
         .iter()
@@ -114,8 +120,9 @@ fn l3_read_index_reply_from_before_a_restart_is_ignored() {
     assert!(cluster.node(S3).reads.is_empty());
 }
 
-/// S1 is re-elected and confirms a read at its no-op, which is never replicated. The read must fail
-/// instead of waiting forever once S2 takes over.
+/// A confirmed read fails if its read index can no longer commit (pitfall L12). S1 is re-elected
+/// and confirms a read at its no-op, which is never replicated. The read must fail instead of
+/// waiting forever once S2 takes over.
 #[test]
 fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     let mut cluster = Cluster::new(3);
@@ -126,7 +133,7 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     cluster.propose(S1, Ticket(1), "a").expect("accepted");
     cluster.propose(S1, Ticket(2), "b").expect("accepted");
     cluster.messages.clear();
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.feed(S1, [Input::Expire]);
     cluster.messages.clear();
     cluster.blocked_links.clear();
@@ -160,7 +167,8 @@ fn l12_confirmed_read_fails_when_its_index_cannot_commit() {
     );
 }
 
-/// With 60 ms of latency, the reply takes longer than the retry interval.
+/// A follower read completes even if the reply takes longer than the retry interval (pitfall L2).
+/// Each message is delayed by 60 ms.
 #[test]
 fn l2_follower_read_completes_on_a_slow_link() {
     let mut cluster = Cluster::new(3);
@@ -191,7 +199,8 @@ fn l2_follower_read_completes_on_a_slow_link() {
     assert_eq!(cluster.node(S3).reads.len(), 1);
 }
 
-/// With a reachable successor, it transfers leadership instead (see `transfer.rs`).
+/// A leader with a stalled disk steps down if it cannot reach a node to transfer leadership to
+/// (pitfall D8).
 #[test]
 fn d8_stalled_leader_without_a_successor_steps_down() {
     let mut cluster = Cluster::with(3, |config| config.switches.check_quorum = false);

@@ -5,6 +5,8 @@ use crate::kit::*;
 use raftwerk_core::trace::{CommitReason, InstallReason, Kind, Pace, SendEnd};
 use raftwerk_core::*;
 
+/// A follower that needs compacted entries installs one snapshot, and then continues from the log
+/// (paper 7).
 #[test]
 fn p7_follower_catches_up_from_a_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -14,13 +16,15 @@ fn p7_follower_catches_up_from_a_snapshot() {
     assert_eq!(cluster.view(S3).last(), snapshot.last);
     assert_eq!(cluster.view(S3).base(), snapshot.last);
     assert_eq!(cluster.view(S3).membership(), Some(&snapshot.membership));
-    assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Replicate);
+    assert_eq!(cluster.peer(S1, S3).pace, Pace::Replicate);
     cluster.commit_all(S1, &["e"]);
     assert_eq!(cluster.commands(S3), ["a", "b", "c", "d", "e"]);
     assert_eq!(
         cluster.count_events(S1, |kind| matches!(kind, Kind::SnapshotSent { .. })),
         1
     );
+
+    // The trace shows the install, and that the snapshot advanced the commit index.
     let ahead = |kind: &Kind| {
         matches!(
             kind,
@@ -44,12 +48,14 @@ fn p7_follower_catches_up_from_a_snapshot() {
     );
 }
 
+/// The leader leaves snapshot mode once a reply in the current session shows that the peer has
+/// everything the snapshot covers (pitfall S8).
 #[test]
 fn s8_matching_reply_ends_the_snapshot_transfer() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     cluster.fast_streams = false;
     cluster.run_heartbeats(S1);
-    let peer = |cluster: &Cluster| cluster.view(S1).peers()[1];
+    let peer = |cluster: &Cluster| cluster.peer(S1, S3);
     assert_eq!(
         (peer(&cluster).pace, peer(&cluster).snapshot),
         (Pace::Snapshot, Some(snapshot.last))
@@ -87,6 +93,8 @@ fn s8_matching_reply_ends_the_snapshot_transfer() {
     assert_eq!(peer(&cluster).pace, Pace::Replicate);
 }
 
+/// After a failed snapshot transfer, the peer's replication mode (`pace`) returns to probing, and
+/// the next heartbeat triggers a retry (pitfall S8).
 #[test]
 fn s8_failed_transfer_is_retried() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -105,8 +113,8 @@ fn s8_failed_transfer_is_retried() {
         Pace::Snapshot,
         "that was another session"
     );
-    cluster.end_stream(false);
-    assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Probe);
+    cluster.lose_snapshot();
+    assert_eq!(cluster.peer(S1, S3).pace, Pace::Probe);
     let failed = |kind: &Kind| {
         matches!(
             kind,
@@ -121,11 +129,13 @@ fn s8_failed_transfer_is_retried() {
     assert_eq!(cluster.streams.len(), 0, "the retry waits for a heartbeat");
     cluster.run_heartbeats(S1);
     assert_eq!(cluster.streams.len(), 1);
-    cluster.end_stream(true);
+    cluster.deliver_snapshot();
     cluster.deliver_all();
     assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
 
+/// A snapshot that was delivered but lost in the follower's crash is sent again after a timeout
+/// (pitfall S8).
 #[test]
 fn s8_unconfirmed_snapshot_is_resent() {
     let (mut cluster, snapshot) = installing_on_s3();
@@ -143,17 +153,18 @@ fn s8_unconfirmed_snapshot_is_resent() {
     };
     assert!(cluster.has_event(S1, unanswered));
     assert_eq!(cluster.streams.len(), 1);
-    cluster.end_stream(true);
+    cluster.deliver_snapshot();
     cluster.deliver_all();
     assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
 
-/// A snapshot would hide that the peer has lost data.
+/// A peer that rejects an entry it had acknowledged gets no snapshot, which would hide its data
+/// loss (pitfall S8).
 #[test]
 fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     assert_eq!(cluster.peer(S1, S2).matched, snapshot.last.index);
-    cluster.feed(S1, [Input::Link(NodeId(2), false)]);
+    cluster.feed(S1, [Input::Link(NodeId(2), LINK_DOWN)]);
     let last = snapshot.last;
     let hint = LogId::new(1, 3);
     cluster.inject(
@@ -169,7 +180,7 @@ fn s8_peer_that_lost_acknowledged_entries_gets_no_snapshot() {
 #[test]
 fn offer_does_not_wait_for_a_heartbeat() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
-    cluster.feed(S1, [Input::Link(NodeId(3), false)]);
+    cluster.feed(S1, [Input::Link(NodeId(3), LINK_DOWN)]);
     cluster.deliver_if(|message| message.to == NodeId(3));
     cluster.fast_streams = false;
     cluster.deliver_if(|message| message.from == NodeId(3));
@@ -180,7 +191,8 @@ fn offer_does_not_wait_for_a_heartbeat() {
     assert_eq!(cluster.streams.len(), 1);
 }
 
-/// Only a rejected probe triggers a snapshot.
+/// An unreachable peer is never sent a snapshot, because only a rejected probe triggers one
+/// (pitfall S8).
 #[test]
 fn s8_unreachable_peer_gets_no_snapshot() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -197,7 +209,8 @@ fn s8_unreachable_peer_gets_no_snapshot() {
     assert_eq!(cluster.streams.len(), 0);
 }
 
-/// The leader has no entries to send, so it must probe with an empty request.
+/// A leader whose log is fully compacted has no entries to send, so it probes with an empty request
+/// (pitfall S10).
 #[test]
 fn s10_leader_with_an_empty_log_still_sends_a_snapshot() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -206,7 +219,8 @@ fn s10_leader_with_an_empty_log_still_sends_a_snapshot() {
     assert_eq!(cluster.node(S3).installed, [snapshot]);
 }
 
-/// S3 lacks three entries, so it needs a snapshot only if fewer are retained.
+/// Entries retained behind a snapshot spare a lagging peer the snapshot (pitfall S10). S3 lacks
+/// three entries.
 #[test]
 fn s10_retained_entries_avoid_a_snapshot() {
     for retained in [2, 3] {
@@ -223,7 +237,8 @@ fn s10_retained_entries_avoid_a_snapshot() {
     }
 }
 
-/// Otherwise each snapshot could be outdated by the time it arrives.
+/// The leader keeps the entries after a snapshot while it is being sent (pitfall S10). Otherwise
+/// each snapshot could be outdated by the time it arrives.
 #[test]
 fn s10_log_is_retained_during_a_transfer() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -239,7 +254,7 @@ fn s10_log_is_retained_during_a_transfer() {
         |kind| matches!(kind, Kind::Trimmed { kept_for: None, base, .. }
         if base.index > snapshot.last.index)
     ));
-    cluster.end_stream(true);
+    cluster.deliver_snapshot();
     cluster.deliver_all();
     assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
     cluster.run_heartbeats(S1);
@@ -275,7 +290,8 @@ fn sending_snapshot() -> Cluster {
     cluster
 }
 
-/// A dead or very slow peer must not make the log grow forever.
+/// A dead or very slow peer does not stop compaction (pitfall S10). `base` is the last compacted
+/// entry.
 #[test]
 fn s10_log_retention_is_bounded() {
     let (mut cluster, _) = s3_behind_a_snapshot();
@@ -290,8 +306,10 @@ fn s10_log_retention_is_bounded() {
         second.last,
         "S3 was not heard for an election timeout"
     );
+
+    // For a live peer, entries are kept only up to the byte limit, which is two entries here.
     let mut cluster = sending_snapshot();
-    assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Snapshot);
+    assert_eq!(cluster.peer(S1, S3).pace, Pace::Snapshot);
     let base = cluster.view(S1).base();
     cluster.commit_all(S1, &["e", "f"]);
     cluster.snapshot(S1);
@@ -301,7 +319,8 @@ fn s10_log_retention_is_bounded() {
     assert_eq!(cluster.view(S1).base(), last, "three are not");
 }
 
-/// Otherwise a peer might never catch up from a large snapshot.
+/// A large snapshot raises the limit on the entries kept for its receiver, which might otherwise
+/// never catch up (pitfall S10).
 #[test]
 fn s10_large_snapshot_retains_more_log() {
     let mut cluster = sending_snapshot();
@@ -311,6 +330,7 @@ fn s10_large_snapshot_retains_more_log() {
     assert_eq!(cluster.view(S1).base(), base);
 }
 
+/// The core asks the host for a snapshot when either the entry limit or the byte limit is reached.
 #[test]
 fn snapshot_is_requested_at_either_limit() {
     let snapshot_requests_for = |change: &dyn Fn(&mut Config), texts: &[&str]| {
@@ -354,8 +374,10 @@ fn the_newest_snapshot_is_sent() {
     let (mut cluster, _) = s3_behind_a_snapshot();
     cluster.partition(&[S3], &[S1, S2]);
     cluster.commit_all(S1, &["e"]);
-    cluster.feed(S1, [Input::Link(NodeId(3), false)]);
+    cluster.feed(S1, [Input::Link(NodeId(3), LINK_DOWN)]);
     let base = cluster.view(S1).base();
+
+    // Store a newer snapshot, but do not report it to the core yet.
     let (mut meta, state) = {
         let node = cluster.node(S1);
         let at = node.raft.view().applied();
@@ -370,6 +392,8 @@ fn the_newest_snapshot_is_sent() {
     let node = cluster.nodes.get_mut(&S1).expect("present");
     node.files = Files::from([(meta.last, (meta.clone(), state))]);
     node.disk.snapshot = Some(meta.clone());
+
+    // S3's rejection makes the leader choose the old snapshot, and the report replaces it.
     let refusal = Message {
         cluster: ClusterId(7),
         from: NodeId(3),
@@ -418,6 +442,8 @@ fn retention_does_not_resume_after_compaction() {
     }
 }
 
+/// While a snapshot is being sent, the log is compacted only up to that snapshot, and the trace
+/// names the peer that needs the rest.
 #[test]
 fn compaction_stops_at_the_snapshot_in_transfer() {
     let mut cluster = Cluster::with(5, |config| config.limits.retained_entries = 2);
@@ -448,6 +474,7 @@ fn compaction_does_not_affect_a_caught_up_peer() {
     assert_eq!(cluster.peer(S1, S2).pace, Pace::Replicate);
 }
 
+/// A peer that has the last compacted entry (index 6) can continue from the log.
 #[test]
 fn peer_at_the_log_base_needs_no_snapshot() {
     // The leader learns this from an acknowledgement, or from the hint in a rejection.

@@ -43,6 +43,8 @@ fn boot(disk: Durable) -> Result<Raft, BootError> {
     Ok(raft)
 }
 
+/// A node boots with the snapshot's entries committed and applied, and the later entries in its log
+/// (pitfall S4). `base` is the last compacted entry.
 #[test]
 fn s4_boot_from_snapshot_and_log() {
     let raft = boot(disk(meta(2, 10), vec![noop(2, 11), noop(3, 12)])).expect("valid state");
@@ -57,6 +59,8 @@ fn s4_boot_from_snapshot_and_log() {
     assert_eq!(view.snapshot(), Some(&meta(2, 10)));
 }
 
+/// Boot fails if the log leaves a gap after the snapshot or contradicts it (pitfall S4). `noop`
+/// takes a term and an index.
 #[test]
 fn s4_boot_rejects_a_gap_or_conflict() {
     let cases = [
@@ -74,7 +78,8 @@ fn s4_boot_rejects_a_gap_or_conflict() {
     assert!(boot(old).is_err(), "the snapshot is newer than the term");
 }
 
-/// Keeping these entries would leave a gap on disk.
+/// A log that ends before the snapshot is deleted by the first write, because keeping it would
+/// leave a gap on disk (pitfall S4).
 #[test]
 fn s4_boot_deletes_a_log_that_ends_before_the_snapshot() {
     let mut config = config(1);
@@ -93,6 +98,8 @@ fn s4_boot_deletes_a_log_that_ends_before_the_snapshot() {
     assert_eq!(raft.view().last(), LogId::new(2, 10));
 }
 
+/// A fully compacted log remembers its last entry's term and index, so replication and elections
+/// still work (pitfall S5).
 #[test]
 fn s5_fully_compacted_log_keeps_its_last_term() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -116,7 +123,7 @@ fn s5_fully_compacted_log_keeps_its_last_term() {
         assert_eq!(cluster.node(id).disk.entries, []);
     }
     cluster.commit_all(S1, &["d"]);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.commit_all(S2, &["e"]);
     for id in [1, 2, 3] {
@@ -124,6 +131,8 @@ fn s5_fully_compacted_log_keeps_its_last_term() {
     }
 }
 
+/// Compaction is a single write that only sets `trim_to` and needs no fsync. Later appends are
+/// synced as usual.
 #[test]
 fn compaction_is_one_write_without_fsync() {
     let mut cluster = Cluster::with(1, |config| config.limits.retained_entries = 2);
@@ -151,6 +160,7 @@ fn compaction_is_one_write_without_fsync() {
     );
 }
 
+/// A large compaction is split over several writes, so that none blocks the host for long.
 #[test]
 fn long_log_is_compacted_one_step_per_write() {
     let mut cluster = Cluster::with(1, |config| {
@@ -176,6 +186,7 @@ fn long_log_is_compacted_one_step_per_write() {
     assert_eq!(cluster.view(S1).first(), Index(43));
 }
 
+/// Entries kept behind a snapshot are still in the log after a restart (pitfall S4).
 #[test]
 fn s4_retained_entries_survive_a_restart() {
     let mut cluster = Cluster::with(3, |config| config.limits.retained_entries = 3);
@@ -213,8 +224,8 @@ fn an_older_snapshot_changes_nothing() {
     assert_eq!(meta(&cluster, 4), None, "nothing was applied there");
 }
 
-/// The leader sends entries that the follower has compacted. They are committed, so they must
-/// match.
+/// A follower accepts an AppendEntries that overlaps its compacted entries (pitfall S2). Those are
+/// committed, so they must match.
 #[test]
 fn s2_append_overlapping_the_snapshot_is_accepted() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -232,9 +243,13 @@ fn s2_append_overlapping_the_snapshot_is_accepted() {
     cluster.commit_all(S1, &["b"]);
     let snapshot = cluster.snapshot(S2);
     assert!(snapshot.last.index > before.index);
+
+    // A delayed request holds only entries that S2 has compacted.
     cluster.feed(S2, [Input::Receive(old)]);
     assert_eq!(cluster.view(S2).last(), LogId::new(1, 4));
     assert_eq!(cluster.view(S2).fenced(), None);
+
+    // The next request holds entries 2 to 5, of which only the last is new.
     let entries = |terms: [u64; 4]| {
         let at = |(i, term): (usize, u64)| noop(term, i as u64 + 2);
         terms.into_iter().enumerate().map(at).collect::<Vec<_>>()
@@ -260,7 +275,8 @@ fn s2_append_overlapping_the_snapshot_is_accepted() {
     );
 }
 
-/// Compacted entries are committed, so they match any new leader's log.
+/// A follower acknowledges its compacted entries to any new leader, because they are committed
+/// (pitfall S2).
 #[test]
 fn s2_follower_acknowledges_its_compacted_prefix() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -281,6 +297,8 @@ fn s2_follower_acknowledges_its_compacted_prefix() {
     assert!(cluster.is_in_flight(S3, S2, reply));
 }
 
+/// Heartbeats still succeed when the peer's `matchIndex` points into the compacted part of the log
+/// (pitfall R5).
 #[test]
 fn r5_heartbeat_works_after_the_match_index_is_compacted() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -297,7 +315,7 @@ fn r5_heartbeat_works_after_the_match_index_is_compacted() {
     cluster.messages.clear();
     cluster.snapshot(S1);
     cluster.complete_write(S1);
-    let peer = |cluster: &Cluster| cluster.view(S1).peers()[1];
+    let peer = |cluster: &Cluster| cluster.peer(S1, S3);
     assert!(peer(&cluster).matched < cluster.view(S1).base().index);
     cluster.heartbeat(S1);
     let heartbeat_commit = |cluster: &Cluster| {
@@ -334,6 +352,8 @@ fn near_max_index(below: u64) -> Cluster {
     cluster
 }
 
+/// A proposal beyond the maximum index halts (fences) the node instead of wrapping around (pitfall
+/// E18).
 #[test]
 fn e18_index_overflow_halts_a_proposal() {
     let mut cluster = near_max_index(2);
@@ -350,6 +370,7 @@ fn e18_index_overflow_halts_a_proposal() {
     assert_eq!(cluster.node(S1).fenced, Some(Fence::Overflow));
 }
 
+/// A node halts if there is no index left for its no-op entry (pitfall E18).
 #[test]
 fn e18_index_overflow_halts_a_new_leader() {
     let mut cluster = near_max_index(0);
@@ -359,6 +380,7 @@ fn e18_index_overflow_halts_a_new_leader() {
     assert_ne!(cluster.view(S1).role(), Role::Leader);
 }
 
+/// A snapshot records the membership at its last entry, not a later uncommitted one (pitfall S6).
 #[test]
 fn s6_snapshot_has_the_membership_at_its_last_entry() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -397,6 +419,8 @@ fn boot_keeps_a_log_that_ends_at_the_snapshot() {
     }
 }
 
+/// An AppendEntries that contradicts the snapshot's last entry would truncate committed data, so
+/// the node halts.
 #[test]
 fn conflict_with_the_snapshot_halts_the_node() {
     let mut cluster = Cluster::with(3, retain_no_entries);

@@ -16,6 +16,8 @@ fn idle_cluster(size: u64) -> Cluster {
     cluster
 }
 
+/// Unanswered follower and quorum reads are resent after exactly two heartbeat intervals (100 ms)
+/// (thesis 6.4). `Span` counts microseconds.
 #[test]
 fn t6_4_reads_retry_every_two_heartbeats() {
     for path in [ReadPath::Follower, ReadPath::Quorum] {
@@ -39,7 +41,8 @@ fn t6_4_reads_retry_every_two_heartbeats() {
     }
 }
 
-/// The timeout is `catch_up_rounds` election timeouts.
+/// The promotion of an unreachable node is aborted after exactly `catch_up_rounds` election
+/// timeouts (thesis 4.2.1).
 #[test]
 fn t4_2_1_unreachable_new_voter_times_out() {
     let mut cluster = Cluster::new(3);
@@ -68,8 +71,8 @@ fn t4_2_1_unreachable_new_voter_times_out() {
     assert_eq!(cause, Some(Cause::Timer(Timer::Member)));
 }
 
-/// A completed write that commits nothing usually needs no drain, but it may be the first input
-/// after a timeout.
+/// A completed write aborts an overdue membership change (thesis 4.2.1). Such an input usually
+/// produces no outputs, but it may be the first one after the timeout.
 #[test]
 fn t4_2_1_a_disk_report_aborts_an_overdue_membership_change() {
     let mut cluster = idle_cluster(3);
@@ -93,6 +96,8 @@ fn t4_2_1_a_disk_report_aborts_an_overdue_membership_change() {
     assert_eq!(cluster.count_events(S1, aborted), 1);
 }
 
+/// A leader starts a leadership transfer once a write has been pending for the maximum election
+/// timeout (300 ms) (pitfall D8).
 #[test]
 fn d8_disk_stalls_after_one_election_timeout() {
     let mut cluster = Cluster::new(3);
@@ -113,6 +118,8 @@ fn d8_disk_stalls_after_one_election_timeout() {
     assert_eq!(cluster.count_events(S1, stalled), 1);
 }
 
+/// A leader that hears from no follower steps down after exactly the maximum election timeout (2 s)
+/// (thesis 6.2).
 #[test]
 fn t6_2_check_quorum_fires_after_one_election_timeout() {
     let mut cluster = idle_cluster(3);
@@ -122,6 +129,8 @@ fn t6_2_check_quorum_fires_after_one_election_timeout() {
     assert!(cluster.leaders().is_empty());
 }
 
+/// A learner has caught up only after a round that is strictly shorter than the minimum election
+/// timeout (thesis 4.2.1).
 #[test]
 fn t4_2_1_last_catch_up_round_is_below_the_election_timeout() {
     // In microseconds. A round that takes a full election timeout (1 s) needs another round.
@@ -140,6 +149,8 @@ fn t4_2_1_last_catch_up_round_is_below_the_election_timeout() {
     }
 }
 
+/// A voter that has been silent for an election timeout is not chosen as a transfer target (thesis
+/// 3.10).
 #[test]
 fn t3_10_silent_voter_is_not_a_transfer_target() {
     // Microseconds since the last reply, on either side of the election timeout (1 s).
@@ -150,6 +161,8 @@ fn t3_10_silent_voter_is_not_a_transfer_target() {
     }
 }
 
+/// A leader that stepped down for a transfer waits until the time limit to learn who won (thesis
+/// 3.10).
 #[test]
 fn t3_10_old_leader_awaits_its_successor_until_the_limit() {
     let mut cluster = idle_cluster(3);

@@ -24,6 +24,7 @@ fn without_pre_vote(size: u64) -> Cluster {
     Cluster::with(size, |config| config.switches.pre_vote = false)
 }
 
+/// The traced vote count grows only with granted votes (paper 5.2).
 #[test]
 fn p5_2_rejected_vote_is_not_counted() {
     let mut cluster = without_pre_vote(3);
@@ -38,7 +39,8 @@ fn p5_2_rejected_vote_is_not_counted() {
     assert_eq!(counted, [(1, 2), (1, 2), (2, 2)]);
 }
 
-/// The commit rule runs after every acknowledgement, but must not repeat the event.
+/// An old-term entry that is on a majority but cannot commit yet is traced once, although the
+/// commit rule runs after every acknowledgement (paper 5.4.2).
 #[test]
 fn p5_4_2_withheld_commit_is_traced_once() {
     let mut cluster = without_pre_vote(5);
@@ -52,6 +54,8 @@ fn p5_4_2_withheld_commit_is_traced_once() {
     assert_eq!(cluster.view(S1).commit(), Index(0));
 }
 
+/// A leader that loses its quorum traces how many voters it reached and how many it needed (thesis
+/// 6.2).
 #[test]
 fn t6_2_step_down_reports_the_reachable_voters() {
     let mut cluster = Cluster::new(5);
@@ -69,6 +73,8 @@ fn t6_2_step_down_reports_the_reachable_voters() {
     assert_eq!(heard, [(2, 3)]);
 }
 
+/// A follower traces that an acknowledgement is waiting for the disk (`HeldForDisk`), and later
+/// that it was sent (`Released`) (thesis 10.2.1).
 #[test]
 fn t10_2_1_an_acknowledgement_is_held_and_released() {
     let mut cluster = Cluster::new(3);
@@ -104,6 +110,7 @@ fn t10_2_1_an_acknowledgement_is_held_and_released() {
     );
 }
 
+/// `SnapshotDue` counts the entries since the previous snapshot (paper 7).
 #[test]
 fn p7_snapshot_due_counts_from_the_last_snapshot() {
     let mut cluster = Cluster::with(1, |config| {
@@ -124,6 +131,7 @@ fn p7_snapshot_due_counts_from_the_last_snapshot() {
     assert_eq!(due, [(4, 4), (8, 4)]);
 }
 
+/// `InstallingSnapshot` reports where the old log ended and how many entries it had (paper 7).
 #[test]
 fn p7_install_reports_the_replaced_log() {
     let (cluster, snapshot) = installing_on_s3();
@@ -141,6 +149,7 @@ fn p7_install_reports_the_replaced_log() {
     assert_eq!(installing, [(snapshot.last, reason, 3)]);
 }
 
+/// A commit event lists each voter with its `matchIndex` (paper 5.3).
 #[test]
 fn p5_3_commit_reports_each_match_index() {
     let mut cluster = Cluster::new(3);
@@ -163,6 +172,8 @@ fn p5_3_commit_reports_each_match_index() {
     assert_eq!(commits.last(), Some(&vec![(1, 3), (2, 3), (3, 2)]));
 }
 
+/// Heartbeats add no events (paper 5.3). Each peer changes its replication mode (`Pace`) once, from
+/// probing to pipelining.
 #[test]
 fn p5_3_heartbeats_are_not_traced() {
     let mut cluster = Cluster::new(3);
@@ -177,6 +188,7 @@ fn p5_3_heartbeats_are_not_traced() {
     assert_eq!(paces, [(2, Pace::Replicate), (3, Pace::Replicate)]);
 }
 
+/// The trace shows when a peer's replication mode (`Pace`) changes to sending a snapshot (paper 7).
 #[test]
 fn p7_switch_to_snapshot_mode_is_traced() {
     let (mut cluster, _) = s3_behind_a_snapshot();
@@ -189,6 +201,7 @@ fn p7_switch_to_snapshot_mode_is_traced() {
     assert_eq!(paces.last(), Some(&Pace::Snapshot));
 }
 
+/// Each rejected vote is traced with the rule that rejected it (paper 5.2).
 #[test]
 fn p5_2_vote_rejection_reports_its_reason() {
     let mut cluster = without_pre_vote(3);
@@ -211,7 +224,8 @@ fn p5_2_vote_rejection_reports_its_reason() {
     assert_eq!(refused(2), [VoteRefusal::VotedFor(NodeId(1)), behind]);
 }
 
-/// A repeated request for a vote that is already durable is granted immediately.
+/// Only the first grant of a vote waits for the disk (thesis 3.8). A repeated request is granted
+/// immediately.
 #[test]
 fn t3_8_a_vote_is_held_once() {
     let mut cluster = without_pre_vote(3);

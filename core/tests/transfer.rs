@@ -21,6 +21,7 @@ fn aborted(why: Abort) -> Outcome {
     Outcome::Aborted(why)
 }
 
+/// The target of a leadership transfer wins the next term without a pre-vote (thesis 3.10).
 #[test]
 fn t3_10_target_becomes_leader() {
     let mut cluster = stable_cluster();
@@ -45,6 +46,7 @@ fn t3_10_target_becomes_leader() {
     )));
 }
 
+/// A vote request with the `transfer` flag is granted even while the leader is alive (pitfall E13).
 #[test]
 fn e13_transfer_overrides_leader_stickiness() {
     let mut cluster = stable_cluster();
@@ -60,6 +62,7 @@ fn e13_transfer_overrides_leader_stickiness() {
     assert_eq!(cluster.view(S2).vote(), Some(NodeId(3)));
 }
 
+/// The leader sends TimeoutNow only after the target has its whole log (pitfall E13).
 #[test]
 fn e13_the_target_is_brought_up_to_date_first() {
     let mut cluster = stable_cluster();
@@ -84,6 +87,7 @@ fn e13_the_target_is_brought_up_to_date_first() {
     assert_eq!(cluster.commands(S3), ["x"]);
 }
 
+/// During a transfer, the leader rejects proposals and further transfers (pitfall E13).
 #[test]
 fn e13_proposals_are_rejected_during_a_transfer() {
     let mut cluster = stable_cluster();
@@ -106,7 +110,8 @@ fn e13_proposals_are_rejected_during_a_transfer() {
     );
 }
 
-/// TimeoutNow is sent only once, and the leader accepts proposals again afterward.
+/// A transfer whose TimeoutNow is lost is aborted at the time limit (pitfall E13). TimeoutNow is
+/// sent only once, and the leader accepts proposals again afterward.
 #[test]
 fn e13_transfer_times_out() {
     let mut cluster = stable_cluster();
@@ -142,7 +147,8 @@ fn e13_transfer_times_out() {
     assert_eq!(cluster.commands(S1), ["x"]);
 }
 
-/// The second TimeoutNow arrives before any AppendEntries of the new session.
+/// A transfer can be retried right after one has timed out (thesis 3.10). The second TimeoutNow
+/// arrives before any AppendEntries of the new session.
 #[test]
 fn t3_10_immediate_retry_succeeds() {
     let mut cluster = stable_cluster();
@@ -160,6 +166,7 @@ fn t3_10_immediate_retry_succeeds() {
     assert_eq!(cluster.leaders(), [S3]);
 }
 
+/// A TimeoutNow that arrives after its transfer was aborted starts no election (pitfall L7).
 #[test]
 fn l7_stale_timeout_now_is_ignored() {
     let mut cluster = stable_cluster();
@@ -210,11 +217,15 @@ fn l7_stale_timeout_now_is_ignored() {
     );
 }
 
+/// A follower obeys TimeoutNow only from its own leader, and only if their logs end at the same
+/// entry (pitfall E13).
 #[test]
 fn e13_timeout_now_needs_the_same_log_and_leader() {
     let mut cluster = stable_cluster();
     let last = cluster.view(S1).last();
     let term = cluster.view(S1).term();
+
+    // The leader's current replication session.
     let lane = Lane {
         term,
         membership: Index(1),
@@ -239,11 +250,14 @@ fn e13_timeout_now_needs_the_same_log_and_leader() {
     assert_eq!(cluster.view(S3).role(), Role::Candidate);
 }
 
+/// A leader does not start an election on TimeoutNow (pitfall E12).
 #[test]
 fn e12_a_leader_ignores_timeout_now() {
     let mut cluster = stable_cluster();
     let last = cluster.view(S1).last();
     let term = cluster.view(S1).term();
+
+    // The leader's current replication session.
     let lane = Lane {
         term,
         membership: Index(1),
@@ -256,6 +270,7 @@ fn e12_a_leader_ignores_timeout_now() {
     );
 }
 
+/// Leadership cannot be transferred to a learner or a non-member (pitfall M11).
 #[test]
 fn m11_target_must_be_a_voter() {
     let mut members = Members::of_voters((1..=3).map(NodeId));
@@ -331,6 +346,7 @@ fn trivial_and_impossible_transfers() {
     assert_eq!(single.transfer(S1, Ticket(1), None), Err(Refusal::NoTarget));
 }
 
+/// A transfer that is interrupted at any stage reports exactly one outcome (pitfall R22).
 #[test]
 fn r22_interrupted_transfer_settles_once() {
     // Before TimeoutNow: another node starts a higher term.
@@ -368,6 +384,7 @@ fn r22_interrupted_transfer_settles_once() {
     assert_eq!(cluster.outcomes(S1), [(9, aborted(Abort::LeadershipLost))]);
 }
 
+/// A delayed heartbeat from the old leader does not end the target's candidacy (pitfall E13).
 #[test]
 fn e13_late_heartbeat_does_not_stop_the_election() {
     let mut cluster = stable_cluster();
@@ -386,6 +403,7 @@ fn e13_late_heartbeat_does_not_stop_the_election() {
     assert_eq!(cluster.leaders(), [S3]);
 }
 
+/// A leader whose disk stalls transfers leadership to a follower (pitfall D8).
 #[test]
 fn d8_stalled_leader_transfers_leadership() {
     let mut cluster = stable_cluster();
@@ -406,7 +424,8 @@ fn d8_stalled_leader_transfers_leadership() {
     assert!(!cluster.has_event(next, |kind| matches!(kind, Kind::StartedPreVote { .. })));
 }
 
-/// The followers commit the write first, but the leader can respond only after its own write.
+/// The leader completes pending proposals before it sends TimeoutNow (pitfall E13). The followers
+/// commit the write first, but the leader can respond only after its own write.
 #[test]
 fn e13_leader_responds_to_clients_before_transferring() {
     let mut cluster = stable_cluster();
@@ -433,7 +452,8 @@ fn e13_leader_responds_to_clients_before_transferring() {
     assert_eq!(cluster.outcomes(S1)[1], (9, Outcome::HandedOver(NodeId(3))));
 }
 
-/// No other node could lead, so writes wait for the disk.
+/// A sole voter keeps leading when its disk stalls (pitfall D8). No other node could lead, so
+/// writes wait for the disk.
 #[test]
 fn d8_stalled_sole_voter_keeps_leading() {
     let mut cluster = Cluster::new(1);
@@ -460,6 +480,7 @@ fn d8_stalled_sole_voter_keeps_leading() {
     );
 }
 
+/// A leader with a stalled disk steps down if every TimeoutNow that it sends is lost (pitfall D8).
 #[test]
 fn d8_a_stalled_leader_whose_transfer_fails_steps_down() {
     let mut cluster = stable_cluster();

@@ -8,6 +8,7 @@ fn without_pre_vote(size: u64) -> Cluster {
     Cluster::with(size, |config| config.switches.pre_vote = false)
 }
 
+/// `View::held` lists the votes that wait for the disk (thesis 3.8).
 #[test]
 fn t3_8_view_shows_held_votes() {
     let mut cluster = without_pre_vote(3);
@@ -23,7 +24,11 @@ fn t3_8_view_shows_held_votes() {
         (cluster.view(S1).held(), cluster.view(S1).votes()),
         (vec![], own_vote)
     );
-    assert_eq!(cluster.view(S1).sent(), [cluster.now], "when it asked");
+    assert_eq!(
+        cluster.view(S1).sent(),
+        [cluster.now],
+        "when RequestVote was sent"
+    );
     cluster.deliver_if(|message| message.to == NodeId(2));
     assert_eq!(cluster.view(S2).held(), [Held::Vote(NodeId(1))]);
     cluster.complete_writes(S2);
@@ -33,6 +38,7 @@ fn t3_8_view_shows_held_votes() {
     assert_eq!(cluster.view(S1).votes(), both, "those that elected it");
 }
 
+/// `View::held` lists an acknowledgement that waits for the follower's disk (thesis 10.2.1).
 #[test]
 fn t10_2_1_view_shows_held_acknowledgements() {
     let mut cluster = Cluster::new(3);
@@ -58,10 +64,12 @@ fn t10_2_1_view_shows_held_acknowledgements() {
     );
 }
 
+/// Heartbeat and check-quorum timers, the no-op index and lease data are visible only on the
+/// leader.
 #[test]
 fn only_a_leader_shows_leader_state() {
     let mut cluster = Cluster::with(3, |config| config.switches.lease_reads = true);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect(S1);
     let leader = cluster.view(S1);
     let follower = cluster.view(S2);
@@ -76,6 +84,9 @@ fn only_a_leader_shows_leader_state() {
         (quorum.set, quorum.due),
         (cluster.now, cluster.now + timing.election_max)
     );
+
+    // `contacts` says when each voter's promise not to vote began, and `sent` when each heartbeat
+    // round started.
     let ids: Vec<NodeId> = leader.contacts().iter().map(|(node, _)| *node).collect();
     assert_eq!(ids, [1, 2, 3].map(NodeId));
     assert!(
@@ -97,6 +108,7 @@ fn only_a_leader_shows_leader_state() {
     assert_eq!(follower.hard_state_on_disk().term, Term(1));
 }
 
+/// A removed node `is_leaving` until it learns that its removal is committed (thesis 4.2.2).
 #[test]
 fn t4_2_2_node_is_leaving_until_notified() {
     let mut cluster = Cluster::new(3);
@@ -133,7 +145,8 @@ fn tail_returns_entries_in_order() {
     );
 }
 
-/// Each tuple is `(has a round, waits for marks, read index, count)`.
+/// `View::reads` groups pending reads by what they wait for (thesis 6.4). Each tuple is `(has a
+/// heartbeat round, is a quorum read, read index, count)`.
 #[test]
 fn t6_4_view_groups_pending_reads() {
     let mut cluster = Cluster::new(3);
@@ -159,10 +172,10 @@ fn t6_4_view_groups_pending_reads() {
     cluster
         .read(S1, Ticket(3), ReadPath::Leader)
         .expect("accepted");
-    let next = (false, false, None, 2);
+    let two_queued = (false, false, None, 2);
     assert_eq!(
         read_groups(&cluster, S1),
-        [(true, false, Some(Index(2)), 1), next]
+        [(true, false, Some(Index(2)), 1), two_queued]
     );
     cluster
         .read(S2, Ticket(4), ReadPath::Follower)
@@ -172,7 +185,7 @@ fn t6_4_view_groups_pending_reads() {
         .expect("accepted");
     assert_eq!(
         read_groups(&cluster, S2),
-        [next],
+        [two_queued],
         "one is forwarded, one is queued"
     );
     cluster
@@ -183,6 +196,8 @@ fn t6_4_view_groups_pending_reads() {
     assert!((1..=3).all(|id| read_groups(&cluster, id).is_empty()));
 }
 
+/// `View::broken` lists the peers that rejected an entry they had acknowledged, and so have lost
+/// data (pitfall R5).
 #[test]
 fn r5_view_shows_peers_that_lost_data() {
     let mut cluster = Cluster::new(3);
@@ -203,6 +218,7 @@ fn r5_view_shows_peers_that_lost_data() {
     assert!(cluster.peer(S1, S2).suspect && !cluster.peer(S1, S3).suspect);
 }
 
+/// Snapshot metadata exists only for an index that has been applied (paper 7).
 #[test]
 fn p7_snapshot_meta_needs_an_applied_index() {
     let mut cluster = Cluster::new(3);

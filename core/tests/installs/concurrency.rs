@@ -2,6 +2,8 @@
 
 use super::*;
 
+/// A received snapshot is not installed while the state machine is still applying entries (pitfall
+/// S9).
 #[test]
 fn s9_an_install_waits_for_the_running_apply() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -28,16 +30,16 @@ fn s9_an_install_waits_for_the_running_apply() {
     let state = cluster.node(S1).applied.clone();
     cluster.fast_apply = false;
     let applying = cluster.view(S3).applying();
-    let log = cluster.view(S3).last();
+    let last_entry = cluster.view(S3).last();
     cluster.stage(S3, Term(1), &snapshot, &state);
     assert_eq!(
         (cluster.view(S3).last(), cluster.view(S3).installing()),
-        (log, false),
+        (last_entry, false),
         "the install waits"
     );
     assert_eq!(cluster.node(S3).raft.entries(applying, applying).count(), 1);
     // Newly committed entries are not applied, or the install could wait forever.
-    let next = LogId::new(1, log.index.0 + 1);
+    let next = LogId::new(1, last_entry.index.0 + 1);
     cluster.inject(
         S1,
         S3,
@@ -45,13 +47,15 @@ fn s9_an_install_waits_for_the_running_apply() {
         append(
             Term(1),
             Round(99),
-            LogId::new(1, log.index.0),
+            LogId::new(1, last_entry.index.0),
             &[next],
             Index(next.index.0),
         ),
     );
     assert_eq!(cluster.view(S3).commit().0, next.index.0);
     assert_eq!(cluster.view(S3).applying(), applying);
+
+    // The first report allows the install, and the second says that the snapshot is loaded.
     cluster.finish_apply(S3);
     assert_eq!(cluster.node(S3).installed, std::slice::from_ref(&snapshot));
     assert_eq!(cluster.view(S3).applied(), applying, "loading takes time");
@@ -60,7 +64,8 @@ fn s9_an_install_waits_for_the_running_apply() {
     assert_eq!(cluster.node(S3).applied, state);
 }
 
-/// A deposed leader's proposal is settled once, and its read is served after the install.
+/// Client requests get exactly one result when a snapshot replaces the log (pitfall R22). A deposed
+/// leader's proposal is settled once, and its read is served after the install.
 #[test]
 fn r22_requests_survive_an_install() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -71,7 +76,7 @@ fn r22_requests_survive_an_install() {
     cluster.propose(S1, Ticket(77), "lost?").expect("accepted");
     cluster.deliver_all();
     // Much later, S2 is elected and compacts the entries that S1 lacks.
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.commit_all(S2, &["b", "c"]);
     cluster.snapshot(S2);
@@ -88,7 +93,8 @@ fn r22_requests_survive_an_install() {
         .read(S1, Ticket(5), ReadPath::Follower)
         .expect("accepted");
     cluster.deliver_if(|message| matches!(message.body, Body::ReadIndex { .. }));
-    // The leader's round reaches the peer that waits for a snapshot as an offer.
+
+    // S1 is waiting for a snapshot, so the leader's heartbeat to it is a snapshot offer.
     let offered = |message: &Message| matches!(message.body, Body::SnapshotOffer { .. });
     assert!(
         cluster
@@ -103,7 +109,7 @@ fn r22_requests_survive_an_install() {
         [],
         "its read index is not applied here"
     );
-    cluster.end_stream(true);
+    cluster.deliver_snapshot();
     assert_eq!(cluster.node(S1).reads, []);
     cluster.complete_write(S1);
     assert_eq!(cluster.node(S1).reads, [(Ticket(5), Ok(Index(6)))]);
@@ -111,8 +117,9 @@ fn r22_requests_survive_an_install() {
     assert_eq!(cluster.node(S1).settled.len(), settled + 1, "once");
 }
 
-/// An offer is also validated like AppendEntries: its term must be possible, and a second leader
-/// halts the node.
+/// A snapshot offer, which is InstallSnapshot without the data, resets the election timer (pitfall
+/// E8). An offer is also validated like AppendEntries: its term must be possible, and a second
+/// leader halts the node.
 #[test]
 fn e8_offer_counts_as_a_heartbeat() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -156,6 +163,8 @@ fn e8_offer_counts_as_a_heartbeat() {
     assert_eq!(cluster.node(S3).fenced, Some(Fence::TwoLeaders));
 }
 
+/// A snapshot offer from an old term is answered with the newer term, which deposes its sender
+/// (pitfall E11).
 #[test]
 fn e11_stale_offer_gets_the_newer_term() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -172,7 +181,8 @@ fn e11_stale_offer_gets_the_newer_term() {
     assert_ne!(cluster.view(S1).role(), Role::Leader);
 }
 
-/// The log on disk differs from the one in memory until the install is durable.
+/// A node does not campaign while it installs a snapshot (pitfall E16). The log on disk differs
+/// from the one in memory until the install is durable.
 #[test]
 fn e16_no_campaign_during_an_install() {
     let (mut cluster, _) = installing_on_s3();
@@ -183,6 +193,7 @@ fn e16_no_campaign_during_an_install() {
     cluster.fire_election_timer(S3);
     assert_eq!(cluster.view(S3).role(), Role::PreCandidate);
 
+    // A pre-candidate that receives a snapshot returns to being a follower.
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
     let state = cluster.node(S1).applied.clone();
     cluster.partition(&[S3], &[S1, S2]);

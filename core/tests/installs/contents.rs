@@ -2,19 +2,22 @@
 
 use super::*;
 
-/// Figure 13, rule 7: the log conflicts with the snapshot's last entry, so all of it is discarded.
+/// A log that conflicts with the snapshot's last entry is discarded entirely (pitfall S1). This is
+/// rule 7 of Figure 13.
 #[test]
 fn s1_conflicting_log_is_replaced() {
     let mut cluster = Cluster::with(3, retain_no_entries);
     cluster.elect(S1);
     cluster.commit_all(S1, &["a"]);
+
+    // S1 appends five entries that never commit, while S2 takes over and compacts its log.
     cluster.partition(&[S1], &[S2, S3]);
     for (ticket, text) in [(1, "w"), (2, "x"), (3, "y"), (4, "z"), (5, "zz")] {
         cluster.propose(S1, Ticket(ticket), text).expect("accepted");
     }
     cluster.deliver_all();
     assert_eq!(cluster.view(S1).last(), LogId::new(1, 8));
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.commit_all(S2, &["b", "c"]);
     let snapshot = cluster.snapshot(S2);
@@ -40,6 +43,8 @@ fn s1_conflicting_log_is_replaced() {
     );
 }
 
+/// A snapshot that ends at or before the commit index is discarded, and the log is unchanged
+/// (pitfall S2).
 #[test]
 fn s2_already_committed_snapshot_is_discarded() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -76,7 +81,9 @@ fn s2_already_committed_snapshot_is_discarded() {
     assert!(cluster.node(S3).installed.is_empty());
 }
 
-/// Figure 13, rule 6: the log is kept, because later entries may have been acknowledged.
+/// If the log contains the snapshot's last entry, the snapshot only advances the commit index
+/// (pitfall S2). The log is kept because later entries may have been acknowledged (Figure 13, rule
+/// 6).
 #[test]
 fn s2_matching_snapshot_only_advances_the_commit_index() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -113,6 +120,8 @@ fn s2_matching_snapshot_only_advances_the_commit_index() {
     assert!(cluster.has_event(S3, in_log));
 }
 
+/// A follower answers a snapshot offer (InstallSnapshot without the data) with its last durable
+/// index that matches the leader's log (pitfall S2).
 #[test]
 fn s2_offer_reply_reports_the_matching_index() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -142,6 +151,7 @@ fn s2_offer_reply_reports_the_matching_index() {
     assert_eq!(replies(&cluster, S2), [snapshot.last.index]);
 }
 
+/// An installed snapshot's membership replaces any uncommitted membership in the log (pitfall S6).
 #[test]
 fn s6_snapshot_membership_replaces_the_logs() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -219,6 +229,8 @@ fn snapshot_newer_than_its_senders_term_is_discarded() {
 #[test]
 fn install_does_not_count_compacted_entries() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
+
+    // S3 compacts its whole log and appends one entry, so the install removes only that entry.
     cluster.snapshot(S3);
     cluster.inject(
         S1,

@@ -2,6 +2,7 @@
 
 use super::*;
 
+/// A follower neither acknowledges nor loads a received snapshot until it is durable (pitfall S3).
 #[test]
 fn s3_acknowledgement_and_load_wait_for_the_install() {
     let (mut cluster, snapshot) = installing_on_s3();
@@ -18,9 +19,10 @@ fn s3_acknowledgement_and_load_wait_for_the_install() {
     cluster.messages.clear();
     cluster.heartbeat(S1);
     cluster.deliver_all();
-    // Until the write completes, the leader still has S3 (its second peer) in snapshot mode.
-    assert!(cluster.view(S1).peers()[1].matched < snapshot.last.index);
-    assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Snapshot);
+
+    // Until the write completes, the leader keeps S3's replication mode (`pace`) at `Snapshot`.
+    assert!(cluster.peer(S1, S3).matched < snapshot.last.index);
+    assert_eq!(cluster.peer(S1, S3).pace, Pace::Snapshot);
     cluster.complete_write(S3);
     assert!(!cluster.view(S3).installing());
     assert_eq!(replies(&cluster, S3), [snapshot.last.index]);
@@ -31,9 +33,11 @@ fn s3_acknowledgement_and_load_wait_for_the_install() {
     );
     assert_eq!(cluster.commands(S3), ["a", "b", "c", "d"]);
     cluster.deliver_all();
-    assert_eq!(cluster.view(S1).peers()[1].pace, Pace::Replicate);
+    assert_eq!(cluster.peer(S1, S3).pace, Pace::Replicate);
 }
 
+/// After a crash before the install is durable, the old log is intact and the snapshot is sent
+/// again (pitfall S3).
 #[test]
 fn s3_crash_before_the_write_keeps_the_old_log() {
     let (mut cluster, snapshot) = installing_on_s3();
@@ -47,6 +51,8 @@ fn s3_crash_before_the_write_keeps_the_old_log() {
     assert_eq!(cluster.node(S3).applied, cluster.node(S1).applied);
 }
 
+/// After a crash that follows the install, the node restarts from the snapshot and needs no second
+/// one (pitfall S3).
 #[test]
 fn s3_crash_after_the_write_keeps_the_snapshot() {
     let (mut cluster, snapshot) = installing_on_s3();
@@ -68,8 +74,8 @@ fn s3_crash_after_the_write_keeps_the_snapshot() {
     );
 }
 
-/// Three writes are pending: a term, the install and an entry. Each completion acknowledges only
-/// its own.
+/// Three writes are pending: a term, the snapshot install and an entry (pitfall S3). Each completed
+/// write acknowledges only its own contents.
 #[test]
 fn s3_writes_around_an_install_stay_in_order() {
     let (mut cluster, snapshot) = s3_behind_a_snapshot();
@@ -78,9 +84,11 @@ fn s3_writes_around_an_install_stay_in_order() {
     cluster.fast_disk = false;
     // S3 is still persisting a new term when the snapshot arrives.
     cluster.inject(S2, S3, Term(2), Body::VoteReply { granted: false });
-    cluster.end_stream(true);
+    cluster.deliver_snapshot();
     assert_eq!(cluster.node(S3).writes.len(), 2);
     assert_eq!(cluster.node(S3).writes[0].install, None);
+
+    // The new leader then sends the entry that follows the snapshot.
     let entry = Entry {
         id: LogId::new(2, snapshot.last.index.0 + 1),
         body: EntryBody::Noop,
@@ -112,6 +120,8 @@ fn s3_writes_around_an_install_stay_in_order() {
     assert_eq!(cluster.node(S3).disk.hard_state.term, Term(2));
 }
 
+/// A snapshot that arrives during an install is set aside (staged) until the first one is durable
+/// (pitfall S3).
 #[test]
 fn s3_consecutive_snapshots_install_in_order() {
     let (mut cluster, first) = installing_on_s3();
@@ -148,6 +158,7 @@ fn s3_consecutive_snapshots_install_in_order() {
     assert_eq!(cluster.node(S3).applied, state);
 }
 
+/// Only one received snapshot waits to be installed (is staged) at a time. A newer one replaces it.
 #[test]
 fn newer_staged_snapshot_replaces_the_older() {
     let (mut cluster, first) = s3_behind_a_snapshot();
@@ -168,6 +179,8 @@ fn newer_staged_snapshot_replaces_the_older() {
     assert_eq!(cluster.node(S3).applied, newer);
 }
 
+/// If a snapshot is replaced and then received again in the same batch of inputs, the host must not
+/// be told to delete it.
 #[test]
 fn snapshot_staged_again_before_a_drain_is_not_discarded() {
     let (mut cluster, first) = s3_behind_a_snapshot();

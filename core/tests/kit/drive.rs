@@ -90,6 +90,7 @@ impl Cluster {
         self.feed(id, [Input::Fire(Timer::Heartbeat)]);
     }
 
+    /// Proposes a command. The `ticket` identifies the request in its outcome.
     pub fn propose(&mut self, id: u64, ticket: Ticket, text: &str) -> Result<(), Refusal> {
         let command = Payload::from(text.as_bytes());
         self.feed(id, [Input::Propose(ticket, command)])[0]
@@ -107,7 +108,7 @@ impl Cluster {
         self.feed_one(id, Input::Reconfigure(ticket, to.clone()))
     }
 
-    /// Cancels the promotion of `node`. `by` is the caller's ticket.
+    /// Cancels the promotion of `node`. `by` identifies the caller in the trace.
     pub fn call_off(&mut self, id: u64, by: Ticket, node: u64) {
         self.feed(id, [Input::CallOff(by, NodeId(node))]);
     }
@@ -164,6 +165,7 @@ impl Cluster {
         self.restart(id);
     }
 
+    /// Whether a node is recovering from log corruption.
     pub fn is_suspect(&self, id: u64) -> bool {
         self.view(id).suspect().is_some()
     }
@@ -180,7 +182,7 @@ impl Cluster {
         found.expect("a leader knows its peers")
     }
 
-    /// A node's settled tickets and their outcomes, in order.
+    /// The ticket (request ID) and outcome of each completed request on a node, in order.
     pub fn outcomes(&self, id: u64) -> Vec<(u64, Outcome)> {
         let settled = self.node(id).settled.iter();
         settled
@@ -203,6 +205,7 @@ impl Cluster {
         self.nodes[&id].applied.iter().filter_map(text).collect()
     }
 
+    /// The term of each entry in a node's in-memory log.
     pub fn terms(&self, id: u64) -> Vec<u64> {
         let tail = self.view(id).tail(1_000);
         tail.iter().map(|entry| entry.id.term.0).collect()

@@ -17,6 +17,9 @@ impl Node {
                 self.applied.extend(self.raft.entries(from, to).cloned());
                 self.last_applied = to;
             }
+
+            // A proposal, membership change or transfer has ended. The ticket identifies the
+            // request.
             Output::Settled { ticket, outcome } => {
                 if let Outcome::Committed(id) = outcome {
                     let mut applied = self.applied.iter().rev();
@@ -42,8 +45,11 @@ impl Node {
                 self.complete_ticket(ticket);
                 self.reads.push((ticket, Err(why)));
             }
+
+            // The node has halted.
             Output::Fenced(cause) => self.fenced = Some(cause),
             Output::Removed => self.removed += 1,
+            // The node has recovered its corrupt log.
             Output::Trusted => {
                 assert!(
                     matches!(self.disk.condition, Condition::Suspect(_)),

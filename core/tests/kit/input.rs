@@ -3,7 +3,7 @@
 use raftwerk_core::trace::Timer;
 use raftwerk_core::*;
 
-/// One input of the core.
+/// A call to one of `Raft`'s input methods. A `Ticket` identifies a client request.
 #[derive(Clone, Debug)]
 pub enum Input {
     Receive(Message),
@@ -13,17 +13,22 @@ pub enum Input {
     Read(Ticket, ReadPath),
     Persisted(WriteSeq),
     PersistFailed(WriteSeq),
+    /// The host has found that the node lost its data.
     Forgot,
     Evict,
     UncapLeaderCommit,
     Applied(Index),
+    /// The connection to a peer is up (`true`) or down.
     Link(NodeId, bool),
     PeerStopped(NodeId),
     Transfer(Ticket, Option<NodeId>),
     Reconfigure(Ticket, Members),
+    /// Cancels this node's promotion.
     CallOff(Ticket, NodeId),
     Snapshotted(SnapshotMeta),
+    /// A snapshot has arrived in this replication session (lane).
     Staged(Lane, SnapshotMeta),
+    /// A snapshot transfer to this peer has ended.
     Streamed(NodeId, Lane, Streamed),
 }
 

@@ -29,6 +29,13 @@ pub const S5: u64 = 5;
 pub const S6: u64 = 6;
 pub const S9: u64 = 9;
 
+/// A time at which every timeout from a test's setup has expired.
+pub const MUCH_LATER: Time = Time(10_000_000);
+
+// The link states of `Input::Link`.
+pub const LINK_UP: bool = true;
+pub const LINK_DOWN: bool = false;
+
 /// A node, its host's state, and a record of its outputs since it last started.
 pub struct Node {
     pub raft: Raft,
@@ -48,11 +55,13 @@ pub struct Node {
     pub snapshot_requests: Vec<Index>,
     pub installed: Vec<SnapshotMeta>,
     pub discarded: Vec<SnapshotMeta>,
+    /// The outcome of each completed request, by its ticket (request ID).
     pub settled: Vec<(Ticket, Outcome)>,
     pub reads: Vec<(Ticket, Result<Index, Refusal>)>,
     /// Reads served from a lease, with its end.
     pub leased: Vec<(Ticket, Time)>,
     pub events: Vec<Event>,
+    /// Why the node has halted, if it has.
     pub fenced: Option<Fence>,
     /// How often it reported its removal.
     pub removed: usize,
@@ -63,6 +72,7 @@ pub struct Node {
 pub struct Cluster {
     pub nodes: BTreeMap<u64, Node>,
     pub messages: Vec<Message>,
+    /// Snapshot transfers in flight.
     pub streams: Vec<Transfer>,
     /// The number of tickets that `commit_all` has used.
     tickets: u64,
@@ -258,7 +268,7 @@ impl Cluster {
         result
     }
 
-    /// Drains a node and completes its immediate writes and applies, until it is idle.
+    /// Handles a node's outputs, and completes its immediate writes and applies, until it is idle.
     pub fn drain(&mut self, id: u64) {
         for _ in 0..10_000 {
             self.drain_once(id);
@@ -284,7 +294,8 @@ impl Cluster {
         panic!("node {id} never becomes idle");
     }
 
-    /// One drain, checked against the contract.
+    /// Polls and handles all pending outputs (one drain), and checks them against the host
+    /// contract.
     fn drain_once(&mut self, id: u64) {
         let node = self.nodes.get_mut(&id).expect("known node");
         let outputs: Vec<Output> = std::iter::from_fn(|| node.raft.poll()).collect();

@@ -74,7 +74,17 @@ impl Cluster {
         }
     }
 
-    /// Stages a snapshot on a node, as if the leader of `term` had sent it.
+    /// Completes the oldest snapshot transfer successfully, unless its link is blocked.
+    pub fn deliver_snapshot(&mut self) {
+        self.end_stream(true);
+    }
+
+    /// Fails the oldest snapshot transfer.
+    pub fn lose_snapshot(&mut self) {
+        self.end_stream(false);
+    }
+
+    /// Gives a node a snapshot to install, as if the leader of `term` had sent it.
     pub fn stage(&mut self, id: u64, term: Term, meta: &SnapshotMeta, state: &[Entry]) {
         let node = self.nodes.get_mut(&id).expect("known node");
         let file = (meta.clone(), state.to_vec());

@@ -4,6 +4,8 @@
 use super::*;
 use crate::kit::*;
 
+/// Adding or removing one voter needs no joint consensus (thesis 4.1). A new voter first joins as a
+/// learner.
 #[test]
 fn t4_1_single_voter_change_takes_one_entry() {
     let mut cluster = stable_cluster(3);
@@ -29,6 +31,8 @@ fn t4_1_single_voter_change_takes_one_entry() {
     assert_eq!(cluster.commands(S4), ["x"]);
 }
 
+/// Replacing a voter takes three entries: add the learner, enter joint consensus, and leave it
+/// (paper 6).
 #[test]
 fn p6_changing_two_voters_uses_joint_consensus() {
     let mut cluster = stable_cluster(3);
@@ -62,6 +66,8 @@ fn p6_changing_two_voters_uses_joint_consensus() {
     );
 }
 
+/// A voter that is being demoted still votes during joint consensus, and becomes a learner
+/// afterward (thesis 4.3).
 #[test]
 fn t4_3_demoted_voter_votes_until_joint_consensus_ends() {
     let mut cluster = cluster_with_learners();
@@ -101,6 +107,8 @@ fn busy_with_a_slow_s4(cluster: &mut Cluster) {
     assert_eq!(cluster.leaders(), [S1]);
 }
 
+/// A learner is promoted only after a catch-up round that is shorter than an election timeout
+/// (thesis 4.2.1).
 #[test]
 fn t4_2_1_promotion_waits_for_a_fast_round() {
     let mut cluster = stable_cluster(3);
@@ -119,6 +127,8 @@ fn t4_2_1_promotion_waits_for_a_fast_round() {
         with_learners(&[S1, S2, S3], &[S4]),
         "S4 is still a learner"
     );
+
+    // Without the delays, S4 completes a round within an election timeout.
     cluster.run_for(Span::millis(300));
     assert!(committed(&cluster, S1, Ticket(1)));
     assert!(cluster.has_event(S1, |kind| matches!(
@@ -128,6 +138,7 @@ fn t4_2_1_promotion_waits_for_a_fast_round() {
     )));
 }
 
+/// `Raft::call_off` cancels a membership change that is waiting for a new voter to catch up.
 #[test]
 fn call_off_cancels_a_pending_promotion() {
     let mut cluster = stable_cluster(3);
@@ -158,6 +169,8 @@ fn call_off_cancels_a_pending_promotion() {
     assert_eq!(cluster.members(S1), voters(&[S1, S2, S3]));
 }
 
+/// The change is aborted if the new voter is too slow in every catch-up round (thesis 4.2.1). It
+/// stays a learner.
 #[test]
 fn t4_2_1_slow_new_voter_aborts_the_change() {
     let mut cluster = Cluster::with(3, |config| config.limits.catch_up_rounds = 2);
@@ -191,6 +204,8 @@ fn t4_2_1_slow_new_voter_aborts_the_change() {
         "it stays a learner"
     );
     assert_eq!(cluster.view(S1).change(), None);
+
+    // The abort makes room for the next change.
     cluster
         .reconfigure(S1, Ticket(2), &voters(&[S1, S2, S3]))
         .expect("accepted");
@@ -263,6 +278,7 @@ fn invalid_or_untimely_changes_are_rejected() {
     );
 }
 
+/// A membership change that loses its leader reports exactly one outcome (pitfall R22).
 #[test]
 fn r22_interrupted_change_settles_once() {
     let lost = Outcome::Aborted(Abort::LeadershipLost);
@@ -291,6 +307,7 @@ fn r22_interrupted_change_settles_once() {
     }
 }
 
+/// A new voter that is unreachable stays a learner, so it does not raise the quorum (pitfall M8).
 #[test]
 fn m8_unreachable_new_voter_does_not_block_commits() {
     let mut cluster = stable_cluster(3);
@@ -310,6 +327,8 @@ fn m8_unreachable_new_voter_does_not_block_commits() {
     assert!(cluster.outcomes(S1).contains(&(1, aborted)));
 }
 
+/// A node with an empty disk neither campaigns nor votes, because it may be a voter that lost its
+/// data (pitfall M10).
 #[test]
 fn m10_a_node_without_members_neither_campaigns_nor_votes() {
     let mut cluster = stable_cluster(3);
@@ -348,7 +367,8 @@ fn m10_a_node_without_members_neither_campaigns_nor_votes() {
     assert_eq!(cluster.view(S9).vote(), None);
 }
 
-/// A learner grants votes, because it may have been promoted without knowing it.
+/// A learner does not campaign, but it grants votes because it may have been promoted without
+/// knowing it (pitfall E17).
 #[test]
 fn e17_learner_votes_but_does_not_campaign() {
     let mut cluster = cluster_with_learners();
@@ -369,6 +389,7 @@ fn e17_learner_votes_but_does_not_campaign() {
     assert_eq!(cluster.view(S4).vote(), Some(NodeId(2)));
 }
 
+/// A candidate that reaches only learners cannot win (pitfall E3).
 #[test]
 fn e3_learner_votes_do_not_count() {
     let mut cluster = cluster_with_learners();
@@ -385,6 +406,8 @@ fn e3_learner_votes_do_not_count() {
     );
 }
 
+/// A deposed leader traces an abort only during catch-up. Once the voters have changed in the log,
+/// the next leader may still commit the change.
 #[test]
 fn deposed_leader_traces_only_certain_aborts() {
     for (target, aborted) in [

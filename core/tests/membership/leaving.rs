@@ -3,8 +3,9 @@
 use super::*;
 use crate::kit::*;
 
-/// The leader fails after replicating S4's removal only to S4. Only S4's log can win, so it must
-/// lead once more (thesis 4.2.2, Figure 4.6).
+/// A node whose removal is uncommitted may still campaign (pitfall M5). The leader fails after
+/// replicating S4's removal only to S4. Only S4's log can win, so it must lead once more (thesis
+/// 4.2.2, Figure 4.6).
 #[test]
 fn m5_removed_node_leads_if_only_its_log_can_win() {
     let mut cluster = stable_cluster(4);
@@ -15,6 +16,8 @@ fn m5_removed_node_leads_if_only_its_log_can_win() {
         .expect("accepted");
     cluster.deliver_all();
     assert_eq!(cluster.members(S4), voters(&[S1, S2, S3]));
+
+    // S1 fails. S4 wins, commits its own removal, and transfers leadership.
     cluster.partition(&[S1], &[S2, S3, S4]);
     cluster.run_for(Span::millis(6_000));
     assert!(
@@ -38,7 +41,7 @@ fn m5_removed_node_leads_if_only_its_log_can_win() {
 }
 
 /// A leader that removes itself keeps leading, without counting itself, until the removal is
-/// committed.
+/// committed (pitfall M6). It then transfers leadership.
 #[test]
 fn m6_removed_leader_commits_and_then_transfers() {
     let mut cluster = stable_cluster(3);
@@ -58,6 +61,8 @@ fn m6_removed_leader_commits_and_then_transfers() {
         "one of two, and the leader does not count"
     );
     assert_eq!(cluster.node(S1).removed, 0);
+
+    // S3's acknowledgement commits the removal.
     cluster.deliver_if(addressed_to(&[S3]));
     cluster.deliver_if(addressed_to(&[S1]));
     assert!(cluster.view(S1).commit() >= entry);
@@ -76,10 +81,11 @@ fn m6_removed_leader_commits_and_then_transfers() {
 }
 
 /// A leader outside the membership counts toward no quorum: commits, reads, check-quorum or
-/// elections.
+/// elections (pitfall R14).
 #[test]
 fn r14_removed_leader_does_not_count_itself() {
-    let leaving = || {
+    // S1 removes itself, and of the remaining voters only S2 receives that entry.
+    let start_removing_s1 = || {
         let mut cluster = stable_cluster(3);
         cluster.partition(&[S1], &[S3]);
         cluster
@@ -90,7 +96,7 @@ fn r14_removed_leader_does_not_count_itself() {
         assert_eq!(cluster.peer(S1, S2).matched, entry);
         (cluster, entry)
     };
-    let (mut cluster, entry) = leaving();
+    let (mut cluster, entry) = start_removing_s1();
     cluster
         .read(S1, Ticket(2), ReadPath::Leader)
         .expect("accepted");
@@ -109,7 +115,7 @@ fn r14_removed_leader_does_not_count_itself() {
         }
     )));
     // The same holds in an election: S1 may campaign again, but needs both other votes.
-    let (mut cluster, _) = leaving();
+    let (mut cluster, _) = start_removing_s1();
     cluster.restart(S1);
     cluster.now = cluster.now + Span::millis(2_000);
     cluster.fire_election_timer(S1);
@@ -133,6 +139,7 @@ fn r14_removed_leader_does_not_count_itself() {
     );
 }
 
+/// A removed leader steps down even if every TimeoutNow that it sends is lost (pitfall M6).
 #[test]
 fn m6_removed_leader_steps_down_if_the_transfer_fails() {
     let mut cluster = stable_cluster(3);
@@ -157,6 +164,8 @@ fn m6_removed_leader_steps_down_if_the_transfer_fails() {
     assert!(matches!(cluster.leaders()[..], [S2] | [S3]));
 }
 
+/// The leader replicates to a removed node until that node has seen its removal commit (pitfall
+/// M7).
 #[test]
 fn m7_removed_node_is_notified_and_stops_campaigning() {
     let mut cluster = stable_cluster(4);
@@ -191,8 +200,8 @@ fn m7_removed_node_is_notified_and_stops_campaigning() {
     assert_eq!(cluster.node(S4).removed, 1, "once");
 }
 
-/// An offer of a snapshot carries no commit index, so a peer that answers offers does not know of
-/// its removal yet.
+/// A snapshot offer (InstallSnapshot without the data) carries no commit index, so a reply to it
+/// does not prove that the peer knows of its removal (pitfall M7).
 #[test]
 fn m7_snapshot_offer_does_not_notify_of_removal() {
     let mut cluster = Cluster::with(4, retain_no_entries);
@@ -209,7 +218,7 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
     cluster.blocked_links.insert((S1, S4));
     cluster.commit_all(S1, &["b", "c"]);
     cluster.snapshot(S1);
-    cluster.feed(S1, [Input::Link(NodeId(4), false)]);
+    cluster.feed(S1, [Input::Link(NodeId(4), LINK_DOWN)]);
     cluster.blocked_links.clear();
     cluster.fast_streams = false;
     cluster.run_heartbeats(S1);
@@ -229,7 +238,7 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
     );
     assert_eq!(cluster.node(S4).removed, 0);
     cluster.fast_streams = true;
-    cluster.end_stream(true);
+    cluster.deliver_snapshot();
     cluster.run_for(Span::millis(300));
     assert_eq!(cluster.node(S4).removed, 1);
     assert!(cluster.has_event(S1, |kind| {
@@ -238,7 +247,8 @@ fn m7_snapshot_offer_does_not_notify_of_removal() {
     }));
 }
 
-/// The leader fails before it has notified the removed node.
+/// The next leader tells a removed node about its removal (pitfall M7). The leader fails before it
+/// has notified the removed node.
 #[test]
 fn m7_the_next_leader_notifies_a_removed_node() {
     let mut cluster = stable_cluster(4);
@@ -255,6 +265,7 @@ fn m7_the_next_leader_notifies_a_removed_node() {
     assert_eq!(cluster.node(S4).removed, 1);
 }
 
+/// A leadership transfer is aborted if a membership change removes its target (pitfall M11).
 #[test]
 fn m11_transfer_aborts_when_its_target_loses_its_vote() {
     let (mut cluster, _) = joint_cluster();
@@ -278,7 +289,8 @@ fn m11_transfer_aborts_when_its_target_loses_its_vote() {
     );
 }
 
-/// Its acknowledgement commits the joint entry, and it still votes after receiving the final entry.
+/// A voter that is being removed counts until the change commits (pitfall M12). Its acknowledgement
+/// commits the joint entry, and it still votes after receiving the final entry.
 #[test]
 fn m12_outgoing_voter_counts_until_the_change_commits() {
     let (mut cluster, entry) = joint_cluster();
@@ -301,6 +313,8 @@ fn m12_outgoing_voter_counts_until_the_change_commits() {
         "it has the entry that removes it"
     );
     assert_eq!(cluster.node(S2).removed, 0, "that is not committed");
+
+    // S2 still grants a vote.
     cluster.messages.clear();
     cluster.now = cluster.now + Span::millis(2_000);
     let term = cluster.view(S2).term().0 + 1;
@@ -317,7 +331,8 @@ fn m12_outgoing_voter_counts_until_the_change_commits() {
     assert_eq!(cluster.view(S2).vote(), Some(NodeId(4)));
 }
 
-/// A reply from before the removal must not advance the node's `matchIndex`.
+/// A node that is removed and added again gets a new replication session (pitfall R4). A reply from
+/// before the removal must not advance the node's `matchIndex`.
 #[test]
 fn r4_readded_node_starts_a_new_session() {
     let mut cluster = stable_cluster(3);
@@ -381,7 +396,8 @@ fn new_leader_notifies_of_a_removal_that_it_commits() {
     assert_eq!(cluster.node(S4).removed, 1);
 }
 
-/// An echo of the same round may be the reply to a request from before the commit.
+/// The leader stops notifying a removed node only after a reply to a later heartbeat round. A reply
+/// in the same round may answer a request from before the commit.
 #[test]
 fn removal_is_confirmed_by_a_later_round() {
     let mut cluster = stable_cluster(4);

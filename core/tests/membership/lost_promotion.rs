@@ -35,6 +35,8 @@ fn campaigns(cluster: &Cluster, id: u64) -> usize {
     cluster.count_events(id, |kind| matches!(kind, Kind::ElectionTimedOut { .. }))
 }
 
+/// Learner S4 has the newest log, so it rejects every candidate that needs its vote. It must
+/// campaign itself, and then transfer leadership to a voter.
 #[test]
 fn blocking_learner_wins_and_transfers_leadership() {
     let single = with_learners(&[S1, S2, S3, S4], &[S5]);
@@ -73,6 +75,7 @@ fn learner_campaigns_once_without_its_own_vote() {
     assert_eq!(cluster.view(S4).role(), Role::PreCandidate);
 }
 
+/// A learner whose newer log blocks a candidate does not campaign if it then hears from a leader.
 #[test]
 fn contact_with_a_leader_cancels_the_campaign() {
     let mut cluster = blocked_election(&voters(&[S1, S2, S3, S4]), |_| {});
@@ -85,6 +88,7 @@ fn contact_with_a_leader_cancels_the_campaign() {
     assert_eq!(campaigns(&cluster, S4), 0);
 }
 
+/// A candidate that has not seen the learner's demotion does not make the learner campaign.
 #[test]
 fn stale_candidate_does_not_trigger_a_learner_campaign() {
     let mut cluster = stable_cluster(4);

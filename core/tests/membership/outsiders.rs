@@ -59,6 +59,8 @@ fn assert_s4_is_notified(mut cluster: Cluster) -> Cluster {
     cluster
 }
 
+/// A node that was unreachable during its removal learns of it when it returns and requests votes
+/// (pitfall M7).
 #[test]
 fn m7_node_is_notified_after_a_long_outage() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
@@ -68,6 +70,7 @@ fn m7_node_is_notified_after_a_long_outage() {
     assert_eq!(outsider_sessions(&cluster, S1), 1, "one session is enough");
 }
 
+/// Followers reject the vote requests of a removed node while their leader is alive (pitfall E14).
 #[test]
 fn e14_returning_node_does_not_disrupt_the_leader() {
     let cluster = assert_s4_is_notified(remove_s4_unnoticed(stable_cluster(4)));
@@ -84,7 +87,8 @@ fn e14_returning_node_does_not_disrupt_the_leader() {
     assert!(cluster.has_event(S2, refused));
 }
 
-/// The leader has changed, and the removal entry has been compacted.
+/// A later leader notifies a removed node with a snapshot (pitfall M7). The leader has changed, and
+/// the removal entry has been compacted.
 #[test]
 fn m7_later_leader_notifies_with_a_snapshot() {
     let mut cluster = remove_s4_unnoticed({
@@ -104,6 +108,8 @@ fn m7_later_leader_notifies_with_a_snapshot() {
     assert_eq!(cluster.commands(S4), ["a", "b", "c"]);
 }
 
+/// The leader keeps replicating to a removed node (an outsider) for as long as it replies, even if
+/// its disk is slow (pitfall M7).
 #[test]
 fn m7_responsive_outsider_does_not_time_out() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
@@ -124,6 +130,7 @@ fn m7_responsive_outsider_does_not_time_out() {
     );
 }
 
+/// Only the leader replicates to a removed node that requests votes (pitfall M7).
 #[test]
 fn m7_followers_do_not_notify() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
@@ -134,7 +141,8 @@ fn m7_followers_do_not_notify() {
     assert!(!cluster.is_in_flight(S2, S4, |body| matches!(body, Body::Append { .. })));
 }
 
-/// Until its removal is committed, the node may be the only one that can lead.
+/// The leader does not replicate to a non-member that requests votes (an outsider) while the
+/// membership is uncommitted (pitfall M7). That node may be the only one that can lead.
 #[test]
 fn m7_no_notification_while_the_membership_is_uncommitted() {
     let mut cluster = stable_cluster(4);
@@ -155,7 +163,8 @@ fn m7_no_notification_while_the_membership_is_uncommitted() {
     );
 }
 
-/// Its reply would depose the leader.
+/// The leader does not replicate to a removed node with a newer term, because its reply would
+/// depose the leader (pitfall E14).
 #[test]
 fn e14_outsider_with_a_newer_term_is_not_contacted() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
@@ -176,6 +185,8 @@ fn e14_outsider_with_a_newer_term_is_not_contacted() {
     assert_eq!(outsider_sessions(&cluster, S1), 1);
 }
 
+/// The leader replicates to at most 16 non-members that request votes (outsiders) at a time
+/// (pitfall M7).
 #[test]
 fn m7_outsider_sessions_are_limited() {
     let mut cluster = stable_cluster(3);
@@ -193,7 +204,8 @@ fn m7_outsider_sessions_are_limited() {
     assert_eq!(cluster.leaders(), [S1]);
 }
 
-/// Replies from an earlier session must not count in the next one.
+/// Each attempt to notify a removed node uses a new replication session, so replies from an earlier
+/// attempt do not count (pitfall R4).
 #[test]
 fn r4_each_outsider_session_has_a_new_lane() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
@@ -237,6 +249,8 @@ fn r4_each_outsider_session_has_a_new_lane() {
     assert_eq!(cluster.peer(S1, S4).matched, Index(0));
 }
 
+/// A node that is added again while it is being notified of its removal catches up as an ordinary
+/// member (pitfall R4).
 #[test]
 fn r4_readded_outsider_starts_a_new_session() {
     let mut cluster = remove_s4_unnoticed(stable_cluster(4));
@@ -254,6 +268,7 @@ fn r4_readded_outsider_starts_a_new_session() {
     assert_eq!(cluster.node(S4).removed, 0);
 }
 
+/// With the mutant that never notifies removed nodes, such a node campaigns forever (pitfall M7).
 #[cfg(feature = "mutants")]
 #[test]
 fn m7_mutant_campaigns_forever() {

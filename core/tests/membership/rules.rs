@@ -56,6 +56,8 @@ fn overlapping_changes(change: impl Fn(&mut Config)) -> (Cluster, Result<(), Ref
     (cluster, removal)
 }
 
+/// A new leader rejects membership changes until it has committed an entry in its term (pitfall
+/// M1).
 #[test]
 fn m1_no_change_before_a_commit_in_the_current_term() {
     let (cluster, removal) = overlapping_changes(|_| {});
@@ -66,6 +68,8 @@ fn m1_no_change_before_a_commit_in_the_current_term() {
     );
 }
 
+/// With the mutant that allows a change before the term's first commit, two nodes apply different
+/// entries (pitfall M1).
 #[cfg(feature = "mutants")]
 #[test]
 fn m1_mutant_commits_conflicting_entries() {
@@ -75,6 +79,7 @@ fn m1_mutant_commits_conflicting_entries() {
     assert!(!state_machines_agree(&cluster));
 }
 
+/// Membership changes are accepted as soon as the leader's no-op is committed (pitfall M1).
 #[test]
 fn m1_change_is_accepted_once_the_noop_commits() {
     let mut cluster = Cluster::new(3);
@@ -93,6 +98,8 @@ fn m1_change_is_accepted_once_the_noop_commits() {
     );
 }
 
+/// A membership takes effect when it is appended, so its own commit already needs the new quorum
+/// (pitfall M2).
 #[test]
 fn m2_membership_takes_effect_when_appended() {
     let mut cluster = cluster_with_learners();
@@ -116,7 +123,7 @@ fn m2_membership_takes_effect_when_appended() {
     assert_eq!(cluster.view(S1).commit(), entry);
 }
 
-/// An entry on two of four voters commits as soon as one other voter is removed.
+/// An entry on two of four voters commits as soon as one other voter is removed (pitfall M2).
 #[test]
 fn m2_smaller_quorum_commits_earlier_entries() {
     let mut cluster = stable_cluster(4);
@@ -135,6 +142,8 @@ fn m2_smaller_quorum_commits_earlier_entries() {
     assert_eq!(cluster.view(S1).commit(), entry);
 }
 
+/// An uncommitted membership survives a restart, and is rolled back when a new leader truncates it
+/// (pitfall M3).
 #[test]
 fn m3_uncommitted_change_survives_restart_until_truncated() {
     let mut cluster = stable_cluster(3);
@@ -163,6 +172,8 @@ fn m3_uncommitted_change_survives_restart_until_truncated() {
     assert_eq!(cluster.node(S1).removed, 0);
 }
 
+/// During joint consensus, a commit needs a majority of both the old and the new voters (pitfall
+/// M4).
 #[test]
 fn m4_commits_need_both_halves() {
     // With S1, `half` is a majority of one voter set, and `other` completes the other set's.
@@ -177,6 +188,8 @@ fn m4_commits_need_both_halves() {
     }
 }
 
+/// During joint consensus, a candidate needs a majority of both the old voters {1, 2, 3} and the
+/// new voters {1, 4, 5} (pitfall M4).
 #[test]
 fn m4_elections_need_both_halves() {
     let (mut cluster, _) = joint_cluster();
@@ -195,6 +208,8 @@ fn m4_elections_need_both_halves() {
     cluster.elect(S4);
 }
 
+/// During joint consensus, a read must be confirmed by both the old and the new voters (pitfall
+/// M4).
 #[test]
 fn m4_reads_need_both_halves() {
     let (mut cluster, _) = joint_cluster();
@@ -215,6 +230,7 @@ fn m4_reads_need_both_halves() {
     assert_eq!(cluster.node(S1).reads.len(), 1);
 }
 
+/// A leader that reaches only the new voters cannot claim that its state is fresh (pitfall M4).
 #[test]
 fn m4_staleness_needs_both_halves() {
     let (mut cluster, _) = joint_cluster();
@@ -230,6 +246,7 @@ fn m4_staleness_needs_both_halves() {
     );
 }
 
+/// A leader that reaches only the new voters of a joint membership steps down (pitfall M4).
 #[test]
 fn m4_check_quorum_needs_both_halves() {
     let (mut cluster, _) = joint_cluster();
@@ -245,6 +262,8 @@ fn m4_check_quorum_needs_both_halves() {
     )));
 }
 
+/// A leader that reaches only the new voters of a joint membership stops rejecting vote requests
+/// (pitfall M4).
 #[test]
 fn m4_leader_stickiness_needs_both_halves() {
     let (mut cluster, _) = joint_cluster();
@@ -273,6 +292,8 @@ fn m4_leader_stickiness_needs_both_halves() {
     );
 }
 
+/// If the leader fails during joint consensus, its successor appends the final membership (pitfall
+/// M9).
 #[test]
 fn m9_new_leader_completes_joint_consensus() {
     let (mut cluster, _) = joint_cluster();
@@ -293,6 +314,8 @@ fn m9_new_leader_completes_joint_consensus() {
     assert_eq!((cluster.node(S2).removed, cluster.node(S3).removed), (1, 1));
 }
 
+/// Shrinking from three voters to one still needs the old majority until the change commits
+/// (pitfall M13).
 #[test]
 fn m13_single_new_voter_needs_the_old_majority() {
     let mut cluster = stable_cluster(3);
@@ -316,6 +339,8 @@ fn m13_single_new_voter_needs_the_old_majority() {
     );
 }
 
+/// A leader elected during joint consensus rejects further changes until it has committed the final
+/// membership.
 #[test]
 fn new_leader_finishes_a_joint_change_before_the_next() {
     let joint = Members {
@@ -334,6 +359,8 @@ fn new_leader_finishes_a_joint_change_before_the_next() {
         (cluster.view(S1).commit(), steps(&cluster, S1)),
         (Index(1), vec![])
     );
+
+    // Once its no-op commits, S1 appends the entry that leaves joint consensus.
     cluster.deliver_if(addressed_to(&[S2, S3, S4, S5]));
     cluster.deliver_if(addressed_to(&[S1]));
     assert_eq!(steps(&cluster, S1), [Step::Leave]);

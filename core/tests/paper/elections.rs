@@ -4,6 +4,7 @@ use crate::kit::*;
 use raftwerk_core::trace::{FollowerReason, Kind, Role, VoteRefusal};
 use raftwerk_core::*;
 
+/// A leader that sees a higher term in any message becomes a follower (paper 5.1).
 #[test]
 fn p5_1_leader_steps_down_on_a_higher_term() {
     let mut cluster = Cluster::new(3);
@@ -22,6 +23,7 @@ fn p5_1_leader_steps_down_on_a_higher_term() {
     )));
 }
 
+/// An isolated node cannot win, and is elected once it reaches a majority (paper 5.2).
 #[test]
 fn p5_2_election_needs_a_majority() {
     let mut cluster = Cluster::new(5);
@@ -40,6 +42,7 @@ fn p5_2_election_needs_a_majority() {
     assert!((2..=5).all(|id| cluster.view(id).leader() == Some(NodeId(1))));
 }
 
+/// After a split vote, the randomized timeouts produce a leader (paper 5.2).
 #[test]
 fn p5_2_split_vote_ends_by_timeout() {
     let mut cluster = Cluster::with(4, |config| config.switches.pre_vote = false);
@@ -55,6 +58,7 @@ fn p5_2_split_vote_ends_by_timeout() {
     assert_eq!(cluster.leaders().len(), 1);
 }
 
+/// A candidate becomes a follower when it hears from the winner of its term (paper 5.2).
 #[test]
 fn p5_2_a_candidate_follows_a_leader_of_its_own_term() {
     let mut cluster = Cluster::with(3, |config| config.switches.pre_vote = false);
@@ -93,6 +97,7 @@ fn p5_2_a_candidate_follows_a_leader_of_its_own_term() {
     );
 }
 
+/// Voters reject a candidate whose log lacks a committed entry (paper 5.4.1).
 #[test]
 fn p5_4_1_a_log_that_lacks_a_committed_entry_cannot_win() {
     let mut cluster = Cluster::new(3);
@@ -101,7 +106,7 @@ fn p5_4_1_a_log_that_lacks_a_committed_entry_cannot_win() {
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
     cluster.blocked_links.clear();
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.fire_election_timer(S3);
     cluster.deliver_all();
     assert_ne!(cluster.view(S3).role(), Role::Leader);
@@ -115,6 +120,7 @@ fn p5_4_1_a_log_that_lacks_a_committed_entry_cannot_win() {
     )));
 }
 
+/// Nodes that hear from a live leader reject vote requests, and keep their term (thesis 4.2.3).
 #[test]
 fn t4_2_3_votes_are_rejected_while_the_leader_is_alive() {
     let mut cluster = Cluster::with(3, |config| config.switches.pre_vote = false);
@@ -143,6 +149,7 @@ fn t4_2_3_votes_are_rejected_while_the_leader_is_alive() {
     assert_eq!(cluster.leaders(), [S3]);
 }
 
+/// With check-quorum, an isolated leader steps down (thesis 6.2).
 #[test]
 fn t6_2_a_leader_without_a_majority_steps_down() {
     for check_quorum in [true, false] {
@@ -154,6 +161,8 @@ fn t6_2_a_leader_without_a_majority_steps_down() {
     }
 }
 
+/// With pre-vote, an isolated node does not raise its term, so its return causes no election
+/// (thesis 9.6).
 #[test]
 fn t9_6_a_returning_node_does_not_depose_a_healthy_leader() {
     let mut cluster = Cluster::new(3);

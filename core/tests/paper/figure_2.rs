@@ -120,7 +120,7 @@ fn figure_2_leader_initializes_next_and_match_index() {
     cluster.elect(S1);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.deliver_all();
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S2);
     for peer in cluster.view(S2).peers() {
         assert_eq!((peer.next, peer.matched), (Index(4), Index(0)));

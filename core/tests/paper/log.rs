@@ -5,6 +5,7 @@ use crate::kit::*;
 use raftwerk_core::trace::{Kind, Role, VoteRefusal};
 use raftwerk_core::*;
 
+/// A write commits on two of three nodes, and the third catches up later (paper 5.3).
 #[test]
 fn p5_3_write_commits_on_a_majority() {
     let mut cluster = Cluster::new(3);
@@ -26,6 +27,8 @@ fn p5_3_write_commits_on_a_majority() {
     );
 }
 
+/// The leader repairs each of the six inconsistent follower logs in Figure 7 (paper 5.3). Each
+/// number is an entry's term.
 #[test]
 fn p5_3_figure_7_all_logs_converge() {
     let leader: &[u64] = &[1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
@@ -41,14 +44,15 @@ fn p5_3_figure_7_all_logs_converge() {
     logs.extend(followers);
     let mut cluster = with_logs(&logs, 7);
     cluster.elect(S1);
-    let mut expect = vec![0];
-    expect.extend(leader);
-    expect.push(8);
+    let mut expected_terms = vec![0];
+    expected_terms.extend(leader);
+    expected_terms.push(8);
     cluster.run_for(Span::millis(200));
     for id in 1..=7 {
-        assert_eq!(cluster.terms(id), expect, "S{id}");
+        assert_eq!(cluster.terms(id), expected_terms, "S{id}");
     }
-    // The longer log of the same term and the one that ends in term 7 reject (paper 5.4.1).
+
+    // S4 (a longer log of the same term) and S5 (last term 7) had rejected S1's vote request.
     let behind = |reason: &VoteRefusal| matches!(reason, VoteRefusal::LogBehind { .. });
     let refused = |id: u64| {
         cluster.has_event(id, |kind| {
@@ -62,6 +66,7 @@ fn p5_3_figure_7_all_logs_converge() {
     assert_eq!(refusers, [4, 5]);
 }
 
+/// After a rejection, the leader skips a whole conflicting term instead of one entry (paper 5.3).
 #[test]
 fn p5_3_backtracking_takes_one_probe_per_term() {
     let mut leader = vec![1; 3];
@@ -81,6 +86,8 @@ fn p5_3_backtracking_takes_one_probe_per_term() {
     assert!(probes.count() <= 3, "terms 2, 3 and the last one");
 }
 
+/// An entry from an earlier term is not committed by counting replicas, as in Figure 8 (paper
+/// 5.4.2).
 #[test]
 fn p5_4_2_figure_8_an_old_entry_on_a_majority_is_not_committed() {
     // S1 led term 2 and reached S2; S5 led term 3 alone. S1 leads term 4 and copies the old
@@ -112,6 +119,7 @@ fn p5_4_2_figure_8_an_old_entry_on_a_majority_is_not_committed() {
     assert_eq!(cluster.view(S1).commit(), Index(4));
 }
 
+/// A duplicate AppendEntries changes neither the log nor the commit index (paper 5.5).
 #[test]
 fn p5_5_a_repeated_append_changes_nothing() {
     let mut cluster = Cluster::new(3);
@@ -126,6 +134,7 @@ fn p5_5_a_repeated_append_changes_nothing() {
     assert_eq!((cluster.terms(S2), cluster.view(S2).commit()), before);
 }
 
+/// A new leader appends and commits a no-op entry (paper 8).
 #[test]
 fn p8_leader_starts_its_term_with_a_noop() {
     let mut cluster = Cluster::new(3);
@@ -141,6 +150,7 @@ fn p8_leader_starts_its_term_with_a_noop() {
     assert_eq!(cluster.view(S2).commit(), Index(2));
 }
 
+/// A restart keeps the term, vote and log, and resets the role and commit index (thesis 3.8).
 #[test]
 fn t3_8_only_term_vote_and_log_survive_a_restart() {
     let mut cluster = Cluster::new(3);
@@ -159,6 +169,8 @@ fn t3_8_only_term_vote_and_log_survive_a_restart() {
     );
 }
 
+/// The leader writes in parallel with its followers, and its own copy counts only once it is
+/// durable (thesis 10.2.1).
 #[test]
 fn t10_2_1_leader_counts_only_its_durable_entries() {
     let mut cluster = Cluster::new(3);

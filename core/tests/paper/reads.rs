@@ -3,6 +3,7 @@
 use crate::kit::*;
 use raftwerk_core::*;
 
+/// The leader serves a read only after a quorum has confirmed its leadership (thesis 6.4).
 #[test]
 fn t6_4_read_waits_for_a_heartbeat_quorum() {
     let mut cluster = Cluster::new(3);
@@ -24,6 +25,8 @@ fn t6_4_read_waits_for_a_heartbeat_quorum() {
     assert_eq!(cluster.node(S1).reads, [(Ticket(9), Ok(Index(3)))]);
 }
 
+/// A follower gets the read index from the leader, and serves the read once it has applied that
+/// index (thesis 6.4).
 #[test]
 fn t6_4_a_follower_serves_a_read_at_the_leaders_index() {
     let mut cluster = Cluster::new(3);

@@ -129,6 +129,7 @@ pub fn setup() -> impl Strategy<Value = Setup> {
     })
 }
 
+/// One random input for a node, weighted toward messages and completed writes.
 fn stimulus() -> impl Strategy<Value = Stimulus> {
     let path = prop_oneof![
         Just(ReadPath::Leader),
@@ -165,6 +166,7 @@ fn request() -> impl Strategy<Value = Stimulus> {
     ]
 }
 
+/// One random action. The weights favor inputs and message delivery over faults.
 pub fn action() -> impl Strategy<Value = Action> {
     let stimuli = prop::collection::vec(stimulus(), 1..6);
     prop_oneof![

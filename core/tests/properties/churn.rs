@@ -2,7 +2,7 @@
 //! 4).
 
 use super::actions::{Action, Setup, Stimulus};
-use super::{World, run};
+use super::{NOT_RECORDED, World, run};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
@@ -28,6 +28,8 @@ pub fn setup() -> impl Strategy<Value = Setup> {
     })
 }
 
+/// Random actions with weights that favor membership changes. `Reconfigure` takes bit sets of the
+/// six nodes.
 pub fn schedule() -> impl Strategy<Value = Vec<Action>> {
     let node = || 1..=NODES;
     let feed = |input| node().prop_map(move |id| Action::Feed(id, vec![input]));
@@ -84,9 +86,11 @@ impl World {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 160, ..ProptestConfig::default() })]
 
+    /// After any schedule, the healed cluster has no pending request and can still commit a change
+    /// to voters {2, 4, 6}.
     #[test]
     fn membership_changes_are_safe_and_complete(setup in setup(), actions in schedule()) {
-        let mut world = run(setup, &actions, false, |_| {});
+        let mut world = run(setup, &actions, NOT_RECORDED, |_| {});
         world.heal();
         prop_assert!(world.cluster.nodes.values().all(|node| node.pending_tickets.is_empty()));
         let mut target = Members::of_voters([2, 4, 6].map(NodeId));
@@ -107,7 +111,7 @@ fn schedules_cover_all_membership_events() {
     let mut runner = TestRunner::deterministic();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     // Substrings of the `Debug` output of trace events and outcomes. Each must occur often.
-    let expect = [
+    let required_events = [
         "step: Learners",
         "step: Direct",
         "step: Joint",
@@ -116,9 +120,9 @@ fn schedules_cover_all_membership_events() {
         "ChangeAborted",
         "MembershipCommitted",
         "rolled_back: true",
-        "told: true",
-        "why: Asked",
-        "why: Removed",
+        "told: true",   // A removed node learned of its removal.
+        "why: Asked",   // A client requested a leadership transfer.
+        "why: Removed", // A removed leader started a transfer.
         "SentTimeoutNow",
         "TransferAborted",
         "reason: TimeoutNow",
@@ -131,7 +135,7 @@ fn schedules_cover_all_membership_events() {
     for _ in 0..300 {
         let tree = (setup(), schedule()).new_tree(&mut runner);
         let (setup, actions) = tree.expect("a schedule").current();
-        let mut world = run(setup, &actions, false, |_| {});
+        let mut world = run(setup, &actions, NOT_RECORDED, |_| {});
         world.heal();
         for node in world.cluster.nodes.values() {
             let kinds = node.events.iter().map(|event| format!("{:?}", event.kind));
@@ -140,13 +144,13 @@ fn schedules_cover_all_membership_events() {
                 .iter()
                 .map(|(_, outcome)| format!("{outcome:?}"));
             for text in kinds.chain(outcomes) {
-                for name in expect.iter().filter(|name| text.contains(**name)) {
+                for name in required_events.iter().filter(|name| text.contains(**name)) {
                     *counts.entry(name).or_default() += 1;
                 }
             }
         }
     }
-    for name in expect {
+    for name in required_events {
         let count = counts.get(name).copied().unwrap_or_default();
         assert!(count >= 10, "{name}: {count} of {counts:?}");
     }

@@ -32,6 +32,7 @@ fn memberships() -> impl Iterator<Item = (u32, u32)> {
     (1..ALL).flat_map(|voters| (0..ALL).map(move |outgoing| (voters, outgoing)))
 }
 
+/// `majority` is exact for both even and odd sizes (pitfall R14).
 #[test]
 fn r14_majority_is_the_smallest_number_above_half() {
     for count in 1..=100 {
@@ -40,8 +41,8 @@ fn r14_majority_is_the_smallest_number_above_half() {
     }
 }
 
-/// A vote is won by a majority of both halves, lost when one half cannot reach it any more, and
-/// open otherwise, whichever voters have replied.
+/// A vote is won by a majority of both the old and the new voters, lost once either majority is
+/// impossible, and open otherwise (pitfall R14). Sets of nodes are bit masks.
 #[test]
 fn r14_tally_matches_brute_force() {
     for (voters, outgoing) in memberships() {
@@ -61,12 +62,16 @@ fn r14_tally_matches_brute_force() {
                 };
                 let won = more_than_half(voters, yes) && more_than_half(outgoing, yes);
                 let possible = more_than_half(voters, !no) && more_than_half(outgoing, !no);
-                let expect = match (won, possible) {
+                let expected = match (won, possible) {
                     (true, _) => Tally::Won,
                     (false, true) => Tally::Open,
                     (false, false) => Tally::Lost,
                 };
-                assert_eq!(tally(&members, vote), expect, "{members:?} {yes:b} {no:b}");
+                assert_eq!(
+                    tally(&members, vote),
+                    expected,
+                    "{members:?} {yes:b} {no:b}"
+                );
                 if no == 0 {
                     break;
                 }
@@ -84,8 +89,9 @@ fn r14_tally_matches_brute_force() {
     }
 }
 
-/// The agreed value is the largest that a majority of both halves has reached: for every joint
-/// set and every assignment of three values to its members.
+/// `agreed` returns the largest value that a majority of both the old and the new voters has
+/// reached (pitfall R14). This tries every joint membership and every assignment of three values.
+/// Sets of nodes are bit masks.
 #[test]
 fn r14_agreed_matches_brute_force() {
     for (voters, outgoing) in memberships() {
@@ -101,13 +107,13 @@ fn r14_agreed_matches_brute_force() {
                     bit if at_least_10 & bit != 0 => 10,
                     _ => 0,
                 };
-                let has = |yes| more_than_half(voters, yes) && more_than_half(outgoing, yes);
-                let expect = match (has(at_least_20), has(at_least_10)) {
+                let is_quorum = |yes| more_than_half(voters, yes) && more_than_half(outgoing, yes);
+                let expected = match (is_quorum(at_least_20), is_quorum(at_least_10)) {
                     (true, _) => 20,
                     (false, true) => 10,
                     (false, false) => 0,
                 };
-                assert_eq!(agreed(&members, value), expect, "{members:?}");
+                assert_eq!(agreed(&members, value), expected, "{members:?}");
                 if at_least_20 == 0 {
                     break;
                 }
@@ -121,7 +127,8 @@ fn r14_agreed_matches_brute_force() {
     }
 }
 
-/// Safety depends on this overlap. Learners must not affect it.
+/// No set of nodes and its complement are both quorums, and learners never affect a quorum (pitfall
+/// M4).
 #[test]
 fn m4_any_two_quorums_overlap() {
     for (voters, outgoing) in memberships() {

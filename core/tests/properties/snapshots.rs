@@ -74,6 +74,8 @@ fn counter(event: &Kind) -> Option<&'static str> {
     })
 }
 
+/// Runs seeded random schedules, checks safety after every action, and requires each kind of
+/// snapshot event to occur often.
 #[test]
 fn committed_state_survives_snapshots_and_crashes_in_any_order() {
     let mut counts = BTreeMap::<&str, u64>::new();
@@ -108,5 +110,6 @@ fn committed_state_survives_snapshots_and_crashes_in_any_order() {
         }
     }
     println!("{counts:?}");
+    // The eight counters of `counter`, and "needed by a peer".
     assert!(counts.len() == 9 && counts.values().all(|count| *count > 50));
 }

@@ -6,6 +6,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_core::*;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A test cluster, and the history against which its safety is checked.
 pub struct World {
     pub cluster: Cluster,
     setup: Setup,
@@ -110,6 +111,8 @@ impl World {
                     self.perform(&Action::Feed(*leader, stimuli.clone()));
                 }
             }
+
+            // Deliver every message, and complete every pending write and apply.
             Action::Flush => {
                 self.cluster.deliver_if(|_| true);
                 for id in 1..=size {
@@ -139,6 +142,7 @@ impl World {
             Action::FailDisk(id) => self.fail_disk(node(*id)),
             Action::Corrupt(id, from) => self.restart_corrupted(node(*id), *from),
             Action::Snapshot(id, postpones) => self.snapshot(node(*id), *postpones),
+            // End a random snapshot transfer, by moving it to the front of the queue.
             Action::EndStream(pick, arrives) => {
                 if let Some(at) = pick.checked_rem(self.cluster.streams.len()) {
                     self.cluster.streams.swap(0, at);
@@ -176,6 +180,7 @@ impl World {
             Stimulus::UncapLeaderCommit => Some(Input::UncapLeaderCommit),
             Stimulus::Link(peer, up) => Some(Input::Link(NodeId(peer), up)),
             Stimulus::Transfer(to) => Some(Input::Transfer(self.ticket(), to.map(NodeId))),
+            // Bit `n` of each set stands for node `n + 1`.
             Stimulus::Reconfigure(voters, learners) => {
                 let all = self.cluster.nodes.len() as u64;
                 let chosen = |bits: u8| (0..all).filter(move |bit| bits & (1 << bit) != 0);
@@ -276,6 +281,9 @@ impl World {
             self.cluster.feed(id, [Input::Snapshotted(meta)]);
             return;
         }
+
+        // Start a snapshot if a peer needs one, or if the core asked and the host does not postpone
+        // it.
         let view = node.raft.view();
         let starts = view.needs_snapshot()
             || (!postpones && !std::mem::take(&mut node.snapshot_requests).is_empty());

@@ -3,7 +3,8 @@
 use super::*;
 use raftwerk_core::trace::{IgnoreReason, Kind, Pace};
 
-/// The peer's first reply starts a new session, which resets `matchIndex` but not `commitIndex`.
+/// The leader resends the entries that a peer lost to log corruption (pitfall R5). The peer's first
+/// reply starts a new session, which resets `matchIndex` but not `commitIndex`.
 #[test]
 fn r5_suspect_peer_gets_its_lost_entries_again() {
     let mut cluster = cluster_with_two_commits(3);
@@ -40,7 +41,8 @@ fn r5_suspect_peer_gets_its_lost_entries_again() {
     assert!(cluster.has_event(S1, |kind| *kind == Kind::PeerTrusted { peer }));
 }
 
-/// If this delayed acknowledgement counted, it would commit an entry that only S1 has.
+/// An acknowledgement from before a peer reported log corruption is ignored (pitfall R4). If it
+/// counted, it would commit an entry that only S1 has.
 #[test]
 fn r4_acknowledgement_from_the_old_session_is_ignored() {
     let mut cluster = cluster_with_two_commits(3);
@@ -62,6 +64,8 @@ fn r4_acknowledgement_from_the_old_session_is_ignored() {
     cluster.restart_corrupted(S2, Index(4));
     cluster.heartbeat(S1);
     cluster.deliver_all();
+
+    // `suspect` means that the leader knows of S2's corrupt log.
     assert!(cluster.peer(S1, S2).suspect);
     for message in late {
         cluster.deliver(message);
@@ -77,8 +81,9 @@ fn r4_acknowledgement_from_the_old_session_is_ignored() {
     );
 }
 
-/// The acknowledgement commits an entry that S2 has already lost. This is safe, because S2 does not
-/// vote.
+/// An acknowledgement that arrives before the corruption report can commit an entry that S2 has
+/// already lost (pitfall D3). This is safe, because S2 does not vote until it has recovered the
+/// entry.
 #[test]
 fn d3_acknowledgement_before_the_new_session_may_commit() {
     let mut cluster = cluster_with_two_commits(3);
@@ -99,6 +104,8 @@ fn d3_acknowledgement_before_the_new_session_may_commit() {
     assert!((1..=3).all(|id| cluster.commands(id) == ["a", "b", "c"]));
 }
 
+/// Each new corruption of a recovering (suspect) peer starts another replication session, which
+/// resends the lost entries (pitfall D3).
 #[test]
 fn d3_further_corruption_starts_another_session() {
     let mut cluster = cluster_with_two_commits(3);
@@ -118,7 +125,7 @@ fn d3_further_corruption_starts_another_session() {
 }
 
 /// A peer that loses acknowledged entries without reporting corruption is neither repaired nor
-/// counted.
+/// counted (pitfall R5). The leader marks it as `suspect`.
 #[test]
 fn r5_peer_that_silently_lost_entries_is_not_trusted() {
     let mut cluster = cluster_with_two_commits(3);
@@ -134,8 +141,8 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
     assert_eq!(cluster.view(S2).last().index, Index(3));
     let from = NodeId(2);
     let reason = IgnoreReason::BrokenPromise;
-    let broken = |kind: &Kind| *kind == Kind::Ignored { from, reason };
-    assert!(cluster.has_event(S1, broken));
+    let reports_data_loss = |kind: &Kind| *kind == Kind::Ignored { from, reason };
+    assert!(cluster.has_event(S1, reports_data_loss));
     assert_eq!(
         cluster.transfer(S1, Ticket(5), Some(S2)),
         Err(Refusal::Suspect)
@@ -162,7 +169,8 @@ fn r5_peer_that_silently_lost_entries_is_not_trusted() {
     assert_eq!(cluster.leaders(), [S3]);
 }
 
-/// Replies within one round can be reordered.
+/// A rejection from the same heartbeat round as an acknowledgement may just be reordered, so it
+/// does not prove data loss (pitfall R5).
 #[test]
 fn r5_reordered_rejection_is_not_data_loss() {
     let mut cluster = cluster_with_two_commits(3);
@@ -185,7 +193,8 @@ fn r5_reordered_rejection_is_not_data_loss() {
     assert!(!cluster.peer(S1, S2).suspect);
 }
 
-/// This holds for an explicit target, for an automatic one, and for corruption during the transfer.
+/// Leadership is never transferred to a peer that is recovering from log corruption (a suspect
+/// peer) (pitfall E16).
 #[test]
 fn e16_no_transfer_to_a_suspect_peer() {
     let mut cluster = cluster_with_two_commits(3);
@@ -202,6 +211,7 @@ fn e16_no_transfer_to_a_suspect_peer() {
     cluster.deliver_all();
     assert_eq!(cluster.leaders(), [S3]);
 
+    // Corruption that is reported during a transfer aborts it.
     let mut cluster = cluster_with_two_commits(3);
     cluster.partition(&[S2], &[S1, S3]);
     cluster.commit_all(S1, &["c"]);
@@ -217,6 +227,8 @@ fn e16_no_transfer_to_a_suspect_peer() {
     assert_eq!(cluster.leaders(), [S1]);
 }
 
+/// A transfer without a named target fails if the only reachable peer has a corrupt log (pitfall
+/// E16).
 #[test]
 fn e16_transfer_fails_if_only_a_suspect_peer_is_reachable() {
     let mut cluster = cluster_with_two_commits(3);
@@ -253,6 +265,7 @@ fn repeated_acknowledgement_does_not_hide_data_loss() {
     assert_eq!(cluster.view(S1).broken(), [NodeId(2)]);
 }
 
+/// A rejection from a peer with a corrupt log (`Lacking`) still counts as contact for check-quorum.
 #[test]
 fn suspect_peer_still_counts_as_contact() {
     let mut cluster = cluster_with_two_commits(3);

@@ -3,6 +3,7 @@
 use super::*;
 use raftwerk_core::trace::{IgnoreReason, Kind, Role, VoteRefusal};
 
+/// How many votes the node has rejected because its own log is corrupt.
 fn refused_as_suspect(cluster: &Cluster, id: u64) -> usize {
     let suspect = VoteRefusal::Suspect;
     cluster.count_events(id, |kind| match kind {
@@ -11,7 +12,9 @@ fn refused_as_suspect(cluster: &Cluster, id: u64) -> usize {
     })
 }
 
-/// The candidate's log is as new as S2's truncated log, but lacks an entry that S2 acknowledged.
+/// A node that is recovering from log corruption (a suspect node) rejects pre-votes, votes and
+/// transfer votes (pitfall E16). The candidate's log is as new as S2's truncated log, but lacks an
+/// entry that S2 acknowledged.
 #[test]
 fn e16_suspect_node_grants_no_votes() {
     let mut cluster = cluster_with_two_commits(3);
@@ -35,7 +38,13 @@ fn e16_suspect_node_grants_no_votes() {
         request_vote(&mut cluster, S2, S3, Term(3), vote),
         Some(false)
     );
-    assert_eq!(refused_as_suspect(&cluster, S2), 3, "each with its reason");
+    assert_eq!(
+        refused_as_suspect(&cluster, S2),
+        3,
+        "all three rejections cite the corrupt log"
+    );
+
+    // The trace cites the paper on protocol-aware recovery as the source of this rule.
     let section = cluster
         .node(S2)
         .events
@@ -48,6 +57,8 @@ fn e16_suspect_node_grants_no_votes() {
     assert_eq!(cluster.view(S2).vote(), None);
 }
 
+/// A node with a corrupt log (a suspect node) starts no election: not on a timeout, and not on
+/// TimeoutNow (pitfall E16).
 #[test]
 fn e16_suspect_node_never_campaigns() {
     let mut cluster = cluster_with_two_commits(3);
@@ -55,9 +66,9 @@ fn e16_suspect_node_never_campaigns() {
     cluster.messages.clear();
     cluster.fire_election_timer(S2);
     assert_eq!(cluster.view(S2).role(), Role::Follower);
-    let forgone = |kind: &Kind| matches!(kind, Kind::ElectionForgone { .. });
+    let skipped_election = |kind: &Kind| matches!(kind, Kind::ElectionForgone { .. });
     assert_eq!(
-        cluster.count_events(S2, forgone),
+        cluster.count_events(S2, skipped_election),
         1,
         "a timer fired by hand is traced"
     );
@@ -96,7 +107,8 @@ fn e16_suspect_node_never_campaigns() {
     );
 }
 
-/// S2 acknowledged "b" but lost it, so its last index would be too low.
+/// A node with a corrupt log does not report its last index for a quorum read (pitfall L13). S2
+/// acknowledged "b" but lost it, so that index would be too low.
 #[test]
 fn l13_suspect_node_ignores_quorum_reads() {
     let mut cluster = cluster_with_two_commits(3);
@@ -120,6 +132,8 @@ fn l13_suspect_node_ignores_quorum_reads() {
     assert_eq!(cluster.count_events(S2, reported), 0);
 }
 
+/// A node with a corrupt log can start a quorum read, but its own last index does not count
+/// (pitfall L13).
 #[test]
 fn l13_suspect_reader_does_not_count_itself() {
     let mut cluster = cluster_with_two_commits(3);
@@ -149,7 +163,8 @@ fn l13_suspect_reader_does_not_count_itself() {
     );
 }
 
-/// With S3 partitioned, S1 and the suspect S2 still commit entries and confirm reads.
+/// A node with a corrupt log still replicates and confirms reads (pitfall D3). With S3 partitioned,
+/// S1 and the recovering S2 form the quorum.
 #[test]
 fn d3_suspect_node_still_replicates_and_serves_reads() {
     let mut cluster = cluster_with_two_commits(3);
@@ -160,7 +175,7 @@ fn d3_suspect_node_still_replicates_and_serves_reads() {
     cluster.deliver_all();
     assert!(
         cluster.is_suspect(S2),
-        "it is unknown how much it had promised"
+        "S2 cannot tell how many entries it had acknowledged"
     );
     assert_eq!(cluster.view(S1).commit(), Index(5));
     cluster
@@ -177,11 +192,12 @@ fn d3_suspect_node_still_replicates_and_serves_reads() {
     assert_eq!(
         cluster.leaders(),
         [1],
-        "its echoes keep the leader in office"
+        "S2's heartbeat replies satisfy check-quorum"
     );
 }
 
-/// A sole voter also reports that no other node can restore its log.
+/// The view and the first trace event (`FoundRot`) report the range of entries lost to corruption
+/// (pitfall D3).
 #[test]
 fn d3_suspicion_is_reported() {
     let mut cluster = cluster_with_two_commits(3);
@@ -197,6 +213,7 @@ fn d3_suspicion_is_reported() {
         Some(&found)
     );
 
+    // A sole voter also reports that it is `alone`: no other node can restore its log.
     let mut cluster = cluster_with_two_commits(1);
     cluster.restart_corrupted(S1, Index(3));
     assert!(cluster.view(S1).suspect_alone());
@@ -208,6 +225,8 @@ fn d3_suspicion_is_reported() {
     assert_eq!(cluster.view(S1).role(), Role::Follower);
 }
 
+/// Boot validates the stored record of corruption (the suspicion): entries `from..=to` were lost in
+/// term `since` (pitfall D3).
 #[test]
 fn d3_boot_rejects_an_invalid_suspicion() {
     let members = Members::of_voters([1, 2, 3].map(NodeId));
@@ -222,6 +241,8 @@ fn d3_boot_rejects_an_invalid_suspicion() {
         Raft::boot(config(1), disk, Time(0))
     };
     assert!(boot(2, Some(2), 4).is_ok() && boot(2, None, 1).is_ok());
+
+    // Invalid: the range is reversed, it starts at index 0, or the term is in the future.
     for result in [boot(2, Some(1), 4), boot(0, None, 4), boot(2, None, 5)] {
         assert!(matches!(result, Err(BootError::Log(_))));
     }

@@ -3,6 +3,7 @@
 use super::*;
 use raftwerk_core::trace::{Kind, Role, TrustReason};
 
+/// Why the node considered its corrupt log recovered, if it has.
 fn reason(cluster: &Cluster, id: u64) -> Option<TrustReason> {
     cluster
         .node(id)
@@ -14,6 +15,8 @@ fn reason(cluster: &Cluster, id: u64) -> Option<TrustReason> {
         })
 }
 
+/// A node with a corrupt log stays suspect, and so does not vote, until the lost entries are
+/// durable again (pitfall D3).
 #[test]
 fn d3_trusted_once_the_lost_entries_are_durable() {
     let mut cluster = cluster_with_two_commits(3);
@@ -51,7 +54,8 @@ fn d3_trusted_once_the_lost_entries_are_durable() {
     cluster.elect(S3);
 }
 
-/// S2 has lost the committed "b", and S3 never had it. If S2 voted, S3 would lead without it.
+/// Matching the leader up to the corruption does not end the recovery (pitfall D3). S2 has lost the
+/// committed "b", and S3 never had it. If S2 voted, S3 would lead without it.
 #[test]
 fn d3_matching_prefix_is_not_enough() {
     let mut cluster = Cluster::new(3);
@@ -90,8 +94,8 @@ fn d3_matching_prefix_is_not_enough() {
     assert!((1..=3).all(|id| cluster.commands(id) == ["a", "b", "c"]));
 }
 
-/// "b" is on S1, S2 and S3, and S3's copy is corrupted. No leader may be elected until S1 or S2
-/// returns.
+/// A committed entry survives the corruption of one copy (pitfall D3). "b" is on S1, S2 and S3, and
+/// S3's copy is corrupted. No leader may be elected until S1 or S2 returns.
 #[test]
 fn d3_committed_entry_survives_corruption() {
     let mut cluster = Cluster::new(5);
@@ -115,7 +119,8 @@ fn d3_committed_entry_survives_corruption() {
     assert_eq!(cluster.commands(S3), ["a", "b"]);
 }
 
-/// The end of the lost range is unknown, so entries from the same term are not enough.
+/// If the end of the lost range is unknown, only a durable entry from a newer term ends the
+/// recovery (pitfall D3). Until then the node is suspect.
 #[test]
 fn d3_trusted_after_an_entry_from_a_newer_term() {
     let mut cluster = cluster_with_two_commits(3);
@@ -136,6 +141,8 @@ fn d3_trusted_after_an_entry_from_a_newer_term() {
     assert!(!cluster.peer(S3, S2).suspect);
 }
 
+/// A restart does not end the recovery from corruption, so the node still rejects votes (pitfall
+/// D3).
 #[test]
 fn d3_suspicion_survives_restarts() {
     let mut cluster = cluster_with_two_commits(3);
@@ -169,6 +176,7 @@ fn d3_suspicion_survives_restarts() {
     assert_eq!(cluster.node(S2).disk.condition, Condition::Clean);
 }
 
+/// A durable snapshot that covers the lost entries ends the recovery (pitfall D3).
 #[test]
 fn d3_trusted_after_installing_a_snapshot() {
     let mut cluster = Cluster::with(3, retain_no_entries);
@@ -190,7 +198,7 @@ fn d3_trusted_after_installing_a_snapshot() {
     assert!(!cluster.peer(S1, S2).suspect);
 }
 
-/// Even the membership is lost.
+/// A node recovers even if its whole log, including the membership, is corrupt (pitfall D3).
 #[test]
 fn d3_node_recovers_its_whole_log() {
     let mut cluster = cluster_with_two_commits(3);
@@ -201,6 +209,7 @@ fn d3_node_recovers_its_whole_log() {
     assert_eq!(cluster.commands(S2), ["a", "b"]);
 }
 
+/// Corrupting every node in turn loses nothing if each has time to recover (pitfall D3).
 #[test]
 fn d3_sequential_corruption_of_all_nodes_loses_nothing() {
     let mut cluster = cluster_with_two_commits(3);

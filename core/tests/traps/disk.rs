@@ -4,6 +4,8 @@ use crate::kit::*;
 use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::*;
 
+/// A follower acknowledges an entry only once it is durable, even in a heartbeat reply (pitfall
+/// D1).
 #[test]
 fn d1_an_acknowledgement_waits_for_the_disk() {
     let mut cluster = Cluster::new(3);
@@ -35,6 +37,8 @@ fn d1_an_acknowledgement_waits_for_the_disk() {
     assert!(acknowledges(&cluster));
 }
 
+/// A failed write halts (fences) the node: its pending requests end, and it neither sends nor
+/// writes again (pitfall D2).
 #[test]
 fn d2_failed_write_halts_the_node() {
     let mut cluster = Cluster::new(3);
@@ -59,7 +63,8 @@ fn d2_failed_write_halts_the_node() {
     assert_eq!(cluster.node(S1).raft.deadline(), Time::NEVER);
 }
 
-/// A torn write was never acknowledged, but corrupt entries may have been.
+/// Only corruption makes a node distrust its log (`suspect`), and an incomplete last write does not
+/// (pitfall D3). A torn write was never acknowledged, but corrupt entries may have been.
 #[test]
 fn d3_torn_tail_is_not_corruption() {
     let mut disk = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
@@ -76,8 +81,9 @@ fn d3_torn_tail_is_not_corruption() {
     assert_eq!(corrupt.view().suspect(), Some(suspicion));
 }
 
-/// A sole voter that starts from an empty directory leads at once, until the host finds that its
-/// peers knew it with another disk.
+/// A leader halts when the host reports that it has lost its data (pitfall D9). A sole voter that
+/// starts from an empty directory leads at once, until the host finds that its peers knew it with
+/// another disk.
 #[test]
 fn d9_leader_halts_on_reported_data_loss() {
     let mut cluster = Cluster::new(1);
@@ -94,7 +100,8 @@ fn d9_leader_halts_on_reported_data_loss() {
     assert_eq!(cluster.propose(S1, Ticket(2), "y"), Err(Refusal::Fenced));
 }
 
-/// It could not lead anyway. It campaigns again once the write completes.
+/// A node with a stalled disk does not campaign until its write completes, because it could not
+/// lead (pitfall D8).
 #[test]
 fn d8_a_node_with_a_stalled_disk_does_not_campaign() {
     let mut cluster = Cluster::new(3);
@@ -119,6 +126,7 @@ fn d8_a_node_with_a_stalled_disk_does_not_campaign() {
     assert_eq!(cluster.view(S2).role(), Role::PreCandidate);
 }
 
+/// After each restart, the committed entries are applied again, exactly once (pitfall D5).
 #[test]
 fn d5_restart_reapplies_the_log() {
     let mut cluster = Cluster::new(3);

@@ -6,6 +6,7 @@ use raftwerk_core::trace::{IgnoreReason, Kind, Role, Timer};
 use raftwerk_core::*;
 use std::collections::BTreeSet;
 
+/// Only the current leader's requests and a granted vote reset the election timer (pitfall E8).
 /// Each case is `(sender, term, message, description)`, delivered to follower S1.
 #[test]
 fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
@@ -50,6 +51,8 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
         ),
         (3, 5, Body::ReadIndex { request: 1 }, "a ReadIndex request"),
     ];
+
+    // These two messages must reset the timer.
     let resets = [
         (
             2,
@@ -76,7 +79,8 @@ fn e8_only_the_leader_or_a_granted_vote_resets_the_timer() {
     assert_eq!(set, Some(cluster.now), "starting to campaign");
 }
 
-/// A slow disk delays acknowledgements, but not heartbeat replies.
+/// A slow follower disk delays acknowledgements but not heartbeat replies, so it causes no election
+/// (pitfall E8).
 #[test]
 fn e8_slow_follower_disk_causes_no_election() {
     let mut cluster = Cluster::new(3);
@@ -99,6 +103,7 @@ fn e8_slow_follower_disk_causes_no_election() {
     );
 }
 
+/// Every reset of the election timer draws a new timeout from the configured range (pitfall E9).
 #[test]
 fn e9_each_timeout_is_random() {
     let timing = config(1).timing;
@@ -126,6 +131,7 @@ fn e9_each_timeout_is_random() {
     }
 }
 
+/// A follower's reply tells a stale leader about the newer term (pitfall E11).
 #[test]
 fn e11_stale_leader_learns_the_newer_term() {
     let mut cluster = Cluster::new(3);
@@ -142,6 +148,7 @@ fn e11_stale_leader_learns_the_newer_term() {
     assert!((1..=3).all(|id| cluster.view(id).term() > Term(7)));
 }
 
+/// A leader has no election timer (pitfall E12).
 #[test]
 fn e12_a_leader_does_not_campaign() {
     let mut cluster = Cluster::new(3);
@@ -157,6 +164,8 @@ fn e12_a_leader_does_not_campaign() {
     assert_eq!(state, (Role::Leader, Term(1), None));
 }
 
+/// Only a vote request for a leadership transfer is granted while the leader is alive (pitfall
+/// E13).
 #[test]
 fn e13_transfer_vote_is_granted_despite_a_live_leader() {
     let last = LogId::new(1, 2);
@@ -170,6 +179,7 @@ fn e13_transfer_vote_is_granted_despite_a_live_leader() {
     }
 }
 
+/// With pre-vote, a node that returns from a partition does not depose the leader (pitfall E14).
 #[test]
 fn e14_a_returning_server_does_not_disturb() {
     for pre_vote in [true, false] {
@@ -190,7 +200,8 @@ fn e14_a_returning_server_does_not_disturb() {
     }
 }
 
-/// S3 was removed and does not know it: it hears no leader, and campaigns forever.
+/// Either pre-vote or leader stickiness stops a removed node from deposing the leader (pitfall
+/// E14). S3 was removed and does not know it: it hears no leader, and campaigns forever.
 #[test]
 fn e14_a_removed_server_does_not_disturb() {
     let old = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
@@ -221,6 +232,8 @@ fn e14_a_removed_server_does_not_disturb() {
     }
 }
 
+/// Learners, non-members and nodes without a membership do not campaign (pitfall E16). Each case is
+/// `(node, disk, campaigns, description)`.
 #[test]
 fn e16_only_a_voter_of_the_newest_membership_campaigns() {
     let mut members = Members::of_voters([1, 2].map(NodeId));
@@ -245,6 +258,7 @@ fn e16_only_a_voter_of_the_newest_membership_campaigns() {
     }
 }
 
+/// A node that has halted (is fenced) after a failed write does not campaign (pitfall E16).
 #[test]
 fn e16_a_fenced_node_does_not_campaign() {
     let mut cluster = Cluster::new(3);
@@ -255,7 +269,8 @@ fn e16_a_fenced_node_does_not_campaign() {
     assert_eq!(cluster.view(S1).role(), Role::Follower);
 }
 
-/// It may have been promoted without knowing it.
+/// A learner grants one vote per term, because it may have been promoted without knowing it
+/// (pitfall E17).
 #[test]
 fn e17_learner_responds_to_vote_requests() {
     let mut members = Members::of_voters([1, 2].map(NodeId));
@@ -273,6 +288,7 @@ fn e17_learner_responds_to_vote_requests() {
     assert_eq!(cluster.node(S3).disk.hard_state.vote, Some(NodeId(1)));
 }
 
+/// A message whose term is further ahead than `Limits::term_jump` is ignored (pitfall E18).
 #[test]
 fn e18_term_jump_is_limited() {
     let mut cluster = Cluster::new(3);
@@ -297,6 +313,7 @@ fn e18_term_jump_is_limited() {
     );
 }
 
+/// A node in the maximum term halts instead of wrapping around to term 0 (pitfall E18).
 #[test]
 fn e18_maximum_term_halts_instead_of_wrapping() {
     for pre_vote in [true, false] {
@@ -309,7 +326,7 @@ fn e18_maximum_term_halts_instead_of_wrapping() {
     }
 }
 
-/// Each message carries an impossible index, and the cluster must keep working.
+/// Messages with impossible indexes change nothing, and the cluster keeps working (pitfall E18).
 #[test]
 fn e18_absurd_indexes_are_harmless() {
     let last = u64::MAX;
@@ -359,14 +376,16 @@ fn e18_absurd_indexes_are_harmless() {
     }
 }
 
+/// AppendEntries from a second leader in the same term halts (fences) the receiver, whether it
+/// leads or follows (pitfall E19).
 #[test]
 fn e19_two_leaders_in_one_term_fence_the_node() {
-    for at in [1, 3] {
+    for receiver in [1, 3] {
         let mut cluster = Cluster::new(3);
         cluster.elect(S1);
         cluster.inject(
             S2,
-            at,
+            receiver,
             Term(1),
             append(
                 Term(1),
@@ -376,16 +395,23 @@ fn e19_two_leaders_in_one_term_fence_the_node() {
                 Index(2),
             ),
         );
-        assert_eq!(cluster.node(at).fenced, Some(Fence::TwoLeaders), "S{at}");
-        assert_eq!(cluster.propose(at, Ticket(1), "x"), Err(Refusal::Fenced));
+        assert_eq!(
+            cluster.node(receiver).fenced,
+            Some(Fence::TwoLeaders),
+            "S{receiver}"
+        );
+        assert_eq!(
+            cluster.propose(receiver, Ticket(1), "x"),
+            Err(Refusal::Fenced)
+        );
         cluster.now = Time(60_000_000);
-        cluster.feed(at, [Input::Expire, Input::Fire(Timer::Heartbeat)]);
+        cluster.feed(receiver, [Input::Expire, Input::Fire(Timer::Heartbeat)]);
         assert!(
             !cluster
                 .messages
                 .iter()
-                .any(|message| message.from == NodeId(at)),
-            "S{at} is silent"
+                .any(|message| message.from == NodeId(receiver)),
+            "S{receiver} is silent"
         );
     }
 }

@@ -17,6 +17,8 @@ fn batch_sizes(cluster: &Cluster, to: u64) -> Vec<usize> {
     counts.collect()
 }
 
+/// An entry larger than every flow control limit is still replicated, alone in its request (pitfall
+/// R8).
 #[test]
 fn r8_oversized_entry_is_still_sent() {
     let mut cluster = Cluster::with(3, |config| {
@@ -39,6 +41,7 @@ fn r8_oversized_entry_is_still_sent() {
     assert!((1..=3).all(|id| cluster.commands(id).len() == 5));
 }
 
+/// Proposals are accepted up to exactly `uncommitted_bytes`, and again after a commit (pitfall C5).
 #[test]
 fn c5_uncommitted_bytes_limit_is_exact() {
     let mut cluster = Cluster::with(3, |config| config.limits.uncommitted_bytes = 4_096);
@@ -61,6 +64,7 @@ fn c5_uncommitted_bytes_limit_is_exact() {
         .expect("there is room again");
 }
 
+/// A conflicting log is repaired even if each request holds only one entry (pitfall R8).
 #[test]
 fn r8_conflict_is_repaired_with_one_entry_per_request() {
     let small = |config: &mut Config| config.limits.append_bytes = 1;
@@ -89,17 +93,19 @@ fn r8_conflict_is_repaired_with_one_entry_per_request() {
     assert_eq!(cluster.commands(S3).len(), 5);
 }
 
+/// While the leader is probing a peer, new proposals send no further requests to it (pitfall R10).
 #[test]
 fn r10_one_probe_is_in_flight() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
-    cluster.feed(S1, [Input::Link(NodeId(2), false)]);
+    cluster.feed(S1, [Input::Link(NodeId(2), LINK_DOWN)]);
     for ticket in 1..=5 {
         cluster.propose(S1, Ticket(ticket), "x").expect("accepted");
     }
     assert_eq!(batch_sizes(&cluster, S2).len(), 1);
 }
 
+/// Rejections of several pipelined requests cause only one probe (pitfall R10).
 #[test]
 fn r10_pipelined_rejections_cause_one_probe() {
     let mut cluster = Cluster::new(3);
@@ -119,6 +125,8 @@ fn r10_pipelined_rejections_cause_one_probe() {
     assert_eq!(batch_sizes(&cluster, S2).len(), 1);
 }
 
+/// If every request in a full flow control window is lost, heartbeat replies trigger a resend
+/// (pitfall R11). `pace` is the peer's replication mode.
 #[test]
 fn r11_lost_window_is_resent() {
     let mut cluster = Cluster::new(3);
@@ -142,7 +150,8 @@ fn r11_lost_window_is_resent() {
     assert!(cluster.view(S1).peers().iter().all(empty), "nothing leaked");
 }
 
-/// There are no further writes, so a heartbeat reply must trigger the retry.
+/// A lost probe is resent (pitfall R11). There are no further writes, so a heartbeat reply must
+/// trigger the retry.
 #[test]
 fn r11_lost_probe_is_resent() {
     let mut cluster = Cluster::new(3);
@@ -154,8 +163,8 @@ fn r11_lost_probe_is_resent() {
     assert_eq!(cluster.view(S1).commit(), cluster.view(S1).last().index);
 }
 
-/// The follower received the entry but had not synced it. Nothing is in flight, so heartbeat
-/// replies must reveal the loss.
+/// Entries that a follower loses in a crash are resent (pitfall R11). The follower received the
+/// entry but had not synced it. Nothing is in flight, so heartbeat replies must reveal the loss.
 #[test]
 fn r11_entries_lost_in_a_crash_are_resent() {
     let mut cluster = Cluster::new(3);
@@ -177,7 +186,8 @@ fn r11_entries_lost_in_a_crash_are_resent() {
     );
 }
 
-/// Entries that do not fit in the window wait, and then share one request.
+/// Entries that do not fit in the flow control window wait, and then share one request (pitfall
+/// R12).
 #[test]
 fn r12_a_small_window_makes_large_batches() {
     let mut cluster = Cluster::new(3);
@@ -199,6 +209,7 @@ fn r12_a_small_window_makes_large_batches() {
     assert_eq!(cluster.node(S1).settled.len(), 50);
 }
 
+/// The flow control window limits bytes as well as messages (pitfall R12).
 #[test]
 fn r12_a_window_is_bounded_in_bytes() {
     let mut cluster = Cluster::with(3, |config| {
@@ -219,6 +230,7 @@ fn r12_a_window_is_bounded_in_bytes() {
     );
 }
 
+/// Each rejected request says why: not the leader, too large, overloaded or disabled.
 #[test]
 fn rejections_report_their_cause() {
     let mut cluster = Cluster::with(3, |config| {
@@ -241,6 +253,8 @@ fn rejections_report_their_cause() {
         cluster.propose(S1, Ticket(2), &"x".repeat(101)),
         Err(Refusal::TooLarge)
     );
+
+    // Fill the limit on uncommitted bytes. Each entry has 32 bytes of overhead.
     let full = &"x".repeat(90);
     let accepted_proposals =
         (10..1_000).take_while(|ticket| cluster.propose(S1, Ticket(*ticket), full).is_ok());
@@ -381,6 +395,8 @@ fn a_repeated_append_is_acknowledged_again() {
     assert!(cluster.is_in_flight(S2, S1, acknowledges));
 }
 
+/// The leader ignores a reply that has more entries on disk than in memory, or more than the
+/// leader's log.
 #[test]
 fn impossible_acknowledgement_is_ignored() {
     for (durable, received) in [(Index(3), Index(2)), (Index(3), Index(4))] {

@@ -20,6 +20,8 @@ fn fail_transfer(cluster: &mut Cluster, to: u64) {
     assert!(cluster.view(S1).transfer().is_none());
 }
 
+/// A new leader's lease counts from when it requested votes. The deciding vote arrives `early`
+/// microseconds before that lease would expire.
 #[test]
 fn slow_votes_grant_no_lease() {
     for (early, count) in [(1, 1), (0, 0)] {
@@ -27,7 +29,7 @@ fn slow_votes_grant_no_lease() {
             leases(config);
             config.switches.pre_vote = false;
         });
-        cluster.now = Time(10_000_000);
+        cluster.now = MUCH_LATER;
         cluster.fire_election_timer(S1);
         cluster.now = cluster.now + timing().lease() - Span(early);
         cluster.inject(S2, S1, Term(1), vote_reply(true));
@@ -62,6 +64,8 @@ fn lease_is_extended_only_before_it_expires() {
     }
 }
 
+/// A transfer gives up the lease only if it is still valid. It starts `early` microseconds before
+/// the expiry.
 #[test]
 fn expired_lease_is_not_surrendered() {
     for (early, count) in [(1, 1), (0, 0)] {
@@ -86,6 +90,8 @@ fn expired_lease_is_not_regained_after_a_transfer() {
     }
 }
 
+/// After two failed transfers, either target may still receive its TimeoutNow. The lease returns
+/// only when neither can win.
 #[test]
 fn no_lease_while_any_transfer_target_may_win() {
     let mut cluster = cluster_with_commit(5);
@@ -103,7 +109,7 @@ fn no_lease_while_any_transfer_target_may_win() {
 #[test]
 fn lease_ends_when_the_new_quorum_needs_a_silent_voter() {
     let mut cluster = Cluster::with(3, leases);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.partition(&[S3], &[S1]);
     cluster.elect(S1);
     assert!(has_lease(&cluster, S1));

@@ -15,7 +15,7 @@ pub fn leases(config: &mut Config) {
 /// S1 leads at 10 s, and all know that "x" is committed at 3.
 pub fn cluster_with_commit(size: u64) -> Cluster {
     let mut cluster = Cluster::with(size, leases);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect(S1);
     cluster.propose(S1, Ticket(1), "x").expect("accepted");
     cluster.run_for(Span::millis(100));
@@ -56,6 +56,7 @@ fn request_vote(cluster: &mut Cluster, from: u64, to: u64, term: Term, transfer:
     cluster.view(to).vote() == Some(NodeId(from)) && cluster.view(to).term() == term
 }
 
+/// A sole voter is its own quorum, so its lease always extends from the current time (pitfall L6).
 #[test]
 fn l6_sole_voter_always_has_a_lease() {
     let mut cluster = cluster_with_commit(1);
@@ -66,6 +67,8 @@ fn l6_sole_voter_always_has_a_lease() {
     );
 }
 
+/// A lease counts from when the heartbeat was sent, not from the replies (pitfall L6). A read
+/// within it needs no messages.
 #[test]
 fn l6_lease_starts_when_the_heartbeat_is_sent() {
     let mut cluster = cluster_with_commit(3);
@@ -91,7 +94,8 @@ fn l6_lease_starts_when_the_heartbeat_is_sent() {
     assert!(cluster.messages.is_empty(), "no messages are sent");
 }
 
-/// With five nodes, the leader needs two echoes, and the older one determines the lease.
+/// With five nodes, the leader needs two heartbeat replies, and the older one determines the lease
+/// (pitfall L6).
 #[test]
 fn l6_oldest_contact_in_the_quorum_counts() {
     let mut cluster = cluster_with_commit(5);
@@ -106,6 +110,8 @@ fn l6_oldest_contact_in_the_quorum_counts() {
     assert_eq!(cluster.view(S1).lease(), Some(first + timing().lease()));
 }
 
+/// Without a valid lease, a lease read waits for a heartbeat quorum like any ReadIndex read
+/// (pitfall L6).
 #[test]
 fn l6_expired_lease_falls_back_to_read_index() {
     let mut cluster = cluster_with_commit(3);
@@ -132,10 +138,12 @@ fn l6_expired_lease_falls_back_to_read_index() {
     assert!(cluster.node(S1).leased.is_empty());
 }
 
+/// A new leader has a lease at once, but serves a lease read only after its no-op is committed
+/// (pitfall L1).
 #[test]
 fn l1_lease_read_waits_for_the_noop() {
     let mut cluster = Cluster::with(3, leases);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S1);
     cluster.slow_disks = [S1, S2, S3].into();
     cluster.deliver_if(|message| message.to != NodeId(1));
@@ -161,11 +169,14 @@ fn l1_lease_read_waits_for_the_noop() {
     assert_eq!(cluster.node(S1).reads, [(Ticket(1), Ok(Index(2)))]);
 }
 
+/// Without `lease_reads`, the leader has no lease and lease reads are rejected (pitfall L6).
 #[test]
 fn l6_leases_are_off_by_default() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S1);
     cluster.run_for(Span::millis(100));
+
+    // `quiet()` is the end of a follower's promise not to vote, on which a lease would rely.
     assert_eq!(
         (cluster.view(S1).lease(), cluster.view(S2).quiet()),
         (None, None)
@@ -174,12 +185,16 @@ fn l6_leases_are_off_by_default() {
         cluster.read(S1, Ticket(1), ReadPath::Lease),
         Err(Refusal::Disabled)
     );
+
+    // Even with leases enabled, only the leader accepts a lease read.
     assert!(matches!(
         cluster_with_commit(3).read(S2, Ticket(1), ReadPath::Lease),
         Err(Refusal::NotLeader { .. })
     ));
 }
 
+/// When the majority side of a partition elects a new leader, the old lease ends before the new one
+/// starts (pitfall L6).
 #[test]
 fn l6_two_leaders_never_have_leases_at_once() {
     let mut cluster = cluster_with_commit(5);
@@ -196,6 +211,8 @@ fn l6_two_leaders_never_have_leases_at_once() {
     assert!(steps_without_lease > 0 && led_by_others);
 }
 
+/// A leader gives up its lease before it sends TimeoutNow, because the target can win at once
+/// (pitfall L7).
 #[test]
 fn l7_lease_ends_before_timeout_now() {
     let mut cluster = cluster_with_commit(3);
@@ -216,8 +233,9 @@ fn l7_lease_ends_before_timeout_now() {
     );
 }
 
-/// The target could forget in a crash that the message is stale. It is harmless only once the
-/// target's log has grown.
+/// After an aborted transfer, the leader takes no lease while the delayed TimeoutNow could still
+/// start an election (pitfall L7). The target could forget in a crash that the message is stale, so
+/// it is harmless only once the target's log has grown.
 #[test]
 fn l7_no_lease_while_timeout_now_may_arrive() {
     let mut cluster = cluster_with_commit(3);
@@ -262,8 +280,8 @@ fn l7_no_lease_while_timeout_now_may_arrive() {
     );
 }
 
-/// The target is unreachable. After a commit without it, it cannot win, whether or not it was
-/// removed.
+/// The lease returns once an entry commits without the unreachable transfer target (pitfall L7).
+/// Its log can then no longer win, whether or not it was removed.
 #[test]
 fn l7_later_commit_makes_timeout_now_harmless() {
     for removed in [false, true] {
@@ -272,7 +290,7 @@ fn l7_later_commit_makes_timeout_now_harmless() {
             leases(config);
             config.timing.transfer_limit = Span::millis(10);
         });
-        cluster.now = Time(10_000_000);
+        cluster.now = MUCH_LATER;
         cluster.elect(S1);
         cluster.run_for(Span::millis(100));
         cluster.transfer(S1, Ticket(9), Some(S4)).expect("accepted");
@@ -326,7 +344,8 @@ fn l7_later_commit_makes_timeout_now_harmless() {
     }
 }
 
-/// The TimeoutNow of the previous transfer may still arrive.
+/// There is no lease while a second transfer waits for its target, because the first TimeoutNow may
+/// still arrive (pitfall L7).
 #[test]
 fn l7_no_lease_during_the_next_transfer() {
     let mut cluster = cluster_with_commit(3);
@@ -346,6 +365,7 @@ fn l7_no_lease_during_the_next_transfer() {
     assert!(!has_lease(&cluster, S1));
 }
 
+/// With leases, a restarted node rejects votes for one minimum election timeout (pitfall L8).
 #[test]
 fn l8_restarted_node_waits_before_voting() {
     let mut cluster = cluster_with_commit(3);
@@ -373,10 +393,12 @@ fn l8_restarted_node_waits_before_voting() {
     assert!(request_vote(&mut cluster, S3, S2, Term(7), NO_TRANSFER));
 }
 
+/// With leases, granting a vote is also a promise not to vote for another candidate for an election
+/// timeout (pitfall L9).
 #[test]
 fn l9_voter_rejects_other_candidates() {
     let mut cluster = Cluster::with(3, leases);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     assert!(request_vote(&mut cluster, S3, S2, Term(5), NO_TRANSFER));
     let voted = cluster.now;
     assert!(
@@ -389,7 +411,8 @@ fn l9_voter_rejects_other_candidates() {
     assert!(request_vote(&mut cluster, S1, S2, Term(6), NO_TRANSFER));
 }
 
-/// Only a leadership transfer is exempt.
+/// A follower's promise not to vote, which protects its leader's lease, outlasts a term change
+/// (pitfall L9). Only a leadership transfer is exempt.
 #[test]
 fn l9_promise_survives_a_term_change() {
     let mut cluster = cluster_with_commit(3);
@@ -409,6 +432,7 @@ fn l9_promise_survives_a_term_change() {
     assert!(request_vote(&mut cluster, S3, S2, Term(9), TRANSFER));
 }
 
+/// A follower that has promised not to vote postpones its own election too (pitfall L9).
 #[test]
 fn l9_promise_prevents_campaigning() {
     let mut cluster = cluster_with_commit(3);
@@ -429,11 +453,12 @@ fn l9_promise_prevents_campaigning() {
     assert_eq!(cluster.view(S2).role(), Role::PreCandidate);
 }
 
-/// Otherwise two leaders could hold leases at the same time.
+/// A node that votes for another candidate abandons its own pre-vote (pitfall L9). Otherwise two
+/// leaders could hold leases at the same time.
 #[test]
 fn l9_voting_ends_the_own_pre_vote() {
     let mut cluster = Cluster::with(3, leases);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.fire_election_timer(S1);
     assert_eq!(cluster.view(S1).role(), Role::PreCandidate);
     let pre_vote_term = cluster.view(S1).term();
@@ -457,6 +482,7 @@ fn l9_voting_ends_the_own_pre_vote() {
     );
 }
 
+/// During joint consensus, a lease needs replies from both the old and the new voters (pitfall M4).
 #[test]
 fn m4_a_lease_needs_both_halves() {
     let joint = Members {
@@ -465,7 +491,7 @@ fn m4_a_lease_needs_both_halves() {
         ..Members::default()
     };
     let mut cluster = Cluster::of(&joint, leases);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S1);
     cluster.partition(&[S2, S3], &[S1, S4, S5]);
     cluster.now = cluster.now + Span::millis(145);
@@ -483,7 +509,7 @@ fn m4_a_lease_needs_both_halves() {
 #[test]
 fn repeated_vote_is_granted_during_the_promise() {
     let mut cluster = Cluster::with(3, leases);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     for _ in 0..2 {
         cluster.messages.clear();
         cluster.inject(S2, S1, Term(1), vote(LogId::new(0, 1)));

@@ -4,6 +4,8 @@ use crate::kit::*;
 use raftwerk_core::trace::{IgnoreReason, Kind, Role};
 use raftwerk_core::*;
 
+/// A delayed AppendEntries that is a prefix of the log does not remove the later entries (pitfall
+/// R1).
 #[test]
 fn r1_delayed_append_does_not_truncate() {
     let mut cluster = Cluster::new(3);
@@ -17,6 +19,8 @@ fn r1_delayed_append_does_not_truncate() {
     cluster.messages = late;
     cluster.deliver_all();
     assert_eq!(cluster.view(S2).last(), LogId::new(1, 4));
+
+    // Nor does a heartbeat or a request for an earlier part of the log.
     cluster.inject(
         S1,
         S2,
@@ -38,7 +42,8 @@ fn r1_delayed_append_does_not_truncate() {
     assert_eq!(cluster.view(S2).last(), LogId::new(1, 4));
 }
 
-/// The new leader's entries match up to index 3 and conflict at index 4.
+/// A follower truncates its log (`CutLog`) only from the first conflicting entry (pitfall R1). The
+/// new leader's entries match up to index 3 and conflict at index 4.
 #[test]
 fn r1_conflict_truncates_from_the_first_difference() {
     let mut cluster = Cluster::new(3);
@@ -80,6 +85,7 @@ fn r1_conflict_truncates_from_the_first_difference() {
     assert_eq!(disk, [0, 1, 1, 2]);
 }
 
+/// A committed entry is never truncated (pitfall R1).
 #[test]
 fn r1_committed_entry_is_never_truncated() {
     let mut cluster = Cluster::new(3);
@@ -104,6 +110,8 @@ fn r1_committed_entry_is_never_truncated() {
     assert_eq!(cluster.terms(S1), [0, 1, 1]);
 }
 
+/// A follower acknowledges and commits only the prefix that it has matched against the current
+/// leader (pitfall R2).
 #[test]
 fn r2_follower_acknowledges_only_the_matched_prefix() {
     let mut cluster = Cluster::new(3);
@@ -132,6 +140,7 @@ fn r2_follower_acknowledges_only_the_matched_prefix() {
     );
 }
 
+/// No stale or reordered reply lowers a peer's `matchIndex` (pitfall R3).
 #[test]
 fn r3_stale_replies_never_lower_match_index() {
     let mut cluster = Cluster::new(3);
@@ -165,7 +174,8 @@ fn r3_stale_replies_never_lower_match_index() {
     assert_eq!(cluster.peer(S1, S2).matched, Index(6));
 }
 
-/// Each lane differs from the leader's current one in a single field.
+/// A reply from another replication session (a `Lane`) is ignored (pitfall R4). Each case differs
+/// from the current session in one field.
 #[test]
 fn r4_reply_from_another_session_is_ignored() {
     let other = [
@@ -206,7 +216,8 @@ fn r4_reply_from_another_session_is_ignored() {
     }
 }
 
-/// Entries that matched the previous leader may not be in the new leader's log.
+/// Entries that matched the previous leader are not acknowledged to a new one, whose log may lack
+/// them (pitfall R2).
 #[test]
 fn r2_match_with_an_old_leader_is_not_acknowledged() {
     let mut cluster = Cluster::new(3);
@@ -245,6 +256,8 @@ fn r2_match_with_an_old_leader_is_not_acknowledged() {
     assert_eq!(matched, Some(Index(0)));
 }
 
+/// A heartbeat's `leaderCommit` and `prevLogIndex` never exceed the peer's `matchIndex` (pitfall
+/// R5).
 #[test]
 fn r5_leader_commit_is_capped_at_match_index() {
     let mut cluster = Cluster::new(3);
@@ -275,7 +288,8 @@ fn r5_leader_commit_is_capped_at_match_index() {
     );
 }
 
-/// The leader keeps working too. Repairing the follower requires a new node ID.
+/// If a follower silently loses its log, neither it nor the leader halts (pitfall R5). Repairing
+/// the follower requires a new node ID.
 #[test]
 fn r5_follower_that_lost_its_log_does_not_halt() {
     let mut cluster = Cluster::new(3);
@@ -307,6 +321,8 @@ fn r5_follower_that_lost_its_log_does_not_halt() {
     assert!(cluster.node(S2).fenced.is_none());
 }
 
+/// An AppendEntries whose entries are not contiguous, or have impossible terms, is ignored (pitfall
+/// R7).
 #[test]
 fn r7_malformed_entries_are_ignored() {
     let mut cluster = Cluster::new(3);
@@ -358,7 +374,8 @@ fn r7_malformed_entries_are_ignored() {
     );
 }
 
-/// Two followers commit the entry before the leader's own write completes.
+/// A node applies a committed entry only once it is on its own disk (pitfall R16). Two followers
+/// commit the entry before the leader's own write completes.
 #[test]
 fn r16_entries_are_applied_only_when_durable() {
     let mut cluster = Cluster::new(3);
@@ -384,7 +401,8 @@ fn r16_entries_are_applied_only_when_durable() {
     assert!((1..=3).all(|id| cluster.commands(id) == ["x"]));
 }
 
-/// A new leader may send a lower `leaderCommit` for a while.
+/// The commit index never decreases, although a new leader may send a lower `leaderCommit` for a
+/// while (pitfall R17).
 #[test]
 fn r17_commit_index_never_decreases() {
     let mut cluster = Cluster::new(3);
@@ -424,7 +442,8 @@ fn r17_commit_index_never_decreases() {
     );
 }
 
-/// The entries are replaced while their write is pending.
+/// If entries are replaced while their write is pending, that write does not acknowledge the
+/// replacements (pitfall R18).
 #[test]
 fn r18_write_of_replaced_entries_acknowledges_nothing() {
     let mut cluster = Cluster::new(3);
@@ -438,6 +457,8 @@ fn r18_write_of_replaced_entries_acknowledges_nothing() {
             _ => false,
         })
     };
+
+    // S2 sends entries 2 and 3. Before they are durable, the new leader S3 replaces them.
     cluster.inject(
         S2,
         S1,
@@ -472,6 +493,8 @@ fn r18_write_of_replaced_entries_acknowledges_nothing() {
     assert!(acknowledged(&cluster));
 }
 
+/// A commit that arrives during the entry's write is applied as soon as the write completes
+/// (pitfall R20).
 #[test]
 fn r20_commit_before_the_write_is_remembered() {
     let mut cluster = Cluster::new(3);
@@ -492,6 +515,7 @@ fn r20_commit_before_the_write_is_remembered() {
     assert_eq!(cluster.commands(S2), ["x"], "no further message was needed");
 }
 
+/// A `leaderCommit` that arrives before its entries takes effect when they arrive (pitfall R20).
 #[test]
 fn r20_commit_before_the_entries_is_remembered() {
     let mut cluster = Cluster::new(3);
@@ -517,7 +541,7 @@ fn r20_commit_before_the_entries_is_remembered() {
     assert_eq!(cluster.view(S2).commit(), Index(3));
 }
 
-/// No message of its own term makes a leader change what its log already holds.
+/// No message from its own term makes a leader change the entries in its log (pitfall R21).
 #[test]
 fn r21_a_leader_only_appends_to_its_log() {
     for body in every_body(1) {
@@ -540,6 +564,7 @@ fn r21_a_leader_only_appends_to_its_log() {
     }
 }
 
+/// A proposal whose leader is deposed before the commit ends as `Unknown` (pitfall R22).
 #[test]
 fn r22_proposal_is_unknown_after_losing_leadership() {
     let mut cluster = Cluster::new(3);
@@ -567,7 +592,8 @@ fn r22_proposal_is_unknown_after_losing_leadership() {
     );
 }
 
-/// The same node is re-elected and commits the entry after all.
+/// A proposal that ended as `Unknown` gets no second outcome, even if the same node is re-elected
+/// and commits it (pitfall R22).
 #[test]
 fn r22_unknown_proposal_is_not_settled_again() {
     let mut cluster = Cluster::new(3);

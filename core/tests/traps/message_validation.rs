@@ -86,6 +86,7 @@ fn assert_always_ignored(alter: impl Fn(&mut Message), expect: impl Fn(&IgnoreRe
     }
 }
 
+/// A message from another cluster is ignored, even with a newer term (pitfall E20).
 #[test]
 fn e20_other_cluster_is_ignored() {
     let is_wrong_address = |reason: &IgnoreReason| *reason == IgnoreReason::WrongAddress;
@@ -99,6 +100,7 @@ fn e20_other_cluster_is_ignored() {
     );
 }
 
+/// A message for another node, or from the receiver itself, is ignored (pitfall E20).
 #[test]
 fn e20_wrong_address_is_ignored() {
     let is_wrong_address = |reason: &IgnoreReason| *reason == IgnoreReason::WrongAddress;
@@ -113,6 +115,7 @@ fn e20_wrong_address_is_ignored() {
     assert_always_ignored(|message| message.from = NodeId(1), is_wrong_address);
 }
 
+/// A message with an impossibly high term is ignored (pitfall E20).
 #[test]
 fn e20_absurd_term_is_ignored() {
     let absurd = Term(u64::MAX);
@@ -122,7 +125,8 @@ fn e20_absurd_term_is_ignored() {
     );
 }
 
-/// Requests still get a reply, which tells the sender the newer term.
+/// A message from an older term changes no state, in any role (pitfall E20). Requests still get a
+/// reply, which tells the sender the newer term.
 #[test]
 fn e20_stale_term_has_no_effect() {
     for (role, cluster) in in_every_role() {
@@ -130,6 +134,9 @@ fn e20_stale_term_has_no_effect() {
         let mine = cluster.view(S1).term();
         for body in every_body(0) {
             let case = format!("{} to a {role:?}", body.name());
+
+            // The expected reply. The `lane` (replication session) and `round` are copied from the
+            // request.
             let reply = match &body {
                 Body::Append { lane, round, .. } => Some(Body::AppendReply {
                     lane: *lane,
@@ -161,7 +168,7 @@ fn e20_stale_term_has_no_effect() {
                 }),
                 _ => None,
             };
-            let termless = matches!(
+            let ignores_terms = matches!(
                 body,
                 Body::PreVote { .. } | Body::ReadMark { .. } | Body::ReadMarkReply { .. }
             );
@@ -186,13 +193,14 @@ fn e20_stale_term_has_no_effect() {
                     }
                 )
             };
-            assert_eq!(traced.iter().any(stale), !termless, "{case}");
+            assert_eq!(traced.iter().any(stale), !ignores_terms, "{case}");
             assert_untouched(raft, &after, cluster.now, &case);
         }
     }
 }
 
-/// Otherwise a node whose term is behind could never help a candidate.
+/// A pre-candidate counts a grant from a node in an older term (pitfall E20). Otherwise a node
+/// whose term is behind could never help a candidate.
 #[test]
 fn e20_pre_vote_grant_from_an_older_term_counts() {
     for (role, cluster) in in_every_role() {
@@ -204,8 +212,9 @@ fn e20_pre_vote_grant_from_an_older_term_counts() {
     }
 }
 
-/// The exceptions are pre-votes, quorum reads, and RequestVote while the leader is alive (thesis
-/// 9.6, 4.2.3).
+/// A message from a newer term makes the receiver a follower in that term (pitfall E20). The
+/// exceptions are pre-votes, quorum reads, and RequestVote while the leader is alive (thesis 9.6,
+/// 4.2.3).
 #[test]
 fn e20_newer_term_is_adopted() {
     for (role, cluster) in in_every_role() {
@@ -228,6 +237,7 @@ fn e20_newer_term_is_adopted() {
     }
 }
 
+/// A node that has halted after a failed write ignores every message (pitfall E20).
 #[test]
 fn e20_halted_node_ignores_all_messages() {
     for (role, mut cluster) in in_every_role() {

@@ -59,7 +59,8 @@ fn commits(cluster: &mut Cluster, text: &str) -> bool {
         .any(|id| cluster.commands(*id).contains(&text.to_string()))
 }
 
-/// The link between S1 and S2 is down, and S3 reaches both.
+/// With pre-vote and stickiness, one broken link causes no election (pitfall E15). The link between
+/// S1 and S2 is down, and S3 reaches both.
 #[test]
 fn e15_one_broken_link_keeps_the_leader() {
     for rules in [Rules::Plain, Rules::All] {
@@ -75,7 +76,8 @@ fn e15_one_broken_link_keeps_the_leader() {
     }
 }
 
-/// Only links to S3 work, so leader S1 has lost its quorum.
+/// Check-quorum lets the only well-connected node take over (pitfall E15). Only links to S3 work,
+/// so leader S1 has lost its quorum.
 #[test]
 fn e15_hub_of_a_star_becomes_leader() {
     for rules in [Rules::NoCheckQuorum, Rules::All] {
@@ -96,6 +98,7 @@ fn e15_hub_of_a_star_becomes_leader() {
     }
 }
 
+/// With check-quorum, a leader that can send but not receive steps down (pitfall E15).
 #[test]
 fn e15_leader_that_cannot_receive_steps_down() {
     for rules in [Rules::NoCheckQuorum, Rules::All] {
@@ -114,6 +117,8 @@ fn e15_leader_that_cannot_receive_steps_down() {
     }
 }
 
+/// With pre-vote and stickiness, a follower that can send but not receive causes no election
+/// (pitfall E15).
 #[test]
 fn e15_follower_that_cannot_receive_is_harmless() {
     for rules in [Rules::Plain, Rules::All] {
@@ -134,7 +139,8 @@ fn e15_follower_that_cannot_receive_is_harmless() {
     }
 }
 
-/// Each node reaches only its neighbors, and the leader is at one end.
+/// In a chain of five nodes, an inner node becomes the leader (pitfall E15). Each node reaches only
+/// its neighbors, and the leader is at one end.
 #[test]
 fn e15_inner_node_of_a_chain_leads() {
     let chain = |cluster: &mut Cluster| {
@@ -160,13 +166,15 @@ fn e15_inner_node_of_a_chain_leads() {
     assert!((1..=5).all(|id| cluster.commands(id) == ["x"]));
 }
 
-/// The only node that reaches a quorum lacks a committed entry. There is no leader until another
-/// link recovers.
+/// A well-connected node with a stale log cannot lead (pitfall E15). The only node that reaches a
+/// quorum lacks a committed entry. There is no leader until another link recovers.
 #[test]
 fn e15_hub_with_a_stale_log_cannot_lead() {
     let mut cluster = new_cluster(5, Rules::All);
     cluster.partition(&[S3], &[S1, S2, S4, S5]);
     assert!(commits(&mut cluster, "kept"));
+
+    // S1 is isolated, and S2, S4 and S5 reach only S3, which lacks "kept".
     cluster.partition(&[S1], &[S2, S4, S5]);
     cluster
         .blocked_links
@@ -185,6 +193,8 @@ fn e15_hub_with_a_stale_log_cannot_lead() {
         kind,
         Kind::RefusedVote { to: NodeId(3), reason, .. } if *reason == behind
     )));
+
+    // With this link, S2 or S4 reaches a majority.
     cluster.blocked_links.remove(&(S2, S4));
     cluster.blocked_links.remove(&(S4, S2));
     cluster.run_for(Span::millis(3_000));

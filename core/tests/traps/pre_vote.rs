@@ -24,6 +24,7 @@ fn split_log_and_term(change: impl Fn(&mut Config)) -> Cluster {
     cluster
 }
 
+/// The node with the longest log can win although its peer is in a much higher term (pitfall E10a).
 #[test]
 fn e10a_longest_log_wins_despite_a_lower_term() {
     let mut cluster = split_log_and_term(|_| {});
@@ -33,6 +34,7 @@ fn e10a_longest_log_wins_despite_a_lower_term() {
     assert_eq!(cluster.commands(S2), ["only here"]);
 }
 
+/// A node in an older term grants pre-votes, and the candidate counts them (pitfall E10a).
 #[test]
 fn e10a_node_in_an_older_term_grants_pre_votes() {
     let mut cluster = Cluster::new(3);
@@ -46,7 +48,7 @@ fn e10a_node_in_an_older_term_grants_pre_votes() {
     assert_eq!(cluster.view(S1).term(), Term(6), "its own term plus one");
 }
 
-/// As in a rolling upgrade that turns pre-vote on, with either node done first.
+/// A leader is elected if only one node uses pre-vote, as during a rolling upgrade (pitfall E10b).
 #[test]
 fn e10b_mixed_pre_vote_settings_elect_a_leader() {
     for with in [1, 2] {
@@ -58,6 +60,7 @@ fn e10b_mixed_pre_vote_settings_elect_a_leader() {
     }
 }
 
+/// A pre-candidate forgets its old leader, so it grants other nodes' pre-votes (pitfall E10c).
 #[test]
 fn e10c_pre_candidate_forgets_its_leader() {
     let mut cluster = Cluster::new(3);
@@ -75,6 +78,7 @@ fn e10c_pre_candidate_forgets_its_leader() {
     );
 }
 
+/// A leader that has stepped down no longer rejects pre-votes (pitfall E10d).
 #[test]
 fn e10d_deposed_leader_grants_pre_votes() {
     let mut cluster = Cluster::new(3);
@@ -88,8 +92,8 @@ fn e10d_deposed_leader_grants_pre_votes() {
     assert!(cluster.is_in_flight(S1, S2, |body| *body == grant));
 }
 
-/// The followers reject it for at most `election_min`, because its pre-votes do not count as leader
-/// contact.
+/// A leader that has stepped down can win again (pitfall E10d). The followers reject it for at most
+/// `election_min`, because its pre-votes do not count as leader contact.
 #[test]
 fn e10d_deposed_leader_can_be_reelected() {
     let mut cluster = Cluster::new(3);
@@ -117,7 +121,8 @@ fn election_min() -> Span {
     config(1).timing.election_min
 }
 
-/// They do not reset the receiver's election timer either.
+/// Rejected vote requests neither extend leader stickiness nor reset the receiver's election timer
+/// (pitfall E10e).
 #[test]
 fn e10e_vote_requests_do_not_extend_stickiness() {
     for pre_vote in [true, false] {
@@ -149,6 +154,7 @@ fn e10e_vote_requests_do_not_extend_stickiness() {
     }
 }
 
+/// Two nodes that start pre-votes at the same time do not block each other (pitfall E10e).
 #[test]
 fn e10e_simultaneous_pre_candidates_grant_each_other() {
     let mut cluster = Cluster::new(3);

@@ -21,6 +21,7 @@ pub fn quorum_read(cluster: &mut Cluster, id: u64, ticket: Ticket) {
         .expect("accepted");
 }
 
+/// How many requests for a voter's last log index (`ReadMark`) are in flight from a node.
 pub fn mark_requests(cluster: &Cluster, from: u64) -> usize {
     let mark_requests = |message: &&Message| {
         message.from == NodeId(from) && matches!(message.body, Body::ReadMark { .. })
@@ -32,6 +33,8 @@ pub fn fell_back(cluster: &Cluster, id: u64) -> bool {
     cluster.has_event(id, |kind| matches!(kind, Kind::ReadFellBack { .. }))
 }
 
+/// A quorum read needs no leader (pitfall L13). It asks a majority for their last log indexes
+/// (marks), and reads at the highest.
 #[test]
 fn l13_a_quorum_read_needs_no_leader() {
     let mut cluster = cluster_with_commit(3);
@@ -54,7 +57,8 @@ fn l13_a_quorum_read_needs_no_leader() {
     assert!(confirmed_by_s2_and_s3);
 }
 
-/// The write has completed, but neither the reader nor the first voter to reply has it.
+/// A quorum read waits until the reader has applied the highest last index in the quorum (pitfall
+/// L13). The write has completed, but neither the reader nor the first voter to reply has it.
 #[test]
 fn l13_read_waits_for_the_highest_mark() {
     let mut cluster = Cluster::new(5);
@@ -64,6 +68,8 @@ fn l13_read_waits_for_the_highest_mark() {
     cluster.deliver_all();
     let done = Outcome::Committed(LogId::new(1, 3));
     assert_eq!(cluster.node(S1).settled, [(Ticket(1), done)]);
+
+    // "x" is on S1, S2 and S3. The reader S5 reaches only S3 and S4.
     cluster.blocked_links.clear();
     cluster.partition(&[S1, S2], &[S3, S4, S5]);
     quorum_read(&mut cluster, S5, Ticket(2));
@@ -86,6 +92,8 @@ fn l13_read_waits_for_the_highest_mark() {
     assert_eq!(cluster.commands(S5), ["x"]);
 }
 
+/// Concurrent quorum reads share one round of requests for the voters' last indexes (marks), and at
+/// most `open_reads` may be pending (pitfall L13).
 #[test]
 fn l13_reads_share_rounds_and_are_bounded() {
     let mut cluster = Cluster::with(3, |config| config.limits.open_reads = 60);
@@ -115,7 +123,8 @@ fn l13_reads_share_rounds_and_are_bounded() {
     assert_eq!(rounds.count(), 2);
 }
 
-/// The first read times out and "y" is committed. The first round's late reply would miss "y".
+/// A quorum read ignores replies to an earlier round (pitfall L13). The first read times out and
+/// "y" is committed. The first round's late reply would miss "y".
 #[test]
 fn l13_replies_to_an_earlier_round_are_ignored() {
     let mut cluster = cluster_with_commit(3);
@@ -153,7 +162,8 @@ fn l13_replies_to_an_earlier_round_are_ignored() {
     assert_eq!(cluster.commands(S2), ["x", "y"]);
 }
 
-/// Only the voters that have not replied are asked again.
+/// A quorum read resends its request to the voters that have not reported their last index (mark)
+/// (pitfall L13).
 #[test]
 fn l13_lost_requests_are_resent() {
     let mut cluster = cluster_with_commit(5);
@@ -179,8 +189,9 @@ fn l13_lost_requests_are_resent() {
     assert_eq!(cluster.node(S4).reads, [(Ticket(1), OK_AT_INDEX_3)]);
 }
 
-/// A deposed leader reports entries that never commit. After a heartbeat interval the reader also
-/// asks the leader, and uses the lower index.
+/// A quorum read does not wait forever for an index that cannot commit (pitfall L13). A deposed
+/// leader reports entries that never commit. After a heartbeat interval the reader also asks the
+/// leader, and uses the lower index.
 #[test]
 fn l13_uncommittable_mark_falls_back_to_read_index() {
     let mut cluster = cluster_with_commit(3);
@@ -190,7 +201,7 @@ fn l13_uncommittable_mark_falls_back_to_read_index() {
             .propose(S1, Ticket(ticket), "never")
             .expect("accepted");
     }
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.messages.clear();
     cluster.blocked_links.clear();
@@ -211,6 +222,8 @@ fn l13_uncommittable_mark_falls_back_to_read_index() {
     assert!(index < Index(7) && index >= Index(4), "{index}");
 }
 
+/// A leader whose quorum read waits for an index that cannot commit falls back to its own ReadIndex
+/// (pitfall L13).
 #[test]
 fn l13_leader_falls_back_to_its_own_read_index() {
     let mut cluster = cluster_with_commit(3);
@@ -220,7 +233,7 @@ fn l13_leader_falls_back_to_its_own_read_index() {
             .propose(S1, Ticket(ticket), "never")
             .expect("accepted");
     }
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect(S2);
     cluster.messages.clear();
     cluster.blocked_links.clear();
@@ -239,6 +252,7 @@ fn l13_leader_falls_back_to_its_own_read_index() {
     assert!(index < Index(7) && index >= Index(4), "{index}");
 }
 
+/// A quorum read on an isolated node fails after two election timeouts (pitfall L13).
 #[test]
 fn l13_read_without_a_quorum_times_out() {
     let mut cluster = cluster_with_commit(3);
@@ -256,6 +270,8 @@ fn l13_read_without_a_quorum_times_out() {
     assert!(cluster.view(S2).reads().is_empty());
 }
 
+/// A quorum read's request (`ReadMark`) and reply are valid in any term, and do not change the
+/// receiver's (pitfall L13).
 #[test]
 fn l13_quorum_reads_do_not_change_terms() {
     let mut cluster = cluster_with_commit(3);
@@ -270,6 +286,8 @@ fn l13_quorum_reads_do_not_change_terms() {
             }
     };
     assert!(cluster.is_in_flight(S3, S2, reply));
+
+    // A reply from a higher term completes the leader's read without deposing it.
     cluster.messages.clear();
     quorum_read(&mut cluster, S1, Ticket(1));
     let request = cluster
@@ -292,7 +310,8 @@ fn l13_quorum_reads_do_not_change_terms() {
     );
 }
 
-/// After a start nothing is known to be committed, so the node does not know which voters to ask.
+/// After a restart, a quorum read falls back to the leader (pitfall L11). No membership is known to
+/// be committed yet, so the node does not know which voters to ask.
 #[test]
 fn l11_quorum_read_after_boot_waits_for_the_commit_index() {
     let mut cluster = cluster_with_commit(3);
@@ -304,6 +323,8 @@ fn l11_quorum_read_after_boot_waits_for_the_commit_index() {
     assert_eq!(cluster.commands(S2), ["x"]);
 }
 
+/// A node that halts after a failed write fails its own quorum reads, and does not answer those of
+/// others (pitfall D2).
 #[test]
 fn d2_halted_node_takes_no_part_in_quorum_reads() {
     let mut cluster = cluster_with_commit(3);
@@ -346,6 +367,7 @@ fn waiting_read_counts_toward_the_limit() {
     );
 }
 
+/// A quorum read whose index is still uncommitted after a heartbeat interval also sends ReadIndex.
 #[test]
 fn waiting_read_asks_the_leader_after_a_heartbeat() {
     let mut cluster = waiting_for_4();
@@ -369,6 +391,7 @@ fn waiting_read_asks_the_next_leader() {
     assert!(cluster.is_in_flight(S2, S3, is_read_index));
 }
 
+/// A quorum read whose index never commits fails after exactly two election timeouts.
 #[test]
 fn waiting_read_times_out() {
     let mut cluster = waiting_for_4();
@@ -381,6 +404,8 @@ fn waiting_read_times_out() {
     );
 }
 
+/// A quorum read whose index is committed does not fall back to ReadIndex while the reader's disk
+/// is slow.
 #[test]
 fn committed_read_waits_only_for_the_disk() {
     let mut cluster = waiting_for_4();

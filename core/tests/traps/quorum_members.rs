@@ -5,8 +5,9 @@ use crate::kit::*;
 use raftwerk_core::trace::{FallBack, Kind};
 use raftwerk_core::*;
 
-/// S1 has replicated "promote S5" only to S5. S3 then leads term 2, promotes S6 and commits a
-/// write. A majority of S1's five voters has not seen that write.
+/// A quorum read must not rely on an uncommitted membership (pitfall L13). S1 has replicated
+/// "promote S5" only to S5. S3 then leads term 2, promotes S6 and commits a write. A majority of
+/// S1's five voters has not seen that write.
 #[test]
 fn l13_uncommitted_membership_is_not_used() {
     let members = Members {
@@ -30,7 +31,7 @@ fn l13_uncommitted_membership_is_not_used() {
         (LogId::new(1, 3), LogId::new(1, 3))
     );
     // S3 wins term 2, promotes S6 instead, and commits "x" without S1, S2 and S5.
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S3);
     cluster.deliver_all();
     cluster.blocked_links.clear();
@@ -93,6 +94,8 @@ fn l13_uncommitted_membership_is_not_used() {
     );
 }
 
+/// A quorum read falls back to the leader if a voter reports a membership that the reader does not
+/// know (pitfall L13).
 #[test]
 fn l13_newer_membership_in_a_reply_forces_a_fallback() {
     let mut cluster = cluster_with_commit(3);
@@ -140,8 +143,9 @@ fn l13_newer_membership_in_a_reply_forces_a_fallback() {
     );
 }
 
-/// A deposed leader's longer log has a membership that never committed. By index alone, it would
-/// look newer than the committed one.
+/// A quorum read compares membership entries by term before index (pitfall L13). A deposed leader's
+/// longer log has a membership that never committed. By index alone, it would look newer than the
+/// committed one.
 #[test]
 fn l13_memberships_are_compared_by_term_first() {
     let mut cluster = cluster_with_commit(3);
@@ -191,10 +195,12 @@ fn l13_memberships_are_compared_by_term_first() {
     assert_eq!(
         cluster.view(S2).reads()[0].index,
         Some(Index(5)),
-        "the highest mark counts"
+        "the read index is the highest last index in the quorum"
     );
 }
 
+/// A node without a membership does not answer a quorum read's request (`ReadMark`), and a removed
+/// node cannot start one (pitfall M10).
 #[test]
 fn m10_non_members_take_no_part_in_quorum_reads() {
     let mut cluster = cluster_with_commit(3);
@@ -208,7 +214,8 @@ fn m10_non_members_take_no_part_in_quorum_reads() {
     assert_eq!(refused, Err(Refusal::UnknownMember));
 }
 
-/// In a joint membership that is committed a majority of each half must answer.
+/// During joint consensus, a quorum read needs a majority of both the old and the new voters
+/// (pitfall M4).
 #[test]
 fn m4_quorum_reads_need_both_halves() {
     let joint = Members {

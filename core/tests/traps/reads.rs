@@ -13,6 +13,8 @@ fn cluster_with_commit() -> Cluster {
     cluster
 }
 
+/// A new leader may not know the latest commit, so it reads at its no-op instead of its commit
+/// index (pitfall L1).
 #[test]
 fn l1_new_leader_reads_at_its_noop() {
     let mut cluster = Cluster::new(3);
@@ -32,7 +34,7 @@ fn l1_new_leader_reads_at_its_noop() {
         Index(2),
         "S2 has not seen the commit"
     );
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.elect_without_replicating(S2);
     cluster
         .read(S2, Ticket(1), ReadPath::Leader)
@@ -43,6 +45,8 @@ fn l1_new_leader_reads_at_its_noop() {
     assert_eq!(cluster.commands(S2), ["x"]);
 }
 
+/// Reads that arrive before the leader's first commit wait instead of failing, up to `open_reads`
+/// (pitfall L2).
 #[test]
 fn l2_reads_before_the_first_commit_are_queued() {
     let mut cluster = Cluster::with(3, |config| config.limits.open_reads = 2);
@@ -60,6 +64,8 @@ fn l2_reads_before_the_first_commit_are_queued() {
     cluster.run_for(Span::millis(200));
     let at = Ok(Index(2));
     assert_eq!(cluster.node(S1).reads, [(Ticket(1), at), (Ticket(2), at)]);
+
+    // A follower has the same limit.
     for ticket in 4..=5 {
         cluster
             .read(S3, Ticket(ticket), ReadPath::Follower)
@@ -73,6 +79,7 @@ fn l2_reads_before_the_first_commit_are_queued() {
     assert_eq!(cluster.node(S3).reads, [(Ticket(4), at), (Ticket(5), at)]);
 }
 
+/// Replies to a heartbeat that was sent before a read do not confirm that read (pitfall L3).
 #[test]
 fn l3_earlier_round_does_not_confirm_a_read() {
     let mut cluster = Cluster::new(3);
@@ -94,6 +101,7 @@ fn l3_earlier_round_does_not_confirm_a_read() {
     assert_eq!(cluster.node(S1).reads.len(), 1);
 }
 
+/// The leader serves a read only after a majority has answered a heartbeat (pitfall L4).
 #[test]
 fn l4_read_needs_a_confirmed_round() {
     let mut cluster = cluster_with_commit();
@@ -116,6 +124,8 @@ fn l4_read_needs_a_confirmed_round() {
     assert_eq!(cluster.node(S1).reads, [(Ticket(9), Ok(Index(3)))]);
 }
 
+/// A confirmed read waits until the leader has applied the read index, which its slow disk delays
+/// (pitfall L5).
 #[test]
 fn l5_leader_read_waits_for_apply() {
     let mut cluster = Cluster::new(3);
@@ -143,6 +153,7 @@ fn l5_leader_read_waits_for_apply() {
     assert_eq!(cluster.commands(S1), ["x"]);
 }
 
+/// A follower read waits until the follower has applied the leader's read index (pitfall L5).
 #[test]
 fn l5_follower_read_waits_for_apply() {
     let mut cluster = Cluster::new(3);
@@ -162,6 +173,7 @@ fn l5_follower_read_waits_for_apply() {
     assert_eq!(cluster.commands(S2), ["x"]);
 }
 
+/// A confirmed read waits while the state machine is behind the read index (pitfall L5).
 #[test]
 fn l5_a_read_waits_for_a_slow_state_machine() {
     let mut cluster = Cluster::with(3, |config| config.limits.unapplied_entries = 1);
@@ -183,6 +195,8 @@ fn l5_a_read_waits_for_a_slow_state_machine() {
     assert_eq!(cluster.node(S1).reads, [(Ticket(3), Ok(Index(4)))]);
 }
 
+/// A restarted follower serves a read only after it has applied the leader's read index again
+/// (pitfall L11).
 #[test]
 fn l11_restarted_node_serves_no_stale_read() {
     let mut cluster = cluster_with_commit();
@@ -220,7 +234,8 @@ fn l11_restarted_node_serves_no_stale_read() {
     assert_eq!(cluster.commands(S2), ["x"]);
 }
 
-/// Its leadership is confirmed at once, but its commit index is still 0.
+/// A restarted sole voter serves reads only after its no-op commits (pitfall L11). Its leadership
+/// is confirmed at once, but its commit index is still 0.
 #[test]
 fn l11_restarted_sole_voter_reads_after_its_noop() {
     let mut cluster = Cluster::new(1);
@@ -241,6 +256,7 @@ fn l11_restarted_sole_voter_reads_after_its_noop() {
     assert_eq!(cluster.commands(S1), ["x"]);
 }
 
+/// Pending reads fail on both the leader and its followers when the leader is lost (pitfall L12).
 #[test]
 fn l12_reads_fail_when_leadership_is_lost() {
     let mut cluster = Cluster::new(3);
@@ -260,6 +276,8 @@ fn l12_reads_fail_when_leadership_is_lost() {
     assert!(matches!(refused, Err(Refusal::NotLeader { .. })));
 }
 
+/// A follower's retransmitted ReadIndex request takes only one slot in the leader's queue (pitfall
+/// L2).
 #[test]
 fn l2_retransmitted_request_is_queued_once() {
     let mut cluster = Cluster::with(3, |config| config.limits.open_reads = 3);
@@ -291,6 +309,8 @@ fn l2_retransmitted_request_is_queued_once() {
     assert_eq!(cluster.node(S1).reads.len(), 1);
 }
 
+/// A reply that names a heartbeat round the leader has not sent yet is ignored as malformed
+/// (pitfall L3).
 #[test]
 fn l3_future_round_does_not_confirm_a_read() {
     let mut cluster = cluster_with_commit();
@@ -298,6 +318,8 @@ fn l3_future_round_does_not_confirm_a_read() {
     cluster
         .read(S1, Ticket(9), ReadPath::Leader)
         .expect("accepted");
+
+    // The read started the round after the last one that S2 answered.
     let sent = cluster.peer(S1, S2).echoed.0 + 1;
     for node in [2, 3] {
         cluster.inject(
@@ -354,6 +376,7 @@ fn confirmed_read_counts_toward_the_limit() {
     assert_eq!(cluster.read(S2, Ticket(2), ReadPath::Follower), Ok(()));
 }
 
+/// A read whose index is committed needs no leader any more. It fails only if the node halts.
 #[test]
 fn confirmed_read_survives_leader_loss_but_not_a_halt() {
     let mut cluster = confirmed_before_the_disk();

@@ -3,6 +3,7 @@
 use crate::kit::*;
 use raftwerk_core::*;
 
+/// A sole voter commits an entry only once it is durable (pitfall R15).
 #[test]
 fn r15_sole_voter_commits_only_durable_entries() {
     let mut cluster = Cluster::new(1);
@@ -16,7 +17,8 @@ fn r15_sole_voter_commits_only_durable_entries() {
     assert_eq!(cluster.node(S1).settled, [(Ticket(1), done)]);
 }
 
-/// Otherwise a leader of an older term could overwrite it after a crash.
+/// An entry never reaches the disk before its term does (pitfall R19). Otherwise a leader of an
+/// older term could overwrite it after a crash.
 #[test]
 fn r19_entry_is_never_durable_before_its_term() {
     let mut cluster = Cluster::new(3);
@@ -86,6 +88,7 @@ fn r19_entry_is_never_durable_before_its_term() {
     }
 }
 
+/// Boot fails if the last entry's term is above the stored term (pitfall R19).
 #[test]
 fn r19_boot_rejects_a_log_newer_than_the_term() {
     let mut disk = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
@@ -97,6 +100,8 @@ fn r19_boot_rejects_a_log_newer_than_the_term() {
     assert!(Raft::boot(config(1), disk, Time(0)).is_ok());
 }
 
+/// The commit index is not persisted (pitfall R23). A restarted follower learns it from the next
+/// heartbeat.
 #[test]
 fn r23_commit_index_is_relearned_after_a_restart() {
     let mut cluster = Cluster::new(3);
@@ -120,6 +125,8 @@ fn r23_commit_index_is_relearned_after_a_restart() {
     );
 }
 
+/// After all nodes restart, the old entries commit together with the new leader's no-op (pitfall
+/// R23).
 #[test]
 fn r23_old_entries_commit_with_the_new_noop() {
     let mut cluster = Cluster::new(3);
@@ -149,6 +156,7 @@ fn r23_old_entries_commit_with_the_new_noop() {
     assert!((1..=3).all(|id| cluster.commands(id) == ["x"]));
 }
 
+/// A restarted sole voter applies its log again once its no-op is durable (pitfall R23).
 #[test]
 fn r23_sole_voter_reapplies_its_log_once() {
     let mut cluster = Cluster::new(1);
@@ -168,11 +176,15 @@ fn r23_sole_voter_reapplies_its_log_once() {
     assert_eq!(cluster.commands(S1), ["x"]);
 }
 
+/// `Raft::recall` restores the commit index to an entry that was applied before the restart, so it
+/// is applied again without a leader (pitfall R23).
 #[test]
 fn r23_recall_reapplies_without_a_leader() {
     let mut disk = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
     disk.entries.extend([noop(1, 2), noop(1, 3), noop(2, 4)]);
     disk.hard_state.term = Term(2);
+
+    // Boots from `disk`, and returns whether `known` was accepted and the last index applied.
     let applied = |disk: &Durable, known: LogId| {
         let mut raft = Raft::boot(config(1), disk.clone(), Time(0)).expect("valid state");
         let is_recalled = raft.recall(known);
@@ -189,6 +201,8 @@ fn r23_recall_reapplies_without_a_leader() {
     // The entry is missing, or has a different term.
     assert_eq!(applied(&disk, LogId::new(2, 5)), (false, Index(0)));
     assert_eq!(applied(&disk, LogId::new(2, 3)), (false, Index(0)));
+
+    // A corrupt log is never trusted.
     disk.condition = Condition::Suspect(Suspicion {
         from: Index(5),
         to: Some(Index(6)),

@@ -3,6 +3,7 @@
 use crate::kit::*;
 use raftwerk_core::*;
 
+/// The node's upper bound on how outdated its applied state is.
 fn age(cluster: &Cluster, id: u64) -> Option<Span> {
     cluster.node(id).raft.staleness(cluster.now)
 }
@@ -20,6 +21,7 @@ fn two_heartbeats() -> Span {
     Span(2 * config(1).timing.heartbeat.0 + 10_000)
 }
 
+/// In a healthy cluster, each node's state is at most about two heartbeats old (pitfall L14).
 #[test]
 fn l14_healthy_age_is_about_one_heartbeat() {
     let mut cluster = Cluster::new(3);
@@ -38,7 +40,8 @@ fn l14_healthy_age_is_about_one_heartbeat() {
     assert!(age(&cluster, S2).is_some());
 }
 
-/// Until then, it does not know what earlier leaders committed.
+/// A new leader's state counts as stale until its no-op is applied, because it does not know what
+/// earlier leaders committed (pitfall L14).
 #[test]
 fn l14_new_leader_is_stale_until_its_noop_is_applied() {
     let mut cluster = running_cluster();
@@ -58,6 +61,7 @@ fn l14_new_leader_is_stale_until_its_noop_is_applied() {
     assert!(age(&cluster, S2) <= Some(two_heartbeats()));
 }
 
+/// Heartbeats do not make a node's state fresh while committed entries are unapplied (pitfall L14).
 #[test]
 fn l14_age_grows_while_entries_are_unapplied() {
     let mut cluster = running_cluster();
@@ -79,6 +83,7 @@ fn l14_age_grows_while_entries_are_unapplied() {
     assert!(age(&cluster, S2) <= Some(two_heartbeats()));
 }
 
+/// A follower with a stalled disk reports a growing age for its state (pitfall L14).
 #[test]
 fn l14_age_grows_with_a_stalled_disk() {
     let mut cluster = running_cluster();
@@ -96,6 +101,8 @@ fn l14_age_grows_with_a_stalled_disk() {
     assert!(age(&cluster, S3) >= Some(Span::millis(300)), "it lacks y");
 }
 
+/// The state in a minority partition ages, although its deposed leader keeps sending heartbeats
+/// (pitfall L14).
 #[test]
 fn l14_age_grows_in_a_minority_partition() {
     let mut cluster = Cluster::with(5, |config| config.switches.check_quorum = false);
@@ -119,7 +126,8 @@ fn l14_age_grows_in_a_minority_partition() {
     assert!(age(&cluster, S3) <= Some(two_heartbeats()));
 }
 
-/// Every message takes 700 ms, so the age must never be less than that.
+/// The reported age of the state includes network delay (pitfall L14). Every message takes 700 ms
+/// here.
 #[test]
 fn l14_delayed_messages_do_not_reduce_the_age() {
     let mut cluster = running_cluster();
@@ -150,7 +158,9 @@ fn l14_delayed_messages_do_not_reduce_the_age() {
     }
 }
 
-/// A delayed proof says nothing about when the follower sent its current token.
+/// A follower puts a token on its replies, and the leader's proof of leadership echoes it to date
+/// the follower's state (pitfall L14). A duplicate proof for an earlier token must not make the
+/// state look fresher.
 #[test]
 fn l14_proof_for_an_old_token_is_ignored() {
     let mut cluster = running_cluster();
@@ -193,6 +203,7 @@ fn l14_proof_for_an_old_token_is_ignored() {
     assert_eq!(age(&cluster, S2), reported);
 }
 
+/// A sole voter's state has age zero whenever everything committed is applied (pitfall L14).
 #[test]
 fn l14_sole_voter_is_fresh_once_applied() {
     let mut cluster = Cluster::new(1);
@@ -220,6 +231,8 @@ fn age_drops_when_the_state_machine_catches_up() {
     assert!(age(&cluster, S2).expect("present") <= two_heartbeats());
 }
 
+/// A heartbeat carries a proof of recent leadership (`standing`) only if the follower has not been
+/// sent the same one.
 #[test]
 fn a_leader_sends_each_proof_once() {
     let mut cluster = running_cluster();
@@ -232,7 +245,8 @@ fn a_leader_sends_each_proof_once() {
     }
 }
 
-/// Otherwise no proof would ever match on a link that is slower than the heartbeats.
+/// A follower keeps the token on its replies until a proof of leadership echoes it. Otherwise no
+/// proof would ever match on a link that is slower than the heartbeats.
 #[test]
 fn follower_repeats_its_token_until_it_is_echoed() {
     let mut cluster = Cluster::new(3);

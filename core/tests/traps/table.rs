@@ -157,6 +157,8 @@ fn listed_tests_exist() {
     }
 }
 
+/// Every test whose name starts with a pitfall's ID, such as `e16_`, is listed in that pitfall's
+/// row of `TRAPS.md`.
 #[test]
 fn tests_named_after_an_id_are_listed() {
     let rows = rows();

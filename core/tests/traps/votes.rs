@@ -12,6 +12,7 @@ fn without_pre_vote(size: u64) -> Cluster {
     Cluster::with(size, |config| config.switches.pre_vote = false)
 }
 
+/// A vote is sent only once it is durable, so it survives a restart (pitfall E1).
 #[test]
 fn e1_vote_waits_for_the_disk() {
     let mut cluster = Cluster::new(3);
@@ -32,7 +33,8 @@ fn e1_vote_waits_for_the_disk() {
     assert!(!granted(&cluster, S1, S3), "it remembers after a restart");
 }
 
-/// Otherwise it could crash and lead the same term a second time.
+/// A candidate wins only once its term is durable (pitfall E1). Otherwise it could crash and lead
+/// the same term a second time.
 #[test]
 fn e1_candidate_wins_only_once_its_term_is_durable() {
     let mut cluster = without_pre_vote(3);
@@ -46,6 +48,8 @@ fn e1_candidate_wins_only_once_its_term_is_durable() {
     assert_eq!(cluster.view(S1).role(), Role::Leader);
 }
 
+/// A candidate that steps down within its term keeps its vote, so it cannot vote twice (pitfall
+/// E2).
 #[test]
 fn e2_stepping_down_inside_a_term_keeps_the_vote() {
     let mut cluster = without_pre_vote(3);
@@ -62,6 +66,7 @@ fn e2_stepping_down_inside_a_term_keeps_the_vote() {
     assert!(!granted(&cluster, S1, S3));
 }
 
+/// A leader that loses its quorum keeps its vote for that term (pitfall E2).
 #[test]
 fn e2_a_leader_that_steps_down_keeps_the_vote() {
     let mut cluster = Cluster::new(3);
@@ -75,27 +80,31 @@ fn e2_a_leader_that_steps_down_keeps_the_vote() {
     assert!(!granted(&cluster, S1, S3));
 }
 
+/// Duplicate replies and replies from a non-member (node 77) count in neither a pre-vote nor an
+/// election (pitfall E3).
 #[test]
 fn e3_duplicate_and_non_member_votes_do_not_count() {
     for pre_vote in [true, false] {
         let mut cluster = Cluster::with(5, |config| config.switches.pre_vote = pre_vote);
-        let (term, yes, before, after) = if pre_vote {
-            let yes = pre_vote_reply(Term(1), true);
-            (0, yes, Role::PreCandidate, Role::Candidate)
+        let (term, grant, role_before, role_after) = if pre_vote {
+            let grant = pre_vote_reply(Term(1), true);
+            (0, grant, Role::PreCandidate, Role::Candidate)
         } else {
             (1, vote_reply(true), Role::Candidate, Role::Leader)
         };
         cluster.fire_election_timer(S1);
         for _ in 0..3 {
-            cluster.inject(S2, S1, Term(term), yes.clone());
-            cluster.inject(77, S1, Term(term), yes.clone());
+            cluster.inject(S2, S1, Term(term), grant.clone());
+            cluster.inject(77, S1, Term(term), grant.clone());
         }
-        assert_eq!(cluster.view(S1).role(), before);
-        cluster.inject(S3, S1, Term(term), yes);
-        assert_eq!(cluster.view(S1).role(), after);
+        assert_eq!(cluster.view(S1).role(), role_before);
+        cluster.inject(S3, S1, Term(term), grant);
+        assert_eq!(cluster.view(S1).role(), role_after);
     }
 }
 
+/// During joint consensus, a candidate needs a majority of both the old and the new voters (pitfall
+/// E3). Learner S6 does not count.
 #[test]
 fn e3_joint_election_needs_both_majorities() {
     let ids = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
@@ -115,6 +124,8 @@ fn e3_joint_election_needs_both_majorities() {
     assert_eq!(cluster.view(S1).role(), Role::Leader);
 }
 
+/// Votes and pre-votes are never counted as each other, and a pre-vote reply must name the proposed
+/// term (pitfall E4).
 #[test]
 fn e4_replies_from_another_term_or_phase_do_not_count() {
     let mut cluster = Cluster::new(3);
@@ -144,6 +155,7 @@ fn e4_replies_from_another_term_or_phase_do_not_count() {
     }
 }
 
+/// A vote from the candidate's previous election does not count (pitfall E4).
 #[test]
 fn e4_a_vote_of_an_older_term_does_not_count() {
     let mut cluster = without_pre_vote(3);
@@ -157,8 +169,9 @@ fn e4_a_vote_of_an_older_term_does_not_count() {
     assert_eq!(cluster.view(S1).role(), Role::Leader);
 }
 
-/// Each case is the candidate's term, its last `(term, index)`, and whether it gets the vote. The
-/// voter's log ends at `(1, 2)`.
+/// Logs are compared by last term, and only then by length (pitfall E5). Each case is the
+/// candidate's term, its last `(term, index)`, and whether it gets the vote. The voter's log ends
+/// at `(1, 2)`.
 #[test]
 fn e5_logs_are_compared_by_last_term_before_length() {
     let table = [
@@ -173,7 +186,7 @@ fn e5_logs_are_compared_by_last_term_before_length() {
         let mut cluster = Cluster::new(3);
         cluster.elect(S2);
         assert_eq!(cluster.view(S1).last(), LogId::new(1, 2));
-        cluster.now = Time(10_000_000);
+        cluster.now = MUCH_LATER;
         cluster.inject(S3, S1, Term(term), vote(last));
         assert_eq!(granted(&cluster, S1, S3), expect, "{case}");
         cluster.inject(S3, S1, Term(term), pre_vote(Term(term + 1), last));
@@ -186,11 +199,13 @@ fn e5_logs_are_compared_by_last_term_before_length() {
     }
 }
 
+/// A repeated request from the same candidate is granted again, in case the reply was lost (pitfall
+/// E6).
 #[test]
 fn e6_repeated_request_is_granted_again() {
     let mut cluster = Cluster::new(3);
     cluster.elect(S2);
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     for _ in 0..2 {
         cluster.messages.clear();
         cluster.inject(S2, S1, Term(3), vote(LogId::new(2, 9)));
@@ -205,7 +220,8 @@ fn e6_repeated_request_is_granted_again() {
     assert!(!granted(&cluster, S1, S2), "unless its log is now behind");
 }
 
-/// The log in memory includes entries that are not durable yet.
+/// A voter compares the candidate's log with its log in memory, including entries that are not
+/// durable yet (pitfall E7).
 #[test]
 fn e7_vote_compares_the_log_in_memory() {
     let mut cluster = Cluster::new(3);
@@ -217,7 +233,7 @@ fn e7_vote_compares_the_log_in_memory() {
         (cluster.view(S2).last(), cluster.view(S2).durable()),
         (LogId::new(1, 3), Index(2))
     );
-    cluster.now = Time(10_000_000);
+    cluster.now = MUCH_LATER;
     cluster.inject(S3, S2, Term(2), vote(LogId::new(1, 2)));
     cluster.inject(S1, S2, Term(2), vote(LogId::new(1, 3)));
     cluster.complete_writes(S2);
