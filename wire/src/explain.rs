@@ -55,6 +55,7 @@ pub(crate) fn describe_event(event: &Event) -> String {
         Kind::Booted { term, vote, last } => booted(node, *term, *vote, *last),
         Kind::BecameFollower { was, reason } => became_follower(node, *was, *reason),
         Kind::ElectionTimedOut { waited, leader } => timed_out(node, waited.0, *leader),
+        // The election is postponed because a leader's lease may rely on this node not voting.
         Kind::ElectionPutOff { why, left } => reads::election_postponed(node, *why, *left),
         Kind::StartedPreVote { proposed, .. } => {
             t!("event.pre_vote", node, proposed, term)
@@ -106,12 +107,15 @@ pub(crate) fn describe_event(event: &Event) -> String {
             node,
             own
         ),
+        // A vote or acknowledgement waits for its write, and is sent (released) afterward.
         Kind::HeldForDisk { what } => held(node, *what),
         Kind::Released { what } => released(node, *what),
         Kind::Persisted { durable, .. } => t!("event.persisted", node, durable),
         Kind::Applying { from, to } => {
             t!("event.applying", node, entries = entries(*from, *to))
         }
+
+        // Reads and leases. In a quorum read, a mark is a voter's last log index.
         Kind::ReadQueued { .. }
         | Kind::LeaseTaken { .. }
         | Kind::LeaseSurrendered { .. }
@@ -143,6 +147,8 @@ pub(crate) fn describe_event(event: &Event) -> String {
         Kind::TransferAborted { to, why } => {
             t!("event.transfer_aborted", node, to, why = abort(*why))
         }
+
+        // The autopilot has decided on a membership change.
         Kind::Decided { decision } => {
             let what = members::decision(decision);
             t!("event.autopilot", node, what)
@@ -158,12 +164,16 @@ pub(crate) fn describe_event(event: &Event) -> String {
         Kind::MembershipCommitted { id } => {
             t!("event.configuration_committed", node, id = id.index)
         }
+
+        // A removed node requested votes, and the leader has (`told`) or has not notified it.
         Kind::MetOutsider { peer } => t!("event.removed_candidate", peer, node),
         Kind::Parted { peer, told: true } => t!("event.removal_known", peer, node),
         Kind::Parted { peer, told: false } => t!("event.removal_unknown", peer, node),
         Kind::Ignored { from, reason } => {
             t!("event.ignored", node, from, why = ignored(*reason))
         }
+
+        // The node has halted.
         Kind::Fenced { why } => t!("event.fenced", node, why = fence(*why)),
         Kind::SnapshotTaken { last, .. } => {
             t!("event.snapshot_taken", node, last = last.index)
@@ -190,6 +200,8 @@ pub(crate) fn describe_event(event: &Event) -> String {
         Kind::SnapshotInstalled { last } => {
             t!("event.snapshot_installed", node, last = last.index)
         }
+
+        // Log corruption and recovery, on this node or on a peer.
         Kind::FoundRot { .. }
         | Kind::ElectionForgone { .. }
         | Kind::Trusted { .. }
@@ -199,13 +211,21 @@ pub(crate) fn describe_event(event: &Event) -> String {
 }
 
 fn snapshot_send_failed(node: NodeId, peer: NodeId, last: LogId, reason: SendEnd) -> String {
-    let why = match reason {
+    let cause = match reason {
         SendEnd::Failed => t!("reason.send_failed"),
         SendEnd::Unanswered => t!("reason.unacknowledged"),
     };
-    t!("event.snapshot_aborted", node, peer, last = last.index, why)
+    t!(
+        "event.snapshot_aborted",
+        node,
+        peer,
+        last = last.index,
+        why = cause
+    )
 }
 
+/// Describes why a received snapshot replaces the log: it is ahead of the log, or conflicts with
+/// it.
 fn installing(node: NodeId, last: LogId, reason: InstallReason) -> String {
     let index = last.index;
     match reason {
@@ -219,6 +239,7 @@ fn booted(node: NodeId, term: Term, vote: Option<NodeId>, last: LogId) -> String
     t!("event.booted", node, term, vote, index = last.index)
 }
 
+/// Describes why a node that had the role `was` became a follower.
 fn became_follower(node: NodeId, was: Role, reason: FollowerReason) -> String {
     let was = role_name(was);
     match reason {
@@ -257,21 +278,22 @@ fn timed_out(node: NodeId, waited: u64, leader: Option<NodeId>) -> String {
 }
 
 fn started_election(node: NodeId, term: Term, reason: ElectionReason) -> String {
-    let why = match reason {
+    let cause = match reason {
         ElectionReason::Timeout => t!("reason.timeout"),
         ElectionReason::PreVoteWon => t!("reason.pre_vote_won"),
         ElectionReason::TimeoutNow => t!("reason.timeout_now"),
     };
-    t!("event.election", node, term, why)
+    t!("event.election", node, term, why = cause)
 }
 
+/// Describes the start of a leadership transfer to `to`, whose `matchIndex` is `matched`.
 fn transfer_started(node: NodeId, to: NodeId, reason: TransferReason, matched: Index) -> String {
-    let why = match reason {
+    let cause = match reason {
         TransferReason::Asked => t!("reason.transfer_requested"),
         TransferReason::Removed => t!("reason.transfer_removed"),
         TransferReason::DiskStalled => t!("reason.transfer_disk"),
     };
-    t!("event.transfer", node, to, matched, why)
+    t!("event.transfer", node, to, matched, why = cause)
 }
 
 /// `pre` is whether this is a pre-vote, and `proposed` is the term that the candidate asks for.
@@ -283,6 +305,7 @@ fn granted_vote(node: NodeId, to: NodeId, pre: bool, proposed: Term) -> String {
     }
 }
 
+/// Describes a rejected vote or, if `pre` is set, pre-vote. `proposed` is the term of the election.
 fn refused_vote(
     node: NodeId,
     to: NodeId,
@@ -291,7 +314,7 @@ fn refused_vote(
     refusal: VoteRefusal,
 ) -> String {
     let vote_name = vote_kind(pre);
-    let why = match refusal {
+    let reason = match refusal {
         VoteRefusal::LeaderAlive { leader, heard } => {
             t!(
                 "reason.leader_alive",
@@ -304,6 +327,7 @@ fn refused_vote(
         VoteRefusal::LogBehind { .. } => t!("reason.log_behind", to),
         VoteRefusal::Leading => t!("reason.leading", node),
         VoteRefusal::NoMembership => t!("reason.voter_unconfigured", node),
+        // The voter has promised not to vote for `left` more time, to protect a lease.
         VoteRefusal::Silent { why, left } => reads::vote_embargo(node, why, left),
         VoteRefusal::Suspect => t!("reason.voter_corrupt", node),
     };
@@ -313,10 +337,11 @@ fn refused_vote(
         node,
         word = vote_name,
         proposed,
-        why
+        why = reason
     )
 }
 
+/// Describes a reply that a candidate counted. `pre` is whether this is a pre-vote.
 fn counted_vote(node: NodeId, from: NodeId, pre: bool, granted: bool) -> String {
     let vote = vote_kind(pre);
     if !granted {

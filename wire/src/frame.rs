@@ -183,7 +183,7 @@ pub fn encode(
     Ok(finish_frame(bytes))
 }
 
-/// The frame of [`Incoming::Leaders`].
+/// Encodes a node's reports on the ranges (shards) that it leads, for [`Incoming::Leaders`].
 ///
 /// # Panics
 /// Never: reports are always encodable.
@@ -226,6 +226,8 @@ pub fn decode(bytes: &[u8]) -> Result<Incoming, FrameError> {
     }
 }
 
+/// Decodes the envelope (Raft group, sequence number and the sender's boot ID) and the message
+/// after it.
 fn decode_message(body: &[u8]) -> Result<Frame, FrameError> {
     let (group, rest) = body.split_first_chunk::<4>().ok_or(FrameError::TooShort)?;
     let (serial, rest) = rest.split_first_chunk::<8>().ok_or(FrameError::TooShort)?;
@@ -274,6 +276,7 @@ fn payload_bytes(message: &Message) -> usize {
     }
 }
 
+/// Starts a frame with a zero checksum, which `finish_frame` fills in.
 fn begin_frame(kind: u8, capacity: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + capacity);
     bytes.extend_from_slice(&[PROTOCOL, kind, 0, 0, 0, 0]);

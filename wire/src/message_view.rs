@@ -75,6 +75,7 @@ fn entry_field_name(entry: &Entry) -> String {
     format!("log[{}]", entry.id.index)
 }
 
+/// The fields that name nodes, in structured form so that the web UI can label the nodes.
 fn node_fields(body: &Body) -> Vec<(String, NodeField)> {
     let mut fields = Vec::new();
     if let Body::Append { entries, .. } = body {
@@ -111,6 +112,8 @@ fn fields(body: &Body) -> Vec<(String, String)> {
             }
         }
         Body::VoteReply { granted } => field("voteGranted", granted.to_string()),
+        // The replication session (`lane`) and the data for staleness bounds (`standing`, `token`)
+        // are not shown.
         Body::Append {
             lane: _,
             round,
@@ -148,6 +151,9 @@ fn fields(body: &Body) -> Vec<(String, String)> {
                     field(t!("field.rejected_prevlogindex"), probe.index.to_string());
                     field(t!("field.suggested_index"), hint.index.to_string());
                 }
+
+                // `Regaining` and `Lacking` are the results of a follower that is recovering from
+                // log corruption.
                 AppendResult::Regaining { durable, received } => {
                     field(t!("field.recovered_up"), durable.to_string());
                     field(t!("field.received"), received.to_string());

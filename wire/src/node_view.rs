@@ -70,6 +70,7 @@ impl NodeView {
             reads: view.reads().into_iter().map(read).collect(),
             lease: view.lease().map(|end| end.0),
             no_vote_until: view.quiet().map(|end| end.0),
+            // Why the node has halted, and which entries it has lost to corruption.
             fenced: view.fenced().map(|reason| format!("{reason:?}")),
             suspect: view.suspect().map(explain::suspicion),
             ..NodeView::default()
@@ -123,6 +124,8 @@ fn timer(deadline: Deadline) -> TimerView {
 /// Each voter's response to a candidate. Empty for a follower.
 fn votes(view: View<'_>, voters: &[u64]) -> Vec<VoteView> {
     let received_votes = view.votes();
+
+    // A candidate whose own vote still waits for the disk (`held`) has no votes yet, but is shown.
     if received_votes.is_empty() && view.held().is_empty() {
         return Vec::new();
     }
@@ -142,6 +145,7 @@ fn votes(view: View<'_>, voters: &[u64]) -> Vec<VoteView> {
     }
 }
 
+/// A view of the last `shown` log entries.
 fn log(view: View<'_>, shown: usize) -> LogView {
     let tail = if shown > 0 {
         view.tail(shown)
@@ -161,6 +165,8 @@ fn log(view: View<'_>, shown: usize) -> LogView {
     }
 }
 
+/// A view of the membership change in progress. Only the autopilot's changes have no request
+/// ticket.
 fn change(change: &ChangeStatus<'_>) -> ChangeView {
     let rounds = change.rounds.iter();
     ChangeView {
@@ -198,6 +204,8 @@ fn snapshot(view: View<'_>) -> Option<SnapshotView> {
     })
 }
 
+/// Converts a leader's progress for one peer. `pace` is the replication mode, and `suspect` means a
+/// corrupt log.
 fn peer(peer: raftwerk_core::Peer) -> PeerView {
     PeerView {
         id: peer.id.0,
@@ -230,6 +238,7 @@ fn read(waiting: PendingReads) -> ReadView {
     }
 }
 
+/// The names of the enabled Raft extensions.
 fn switches(view: View<'_>) -> Vec<String> {
     let switches = view.config().switches;
     [

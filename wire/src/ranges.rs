@@ -255,8 +255,8 @@ impl RangeMap {
         self.ranges.iter().find(|range| range.name == name)
     }
 
-    /// All groups except `main`: the ranges, and the range without an interval that a migration may
-    /// have.
+    /// All Raft groups except `main`: those of the ranges, plus a migration's new target or emptied
+    /// source, which owns no keys.
     pub fn groups(&self) -> impl Iterator<Item = &KeyRange> {
         let unrouted = self
             .migration
@@ -321,8 +321,8 @@ impl KeyRange {
         Some(self.replicas.iter().find(|replica| replica.id == id)?.node)
     }
 
-    /// Whether a replica was removed and may be destroyed. Being absent is not enough, because the
-    /// map may be stale.
+    /// Whether the replica with this ID was removed and may be destroyed. Being absent is not
+    /// enough, because an outdated map also lacks new replicas.
     #[must_use]
     pub fn has_retired(&self, id: u64) -> bool {
         id <= self.last_replica && self.node_of(id).is_none()

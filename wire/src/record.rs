@@ -245,6 +245,8 @@ mod tests {
         }
     }
 
+    /// Two records are written and read back: a padded file start, and a log change. `push` takes
+    /// the record's number and the last synced number.
     #[test]
     fn records_round_trip() {
         let mut out = Vec::new();
@@ -280,6 +282,8 @@ mod tests {
         assert_eq!(at + second.record_bytes(), out.len());
     }
 
+    /// A bit flip fails either the header's checksum or the body's, so recovery knows which part is
+    /// corrupt.
     #[test]
     fn header_and_body_corruption_are_distinguished() {
         let mut good = Vec::new();

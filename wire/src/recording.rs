@@ -130,6 +130,8 @@ pub enum EventPriority {
 #[must_use]
 pub fn priority(kind: &Kind) -> EventPriority {
     match kind {
+        // Starts, elections and membership changes, log corruption (`FoundRot`), its recovery
+        // (`Trusted`) and halts (`Fenced`).
         Kind::Booted { .. }
         | Kind::BecameLeader { .. }
         | Kind::StartedElection { .. }
@@ -157,6 +159,7 @@ pub fn priority(kind: &Kind) -> EventPriority {
         | Kind::AcceptedAppend { .. }
         | Kind::LeaseTaken { .. }
         | Kind::ReadFailed { .. } => EventPriority::Routine,
+        // Other events that the core marks as notable.
         kind if kind.is_landmark() => EventPriority::Detail,
         _ => EventPriority::Routine,
     }

@@ -36,6 +36,7 @@ fn is_raftwerk_specific(kind: &Kind) -> bool {
                 | FollowerReason::DiskStalled { .. }
                 | FollowerReason::InstallsSnapshot
         ),
+        // The voter has no membership, has promised not to vote for a lease, or has a corrupt log.
         Kind::RefusedVote { reason, .. } => matches!(
             reason,
             VoteRefusal::NoMembership | VoteRefusal::Silent { .. } | VoteRefusal::Suspect
@@ -43,7 +44,10 @@ fn is_raftwerk_specific(kind: &Kind) -> bool {
         Kind::Ignored { reason, .. } => !matches!(reason, IgnoreReason::StaleTerm { .. }),
         Kind::TransferStarted { why, .. } => *why == TransferReason::DiskStalled,
         Kind::ReadFellBack { why, .. } => *why != FallBack::NoLease,
+        // Of the reasons to halt, only data loss comes from the thesis.
         Kind::Fenced { why } => !matches!(why, Fence::Forgot),
+        // Probing, lease promises, the autopilot, removal notices, snapshot retries and recovery
+        // from log corruption.
         Kind::ChangedPace {
             pace: Pace::Probe, ..
         }
@@ -61,7 +65,8 @@ fn is_raftwerk_specific(kind: &Kind) -> bool {
     }
 }
 
-/// Spells out citations such as `P5.2, T3.8`. A leading `Raftwerk` marks the rest as background.
+/// Spells out citations such as `P5.2, T3.8`, where `P` is the paper and `T` the thesis. A leading
+/// `Raftwerk` marks the rest as background.
 #[must_use]
 pub fn section(short: &str) -> String {
     if let Some(background) = short.strip_prefix("Raftwerk, ") {

@@ -45,6 +45,8 @@ pub(super) fn compared(event: &Event) -> Option<String> {
         Kind::CommitWithheld { at, .. } => {
             t!("compared.entry_term", entry = at.term, current = event.term)
         }
+
+        // An acknowledgement waits because entries in memory (`received`) are not durable yet.
         Kind::HeldForDisk {
             what: Held::Acknowledgement {
                 received, durable, ..
@@ -57,6 +59,8 @@ pub(super) fn compared(event: &Event) -> Option<String> {
         Kind::TransferStarted { matched, last, .. } => {
             t!("compared.transfer", matched, last)
         }
+
+        // An autopilot decision.
         Kind::Decided { decision } => super::members::compared(decision.reason),
         Kind::LearnerCaughtUp { took, .. } => {
             t!("compared.catch_up", time = format_duration(took.0))
@@ -130,6 +134,7 @@ pub(super) fn compared(event: &Event) -> Option<String> {
         | Kind::ElectionForgone { .. }
         | Kind::PeerTrusted { .. }
         | Kind::Trimmed { .. } => return None,
+        // Log corruption and recovery.
         Kind::FoundRot { .. } | Kind::Trusted { .. } | Kind::PeerSuspect { .. } => {
             return corruption::compared(&event.kind);
         }
@@ -137,6 +142,7 @@ pub(super) fn compared(event: &Event) -> Option<String> {
     Some(text)
 }
 
+/// The comparison that showed the snapshot ending at `last` to be unnecessary.
 fn snapshot_ignored(last: LogId, reason: SnapshotUseless) -> Option<String> {
     match reason {
         SnapshotUseless::Older { newest } => Some(t!("compared.snapshot_older", last, newest)),
@@ -148,6 +154,7 @@ fn snapshot_ignored(last: LogId, reason: SnapshotUseless) -> Option<String> {
     }
 }
 
+/// The comparison that made a node step down, such as its term with a message's.
 fn became_follower(reason: FollowerReason) -> Option<String> {
     match reason {
         FollowerReason::HigherTerm { from, mine, theirs } => {
@@ -166,6 +173,7 @@ fn became_follower(reason: FollowerReason) -> Option<String> {
     }
 }
 
+/// The comparison that made `node` reject the candidate `to`.
 fn refused_vote(node: NodeId, to: NodeId, reason: VoteRefusal) -> Option<String> {
     match reason {
         VoteRefusal::LogBehind { theirs, mine } => Some(compare_logs(to, theirs, node, mine)),
@@ -206,6 +214,8 @@ fn compare_logs(candidate: NodeId, theirs: LogId, node: NodeId, mine: LogId) -> 
     }
 }
 
+/// Compares an AppendEntries' previous entry with the follower's term at that index (`mine`).
+/// `hint` is the last entry that may still match.
 fn refused_append(
     node: NodeId,
     leader: NodeId,

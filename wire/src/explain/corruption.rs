@@ -19,7 +19,9 @@ pub fn suspicion(lost: Suspicion) -> String {
     }
 }
 
-/// Describes a corruption event. Returns an empty string for any other kind.
+/// Describes a corruption event: a node finds its log corrupt (`FoundRot`), skips an election or
+/// recovers (`Trusted`), or a leader learns the same about a peer. Returns an empty string for any
+/// other kind.
 pub(super) fn describe(node: NodeId, kind: &Kind) -> String {
     match kind {
         Kind::FoundRot {
@@ -60,6 +62,7 @@ pub(super) fn compared(kind: &Kind) -> Option<String> {
             TrustReason::Covered { to } => t!("compared.recovered", durable, to),
             TrustReason::NewerTerm { since } => t!("compared.recovered_term", durable, since),
         }),
+        // `promised` is the peer's `matchIndex` before the corruption.
         Kind::PeerSuspect { promised, .. } if *promised > Index(0) => {
             Some(t!("compared.match_reset", promised))
         }

@@ -63,7 +63,8 @@ pub fn decision(decision: &Decision) -> String {
     }
 }
 
-/// The values behind an autopilot decision.
+/// The values behind an autopilot decision. `silent` is how long a node has been unreachable, and
+/// `steady` how long a learner has kept up.
 pub(super) fn compared(reason: Reason) -> String {
     match reason {
         Reason::Shrink { voters, wanted, .. } => {

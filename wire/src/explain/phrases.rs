@@ -135,6 +135,7 @@ pub fn abort(reason: Abort) -> String {
     }
 }
 
+/// Why a message had no effect, as a phrase.
 pub(super) fn ignored(reason: IgnoreReason) -> String {
     match reason {
         IgnoreReason::StaleTerm { theirs, mine } => {
@@ -156,6 +157,7 @@ pub(super) fn ignored(reason: IgnoreReason) -> String {
     }
 }
 
+/// Why a snapshot was not needed, as a phrase.
 pub(super) fn snapshot_ignored(reason: SnapshotUseless) -> String {
     match reason {
         SnapshotUseless::Older { newest } => t!("reason.snapshot_older", newest),

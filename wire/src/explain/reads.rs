@@ -16,6 +16,8 @@ pub(super) fn read(node: NodeId, kind: &Kind) -> String {
         Kind::LeaseSurrendered { to, .. } => {
             t!("event.lease_released", node, to)
         }
+
+        // A quorum read asks the voters for their last log indexes (marks).
         Kind::AskedMarks {
             membership, reads, ..
         } => {
@@ -51,6 +53,8 @@ fn queued(node: NodeId, ticket: Ticket, path: ReadPath) -> String {
     t!("event.read_queued", node, ticket, path)
 }
 
+/// Describes how a read index was confirmed: by a heartbeat round, a lease, or a quorum's last log
+/// indexes.
 fn confirmed(node: NodeId, proof: &ReadProof, index: Index, reads: usize) -> String {
     match proof {
         ReadProof::Round(round) => {
@@ -87,12 +91,12 @@ fn fell_back(node: NodeId, reads: usize, reason: FallBack) -> String {
 /// Why a node must not vote yet: a leader lease may still be valid.
 pub(super) fn vote_embargo(node: NodeId, reason: Silence, left: Span) -> String {
     let left = format_duration(left.0);
-    let why = match reason {
+    let cause = match reason {
         Silence::Started => t!("reason.just_started"),
         Silence::HeardLeader => t!("reason.just_heard"),
         Silence::Voted => t!("reason.just_voted"),
     };
-    t!("reason.must_not_vote", node, why, left)
+    t!("reason.must_not_vote", node, why = cause, left)
 }
 
 /// Why a node does not campaign although its timer fired.
@@ -131,6 +135,7 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
             t!("rule.lease_transfer")
         }
         Kind::ElectionPutOff { .. } => t!("rule.lease_own_vote"),
+        // Quorum reads, in which a mark is a voter's last log index.
         Kind::ReadQueued {
             path: ReadPath::Quorum,
             ..

@@ -7,7 +7,7 @@ use raftwerk_core::trace::{
     CommitReason, FollowerReason, Held, IgnoreReason, Kind, Pace, Step, VoteRefusal,
 };
 
-/// The rule, as a complete sentence.
+/// The Raft rule behind an event, as a complete sentence. `t!` looks it up in the message catalog.
 pub(super) fn rule(kind: &Kind) -> &'static str {
     match kind {
         Kind::Booted { .. } => {
@@ -47,6 +47,8 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         Kind::RefusedAppend { .. } => {
             t!("rule.mismatch")
         }
+
+        // A follower truncates conflicting entries.
         Kind::CutLog { .. } => {
             t!("rule.truncate")
         }
@@ -69,11 +71,14 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         Kind::CommitWithheld { .. } => {
             t!("rule.old_term")
         }
+
+        // A vote or acknowledgement waits for its write, and is sent (released) afterward.
         Kind::HeldForDisk { what } => held(*what),
         Kind::Released { .. } | Kind::Persisted { .. } => {
             t!("rule.persist_first")
         }
         Kind::Applying { .. } => t!("rule.apply"),
+        // Reads and leader leases.
         Kind::ReadQueued { .. }
         | Kind::ElectionPutOff { .. }
         | Kind::LeaseTaken { .. }
@@ -96,6 +101,8 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         Kind::TransferAborted { .. } => {
             t!("rule.transfer_timeout")
         }
+
+        // An autopilot decision.
         Kind::Decided { decision } => super::members::rule(decision.reason),
         Kind::ChangeStarted { .. } => {
             t!("rule.one_change")
@@ -110,9 +117,13 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         Kind::MembershipCommitted { .. } => {
             t!("rule.configuration_committed")
         }
+
+        // The leader starts or stops notifying a removed node.
         Kind::MetOutsider { .. } | Kind::Parted { .. } => {
             t!("rule.removal")
         }
+
+        // Log corruption and recovery.
         Kind::FoundRot { .. }
         | Kind::ElectionForgone { .. }
         | Kind::Trusted { .. }
@@ -143,6 +154,7 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
     }
 }
 
+/// The rule behind each reason to become a follower.
 fn became_follower(reason: FollowerReason) -> &'static str {
     match reason {
         FollowerReason::Started => t!("rule.start"),
@@ -167,6 +179,7 @@ fn became_follower(reason: FollowerReason) -> &'static str {
     }
 }
 
+/// The rule for one step of a membership change.
 fn step_rule(step: Step) -> &'static str {
     match step {
         Step::Learners => t!("rule.learners"),
@@ -197,6 +210,7 @@ fn refused_vote(reason: VoteRefusal) -> &'static str {
     }
 }
 
+/// The rule for a peer's new replication mode.
 fn pace_rule(pace: Pace) -> &'static str {
     match pace {
         Pace::Probe => {

@@ -7,6 +7,7 @@ use kinds::*;
 use raftwerk_core::trace::{Cause, Timer};
 use raftwerk_core::{Ticket, Time, WriteSeq};
 
+/// Explains an event of this kind on node S3 in term 4.
 fn explained(kind: Kind) -> Explanation {
     explain(&Event {
         node: NodeId(3),
@@ -17,6 +18,7 @@ fn explained(kind: Kind) -> Explanation {
     })
 }
 
+/// Each explanation names its node, cites a source, and has no unfilled placeholder.
 #[test]
 fn every_kind_has_a_well_formed_explanation() {
     let all = [
@@ -54,6 +56,8 @@ fn every_kind_has_a_well_formed_explanation() {
     }
 }
 
+/// A rejected vote is explained with both logs' last terms. `theirs` is the candidate's last entry,
+/// as `(term, index)`.
 #[test]
 fn denied_vote_shows_both_logs() {
     let reason = VoteRefusal::LogBehind {
@@ -104,6 +108,7 @@ fn a_commit_names_every_voter() {
     );
 }
 
+/// In a short citation, `P` is the Raft paper and `T` the thesis.
 #[test]
 fn sections_are_spelled_out() {
     assert_eq!(section("P5.4.1"), "Raft paper, section 5.4.1");
@@ -121,6 +126,7 @@ fn sections_are_spelled_out() {
     );
 }
 
+/// Rules that Raftwerk adds to Raft say so, and the others cite only their source.
 #[test]
 fn our_own_rules_are_not_attributed_to_the_paper() {
     let rule = |reason| {

@@ -44,7 +44,7 @@ impl ClusterMetrics {
         let writes = writes.fold(0, u64::saturating_add);
         // Each node's load if writes were spread evenly. With no more nodes than replicas, that is
         // every write, and a split gains nothing.
-        let share = writes.saturating_mul(REPLICAS as u64) / self.nodes.len().max(1) as u64;
+        let even_share = writes.saturating_mul(REPLICAS as u64) / self.nodes.len().max(1) as u64;
         for range in &mut self.ranges {
             let name = &range.name;
             let split = format!("raftwerk range split {name}");
@@ -60,7 +60,7 @@ impl ClusterMetrics {
                     format!("The store of {name} uses {used} of its {limit} limit."),
                     format!("Delete keys and run raftwerk compact, or split it: {split}"),
                 )
-            } else if range.writes >= HOT_WRITES_PER_SECOND && range.writes > share {
+            } else if range.writes >= HOT_WRITES_PER_SECOND && range.writes > even_share {
                 range.hot = true;
                 let range_writes = range.writes;
                 (
@@ -132,6 +132,8 @@ mod tests {
         metrics.ranges.remove(1)
     }
 
+    /// A range (shard) gets the advice to split when it is above 80% of its size limit, or takes
+    /// more than its share of a high write rate.
     #[test]
     fn split_is_advised_for_full_or_hot_range() {
         // The hard limit is 10,000 bytes. An empty `expected` means that there is no advice.
@@ -166,6 +168,8 @@ mod tests {
         }
     }
 
+    /// A leaderless range (shard) gets the advice to run `range recover` only once most of its
+    /// nodes are unreachable.
     #[test]
     fn recovery_is_advised_only_without_majority() {
         let voter = true;

@@ -11,8 +11,9 @@ impl RangeMap {
         (state.phase == MigrationPhase::Switched && state.target == group).then_some(state)
     }
 
-    /// The bounds within which a store of this range has every migrated key, given that it has
-    /// finished the migrations up to ID `last_finished`.
+    /// The key bounds within which a saved copy of this range's store is complete, or `None` if
+    /// there are none. The copy has finished the key migrations up to ID `last_finished`, and lacks
+    /// the keys of later ones.
     #[must_use]
     pub fn complete_bounds(
         &self,

@@ -10,8 +10,9 @@
 use super::{MigrationPhase, RangeMap};
 use raftwerk_kv::{Lease, SharedLease};
 
-/// A breadth-first search. The driver queries the leader of each group that [`CopySearch::next_group`]
-/// returns.
+/// A breadth-first search for the Raft groups that hold a copy of a lease. Each copy names the
+/// others by *anchors*: keys that those groups own. The caller queries the leader of each group
+/// that [`CopySearch::next_group`] returns.
 #[derive(Clone, Debug)]
 pub struct CopySearch {
     /// The queried groups, followed by the pending ones.
@@ -44,7 +45,8 @@ impl CopySearch {
         self.groups.get(self.queried).copied()
     }
 
-    /// Handles the current group's response: its lease with this ID, if any.
+    /// Handles the current group's response: its lease with this ID, if any. If that is a copy of
+    /// the same lease, the groups that own its anchor keys are queried too.
     pub fn on_response(&mut self, map: &RangeMap, lease: Option<&Lease>) {
         let group = self.groups[self.queried];
         let is_first = self.queried == 0;
@@ -97,7 +99,8 @@ impl CopySearch {
         &self.found
     }
 
-    /// Whether a group is known to lack its copy. The lease may then have lost keys, and must end.
+    /// Whether a group that another copy points to has no copy. The lease may then have lost keys,
+    /// and must end.
     #[must_use]
     pub fn has_gap(&self) -> bool {
         self.missing
@@ -105,7 +108,8 @@ impl CopySearch {
             .any(|group| self.expected.contains(group))
     }
 
-    /// Whether a migration may have staged another copy.
+    /// Whether a key migration involves a queried group, and so may have created a copy of the
+    /// lease that is not active yet.
     #[must_use]
     pub fn overlaps_migration(&self, map: &RangeMap) -> bool {
         let state = map.migration.as_ref().filter(|_| self.lease.is_some());
@@ -165,6 +169,8 @@ mod tests {
         search
     }
 
+    /// The search follows copies from group to group. A lease that only has the same ID is not a
+    /// copy, and leaves a gap.
     #[test]
     fn finds_transitive_copies_but_not_unrelated_leases() {
         let complete = search(copy(5, &["b", "c"]));
@@ -175,6 +181,8 @@ mod tests {
         }
     }
 
+    /// Group 1 is unavailable and is the only link between the other copies, so the search queries
+    /// every group.
     #[test]
     fn finds_copies_behind_unavailable_group() {
         let leases = [copy(5, &["a", "b"]), None, copy(5, &["b", "c"])];
@@ -198,6 +206,8 @@ mod tests {
         assert!(search.has_gap() && search.next_group().is_none());
     }
 
+    /// Group 1 is unavailable and group 2 has no copy. That is a gap only if the first copy points
+    /// to group 2.
     #[test]
     fn an_unavailable_group_neither_hides_a_gap_nor_causes_one() {
         for (anchors, has_gap) in [(&["a", "b"][..], false), (&["a", "b", "c"], true)] {
@@ -209,6 +219,8 @@ mod tests {
         }
     }
 
+    /// A lease renewal waits for a key migration only if the search reached its target after the
+    /// range map switched.
     #[test]
     fn a_renewal_waits_only_for_a_target_that_has_the_interval() {
         // Returns (awaits activation, overlaps the migration) for a search that visited groups 0 to

@@ -77,6 +77,8 @@ impl RangeMap {
                 self.insert(new.clone());
             }
             Action::Migrate(ref progress) => self.advance(progress),
+            // Mark the old replica as leaving and the new one as arriving. The range's leader then
+            // changes its membership to match. `pinned` exempts the range from load balancing.
             Action::Move {
                 group,
                 from,
@@ -135,6 +137,8 @@ impl RangeMap {
         }
     }
 
+    /// Records a decision both as an English sentence and in translatable form, and drops the
+    /// oldest ones.
     pub(super) fn log(&mut self, reason: &Reason) {
         self.decisions.push(reason.to_string());
         self.reasons.push(reason.clone());

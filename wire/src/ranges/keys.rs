@@ -16,8 +16,8 @@ impl KeyRange {
         interval(&self.from, &self.to)
     }
 
-    /// The keys that have migrated out of the range. A split gives away only the upper end, and a
-    /// merge adds only adjacent keys, so they are contiguous.
+    /// The keys that have migrated out of the range, and that its store now rejects. A split gives
+    /// away only the upper end, and a merge adds only adjacent keys, so they are contiguous.
     #[must_use]
     pub fn fenced_keys(&self) -> Vec<Keys> {
         match &self.former_to {
@@ -26,7 +26,8 @@ impl KeyRange {
         }
     }
 
-    /// Whether the store of `main` has keys that this range would take over.
+    /// Whether the default group, `main`, has keys within this range's bounds, which creating the
+    /// range would hide. DNS keys do not count, because they always stay in `main`.
     #[must_use]
     pub fn hides_keys_of(&self, main: &Store) -> bool {
         let count = |keys| {
@@ -83,6 +84,8 @@ impl RangeMap {
         let mut covered = Some(&first[..]);
         for range in &self.ranges {
             let part = range.keys().overlap(keys);
+
+            // Skip a range whose share of the keys is empty, or consists only of DNS keys.
             if part.is_some_and(|part| part.overlap(&dns()) != Some(part)) {
                 has_gap |= covered < Some(range.from.as_bytes());
                 covered = Some(range.to.as_bytes()).filter(|to| !to.is_empty());

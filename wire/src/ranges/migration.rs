@@ -126,17 +126,19 @@ impl RangeMap {
     /// The decision that records a migration's progress, or `None` if no migration is in progress.
     #[must_use]
     pub fn migration_decision(&self, progress: MigrationEvent) -> Option<Decision> {
-        let state = match &progress {
+        let migration = match &progress {
             MigrationEvent::Begin(new) => new,
             _ => self.migration.as_ref()?,
         };
-        let name = |group| match &state.unrouted_range {
-            Some(spare) if spare.group == group => &spare.name,
+
+        // A new target or an emptied source owns no keys, so it is not among the map's ranges.
+        let name = |group| match &migration.unrouted_range {
+            Some(unrouted) if unrouted.group == group => &unrouted.name,
             _ => self.name_of(group),
         };
-        let source = name(state.source);
-        let target = name(state.target);
-        let interval = format!("{}..{}", state.from, state.to);
+        let source = name(migration.source);
+        let target = name(migration.target);
+        let interval = format!("{}..{}", migration.from, migration.to);
         let reason = match &progress {
             MigrationEvent::Begin(_) => {
                 reason!("placement.migration_started", interval, source, target)
@@ -175,8 +177,8 @@ impl RangeMap {
             .rfind(|reason| reason.key() == Some("placement.migration_aborted"))
     }
 
-    /// The next group ID. IDs are never reused, because a node with a stale map would send the new
-    /// group another range's keys.
+    /// The next Raft group ID. IDs are never reused, because a node with an outdated map would send
+    /// the new group another range's keys.
     #[must_use]
     pub fn next_group(&self) -> u32 {
         self.last_group.max(self.ranges.len() as u32) + 1
@@ -195,6 +197,8 @@ impl RangeMap {
                 migration.copied = copied;
                 migration.keys = keys;
             }
+
+            // The commit point: from now on, the map routes the interval to the target.
             MigrationEvent::Switch { keys, revision } => {
                 migration.phase = MigrationPhase::Switched;
                 migration.revision = revision;
@@ -203,6 +207,7 @@ impl RangeMap {
                 self.switch(&mut migration);
             }
             MigrationEvent::Abort(_) => migration.phase = MigrationPhase::Aborting,
+            // The migration leaves the map. After a switch, the target records it as completed.
             MigrationEvent::End => {
                 let target = self
                     .ranges
@@ -229,6 +234,9 @@ impl RangeMap {
         if let Some(new) = migration.unrouted_range.take() {
             if let Some(at) = source {
                 let source = &mut self.ranges[at];
+
+                // Remember the original end, so that the source keeps rejecting the keys it gave
+                // away.
                 if source.fenced_keys().is_empty() {
                     source.former_to = Some(migration.to.clone());
                 }
@@ -283,6 +291,9 @@ impl RangesView {
                     to: to.clone(),
                 });
             }
+
+            // `main` (group 0) has no bounds, so by default the new range ends where the next one
+            // starts.
             None if name == MAIN => {
                 let next = self.map.ranges.iter().find(|range| *range.from > *at);
                 (
@@ -292,6 +303,8 @@ impl RangesView {
             }
             None => return Err(RangeChangeError::NoSuchRange(name.into())),
         };
+
+        // The new range is not routed to until the keys are copied.
         let Some(Action::Add(new_range)) =
             after.add(new, at, &end)?.map(|decision| decision.action)
         else {
@@ -345,6 +358,8 @@ impl RangesView {
         }))
     }
 
+    /// Aborts the migration in progress. That is possible only until the map has switched to the
+    /// target.
     pub(super) fn abort(&self) -> Result<Option<Decision>, RangeChangeError> {
         match self.map.migration.as_ref().map(|state| state.phase) {
             Some(MigrationPhase::Copying) => {
@@ -361,7 +376,7 @@ impl RangesView {
         &self,
         decision: Decision,
     ) -> Result<Option<Decision>, RangeChangeError> {
-        let Some(state) = &self.map.migration else {
+        let Some(running) = &self.map.migration else {
             return Ok(Some(decision));
         };
         let (target, from, to) = match &decision.action {
@@ -373,13 +388,13 @@ impl RangesView {
             _ => return Ok(Some(decision)),
         };
         let is_same =
-            (self.map.name_of(state.target), &state.from, &state.to) == (target, from, to);
-        if is_same && state.phase == MigrationPhase::Copying {
+            (self.map.name_of(running.target), &running.from, &running.to) == (target, from, to);
+        if is_same && running.phase == MigrationPhase::Copying {
             return Ok(None);
         }
         Err(RangeChangeError::MigrationInProgress {
-            from: state.from.clone(),
-            to: state.to.clone(),
+            from: running.from.clone(),
+            to: running.to.clone(),
         })
     }
 

@@ -44,6 +44,8 @@ impl RangesView {
     #[must_use]
     pub fn place(&self) -> Option<Decision> {
         let planner = Planner::new(self);
+
+        // Finishing or canceling a move comes first, and only one move runs at a time.
         let progress = self
             .map
             .ranges
@@ -60,6 +62,8 @@ impl RangesView {
             Planner::balance,
             Planner::spread_leaders,
         ];
+
+        // A range is eligible if it is not moving and its leader has reported recently.
         let is_ready = |range: &&KeyRange| range.moving == 0 && self.report(range.group).is_some();
         // Ranges take turns (by `last_replica`), or the first one's clients would suffer every
         // move.
@@ -76,7 +80,8 @@ impl RangesView {
             .find_map(|rule| ready.iter().find_map(|range| rule(&planner, range)))
     }
 
-    /// The range whose move blocks other moves.
+    /// The range whose replica move blocks other moves. A range without a leader and with a dead
+    /// replica does not count, because its move may never finish.
     #[must_use]
     pub fn move_in_progress(&self) -> Option<&KeyRange> {
         self.map.ranges.iter().find(|range| {
@@ -135,7 +140,9 @@ impl<'a> Planner<'a> {
         planner
     }
 
-    /// Finishes a completed move, or cancels one that depends on a dead node.
+    /// Finishes a replica move once the range's leader reports the new membership, or cancels a
+    /// move that depends on a dead node. `range.moving` is the map generation in which the move
+    /// started, or 0.
     fn follow(&self, range: &KeyRange) -> Option<Decision> {
         let view = self.view;
         let name = &range.name;
@@ -162,7 +169,8 @@ impl<'a> Planner<'a> {
         ))
     }
 
-    /// Removes an extra replica, which remains if the reversal of a move is cancelled too.
+    /// Removes the least healthy replica of a range that has too many. That happens when both a
+    /// move and its reversal are canceled.
     fn trim(&self, range: &KeyRange) -> Option<Decision> {
         if range.replicas.len() <= REPLICAS {
             return None;
@@ -228,8 +236,8 @@ impl<'a> Planner<'a> {
         )
     }
 
-    /// Whether there are enough nodes for a full replica set. If not, a single replica stays alone,
-    /// because a range with two stops when either fails.
+    /// Whether enough nodes are at least as healthy as `worst_health` for a full replica set. If
+    /// not, a single replica stays alone, because a range with two stops when either fails.
     pub fn has_enough_nodes(&self, worst_health: Health) -> bool {
         let eligible =
             |host: &&NodeLoad| host.health <= worst_health && host.label.accepts_replicas();
@@ -301,7 +309,8 @@ impl<'a> Planner<'a> {
         .with_reason(summary.due_to(cause))
     }
 
-    /// Plans a move, if a majority of the replicas is alive afterwards.
+    /// Plans to remove the replica on node `from` and add one on `to`, where either is optional.
+    /// Returns `None` unless a majority of the replicas is alive afterward.
     pub fn plan_move(
         &self,
         range: &KeyRange,
@@ -369,8 +378,8 @@ impl<'a> Planner<'a> {
             .count()
     }
 
-    /// A range's nodes, if it is eligible for optional moves. A single replica is replenished
-    /// first.
+    /// A range's nodes, if it may be moved just for balance: all have been healthy for a while, and
+    /// no operator has pinned it. A single replica is replenished first.
     fn movable_hosts(&self, range: &KeyRange) -> Option<Vec<&NodeLoad>> {
         let hosts: Vec<&NodeLoad> = self.hosts_of(range).collect();
         let steady = hosts.iter().all(|host| host.health == Health::Steady);

@@ -133,6 +133,8 @@ mod tests {
         map.apply(&Action::TransferLeadership(1).with_reason(reason).unwrap());
     }
 
+    /// A placement decision is stored in English and translated for display. A range named "node 2"
+    /// must not be mistaken for a node.
     #[test]
     fn the_stored_sentence_is_english_and_values_are_not_rewritten() {
         text::set_language("de");
@@ -153,6 +155,8 @@ mod tests {
         );
     }
 
+    /// A decision without a message key, or with an unknown one, is shown as stored. The map keeps
+    /// the last 24.
     #[test]
     fn decisions_of_other_versions_fall_back_to_the_stored_sentence() {
         let old = r#"{"generation":1,"ranges":[],"labels":[],"decisions":["Old."]}"#;

@@ -27,6 +27,9 @@ impl KeyRange {
             (self.last_lost_replica + 1..=self.last_initial_replica).map(NodeId),
         );
         let mut entries = Durable::bootstrap(&initial_members).entries;
+
+        // A recovered group starts inside an import, so it serves no client until its keys are
+        // restored. The high term outranks any leader of the replaced group.
         if self.recoveries > 0 {
             let step = ImportStep::Begin;
             let begin = Request::from(Command::Import { id: u64::MAX, step });
@@ -73,12 +76,13 @@ impl KeyRange {
 }
 
 impl RangeMap {
-    /// The command that a recovered range must apply before its keys are restored, if any.
+    /// The command that a recovered range must apply before its keys are restored, if any. It tells
+    /// the empty store which migrations have happened and which keys have moved away.
     #[must_use]
     pub fn after_recovery(&self, range: &KeyRange) -> Option<Command> {
         let id = self.migration_count;
-        let gone = range.fenced_keys();
-        let step = MigrationStep::Recover { moved_away: gone };
+        let moved_away = range.fenced_keys();
+        let step = MigrationStep::Recover { moved_away };
         (range.recoveries > 0 && id > 0).then_some(Command::Migration { id, step })
     }
 
@@ -133,6 +137,7 @@ impl RangesView {
             return None;
         }
         let remedy = match (self.map.migration.as_ref(), self.awaited_target(range)) {
+            // The range owns no keys: it is a migration's new target or emptied source.
             (Some(state), _) if state.is_unrouted(range.group) => match state.phase {
                 MigrationPhase::Copying => "`raftwerk range abort`".to_string(),
                 // The migration can finish without this range.
@@ -162,7 +167,8 @@ impl RangesView {
         groups.find_map(|group| self.advice(self.map.group(group)?))
     }
 
-    /// The target of this range's migration, if that may still need its sealed keys.
+    /// The name of the migration target that may still need this source range's keys: the map has
+    /// switched, but the target is unavailable or empty.
     fn awaited_target(&self, source: &KeyRange) -> Option<&str> {
         let state = self.map.migration.as_ref()?;
         let target = self.map.group(state.target)?;
@@ -192,7 +198,9 @@ impl RangesView {
         };
         let nodes = Vec::from_iter(placed.replicas.iter().map(|replica| replica.node));
         let mut reason = reason!("placement.recovered", name = range.name);
-        // The new group has none of the sealed or copied data, so the migration must abort.
+
+        // The new group starts empty, so a migration that is still copying from or to this range
+        // must abort.
         if let Some(state) = &mut view.map.migration
             && state.phase == MigrationPhase::Copying
             && [state.source, state.target].contains(&range.group)

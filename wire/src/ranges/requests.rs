@@ -100,8 +100,10 @@ impl RangesView {
         }
         let planner = Planner::new(self);
         let mut fewest_leaders = usize::MAX;
-        // If a third node exists but is down or drained, use two voters of `main`. With one
-        // replica, the range's keys would be on fewer disks than `main`'s.
+
+        // A further replica normally needs three live nodes. If a third node exists but is down or
+        // drained, use two voters of `main`, the default group. With one replica, the range's keys
+        // would be on fewer disks than `main`'s.
         let labels = self.nodes.iter().map(|node| self.map.label(node.id));
         let has_third = labels.filter(|label| !label.leaving).count() >= REPLICAS;
         let may_join = |host: &NodeLoad| {
@@ -181,6 +183,7 @@ impl RangesView {
         Ok(Some(decision))
     }
 
+    /// Starts or stops draining a node, which moves all replicas off it.
     fn drain(&self, node: u64, draining: bool) -> Result<Option<Decision>, RangeChangeError> {
         self.position(node)
             .ok_or(RangeChangeError::NoSuchMember(node))?;
@@ -196,7 +199,8 @@ impl RangesView {
         let mut hosted_ranges = self.map.groups_on(node);
         let has_replicated_range =
             self.health(node).is_alive() && hosted_ranges.any(|range| range.replicas.len() > 1);
-        if draining && others.count() < if has_replicated_range { REPLICAS } else { 1 } {
+        let nodes_needed = if has_replicated_range { REPLICAS } else { 1 };
+        if draining && others.count() < nodes_needed {
             return Err(RangeChangeError::TooFewNodes);
         }
         let summary = if draining {

@@ -21,6 +21,8 @@ impl RangesView {
             .or_else(|| self.remove_stale_label())
     }
 
+    /// Transfers the leadership of `main`, the default group, away from a node that is leaving or
+    /// being drained.
     fn transfer_from_departing(&self) -> Option<Decision> {
         let leader = self
             .leader
@@ -67,6 +69,8 @@ impl RangesView {
         let stays =
             |node: &&NodeState| node.health != Health::Dead && !self.map.label(node.id).leaving;
         let staying = || self.nodes.iter().filter(stays);
+
+        // A learner counts only once it has been reachable for a while (`Steady`).
         let present = staying()
             .filter(|node| node.voter || node.health == Health::Steady)
             .count();
@@ -96,6 +100,8 @@ impl RangesView {
             return Action::Members(change)
                 .with_reason(reason!("placement.demote", node = id).due_to(cause));
         }
+
+        // With too few voters, promote such a learner.
         let id = staying()
             .find(|node| !node.voter && node.health == Health::Steady)?
             .id;
@@ -124,6 +130,7 @@ impl RangesView {
         })
     }
 
+    /// Drops the placement label of a node that is no longer a member.
     fn remove_stale_label(&self) -> Option<Decision> {
         let mut labelled = self.map.labels.iter().map(|label| label.node);
         let node = labelled.find(|node| self.position(*node).is_none())?;

@@ -10,14 +10,17 @@ use super::{KeyRange, RangeMap, range_keys, subtract};
 use raftwerk_kv::Keys;
 
 impl RangeMap {
-    /// The span of a range, extended by every key that it owns or has given away.
+    /// The interval that a range was split from (its span), extended by every key that it owns or
+    /// has given away.
     #[must_use]
     pub fn span_of(&self, range: &KeyRange) -> [String; 2] {
         if let Some(span) = &range.span {
             return hull(span.clone(), extent(range));
         }
-        // Feature level 6 recorded a split only in its source. A range that is not connected to that
-        // source was added later, as a separate store.
+
+        // Older versions (feature level 6) recorded a split only in its source. Find that source by
+        // walking down through adjacent ranges, to an older one that gave away this range's start
+        // key. A range that is not connected to it was added later, as a separate store.
         let mut span = extent(range);
         let mut border = &range.from;
         let has_start = |keys: &Keys| keys.contains(range.from.as_bytes());

@@ -56,6 +56,9 @@ impl LeaderReport {
         let membership = view.membership().filter(|_| view.role() == Role::Leader)?;
         let members = &membership.members;
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
+
+        // A peer is behind if its log is corrupt, it is not being replicated to normally, or it
+        // lags too far.
         let min_match = view.commit().0.saturating_sub(MAX_LAG_ENTRIES);
         let peers = view.peers().into_iter();
         // After a failed transfer, the target is in probe mode. Counting it as behind prevents
@@ -99,6 +102,9 @@ impl RangesView {
     pub fn next_step(&self, report: &LeaderReport) -> Option<ReconfigureStep> {
         let range = self.map.group(report.group)?;
         let mut members = report.voters.iter().chain(&report.learners);
+
+        // Wait while a membership change is running, or if the group has a replica that this map
+        // does not know yet.
         if !report.settled || members.any(|id| *id > range.last_replica) {
             return None;
         }

@@ -8,6 +8,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use raftwerk_kv::Keys;
 
+/// A cluster of healthy voters with no ranges.
 fn cluster(nodes: u64) -> RangesView {
     let mut view = RangesView::default();
     (0..nodes).for_each(|_| join(&mut view));
@@ -30,6 +31,7 @@ fn apply_request(view: &mut RangesView, change: &RangeChange) {
     }
 }
 
+/// Adds the range `from..to`, named `r0`, `r1` and so on.
 fn add(view: &mut RangesView, from: &str, to: &str) {
     let name = format!("r{}", view.map.ranges.len());
     apply_request(
@@ -42,6 +44,8 @@ fn add(view: &mut RangesView, from: &str, to: &str) {
     );
 }
 
+/// `last_abort` identifies an aborted migration by its message key, not by the word "aborted" in a
+/// name or an error.
 #[test]
 fn the_name_of_a_range_is_not_taken_for_an_abort() {
     let mut view = cluster(3);
@@ -162,6 +166,8 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     assert_eq!([1, 2].map(|node| view.map.groups_on(node).count()), [1, 0]);
 }
 
+/// With only a drained node to take over, a leader that is leaving still transfers leadership. A
+/// leader that is merely drained does not.
 #[test]
 fn only_leaving_leader_transfers_to_drained_node() {
     let mut view = cluster(2);
@@ -183,6 +189,7 @@ fn replica_counts(view: &RangesView) -> Vec<usize> {
     Vec::from_iter(view.map.ranges.iter().map(|range| range.replicas.len()))
 }
 
+/// Two replicas would be less available than one, so a range grows only once there are three nodes.
 #[test]
 fn a_range_keeps_one_replica_until_there_are_three_nodes() {
     for voter in [false, true] {
@@ -212,6 +219,7 @@ fn a_drained_node_gives_the_only_replica_to_the_second_node() {
     assert_eq!([1, 2].map(|node| view.map.groups_on(node).count()), [0, 2]);
 }
 
+/// The second replica is placed only on a voter of `main`.
 #[test]
 fn new_range_has_two_replicas_if_third_node_is_down() {
     for (voter, size) in [(true, 2), (false, 1)] {
@@ -231,6 +239,7 @@ fn new_range_has_two_replicas_if_third_node_is_drained() {
     assert_eq!(replica_counts(&view), [2]);
 }
 
+/// When two nodes join, rebalancing moves one replica of each range instead of several of one.
 #[test]
 fn ranges_take_turns_in_moving() {
     let mut view = cluster(3);
@@ -243,6 +252,7 @@ fn ranges_take_turns_in_moving() {
     assert!(view.map.ranges.iter().all(|range| range.last_replica == 4));
 }
 
+/// Six ranges that are all led by node 1 end up with two leaders on each node.
 #[test]
 fn leaders_are_spread_over_the_nodes() {
     let mut view = cluster(3);
@@ -282,6 +292,8 @@ fn leaders_are_spread_over_the_nodes() {
     assert_eq!((leads, view.place()), ([2, 2, 2], None));
 }
 
+/// Canceling a move and then its reversal leaves four replicas. Placement removes the one on the
+/// unreachable node 2.
 #[test]
 fn twice_cancelled_move_leaves_three_replicas() {
     let mut view = cluster(4);
@@ -305,6 +317,8 @@ fn twice_cancelled_move_leaves_three_replicas() {
 }
 
 proptest! {
+    /// After `more` nodes join the `first` ones, each range has three replicas in as many zones as
+    /// possible. With at most one zone, the load is even.
     #[test]
     fn placement_converges_to_separate_zones_or_even_load(first in 1..5u64, more in 0..5u64, ranges in 1..12, zones in 0..4u64) {
         let mut view = cluster(first);
@@ -331,6 +345,7 @@ proptest! {
         prop_assert!(zones > 1 || loads().max().unwrap() <= loads().min().unwrap() + 1);
     }
 
+    /// `owners` returns exactly the groups that own some key of the interval, with `main` first.
     #[test]
     fn the_owners_of_an_interval_are_those_of_its_keys(
         bounds in vec(("[a-f]?", "[a-f]?"), 0..6),

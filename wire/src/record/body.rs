@@ -50,7 +50,7 @@ pub struct GroupState {
     pub end: Index,
     /// The last entry of the most recently installed snapshot.
     pub installed: Option<LogId>,
-    /// Lost entries that are not recovered yet.
+    /// The entries that were lost to corruption and are not recovered yet.
     pub suspicion: Option<Suspicion>,
     /// The number of the last record that changed the group.
     pub record: u64,
@@ -66,13 +66,13 @@ pub enum Record {
         /// The log change.
         change: Change,
     },
-    /// Creates or destroys a replica, or changes its suspicion, atomically with a log change.
+    /// Creates or destroys a replica, or updates its record of corruption, atomically with a log change.
     Replica {
         /// The group.
         group: u32,
         /// If it differs from the previous replica, it starts empty.
         replica: Replica,
-        /// Its lost entries, if any.
+        /// The entries that it has lost to corruption, if any.
         suspicion: Option<Suspicion>,
         /// The log change that follows.
         change: Change,
@@ -84,7 +84,7 @@ pub enum Record {
         /// Consecutive entries.
         entries: Vec<Entry>,
     },
-    /// Ends a batch. It repeats the groups' state in case earlier records are corrupted.
+    /// Ends the records of one fsync. It repeats the groups' state in case earlier records are corrupted.
     Seal {
         /// `heads` covers every group changed by a record from this number on.
         from: u64,

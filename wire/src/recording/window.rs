@@ -14,10 +14,10 @@ pub struct Window {
 }
 
 impl Window {
-    /// Keeps the items in the window, and those that describe each node at its start: the last state and
-    /// cuts, and the events since that state. The first state after it names the new log entries.
-    ///
-    /// `items` must be ordered oldest first.
+    /// Keeps the items in the window, and those that describe each node at its start: its last
+    /// state sample and cut links, and the events since that sample. The first sample after the
+    /// window is kept too, because it describes the new log entries. `items` must be ordered oldest
+    /// first.
     pub fn apply(self, items: &mut Vec<RecordingItem>) {
         // Drop the items after the window, except each node's first state.
         let mut has_later_state = BTreeSet::new();

@@ -26,6 +26,7 @@ fn record(view: &mut RangesView, progress: MigrationEvent) {
     view.map.apply(&decision);
 }
 
+/// Records that the migration's keys are copied, which switches the range map to the target.
 fn switch(view: &mut RangesView) {
     let keys = 1;
     let revision = 9;
@@ -47,6 +48,7 @@ fn advice(view: &RangesView, name: &str) -> Option<String> {
     view.advice(&range)
 }
 
+/// The migration's phase after this range is recovered with a new, empty Raft group.
 fn phase_after_recovery(
     view: &RangesView,
     name: &str,
@@ -54,6 +56,8 @@ fn phase_after_recovery(
     Ok(view.recover(&range(view, name))?.migration.unwrap().phase)
 }
 
+/// If a range is recovered while its migration is still copying, the migration aborts and the
+/// source keeps the keys.
 #[test]
 fn before_the_switch_the_keys_stay_with_the_source() {
     let split = view_after(&[SPLIT]);
@@ -80,6 +84,8 @@ fn before_the_switch_the_keys_stay_with_the_source() {
     assert_eq!(range(&merge, "r0").received, 0);
 }
 
+/// After the map has switched, the source may hold the only copy of the migrated keys. It cannot be
+/// recovered, which would erase them, until the target has data.
 #[test]
 fn after_the_switch_the_source_is_kept_until_the_target_works() {
     let mut view = view_after(&[SPLIT]);
@@ -113,6 +119,8 @@ fn after_the_switch_the_source_is_kept_until_the_target_works() {
     );
 }
 
+/// Through two splits and two merges, the map knows which keys `r0` has given away, and which ones
+/// an older copy of its store lacks.
 #[test]
 fn map_tracks_fenced_and_missing_keys() {
     let lower_split = r#"{"do":"split","name":"r0","at":"g","new":"mid"}"#;

@@ -31,6 +31,7 @@ pub fn election_kinds() -> Vec<Kind> {
             proposed: Term(4),
             last: id(3, 7),
         },
+        // `pre` marks a pre-vote. `theirs` and `mine` are the last entries of candidate and voter.
         Kind::GrantedVote {
             to,
             pre: true,
@@ -69,6 +70,8 @@ pub fn election_kinds() -> Vec<Kind> {
         },
         Kind::FoundLeader { leader },
     ];
+
+    // The reasons for stepping down.
     for reason in [
         FollowerReason::Started,
         FollowerReason::HigherTerm {
@@ -100,6 +103,8 @@ pub fn election_kinds() -> Vec<Kind> {
             last: id(3, 7),
         });
     }
+
+    // The reasons for rejecting a vote.
     for reason in [
         VoteRefusal::LeaderAlive {
             leader,

@@ -8,6 +8,8 @@ use raftwerk_core::{BadMembers, Fence, NodeId, Refusal, Term, Ticket};
 pub fn failure_kinds() -> Vec<Kind> {
     let hint = Some(NodeId(2));
     let mut kinds = Vec::new();
+
+    // The errors with which a read can fail.
     for why in [
         Refusal::NotLeader {
             hint,
@@ -38,6 +40,8 @@ pub fn failure_kinds() -> Vec<Kind> {
             why,
         });
     }
+
+    // The reasons for ignoring a message. A lane is a replication session.
     for reason in [
         IgnoreReason::StaleTerm {
             theirs: Term(2),
@@ -64,6 +68,8 @@ pub fn failure_kinds() -> Vec<Kind> {
             reason,
         });
     }
+
+    // The reasons for which a node halts.
     for why in [
         Fence::Storage,
         Fence::TwoLeaders,

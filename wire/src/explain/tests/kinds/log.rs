@@ -78,6 +78,8 @@ pub fn log_kinds() -> Vec<Kind> {
             rolled_back: true,
         },
     ];
+
+    // Each replication mode of a peer.
     for pace in [Pace::Probe, Pace::Replicate, Pace::Snapshot] {
         kinds.push(Kind::ChangedPace {
             peer,
@@ -85,6 +87,8 @@ pub fn log_kinds() -> Vec<Kind> {
             next: Index(9),
         });
     }
+
+    // Each kind of message that waits for the disk, and is then sent.
     for what in [
         Held::Vote(peer),
         Held::OwnVote,

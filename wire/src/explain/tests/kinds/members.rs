@@ -5,6 +5,7 @@ use raftwerk_core::autopilot::{Decision, Reason};
 use raftwerk_core::trace::{Kind, Step, TransferReason};
 use raftwerk_core::{Abort, Index, Members, NodeId, Span, Ticket};
 
+/// One event for each reason to start or abort a leadership transfer.
 pub fn transfer_kinds() -> Vec<Kind> {
     let to = NodeId(5);
     let mut kinds = vec![Kind::SentTimeoutNow { to, last: id(4, 9) }];
@@ -26,6 +27,7 @@ pub fn transfer_kinds() -> Vec<Kind> {
     kinds
 }
 
+/// One event for each step and outcome of a membership change.
 pub fn membership_kinds() -> Vec<Kind> {
     let peer = NodeId(4);
     let mut kinds = vec![
@@ -41,6 +43,7 @@ pub fn membership_kinds() -> Vec<Kind> {
             why: Abort::CalledOff(peer),
         },
         Kind::MembershipCommitted { id: id(4, 9) },
+        // A removed node requests votes, and the leader notifies it (`told`) or gives up.
         Kind::MetOutsider { peer },
         Kind::Parted { peer, told: true },
         Kind::Parted { peer, told: false },
@@ -59,6 +62,8 @@ pub fn membership_kinds() -> Vec<Kind> {
     kinds
 }
 
+/// One event for each autopilot rule. A node is `silent` while unreachable, and `steady` while it
+/// keeps up.
 fn decisions() -> Vec<Kind> {
     let learner = NodeId(4);
     let dead = NodeId(2);

@@ -4,7 +4,8 @@ use super::id;
 use raftwerk_core::trace::{FallBack, Kind, ReadProof, Silence, VoteRefusal};
 use raftwerk_core::{Index, NodeId, ReadPath, Round, Span, Term, Ticket, Time};
 
-/// One event for each read proof, fallback, vote embargo and read path.
+/// One event for each way to confirm a read, each fallback, each reason not to vote, and each read
+/// path.
 pub fn read_kinds() -> Vec<Kind> {
     let proofs = [
         ReadProof::Round(Round(6)),
@@ -46,6 +47,8 @@ pub fn read_kinds() -> Vec<Kind> {
         to: NodeId(4),
         until,
     });
+
+    // To protect a lease, a node postpones its own election and rejects votes.
     for why in [Silence::Started, Silence::HeardLeader, Silence::Voted] {
         let left = Span(40_000);
         kinds.push(Kind::ElectionPutOff { why, left });
@@ -56,6 +59,8 @@ pub fn read_kinds() -> Vec<Kind> {
             reason: VoteRefusal::Silent { why, left },
         });
     }
+
+    // A quorum read requests and reports last log indexes (marks).
     kinds.push(Kind::AskedMarks {
         request: 9,
         membership: id(0, 1),

@@ -39,6 +39,8 @@ pub fn snapshot_kinds() -> Vec<Kind> {
             reason: FollowerReason::InstallsSnapshot,
         },
     ];
+
+    // The reasons for which a snapshot is not needed.
     for why in [
         SnapshotUseless::Older { newest },
         SnapshotUseless::Committed { commit: Index(44) },
@@ -47,6 +49,8 @@ pub fn snapshot_kinds() -> Vec<Kind> {
     ] {
         kinds.push(Kind::SnapshotIgnored { last, why });
     }
+
+    // The ways in which a snapshot transfer fails.
     for why in [SendEnd::Failed, SendEnd::Unanswered] {
         kinds.push(Kind::SnapshotUnsent { peer, last, why });
     }
