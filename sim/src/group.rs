@@ -12,12 +12,13 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 pub use view::GroupView;
 
-/// A Raft group. Recovery gives a range a new group, and the old group keeps running.
+/// A Raft group. If a key range loses its quorum, a forced recovery gives it a new group with the
+/// same number, and the old group keeps running.
 #[derive(Clone, Debug)]
 pub struct Group {
-    /// The group's index in the world.
+    /// The group's position among all groups of the world. Unlike `number`, it is unique.
     pub(crate) index: usize,
-    /// The group's number in the range map; 0 for `main`.
+    /// The group's number in the routing table; 0 for `main`, which stores that table.
     pub(crate) number: u32,
     /// The number of times its range had been recovered when the group was created.
     pub(crate) recoveries: u64,
@@ -31,15 +32,15 @@ pub struct Group {
     pub(crate) initial_setup: Arc<Setup>,
     /// The number of events so far, including actions.
     pub(crate) events: u64,
-    /// The replicas' hosts, in ID order from 1.
+    /// Each replica's simulated disk and clock, in ID order from 1.
     pub(crate) nodes: Vec<Node>,
     pub(crate) clients: Vec<Client>,
     pub(crate) checks: Checks,
-    /// The actions so far, if recording is enabled.
+    /// The actions that replay this group, if recording is enabled.
     pub(crate) journal: Option<Vec<TimedAction>>,
     /// For a range: the cut links that its journal has recorded.
     pub(crate) recorded_cuts: Vec<(u64, u64)>,
-    /// Outputs for the workloads' calls, until they take them.
+    /// Failures and lock steps of the test workloads' requests, until the workloads take them.
     pub(crate) call_events: Vec<CallEvent>,
 }
 
@@ -81,6 +82,7 @@ impl Group {
         }
     }
 
+    /// Borrows a client together with the context in which it acts.
     pub(crate) fn client_at(&mut self, client_index: usize, now: u64) -> (&mut Client, Env<'_>) {
         let setup = &*self.setup;
         let checks = &mut self.checks;

@@ -8,6 +8,19 @@
 //! [`History`], which adds stepping back, seeking and branches. [`state_hashes`] lets you compare a
 //! seed's run across platforms, event by event.
 //!
+//! Terms used throughout the crate:
+//!
+//! | term      | meaning                                                                   |
+//! |-----------|---------------------------------------------------------------------------|
+//! | machine   | one computer and its server process, named by its node ID in `main`       |
+//! | group     | one Raft group: `main`, which stores the range map, or a key range's      |
+//! | replica   | a member of one group; in a single-group run, simply a *node*             |
+//! | host      | the simulated disk, clock and event loop around one replica               |
+//! | range map | the routing table: each range's keys, its group and its replicas          |
+//! | drain     | polling a replica until it has no more outputs, and performing them       |
+//! | journal   | the actions that replay a group's run                                     |
+//! | platform  | a test layer beneath the processes, such as real files or bootstrap       |
+//!
 //! The web UI runs on this crate, and `raftwerk-lab` uses it to search for violations.
 //!
 //! | file          | content                                                           |

@@ -23,7 +23,8 @@ pub(crate) const MAP_CONFIRMATION_TTL: u64 = 1_000_000;
 /// How long a heartbeat or leader report is valid, in microseconds.
 pub(crate) const PEER_TIMEOUT: u64 = 250_000;
 
-/// Shorter than the server's timing, so that placement is easy to watch in the web UI.
+/// The timeouts of replica placement. They are shorter than the server's, so that placement is easy
+/// to watch in the web UI.
 const TIMING: Timing = Timing {
     round: Span(TICK),
     report_lifetime: Span(PEER_TIMEOUT),
@@ -48,7 +49,8 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> NodeConfig {
         placement.min_nodes = Some(MIN_NODES);
         placement.timing = TIMING;
     }
-    // Otherwise a key migration copies one key at a time, so that it is easy to watch.
+    // Only migration tests use the setup's chunk size. Elsewhere a key migration copies one key at
+    // a time, so that it is easy to watch.
     if setup.has_migrations {
         placement.migrates_new_ranges = true;
         options.confirmation_ttl = Some(Span(MAP_CONFIRMATION_TTL));
@@ -57,24 +59,28 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> NodeConfig {
     options
 }
 
+/// One simulated computer: a server process, which may contain replicas of several Raft groups, and
+/// its connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Machine {
     /// `None` while crashed. Copies of a world share it until one changes it.
     pub process: Option<Rc<Process>>,
-    /// Whether the process's own loop runs. False in a classic run, which drives one replica
-    /// directly.
+    /// Whether the process runs its own event loop: routing, forwarding and replica placement.
+    /// False in a single-group run, which feeds its one replica directly.
     pub is_driven: bool,
-    /// The range replicas recorded on its disk, oldest first.
+    /// The creations and removals of range replicas that its disk has recorded, as (group number,
+    /// replica), oldest first.
     pub replica_records: Vec<(u32, Replica)>,
     pub roster: Roster,
     pub peers: BTreeMap<u64, Peer>,
-    /// Numbers its connections, across restarts.
+    /// The number of connections opened so far, across restarts. It serves as the connection ID.
     pub connections: u64,
     /// Packets and their senders, queued for the next loop iteration.
     pub inbox: Vec<(u64, Packet)>,
     /// Replies to send in the next loop iteration.
     pub replies: Vec<(Caller, Served)>,
-    /// Whether `main` has served one of the node's own reads since the last loop iteration.
+    /// Whether the process has confirmed its routing table since the last loop iteration, by a read
+    /// of group `main`.
     pub has_read: bool,
     pub next_heartbeat: u64,
     /// What the web UI shows while it is crashed.
@@ -112,9 +118,9 @@ pub(crate) struct Served {
 /// A message between processes.
 #[derive(Clone, Debug)]
 pub(crate) enum Packet {
-    /// Also serves as a heartbeat.
+    /// The status of each Raft group that the sender leads. Also serves as a heartbeat.
     Reports(Vec<LeaderReport>),
-    /// For the leader of this group.
+    /// A forwarded request for the leader of the Raft group with this number.
     Request(RequestId, u32, Request),
     Response(RequestId, Result<Box<Served>, AttemptOutcome>),
     /// A message from [`World::send`](crate::World::send).

@@ -79,26 +79,28 @@ impl fmt::Display for StartError {
     }
 }
 
-/// A replica's simulated host. The replica itself is in its machine's process: see [`NodeRef`].
+/// The simulated disk, clock and inbox of one Raft replica. The replica itself lives in the server
+/// process of its machine; [`NodeRef`] pairs the two.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
+    /// The replica's ID within its Raft group.
     pub id: u64,
     pub condition: NodeCondition,
     pub presence: Presence,
     /// The clock that supplies the core's time.
     pub clock: Clock,
-    /// The machine that it runs on. In `main`, this equals `id`.
+    /// The ID of the computer that it runs on. In group 0 (`main`), this equals `id`.
     pub machine: u64,
-    /// Its group's number.
+    /// The number of its Raft group.
     pub group: u32,
     pub stage: Stage,
-    /// Present only if the node runs with the server's options.
+    /// Open watches and the apply budget, if the node runs with the server's options.
     pub host_state: Option<Box<HostState>>,
     pub disk: Disk,
     /// The last index of the current apply batch, and its completion time.
     apply_batch_end: u64,
     apply_at: u64,
-    /// The last ticket of the previous incarnation.
+    /// The last request ID (*ticket*) issued before the latest crash, so that IDs are never reused.
     last_ticket: u64,
     /// Messages that arrived while it was frozen or busy.
     pub inbox: VecDeque<Envelope>,
@@ -108,13 +110,14 @@ pub(crate) struct Node {
     pub snapshots: Snapshots,
     /// A received snapshot that the state machine must load next.
     loading: Option<Arc<Snapshot>>,
-    /// The state that the checks compare with.
+    /// Its role, term and indexes after the previous input, which the checks compare with.
     pub summary: NodeSummary,
-    /// The last known deadline and the event that set it, and the node's last event; 0 if unknown.
+    /// For tracing: the core's last known deadline, and the ID of the trace event that set it.
     pub timer: Time,
     pub timer_cause: u64,
+    /// The ID of the node's last trace event; 0 if unknown.
     pub last_event: u64,
-    /// The event that emitted the current batch.
+    /// The ID of the trace event that emitted the current apply batch.
     pub apply_cause: u64,
     /// When the running sync ends, unless the disk is stalled.
     sync_at: u64,
@@ -134,7 +137,7 @@ pub(crate) struct Node {
     pub busy_rng: Stream,
     /// Counts of the faults injected into this host.
     pub injected: FaultCounts,
-    /// The mutant that is active on this host.
+    /// The deliberate bug that mutation testing has enabled on this host.
     #[cfg(feature = "mutants")]
     pub host_mutant: Option<crate::setup::HostMutant>,
 }
@@ -205,18 +208,18 @@ impl Node {
         self.has_unloadable_snapshot = false;
     }
 
-    /// Consumes the random numbers of a start and an immediate crash, because that is how a range's
-    /// journal represents a replica that has yet to start.
+    /// Consumes the random numbers of a start and an immediate crash. A replay of a single range
+    /// represents a replica that has yet to start in that way, and must draw the same numbers.
     pub fn skip_first_start(&mut self, model: &DiskModel) {
         self.boot_rng.bits();
         self.power_off(model);
     }
 
-    /// The replica's options. With `as_server`, they follow the server's.
+    /// The replica's options: the defaults or, with `setup.as_server`, those of the real server.
     fn options(&self, setup: &Setup, now: u64) -> ReplicaOptions {
         let options = if setup.as_server {
-            // Tiny limits, because runs are short and values small. They differ between members, as
-            // they may in a real cluster.
+            // Keep little MVCC history, because runs are short and values small. The limits differ
+            // between members, as they may in a real cluster.
             let time = Some(Span::millis(100 * self.id));
             let bytes = 1_000 << (setup.seed % 8);
             ReplicaOptions {
@@ -233,8 +236,10 @@ impl Node {
         ReplicaOptions {
             node: self.id,
             group: setup.group,
+            // A range's replica serves only while its node's routing table is known to be current.
             needs_confirmed_map: setup.has_migrations && setup.group != MAIN,
             last_ticket: self.last_ticket,
+            // After a restart, the store must first catch up with its earlier state.
             starting: setup.as_server && now > 0,
             ..options
         }
@@ -337,6 +342,7 @@ impl NodeMut<'_> {
         let raft = Raft::boot(config, durable, self.time(now));
         let mut raft = raft.map_err(StartError::Boot)?;
         raft.listen(is_tracing);
+        // As in the Raft paper, the initial members are not a log entry.
         if setup.paper_log {
             raft.set_initial_members(&setup.initial_members());
             raft.set_uncapped_leader_commit(true);
@@ -344,7 +350,8 @@ impl NodeMut<'_> {
         let mut options = self.options(setup, now);
         // With a real WAL, the node knows its last applied entry and can restore its commit index.
         if let Some(applied) = self.disk.applied.take() {
-            options.starting &= !raft.recall(applied);
+            let has_restored_commit = raft.recall(applied);
+            options.starting &= !has_restored_commit;
         }
         let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
         replica.track_settings();
@@ -358,7 +365,8 @@ impl NodeMut<'_> {
         Ok(())
     }
 
-    /// Stops the replica at once. A crash of `main` ends the process.
+    /// Stops the replica at once. Every machine has a replica of group `main`, whose crash ends the
+    /// whole process.
     pub fn crash(&mut self, now: u64, model: &DiskModel) {
         self.last_ticket = self.view().last_ticket();
         match self.group {
@@ -402,6 +410,7 @@ impl NodeRef<'_> {
             .min(self.snapshot_sync_due());
         let next_event = next_event.min(self.snapshots.resend_at());
         match (self.condition, self.busy_until) {
+            // Queued messages are due as soon as the busy period ends.
             (NodeCondition::Up, Some(until)) if !self.inbox.is_empty() => until,
             (NodeCondition::Up, Some(until)) => next_event.max(until),
             (NodeCondition::Up, None) => next_event,
@@ -414,18 +423,18 @@ impl NodeRef<'_> {
         // Stores share their rows; between two copies only a few chunks differ.
         const STORE_BYTES: u64 = 8 << 10;
         // A rough estimate. The log on disk is mostly shared with other copies.
-        let log = self.raft().map_or(0, |raft| {
+        let entries_in_memory = self.raft().map_or(0, |raft| {
             raft.view().last().index.0 - raft.view().base().index.0
         });
-        let entry = size_of::<raftwerk_core::Entry>() as u64;
-        let disk = self.disk.device().entries.len() as u64;
-        log * entry
-            + disk * 2
+        let entry_bytes = size_of::<raftwerk_core::Entry>() as u64;
+        let entries_on_disk = self.disk.device().entries.len() as u64;
+        entries_in_memory * entry_bytes
+            + entries_on_disk * 2
             + STORE_BYTES
             + (size_of::<SimReplica>() + size_of::<Process>() + size_of::<Node>()) as u64
     }
 
-    /// Hashes all state that affects future events. Links store the hash, so the order is fixed.
+    /// Hashes all state that affects future events. Saved runs store it, so the order is fixed.
     pub fn hash(&self, hasher: &mut impl Hasher) {
         hasher.write_u8(self.condition as u8);
         self.presence.hash(hasher);

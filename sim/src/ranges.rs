@@ -49,15 +49,16 @@ pub const WRITER_CLIENTS: u64 = writers::WRITERS as u64;
 pub struct Totals {
     /// Writes that were acknowledged.
     pub written: u64,
-    /// Writes that a stale range map sent to the wrong group.
+    /// Writes that reached the wrong Raft group, because a node's routing table (its range map) was
+    /// stale.
     pub misrouted: u64,
     /// Replica moves that started.
     pub moves: u64,
-    /// Membership changes in `main`.
+    /// Membership changes in `main`, the Raft group that has a replica on every machine.
     pub membership_changes: u64,
     /// Operator requests whose node crashed before it responded.
     pub interrupted_requests: u64,
-    /// Key migrations that switched the range map.
+    /// Key migrations that reached their cutover, at which the target range takes over the keys.
     pub switches: u64,
     /// Aborted key migrations.
     pub aborts: u64,
@@ -73,18 +74,21 @@ pub struct Cluster {
     cut_off: Vec<u64>,
     /// The members of `main` at the last tick.
     members: Members,
-    /// Whether a platform adds new nodes and switches removed ones off.
+    /// Whether a test's [`Platform`], instead of the simulated operator, adds new machines and
+    /// switches removed ones off.
     is_membership_delegated: bool,
-    /// Pending operator requests, and the number of attempts.
+    /// The operator's pending range changes, oldest first.
     requests: Vec<RangeChange>,
+    /// The number of requests sent so far, including retries. It serves as the request ID.
     request_count: u64,
     writers: Writers,
-    /// The fixed key set of a run with migrations; otherwise empty.
+    /// The keys that the writers use in a run that tests key migrations; otherwise empty.
     keys: &'static [&'static str],
-    /// The latest chunk that a migration has read.
+    /// The latest progress report of a key migration.
     copying: Option<MigrationProgress>,
     rng: Stream,
     totals: Totals,
+    /// The reason for the latest rejected operator request.
     rejection: Option<String>,
     violation: Option<String>,
 }
@@ -99,7 +103,8 @@ impl Cluster {
     pub fn new(mut setup: Setup, zones: u64) -> Cluster {
         setup.clients = setup.clients.max(WRITER_CLIENTS);
         setup.zones = Some(zones);
-        let mut world = World::recorded(&setup, false);
+        let is_traced = false;
+        let mut world = World::recorded(&setup, is_traced);
         world.run_processes();
         Cluster::of(world)
     }
@@ -143,8 +148,8 @@ impl Cluster {
         !self.keys.is_empty()
     }
 
-    /// Stops all machines of a new cluster and puts a platform beneath them. Start them with
-    /// [`Event::Start`].
+    /// Stops all machines of a new cluster and installs test hooks, such as real files, beneath
+    /// their processes. Start the machines with [`Event::Start`].
     pub fn install(&mut self, platform: Box<dyn Platform>) {
         self.world.install(platform);
         self.process_notices();
@@ -172,6 +177,7 @@ impl Cluster {
         self.switch_off_removed_machines();
         self.send_admin_requests();
         self.step_writers();
+        // A violation that the world found during the tick comes before those found now.
         self.violation = self
             .world
             .sharding
@@ -195,13 +201,13 @@ impl Cluster {
         self.world.now
     }
 
-    /// The newest committed map.
+    /// The newest committed range map: the routing table that assigns keys to Raft groups.
     #[must_use]
     pub fn map(&self) -> &RangeMap {
         self.world.sharding.maps.at(u64::MAX)
     }
 
-    /// The map of a node that has applied the log of `main` up to an index.
+    /// The range map as of a log index of `main`, the Raft group that stores it.
     #[must_use]
     pub fn map_at(&self, index: u64) -> &RangeMap {
         self.world.sharding.maps.at(index)
@@ -234,7 +240,7 @@ impl Cluster {
         self.group(group).group.checks.store_after_step(index)
     }
 
-    /// The latest chunk of the migration in progress.
+    /// The latest progress report of the key migration that is running.
     #[must_use]
     pub fn copying(&self) -> Option<&MigrationProgress> {
         let id = self.map().migration.as_ref()?.id;
@@ -246,13 +252,10 @@ impl Cluster {
     /// All group numbers, including those of retired ranges.
     #[must_use]
     pub fn groups(&self) -> std::ops::Range<u32> {
-        0..self
-            .world
-            .groups
-            .all
-            .iter()
-            .filter(|group| group.lost_at.is_none())
-            .count() as u32
+        // A forced recovery creates a second group with the same number, so count only the newest.
+        let groups = self.world.groups.all.iter();
+        let count = groups.filter(|group| group.lost_at.is_none()).count();
+        0..count as u32
     }
 
     /// All groups, including those that a recovery has replaced.
@@ -274,12 +277,8 @@ impl Cluster {
                 generation,
             )
         };
-        self.view_of(
-            self.machines
-                .iter()
-                .max_by_key(rank)
-                .map_or(1, |machine| machine.id),
-        )
+        let best_informed = self.machines.iter().max_by_key(rank);
+        self.view_of(best_informed.map_or(1, |machine| machine.id))
     }
 
     /// The nodes that have not left, and whether they run.
@@ -298,7 +297,7 @@ impl Cluster {
             .group_at(self.world.groups.current(group).expect("the group exists"))
     }
 
-    /// Gives a workload the world, with a group selected.
+    /// Runs `change` on the world, whose methods then address this Raft group.
     ///
     /// # Panics
     /// If there is no such group.
@@ -307,7 +306,7 @@ impl Cluster {
         self.world.in_group(index, change)
     }
 
-    /// A group's journal as a single-group run.
+    /// A group's recorded actions, as a run that replays without the other groups.
     ///
     /// # Panics
     /// If there is no such group.

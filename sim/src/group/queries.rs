@@ -93,11 +93,11 @@ impl Group {
     #[must_use]
     pub fn responder(&self, client: u64) -> Option<u64> {
         let last = self.client(client)?.finished.back()?;
-        let answered = matches!(
+        let got_response = matches!(
             last.outcome,
             OperationOutcome::Written(_) | OperationOutcome::Read { .. }
         );
-        answered.then_some(last.node)
+        got_response.then_some(last.node)
     }
 
     /// Whether a client's last operation failed or has an unknown outcome.
@@ -151,8 +151,9 @@ impl Group {
             .map_or(0, |client| client.last_read_index)
     }
 
-    /// Whether the latest key migration rejected a client's write. An older rejection proves
-    /// nothing: another attempt may have been executed since.
+    /// Whether a client's write was rejected because the latest key migration has *sealed* its key
+    /// against writes. A rejection by an older migration proves nothing: another attempt may have
+    /// been executed since.
     pub(crate) fn is_rejected_as_sealed(&self, client: u64) -> bool {
         let migration_start = self.checks.migration_began();
         self.client(client)

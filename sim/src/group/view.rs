@@ -42,8 +42,11 @@ impl<'a> GroupView<'a> {
             store.is_importing() || store.check_keys(&Keys::One(key.into())).is_err()
         };
         // Group 0 (`main`) serves only the keys that no range has taken over.
-        !(self.number == 0 && is_in_range()
-            || self.checks.store_after_step(index).is_some_and(rejects))
+        if self.number == 0 && is_in_range() {
+            return false;
+        }
+        // A key migration may also have moved the key out, or may still be moving it in.
+        !self.checks.store_after_step(index).is_some_and(rejects)
     }
 
     pub(crate) fn replicas(self) -> impl Iterator<Item = NodeRef<'a>> + Clone {
@@ -128,7 +131,8 @@ impl<'a> GroupView<'a> {
     pub fn memory_estimate(&self) -> u64 {
         let nodes: u64 = self.replicas().map(|node| node.memory()).sum();
         let clients: u64 = self.clients.iter().map(Client::memory).sum();
-        // Copies share the ledger; each pays only for its list of chunks.
+        // Copies share the checks' records, and each pays only for its list of chunks, estimated at
+        // a sixteenth. The last term is a fixed overhead.
         nodes + clients + self.world.network.memory() + self.checks.memory() / 16 + 4_096
     }
 
@@ -142,6 +146,7 @@ impl<'a> GroupView<'a> {
         let lost = |NodeId(id)| {
             down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unavailable)
         };
+        // Nodes with corrupt disks already count as lost, so no further nodes abstain.
         survives_without(self.possible_memberships(), lost, 0)
     }
 
@@ -154,6 +159,7 @@ impl<'a> GroupView<'a> {
         let requested = rafts.filter_map(|raft| raft.view().change());
         let requested = requested.map(|change| change.target);
         let committed = self.group.checks.members().into_iter();
-        (known.chain(requested).chain(committed)).chain(self.group.checks.uncommitted_members())
+        let uncommitted = self.group.checks.uncommitted_members();
+        known.chain(requested).chain(committed).chain(uncommitted)
     }
 }

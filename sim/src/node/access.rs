@@ -25,6 +25,7 @@ pub(crate) struct NodeMut<'a> {
 }
 
 impl Node {
+    /// Pairs this simulated disk and clock with the server process that contains the replica.
     pub fn on<'a>(&'a self, machines: &'a [Machine]) -> NodeRef<'a> {
         NodeRef::new(self, &machines[self.machine as usize - 1])
     }
@@ -53,6 +54,7 @@ impl<'a> NodeRef<'a> {
 }
 
 impl NodeMut<'_> {
+    /// Reborrows this for reading.
     pub fn view(&self) -> NodeRef<'_> {
         NodeRef::new(self.host, self.machine)
     }
@@ -64,7 +66,8 @@ impl NodeMut<'_> {
             .filter(|_| self.host.condition != Crashed)
     }
 
-    /// Passes an input to the process, if the replica runs. `now` is simulation time.
+    /// Passes an input to the machine's server process, if the replica runs. `now` is simulation
+    /// time, which is converted to the node's local time.
     pub fn send_input(&mut self, now: u64, input: Input<Caller>) {
         let now = self.time(now);
         if let Some(process) = self.process_mut() {

@@ -19,7 +19,8 @@ pub(crate) struct ApplyLimiter {
 }
 
 impl ApplyLimiter {
-    /// Enabled for one seed in sixteen, since measuring is slow.
+    /// Creates a limiter for one seed in sixteen (the remainder 6 is arbitrary), since measuring is
+    /// slow.
     pub fn of(setup: &crate::Setup) -> Option<ApplyLimiter> {
         let budget = ApplyBudget::new(KEYS_PER_ITERATION);
         (setup.seed % 16 == 6).then_some(ApplyLimiter {
@@ -29,6 +30,7 @@ impl ApplyLimiter {
         })
     }
 
+    /// Starts a new loop iteration with a full budget.
     pub fn begin(&mut self) {
         self.budget.reset();
         self.work = 0;
@@ -58,13 +60,14 @@ impl ApplyLimiter {
     /// Executes an entry. Work is measured from the MVCC history, not from the store's estimate.
     pub fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> CommandResult {
         let before = kept_changes(store);
-        let answer = store.apply_decoded(index, 0, entry);
+        let response = store.apply_decoded(index, 0, entry);
+        // Work done in the background does not count against the iteration.
         if self.background_index.take().is_none()
             && let (Some(before), Some(after)) = (before, kept_changes(store))
         {
             self.work += before.abs_diff(after);
         }
-        answer
+        response
     }
 
     /// This iteration's work, if it exceeds the budget.
@@ -73,6 +76,7 @@ impl ApplyLimiter {
     }
 }
 
+/// The number of changes in the store's MVCC history, if it keeps one.
 fn kept_changes(store: &Store) -> Option<u64> {
     store.keeps_versions().then(|| store.past_changes())
 }

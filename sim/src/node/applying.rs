@@ -18,10 +18,8 @@ impl Node {
         let snapshot = self.disk.snapshot();
         self.loading = snapshot.filter(|snapshot| snapshot.meta == *meta).cloned();
         // It may have been corrupted after it was received.
-        self.has_unloadable_snapshot |= self
-            .loading
-            .take_if(|snapshot| !snapshot.is_intact())
-            .is_some();
+        let corrupt = self.loading.take_if(|snapshot| !snapshot.is_intact());
+        self.has_unloadable_snapshot |= corrupt.is_some();
         self.loading.is_some()
     }
 }
@@ -51,7 +49,8 @@ impl NodeMut<'_> {
     /// takes no time and is therefore already done.
     pub fn begin_apply(&mut self, now: u64, model: &HostModel) -> bool {
         let applied = self.view().applied();
-        if self.apply_batch_end > applied || self.has_unloadable_snapshot {
+        let is_batch_running = self.apply_batch_end > applied;
+        if is_batch_running || self.has_unloadable_snapshot {
             return false;
         }
         self.apply_batch_end = match &self.loading {
@@ -85,20 +84,19 @@ impl NodeMut<'_> {
             apply_limiter.begin();
         }
         let Some(snapshot) = loading else {
-            // A replica that is installing here lacks its snapshot, which a check has already
-            // reported.
+            // No snapshot is queued, so apply entries. A replica that nevertheless waits for a
+            // snapshot has hit a bug, which a check has already reported.
             if !replica.is_installing() {
                 process.step(now, host.group, ReplicaWork::Apply(to), &mut host);
-                // Entries that the host deferred belong to the next batch.
-                if host
-                    .apply_limiter()
-                    .is_some_and(|limiter| limiter.is_executing())
-                {
+                // Entries that did not fit in the apply budget belong to the next batch.
+                let limiter = host.apply_limiter();
+                if limiter.is_some_and(|limiter| limiter.is_executing()) {
                     self.apply_batch_end = self.view().applied();
                 }
             }
             return;
         };
+        // Decode the snapshot, let the checks verify it, and replace the store with it.
         let last = snapshot.meta.last.index.0;
         let checks = &mut *host.checks;
         let store = snapshot.load().unwrap_or_else(|err| {

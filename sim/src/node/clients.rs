@@ -33,7 +33,8 @@ pub(crate) struct Attempt {
 #[derive(Clone, Debug)]
 pub(crate) enum Caller {
     Client(Attempt),
-    /// A lab workload's call, with its deadline in the node's local time.
+    /// A request from a test workload in `raftwerk-lab`. It has the index of the Raft group, the
+    /// workload's request ID, and the deadline in the node's local time.
     Workload {
         group: usize,
         number: u64,
@@ -41,9 +42,9 @@ pub(crate) enum Caller {
     },
     /// A peer that has forwarded this request.
     Forwarded(RequestId),
-    /// The numbered call of a [`Platform`](crate::Platform).
+    /// A request with this ID from a test's [`Platform`](crate::Platform).
     Platform(u64),
-    /// A numbered request from the cluster's operator.
+    /// A request with this ID from the simulated operator of a sharded cluster.
     Operator(u64),
     /// A decommission request.
     Decommission,
@@ -61,13 +62,15 @@ impl node::Caller for Caller {
 pub(crate) type Process = runtime::Node<Caller>;
 pub(crate) type SimReplica = Replica<Recipient>;
 
-/// A replica's `Host` implementation, which reports to the checks.
+/// The callbacks that a replica makes to its environment. This implementation reports what the
+/// replica does to the invariant checks.
 pub(crate) struct CheckedHost<'a> {
     node: u64,
     /// The group of the replica in its process.
     pub group: u32,
     disk_full: bool,
-    /// Only for `main`.
+    /// The used node IDs and the members' versions. Only group `main`, which manages the cluster's
+    /// membership, has them.
     roster: Option<&'a mut Roster>,
     state: &'a mut Option<Box<HostState>>,
     pub checks: &'a mut Checks,
@@ -86,6 +89,7 @@ impl Host for CheckedHost<'_> {
         self.disk_full
     }
 
+    /// Whether a node ID has been used before, and so must not be added again.
     fn is_used(&self, id: u64) -> bool {
         self.roster
             .as_ref()
@@ -101,8 +105,8 @@ impl Host for CheckedHost<'_> {
         levels.is_some_and(|levels| levels.check(node.0).is_err())
     }
 
-    /// Servers encode migration steps in the newest format. The playground's saved runs need the
-    /// old format.
+    /// Encodes a command in a format that every member understands. The error is the ID of a member
+    /// that is too old for it.
     fn negotiate_format(
         &mut self,
         mut command: Payload,
@@ -113,12 +117,16 @@ impl Host for CheckedHost<'_> {
         if let Some(roster) = &mut self.roster {
             command = roster.encode_for_members(command, members, store)?;
         }
+        // Only nodes with the server's options (`state` is set) upgrade key migration steps to the
+        // newest format. The playground's saved runs need the old format.
         if self.state.is_none() || !Request::is_migration(&command) {
             return Ok(command);
         }
         Ok(Request::upgrade_format(&command, MIGRATED_VERSION).map_or(command, Payload::from))
     }
 
+    /// The core has accepted a request and identifies it by `ticket`. The checks verify that it
+    /// reports exactly one outcome for that ticket.
     fn accepted(&mut self, raft: &Raft, ticket: Ticket, accepted: Accepted) {
         let kind = match accepted {
             Accepted::Write | Accepted::Leases | Accepted::Compaction(_) => {
@@ -138,6 +146,7 @@ impl Host for CheckedHost<'_> {
         Some(&mut self.state.as_mut()?.watches)
     }
 
+    /// Notes that a watcher has new events to read.
     fn wake(&mut self, reader: usize) {
         if let Some(state) = self.state.as_mut() {
             state.woken.push(reader);
@@ -164,7 +173,7 @@ impl Host for CheckedHost<'_> {
 
     /// Passes each applied command to the checks, which compare it with the other nodes and the
     /// oracle.
-    fn applied(&mut self, store: &Store, command: &[u8], answer: &CommandResult) {
+    fn applied(&mut self, store: &Store, command: &[u8], response: &CommandResult) {
         if let Some(work) = self
             .apply_limiter()
             .and_then(|apply_limiter| apply_limiter.excess())
@@ -175,20 +184,23 @@ impl Host for CheckedHost<'_> {
         let index = store.applied();
         let digest = store.digest();
         self.checks
-            .on_apply(self.node, index, digest, command, answer);
+            .on_apply(self.node, index, digest, command, response);
+        // The reference store cannot predict a key migration step or an import, so it copies the
+        // result.
         if matches!(
-            answer,
+            response,
             CommandResult::Staged { .. } | CommandResult::Imported { .. }
         ) {
             self.checks.on_migration(store);
         }
-        let applied = || NodeEvent::Applied(command.into(), answer.clone());
+        let applied = || NodeEvent::Applied(command.into(), response.clone());
         self.checks.node_events.add(self.node, store, applied);
     }
 }
 
 impl NodeMut<'_> {
-    /// The process and the replica's host interface, while the replica runs.
+    /// The machine's server process, and the callbacks to pass to it when it runs this replica.
+    /// `None` while the replica is crashed.
     pub fn process_and_host(&mut self) -> Option<(&mut Process, CheckedHost<'_>)> {
         let is_running = self.condition != NodeCondition::Crashed;
         let host = CheckedHost {
@@ -233,13 +245,17 @@ impl NodeMut<'_> {
         self.next_reply(now)
     }
 
-    /// Makes a direct call and lets the replica process it. `None` if the replica is not running.
+    /// Hands a request straight to this replica, without routing or forwarding, and lets the
+    /// replica process it. `None` if the replica is not running.
     pub fn submit(&mut self, now: Time, request: Request, caller: Caller) -> Option<()> {
-        let is_driven = self.machine.is_driven;
+        let runs_event_loop = self.machine.is_driven;
         let (process, mut host) = self.process_and_host()?;
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));
-        // A single-group run has no process loop to consume the resulting output.
-        while !is_driven && process.poll().is_some() {}
+        if !runs_event_loop {
+            // The process now asks for the replica to be run. A single-group simulation has no
+            // event loop that would take that output, so discard it; the replica runs below anyway.
+            while process.poll().is_some() {}
+        }
         process.step(now, host.group, ReplicaWork::Queued, &mut host);
         Some(())
     }
@@ -252,7 +268,8 @@ impl NodeMut<'_> {
         process.poll_replica(now, host.group, &mut host)
     }
 
-    /// Between two drains: the next immediate reply for a client.
+    /// The next client reply that needs no disk or network I/O, such as a rejection or a stale
+    /// read. Call this only after an input and before the core's outputs are polled.
     pub fn next_reply(&mut self, now: Time) -> Option<Reply> {
         while let Some(ReplicaOutput::Reply(caller, reply)) = self.poll(now) {
             if let Some(reply) = self.route_reply(now, caller, reply) {
@@ -271,12 +288,14 @@ impl NodeMut<'_> {
     ) -> Option<Reply> {
         let caller = match caller {
             Some(Caller::Client(attempt)) => attempt,
+            // A test workload collects its replies later, each with the store that served it.
             Some(Caller::Workload { number, .. }) => {
                 let replied = || NodeEvent::Replied(number, reply);
                 let store = self.view().store()?.clone();
                 self.checks.node_events.add(self.host.id, &store, replied);
                 return None;
             }
+            // These replies are sent in the next iteration of the process's event loop.
             Some(caller @ (Caller::Forwarded(_) | Caller::Platform(_))) => {
                 let replica = self.id;
                 let store = self.view().store()?.clone();
@@ -291,14 +310,16 @@ impl NodeMut<'_> {
                 return None;
             }
             Some(_) => return None,
-            // The process issued the request itself. A read of `main` confirms its range map.
+            // The process issued the request itself. Group `main` stores the routing table, so a
+            // successful read of it confirms that the node's copy is current.
             None => {
-                self.machine.has_read |=
-                    self.host.group == node::MAIN && matches!(reply, runtime::Reply::Read(Ok(_)));
+                let is_successful_read = matches!(reply, runtime::Reply::Read(Ok(_)));
+                self.machine.has_read |= self.host.group == node::MAIN && is_successful_read;
                 return None;
             }
         };
 
+        // Translate the replica's reply into the simulated client protocol.
         let result = match reply {
             runtime::Reply::Write(outcome) => write_reply(outcome),
             runtime::Reply::Read(Ok(permit)) => {
@@ -330,6 +351,8 @@ impl NodeMut<'_> {
 impl NodeRef<'_> {
     /// Hashes the waiting clients. Run links store this hash, so its form must not change.
     pub(super) fn hash_waiting(&self, hasher: &mut impl Hasher) {
+        // The pending requests of simulated clients, as (request ID, attempt, state). Other callers
+        // are not hashed.
         let clients = || {
             let all = self.replica().into_iter().flat_map(Replica::waiting);
             all.filter_map(|(ticket, recipient, state)| match recipient {
@@ -361,6 +384,7 @@ enum AwaitedEntry {
     Read(u64),
 }
 
+/// Translates a write's outcome for a simulated client. `Lost` means certainly not executed.
 fn write_reply(outcome: WriteOutcome) -> ReplyBody {
     match outcome {
         WriteOutcome::Applied(write) => ReplyBody::Done {

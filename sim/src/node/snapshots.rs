@@ -36,6 +36,7 @@ pub(crate) struct Snapshots {
 /// A partly received snapshot from a leader.
 #[derive(Clone, Debug, Hash)]
 struct Incoming {
+    /// The sender's replication session. Sessions are ordered by term.
     lane: Lane,
     meta: SnapshotMeta,
     bytes: Vec<u8>,
@@ -53,7 +54,8 @@ struct Syncing {
 /// The result of receiving a chunk.
 pub(crate) struct ChunkOutcome {
     pub ack: Option<ChunkAck>,
-    /// The snapshot was already complete here: the core is notified again.
+    /// Set if the snapshot was already complete on disk, so that the core is notified again. `Lane`
+    /// is the sender's replication session.
     pub staged: Option<(Lane, SnapshotMeta)>,
 }
 
@@ -71,6 +73,7 @@ impl Snapshots {
     /// Simulates a crash. A file being written or synced survives completely or not at all. A
     /// partly received snapshot may leave a prefix, possibly with a torn end.
     pub fn crash(&mut self, disk: &mut Disk, model: &DiskModel, rng: &mut Stream) {
+        // Each of the three kinds of unfinished file survives independently.
         let before_crash = std::mem::replace(self, Snapshots::new(self.rng));
         let mut survives = || rng.chance(model.keep_per_million) && rng.below(2) == 0;
         if let Some((snapshot, _)) = before_crash.taking.filter(|_| survives()) {
@@ -115,7 +118,8 @@ impl Snapshots {
         resend_times.min().unwrap_or(NEVER)
     }
 
-    /// Stores a chunk and returns the total bytes received, or `None` if no response is due.
+    /// Stores a snapshot chunk and returns the total bytes received, or `None` if no response is
+    /// due. A *lane* is a leader's replication session; those of newer terms compare greater.
     fn receive(&mut self, from: u64, chunk: &Chunk, now: u64, setup: &Setup) -> Option<u64> {
         let lane = chunk.lane;
         let meta = &chunk.meta;
@@ -128,7 +132,6 @@ impl Snapshots {
         }
         let is_from_newer_leader = |incoming: &Incoming| incoming.lane > lane;
         if self.incoming.as_ref().is_some_and(is_from_newer_leader) {
-            // From a leader of an older term.
             return None;
         }
         // Resume a partial copy of the same snapshot, or start over.
@@ -192,7 +195,7 @@ impl NodeMut<'_> {
         }
     }
 
-    /// The node's own snapshot is on disk.
+    /// Completes the write of the node's own snapshot, and makes it the active one.
     pub fn snapshot_taken(&mut self) -> Option<SnapshotMeta> {
         let (snapshot, _) = self.snapshots.taking.take()?;
         let meta = snapshot.meta.clone();
@@ -201,8 +204,9 @@ impl NodeMut<'_> {
         Some(meta)
     }
 
-    /// Handles a snapshot chunk. A snapshot that is obsolete or already staged is acknowledged in
-    /// full.
+    /// Handles a snapshot chunk. A snapshot that is obsolete, or already *staged* (complete on disk
+    /// but not installed), is acknowledged in full. The acknowledgement echoes the sender's
+    /// replication session (`lane`).
     pub fn receive_chunk(
         &mut self,
         now: u64,
@@ -213,15 +217,15 @@ impl NodeMut<'_> {
         let lane = chunk.lane;
         let meta = &chunk.meta;
         let commit = self.view().raft().map(|raft| raft.view().commit());
-        let ack_for = |received_bytes, staged| ChunkAck {
+        let complete_ack = ChunkAck {
             lane,
             last: meta.last,
-            received_bytes,
-            staged,
+            received_bytes: meta.bytes,
+            staged: true,
         };
         if commit.is_some_and(|commit| meta.last.index <= commit) {
             // The snapshot is no longer needed. The core responds to the leader.
-            let ack = Some(ack_for(meta.bytes, true));
+            let ack = Some(complete_ack);
             let staged = None;
             return ChunkOutcome { ack, staged };
         }
@@ -230,17 +234,21 @@ impl NodeMut<'_> {
             .staged(meta)
             .is_some_and(|snapshot| snapshot.is_intact())
         {
-            let ack = Some(ack_for(meta.bytes, true));
+            let ack = Some(complete_ack);
             let staged = Some((lane, meta.clone()));
             return ChunkOutcome { ack, staged };
         }
         let received_bytes = self.snapshots.receive(from, chunk, now, setup);
-        let ack = received_bytes.map(|received_bytes| ack_for(received_bytes, false));
+        let ack = received_bytes.map(|received_bytes| ChunkAck {
+            received_bytes,
+            staged: false,
+            ..complete_ack
+        });
         ChunkOutcome { ack, staged: None }
     }
 
-    /// A received snapshot is staged on disk. Returns the sender's ID and its acknowledgement, then
-    /// the replication session and the metadata for the core.
+    /// Completes the fsync of a received snapshot. Returns the sender's ID and the acknowledgement
+    /// to send, then the replication session and the metadata for the core.
     pub fn snapshot_synced(&mut self) -> Option<(u64, ChunkAck, Lane, SnapshotMeta)> {
         let Syncing {
             from,

@@ -9,7 +9,8 @@ use raftwerk_node::node::{ChangeError, Input, MAIN};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::ranges::LeaderReport;
 
-/// What the operator knows about a machine.
+/// What the simulated operator knows about a machine. A machine belongs to the cluster while it is
+/// a member of `main`, the Raft group that stores the routing table.
 #[derive(Clone, Default)]
 pub(super) struct MachineState {
     pub id: u64,
@@ -35,7 +36,8 @@ impl MachineState {
 }
 
 impl Cluster {
-    /// Updates the operator and the writers with what the world has reported since the last call.
+    /// Updates the simulated operator and the writers with the crashes, admin responses and key
+    /// migration steps since the last call.
     pub(super) fn process_notices(&mut self) {
         for notice in std::mem::take(&mut self.world.sharding.notices) {
             match notice {
@@ -50,6 +52,7 @@ impl Cluster {
                 Notice::RangesChanged(node, Caller::Operator(number), outcome) => {
                     self.respond_to_operator(node as usize - 1, number, outcome)
                 }
+                // A node that is not allowed to leave shuts down anyway.
                 Notice::RangesChanged(
                     node,
                     Caller::Decommission,
@@ -75,7 +78,8 @@ impl Cluster {
         }
     }
 
-    /// Leaves it to a platform to add new nodes, and to call [`set_machines`](Self::set_machines).
+    /// Stops the simulated operator from adding and removing machines. The test's platform then
+    /// adds them itself, and calls [`set_machines`](Self::set_machines).
     pub fn delegate_membership(&mut self) {
         self.is_membership_delegated = true;
     }
@@ -90,8 +94,8 @@ impl Cluster {
         }
         for id in 1..=self.machines.len() as u64 {
             let is_gone = !in_use.contains(&id);
-            // Crash the machine only when it changes from in use to gone.
-            if !std::mem::replace(&mut self.machines[id as usize - 1].is_gone, is_gone) && is_gone {
+            let was_gone = std::mem::replace(&mut self.machines[id as usize - 1].is_gone, is_gone);
+            if is_gone && !was_gone {
                 self.apply_action(Action::Crash(id));
             }
         }
@@ -105,7 +109,8 @@ impl Cluster {
             let machine = &mut self.machines[id as usize - 1];
             if self.is_membership_delegated || members.contains(NodeId(id)) {
                 machine.has_joined = true;
-            } else if machine.has_joined && !std::mem::replace(&mut machine.is_gone, true) {
+            } else if machine.has_joined && !machine.is_gone {
+                machine.is_gone = true;
                 self.apply_action(Action::Crash(id));
             }
         }
@@ -113,24 +118,25 @@ impl Cluster {
         self.members = members;
     }
 
-    /// Sends the next join request and the next range change to the latest leader of `main`, even
-    /// if it has been deposed without a successor.
+    /// Acts as the operator: sends the next join request and the next range change to the latest
+    /// leader of `main`, the Raft group that manages machines and ranges. That leader may already
+    /// be deposed, if it has no successor yet.
     pub(super) fn send_admin_requests(&mut self) {
-        // A frozen node does not respond, so the operator asks another one.
-        let mut is_waiting = false;
+        // A frozen node never responds, so abandon its request. It is sent again below.
+        let mut has_request_in_flight = false;
         for index in 0..self.machines.len() {
             let is_up = self.is_up(index as u64 + 1);
             let machine = &mut self.machines[index];
             machine.request = machine.request.filter(|_| is_up);
-            is_waiting |= machine.request.is_some();
+            has_request_in_flight |= machine.request.is_some();
         }
         let newest = self.group(MAIN).newest_leader();
         let Some(leader) = newest.filter(|node| self.is_idle_leader(*node)) else {
             return;
         };
         // Add one new machine at a time, as a learner.
-        let mut others = self.machines.iter();
-        let joining = others.find(|machine| {
+        let mut candidates = self.machines.iter();
+        let joining = candidates.find(|machine| {
             !machine.has_joined && self.is_up(machine.id) && self.world.reaches(machine.id, leader)
         });
         let joining = joining.map(|machine| machine.id);
@@ -146,7 +152,7 @@ impl Cluster {
             machine.is_adding = true;
         }
         // The operator has at most one range change in flight.
-        if let Some(change) = self.requests.first().filter(|_| !is_waiting) {
+        if let Some(change) = self.requests.first().filter(|_| !has_request_in_flight) {
             self.request_count += 1;
             self.world.send_input(
                 leader,
@@ -156,18 +162,17 @@ impl Cluster {
         }
     }
 
-    /// A request is retried until it succeeds or is rejected as impossible.
+    /// Handles the response to the operator's oldest range change. The change stays queued, and is
+    /// retried, until it succeeds or is rejected as impossible.
     pub(super) fn respond_to_operator(
         &mut self,
-        index: usize,
-        number: u64,
+        machine_index: usize,
+        request_id: u64,
         outcome: Result<(), ChangeError>,
     ) {
-        if self.machines[index]
-            .request
-            .take_if(|pending| *pending == number)
-            .is_none()
-        {
+        let in_flight = &mut self.machines[machine_index].request;
+        if in_flight.take_if(|id| *id == request_id).is_none() {
+            // The operator has already abandoned this request.
             return;
         }
         match outcome {
@@ -178,7 +183,8 @@ impl Cluster {
         self.requests.remove(0);
     }
 
-    /// Whether placement is blocked because a range has run out of replica IDs.
+    /// Whether the next replica placement decision would need a higher replica ID than the
+    /// simulator supports.
     #[must_use]
     pub fn is_out_of_ids(&self) -> bool {
         self.view().place().is_some_and(|decision| {
@@ -189,15 +195,16 @@ impl Cluster {
         })
     }
 
-    /// Whether a node leads `main`, and is not busy with members or a transfer.
+    /// Whether a node leads `main`, with no membership change or leadership transfer in progress.
     pub(super) fn is_idle_leader(&self, node: u64) -> bool {
         let main = self.group(MAIN);
         let Some((raft, store)) = main.raft(node).zip(main.store(node)) else {
             return false;
         };
-        let is_free = raft.view().change().is_none() && raft.view().transfer().is_none();
-        let is_settled =
+        let has_no_admin_request =
+            raft.view().change().is_none() && raft.view().transfer().is_none();
+        let is_membership_committed =
             LeaderReport::of(MAIN, 0, raft, store).is_some_and(|report| report.settled);
-        self.is_up(node) && is_free && is_settled
+        self.is_up(node) && has_no_admin_request && is_membership_committed
     }
 }

@@ -11,10 +11,12 @@ use super::writers::Receipt;
 use super::{Cluster, ClusterError, Event, MIN_NODES, MachineState};
 use crate::node::Stage;
 use raftwerk_kv::Store;
+use raftwerk_node::node::MAIN;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
 impl Cluster {
-    /// Checks the invariants that must hold after every tick.
+    /// Checks the invariants that must hold after every tick. The keys are split into ranges, each
+    /// with its own Raft group, and `self.map()` is the routing table.
     pub(super) fn check(&self) -> Result<(), ClusterError> {
         self.check_lost_groups()?;
         for group in &self.world.groups.all {
@@ -25,6 +27,8 @@ impl Cluster {
                     violation.check, violation.detail
                 )));
             }
+            // A voter's data must not be destroyed while its group is in use. That ends when a
+            // forced recovery replaces the group, or its range is retired.
             if group.lost_at.is_some() || self.map().is_retired(number) {
                 continue;
             }
@@ -37,6 +41,7 @@ impl Cluster {
                 }
             }
         }
+        // Every acknowledged write must still be reachable through the routing table.
         for Receipt { key, group, .. } in &self.writers.receipts {
             let owner = self.map().group_of(key.as_bytes());
             if owner != *group {
@@ -58,8 +63,8 @@ impl Cluster {
     /// The first unmet condition of [`is_idle`](Self::is_idle).
     fn busy_reason(&self) -> Option<&'static str> {
         let view = self.view();
-        // The machine has no work left, and the view reports its health correctly.
-        let is_idle_and_known = |machine: &MachineState| {
+        // The machine has no work left, and the failure detector reports its real state.
+        let is_idle_with_correct_health = |machine: &MachineState| {
             let health = if self.is_up(machine.id) {
                 Health::Steady
             } else {
@@ -75,6 +80,7 @@ impl Cluster {
             let report = view.report(range.group).filter(|report| report.settled);
             range.moving == 0 && report.is_some_and(|report| view.next_step(report).is_none())
         };
+        // `main` is the Raft group whose leader edits the routing table and places replicas.
         Some(if view.leader.is_none() {
             "`main` has no leader"
         } else if !self.requests.is_empty() {
@@ -94,7 +100,7 @@ impl Cluster {
             .is_some_and(|leader| self.is_idle_leader(leader))
         {
             "the leader of `main` stays busy"
-        } else if !self.machines.iter().all(is_idle_and_known) {
+        } else if !self.machines.iter().all(is_idle_with_correct_health) {
             "a node stays busy, or its reported health is wrong"
         } else {
             return None;
@@ -126,7 +132,7 @@ impl Cluster {
     /// The violation.
     pub fn finish(&mut self) -> Result<(), ClusterError> {
         self.heal();
-        let stopping = |cluster: &Cluster| {
+        let stopping_count = |cluster: &Cluster| {
             cluster
                 .machines
                 .iter()
@@ -135,9 +141,9 @@ impl Cluster {
         };
         // Wait for each decommission to end. A node that may not leave just stops, so restart it:
         // the next node may need it for a majority.
-        while let before @ 1.. = stopping(self) {
+        while let before @ 1.. = stopping_count(self) {
             self.wait("a node neither leaves nor stops", &|cluster| {
-                stopping(cluster) < before
+                stopping_count(cluster) < before
             })?;
             self.heal();
         }
@@ -176,6 +182,8 @@ impl Cluster {
         self.wait_result((!is_met).then_some(timeout_message))
     }
 
+    /// Turns the end of a wait into a result. `unmet` describes the condition that did not come
+    /// true in time, if any.
     fn wait_result(&self, unmet: Option<&str>) -> Result<(), ClusterError> {
         match (&self.violation, unmet) {
             (Some(violation), _) => Err(ClusterError::Violation(violation.clone())),
@@ -191,12 +199,12 @@ impl Cluster {
     /// ranges.
     fn has_retired_all(&self) -> bool {
         let map = self.map();
-        let knows_all_migrations = |(node, _)| {
+        let knows_all_migrations = |node: u64| {
             let known = &self.view_of(node).map;
             known.migration_count == map.migration_count && known.migration.is_none()
         };
         self.nodes()
-            .all(|node| knows_all_migrations(node) && !self.has_retired_replica(node.0))
+            .all(|(node, _)| knows_all_migrations(node) && !self.has_retired_replica(node))
     }
 
     /// Whether a node still has a replica of a range that no longer exists.
@@ -225,8 +233,8 @@ impl Cluster {
                     .nodes()
                     .all(|(id, _)| group.store(id).is_some_and(has_write));
             };
-            let mut holders = range.target_voters().into_iter();
-            holders.all(|id| group.store(id).is_some_and(has_write))
+            let mut voters = range.target_voters().into_iter();
+            voters.all(|id| group.store(id).is_some_and(has_write))
         })
     }
 
@@ -235,34 +243,45 @@ impl Cluster {
     fn check_placement(&self) -> Result<(), ClusterError> {
         let map = self.map();
         let nodes = self.nodes().count();
-        let serving: Vec<u64> = self
+        let eligible_nodes: Vec<u64> = self
             .nodes()
             .map(|(id, _)| id)
             .filter(|id| map.label(*id).accepts_replicas())
             .collect();
+        // A range has as many replicas as the eligible nodes allow, and its group's voters match
+        // the routing table.
         let is_placed = |range: &KeyRange| {
-            let holders = serving
+            let replica_count = eligible_nodes
                 .iter()
                 .filter(|node| range.replica_on(**node).is_some())
                 .count();
             let voters = self.group(range.group).members().voters;
+            let is_fully_replicated = replica_count == REPLICAS.min(eligible_nodes.len());
             // A range does not grow from one replica to two.
-            (holders == REPLICAS.min(serving.len()) || (holders == 1 && serving.len() == 2))
-                && range.replicas.len() == holders.max(1)
+            let stays_single = replica_count == 1 && eligible_nodes.len() == 2;
+            (is_fully_replicated || stays_single)
+                && range.replicas.len() == replica_count.max(1)
                 && voters.iter().map(|id| id.0).eq(range.target_voters())
         };
         // The number of replicas per node. Without zones or pinned ranges, they differ by at most
         // one.
-        let loads = || serving.iter().map(|node| map.groups_on(*node).count());
+        let loads = || {
+            eligible_nodes
+                .iter()
+                .map(|node| map.groups_on(*node).count())
+        };
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
         let is_unconstrained =
             self.world.initial_setup.zones == Some(0) && map.ranges.iter().all(may_move);
-        let voters = self.group(0).members().voters.len();
+        let is_unbalanced = loads().max() > loads().min().map(|min| min + 1);
+        // `main` must have the largest odd number of voters that its nodes allow, up to seven.
+        let voters = self.group(MAIN).members().voters.len();
+        let has_wrong_voter_count = voters.is_multiple_of(2) || voters + 1 < nodes.min(7);
         let problem = if !map.ranges.iter().all(is_placed) {
             "a range has the wrong replicas"
-        } else if is_unconstrained && loads().max() > loads().min().map(|min| min + 1) {
+        } else if is_unconstrained && is_unbalanced {
             "the replicas are not spread evenly"
-        } else if nodes >= MIN_NODES && (voters.is_multiple_of(2) || voters + 1 < nodes.min(7)) {
+        } else if nodes >= MIN_NODES && has_wrong_voter_count {
             "the voters do not follow the nodes"
         } else if nodes < MIN_NODES.min(self.world.initial_setup.nodes as usize) {
             "too few nodes are left"
@@ -281,6 +300,7 @@ mod tests {
     use super::*;
     use crate::Setup;
 
+    /// The error that the final checks report after `corrupt` has tampered with a healthy cluster.
     fn failure_after(corrupt: impl Fn(&mut Cluster)) -> String {
         let mut cluster = Cluster::new(Setup::playground(3, 1), 0);
         cluster.act(Event::add("r", "a", "b")).unwrap();

@@ -12,7 +12,8 @@ use raftwerk_wire::view::NodeCondition::{Crashed, Frozen};
 /// An operator action, client request or fault.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Event {
-    /// An operator asks the leader of `main`, and waits until there is one.
+    /// An operator requests a change to the ranges. It stays queued until `main`, the Raft group
+    /// that stores the routing table, has a leader.
     Change(RangeChange),
     /// A new machine starts, and asks to join.
     Join,
@@ -38,7 +39,8 @@ pub enum Event {
     /// A link, disk or clock fault. It names machines, and affects all their replicas, except that
     /// corruption affects only `main`.
     Machine(Action),
-    /// An action for the platforms beneath this machine.
+    /// An action on this machine that only an installed [`Platform`](crate::Platform) can perform,
+    /// such as failing a real file write.
     Host(u64, HostAction),
 }
 
@@ -60,6 +62,7 @@ impl Cluster {
     /// # Errors
     /// The reason if it is impossible. The cluster is then unchanged.
     pub fn act(&mut self, mut event: Event) -> Result<(), ActionError> {
+        // Choose the split key if the request names none.
         if let Event::Change(RangeChange::Split {
             name,
             at: at @ None,
@@ -86,7 +89,8 @@ impl Cluster {
             }
             Event::Stop(node) => {
                 let machine = self.require_running(node)?;
-                if !std::mem::replace(&mut machine.is_stopping, true) {
+                if !machine.is_stopping {
+                    machine.is_stopping = true;
                     self.world
                         .send_input(node, Input::Leave(Caller::Decommission));
                 }
@@ -113,6 +117,8 @@ impl Cluster {
                 }
             }
             Event::Machine(action) => {
+                // Only link, disk and clock faults pass through. Crashes and restarts have their
+                // own events, which also update the operator's state.
                 let is_supported = matches!(
                     action,
                     Action::Cut { .. }
@@ -156,6 +162,7 @@ impl Cluster {
         has_acted
     }
 
+    /// Restarts a crashed machine or resumes a frozen one.
     fn start(&mut self, node: u64) {
         self.apply_action(match self.world.main_host(node).condition {
             Crashed => Action::Restart(node),
@@ -164,6 +171,7 @@ impl Cluster {
         });
     }
 
+    /// Partitions the machines in `cut_off` from the rest, or heals the network if there are none.
     fn partition(&mut self) {
         self.apply_action(match self.cut_off[..] {
             [] => Action::Heal,

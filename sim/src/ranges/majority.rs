@@ -1,6 +1,7 @@
 //! Heals only a majority of each group, for liveness checks.
 
 use super::{Cluster, Event};
+use raftwerk_node::node::MAIN;
 use raftwerk_wire::ranges::KeyRange;
 
 impl Cluster {
@@ -8,9 +9,10 @@ impl Cluster {
     /// returns them. Prefers machines that are already down, and then the leader of `main`.
     pub fn heal_majority(&mut self) -> Vec<u64> {
         let mut nodes = Vec::from_iter(self.nodes().map(|(id, _)| id));
-        let leader = self.group(0).newest_leader();
+        let leader = self.group(MAIN).newest_leader();
         nodes.sort_by_key(|id| (self.is_up(*id), leader != Some(*id)));
         self.heal();
+        // Crash each machine in turn, unless that would leave some Raft group without a quorum.
         let mut down = Vec::new();
         for node in nodes {
             down.push(node);
@@ -24,6 +26,7 @@ impl Cluster {
     /// Whether every group has a quorum without these machines.
     #[must_use]
     pub fn has_quorums_without(&self, down: &[u64]) -> bool {
+        // A machine also cannot vote if it was removed, is not admitted yet, or has lost its disk.
         let is_down = |node| {
             down.contains(&node)
                 || self.machine(node).is_gone
@@ -34,7 +37,8 @@ impl Cluster {
             .groups()
             .map(|number| self.group(number))
             .filter(|group| !self.map().is_retired(group.number));
-        // Before its first commit, only the map may know a range's members.
+        // Before a range's group commits anything, only the routing table may know its members, so
+        // count a majority of the initial replicas listed there.
         let can_start = |range: &KeyRange| {
             let initial = range
                 .replicas
@@ -45,10 +49,10 @@ impl Cluster {
         };
         self.map().groups().all(can_start)
             && groups.all(|group| {
-                let lost = (1..)
-                    .zip(&group.nodes)
-                    .filter(|(_, host)| is_down(host.machine));
-                group.has_quorum_without(&Vec::from_iter(lost.map(|(id, _)| id)))
+                let replicas = (1..).zip(&group.nodes);
+                let down_replicas = replicas.filter(|(_, replica)| is_down(replica.machine));
+                let down_ids = Vec::from_iter(down_replicas.map(|(id, _)| id));
+                group.has_quorum_without(&down_ids)
             })
     }
 }

@@ -1,8 +1,8 @@
 //! Checks the groups that recoveries have replaced.
 //!
-//! A *lost* group lost its quorum and was replaced by a forced recovery of its range. It lives on
-//! for as long as some node keeps a replica of it. Those replicas must pause when their last range
-//! map confirmation expires.
+//! When a range's Raft group loses its quorum for good, an operator forces a recovery, which gives
+//! the range a new group. The *replaced* group lives on for as long as some node keeps a replica of
+//! it. Those replicas must pause when their node's last range map confirmation expires.
 
 use super::{Cluster, ClusterError};
 use crate::machine::MAP_CONFIRMATION_TTL;
@@ -13,24 +13,26 @@ use raftwerk_kv::CommandResult;
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
-/// The client that keeps writing to a lost group.
+/// The client that keeps writing to a replaced group, as if its routing table were stale.
 const STALE_CLIENT: u64 = 1;
 
 impl Cluster {
-    /// Makes a running node propose a map, as it does for an operator's recovery.
+    /// Makes a running node propose a new range map (the routing table). This is how an operator
+    /// forces the recovery of a range that has lost its quorum.
     pub fn propose(&mut self, node: u64, map: RangeMap) {
         self.world
             .send_input(node, Input::ProposeMap(map.into(), Caller::Discard));
     }
 
-    /// The groups that a range has lost, oldest first.
-    pub fn lost_groups(&self, group: u32) -> impl Iterator<Item = GroupView<'_>> {
-        self.lost()
-            .filter(move |lost| lost.number == group)
-            .map(|lost| self.world.group_at(lost.index))
+    /// The Raft groups that served a range until forced recoveries replaced them, oldest first.
+    /// They all have the same group number as the range's current group.
+    pub fn lost_groups(&self, group_number: u32) -> impl Iterator<Item = GroupView<'_>> {
+        self.all_replaced_groups()
+            .filter(move |replaced| replaced.number == group_number)
+            .map(|replaced| self.world.group_at(replaced.index))
     }
 
-    fn lost(&self) -> impl Iterator<Item = &Group> {
+    fn all_replaced_groups(&self) -> impl Iterator<Item = &Group> {
         self.world
             .groups
             .all
@@ -38,14 +40,16 @@ impl Cluster {
             .filter(|group| group.lost_at.is_some())
     }
 
-    /// Writes to each group that a recovery has replaced, as a client with a stale map would.
+    /// Sends a write to each Raft group that a forced recovery has replaced, as a client with a
+    /// stale routing table would. `check_no_late_write` verifies that these writes stop succeeding.
     pub(super) fn write_to_lost_groups(&mut self) {
-        for index in Vec::from_iter(
-            self.lost()
-                .filter(|group| group.is_idle(STALE_CLIENT))
-                .map(|group| group.index),
-        ) {
-            self.world.in_group(index, |world| {
+        let with_idle_client = self
+            .all_replaced_groups()
+            .filter(|group| group.is_idle(STALE_CLIENT));
+        let group_indexes = Vec::from_iter(with_idle_client.map(|group| group.index));
+        for group_index in group_indexes {
+            self.world.in_group(group_index, |world| {
+                // Send to the leader or, without one, to any running replica.
                 let leader = world.leaders().next().map(|leader| leader.0);
                 let node = leader
                     .or_else(|| (1..=world.setup.nodes).find(|id| world.raft(*id).is_some()))?;
@@ -59,24 +63,27 @@ impl Cluster {
     }
 
     pub(super) fn check_lost_groups(&self) -> Result<(), ClusterError> {
-        self.lost().try_for_each(|lost| {
-            check_writes(lost)?;
-            self.check_ids(lost)
+        self.all_replaced_groups().try_for_each(|replaced| {
+            check_no_late_write(replaced)?;
+            self.check_no_reused_replica(replaced)
         })
     }
 
-    /// A replica that voted with the log of the lost group could replace the log of the new one.
-    fn check_ids(&self, lost: &Group) -> Result<(), ClusterError> {
-        let number = lost.number;
-        for (id, host) in (1..).zip(&lost.nodes) {
-            let node = host.machine;
-            let range = self.view_of(node).map.group(number);
-            let is_member = |range: &KeyRange| {
-                range.recoveries > lost.recoveries && range.node_of(id) == Some(node)
+    /// A running replica of a replaced group must not also be a member of the range's new group. If
+    /// it voted there with its old log, it could overwrite the new group's log.
+    fn check_no_reused_replica(&self, replaced: &Group) -> Result<(), ClusterError> {
+        let group_number = replaced.number;
+        for (replica_id, replica) in (1..).zip(&replaced.nodes) {
+            let node = replica.machine;
+            // The range as this node's own routing table describes it.
+            let range = self.view_of(node).map.group(group_number);
+            let is_in_new_group = |range: &KeyRange| {
+                range.recoveries > replaced.recoveries && range.node_of(replica_id) == Some(node)
             };
-            if host.stage == Stage::Started && range.is_some_and(is_member) {
+            if replica.stage == Stage::Started && range.is_some_and(is_in_new_group) {
                 return Err(ClusterError::Violation(format!(
-                    "node {node} votes in the new group {number} with replica {id} of the lost one"
+                    "node {node} votes in the new group {group_number} with replica \
+                     {replica_id} of the lost one"
                 )));
             }
         }
@@ -84,27 +91,30 @@ impl Cluster {
     }
 }
 
-/// A lost group must not acknowledge a write that began after its last map confirmation expired.
-fn check_writes(lost: &Group) -> Result<(), ClusterError> {
-    let Some(last) = lost.last_operation(STALE_CLIENT) else {
+/// A replaced group must not acknowledge a write that began more than one confirmation period after
+/// the recovery. A node serves a range only for that long after it last confirmed that its routing
+/// table is current.
+fn check_no_late_write(replaced: &Group) -> Result<(), ClusterError> {
+    let Some(last_write) = replaced.last_operation(STALE_CLIENT) else {
         return Ok(());
     };
-    // A slow clock stretches the confirmation.
+    // The slowest allowed clock stretches that period.
     let million = u64::from(MILLION);
-    let confirmation_ttl = MAP_CONFIRMATION_TTL * million / (million - lost.setup.timing.drift_ppm);
-    let is_late = lost
+    let confirmation_ttl =
+        MAP_CONFIRMATION_TTL * million / (million - replaced.setup.timing.drift_ppm);
+    let is_late = replaced
         .lost_at
-        .is_some_and(|at| last.started > at + confirmation_ttl);
-    if is_late
-        && matches!(
-            last.outcome,
-            OperationOutcome::Written(CommandResult::Put { .. })
-        )
-    {
-        let number = lost.number;
-        let node = lost.nodes[last.node as usize - 1].machine;
+        .is_some_and(|at| last_write.started > at + confirmation_ttl);
+    let is_acknowledged = matches!(
+        last_write.outcome,
+        OperationOutcome::Written(CommandResult::Put { .. })
+    );
+    if is_late && is_acknowledged {
+        let group_number = replaced.number;
+        let node = replaced.nodes[last_write.node as usize - 1].machine;
         return Err(ClusterError::Violation(format!(
-            "the lost group {number} acknowledges a write at node {node} after its recovery"
+            "the lost group {group_number} acknowledges a write at node {node} after its \
+             recovery"
         )));
     }
     Ok(())

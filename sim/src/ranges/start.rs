@@ -15,7 +15,9 @@ impl Cluster {
     /// A stable cluster under a light load, with up to four ranges.
     #[must_use]
     pub fn playground(nodes: u64, ranges: usize) -> Cluster {
-        let mut cluster = Cluster::new(Setup::playground(nodes, 1), 0);
+        let seed = 1;
+        let zones = 0;
+        let mut cluster = Cluster::new(Setup::playground(nodes, seed), zones);
         // A write starts in a quarter of all ticks.
         cluster.writers.rate = 250_000;
         let add = |[name, from, to]: &[&str; 3]| Event::add(name, from, to);

@@ -6,6 +6,7 @@
 use super::Cluster;
 use crate::{Op, OperationOutcome};
 use raftwerk_kv::{CommandResult, Keys};
+use raftwerk_node::node::MAIN;
 use raftwerk_wire::ranges::{DNS_PREFIX, RangeMap};
 
 /// The number of concurrent writes. Each writer uses the same client ID in every group.
@@ -25,7 +26,8 @@ pub struct Receipt {
 /// Where a request for a key goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// The group; 0 is `main`.
+    /// The number of the Raft group that owns the key. Group 0, `main`, owns the keys outside all
+    /// ranges.
     pub group: u32,
     /// The group's replica on the contacted node, if that replica serves clients.
     pub local_replica: Option<u64>,
@@ -39,7 +41,7 @@ pub(super) struct Write {
     /// The group that was asked.
     group: u32,
     value: String,
-    /// The revision is set when the write is acknowledged.
+    /// The record to keep once the write is acknowledged, at which point its revision is set.
     receipt: Receipt,
 }
 
@@ -47,12 +49,14 @@ pub(super) struct Write {
 pub(super) struct Writers {
     /// The probability that a random write begins in a tick, per million.
     pub rate: u32,
+    /// Each writer's pending write.
     pub waiting: [Option<Write>; WRITERS],
+    /// The newest acknowledged write to each key.
     pub receipts: Vec<Receipt>,
 }
 
 impl Writers {
-    /// Forgets the writes to a range that was recovered, since it may have lost any of them.
+    /// Forgets the writes to a range after its forced recovery, which may have lost any of them.
     pub fn on_range_recovered(&mut self, group: u32) {
         self.receipts.retain(|receipt| receipt.group != group);
         for write in &mut self.waiting {
@@ -60,13 +64,12 @@ impl Writers {
         }
     }
 
-    /// Moves the receipts of the keys that a migration has switched.
+    /// A key migration has moved keys from group `source` to group `target`, as the new routing
+    /// table `map` shows. Writes to those keys must now be found in `target`.
     pub fn on_migration_switched(&mut self, source: u32, target: u32, map: &RangeMap) {
         let pending = self.waiting.iter_mut().flatten();
-        for Receipt { key, group, .. } in pending
-            .map(|write| &mut write.receipt)
-            .chain(&mut self.receipts)
-        {
+        let pending = pending.map(|write| &mut write.receipt);
+        for Receipt { key, group, .. } in pending.chain(&mut self.receipts) {
             let owner = map.group_of(key.as_bytes());
             if (*group, owner) == (source, target) {
                 *group = target;
@@ -92,10 +95,11 @@ impl Cluster {
     #[must_use]
     pub fn route(&self, node: u64, key: &str) -> Route {
         let view = self.view_of(node);
-        // One key cannot span two groups.
+        // A key outside all ranges belongs to `main`, which has a replica on every node. Routing
+        // fails only for requests that span groups, which one key cannot.
         let Ok(Some(range)) = view.map.route(&[Keys::One(key.as_bytes().into())]) else {
             return Route {
-                group: 0,
+                group: MAIN,
                 local_replica: Some(node),
                 leader: node,
             };
@@ -122,6 +126,8 @@ impl Cluster {
         }
     }
 
+    /// One of the fixed keys in a migration test; otherwise one of eight keys in a random Raft
+    /// group.
     fn random_key(&mut self) -> String {
         if self.tests_migrations() {
             return self.keys[self.rng.below(self.keys.len() as u64) as usize].to_string();
@@ -143,10 +149,12 @@ impl Cluster {
     /// Sends a write from the first idle writer. `value` is set when a misrouted write is resent.
     fn send_write(&mut self, node: u64, key: String, value: Option<String>) -> Option<()> {
         let writer = self.writers.waiting.iter().position(Option::is_none)?;
-        // The lab's ledger identifies a write by its value. The playground keeps its released
-        // values.
-        let is_unique = self.world.setup.clients > super::WRITER_CLIENTS;
-        let number = self.world.now / 1_000 + u64::from(is_unique) * writer as u64;
+        // The value is the time in milliseconds. Test workloads, which have extra clients, identify
+        // a write by its value, so there each writer adds its index. The playground must keep the
+        // values that released runs contain.
+        let needs_unique_value = self.world.setup.clients > super::WRITER_CLIENTS;
+        let offset = if needs_unique_value { writer as u64 } else { 0 };
+        let number = self.world.now / 1_000 + offset;
         let value = value.unwrap_or_else(|| number.to_string());
         let route = self.route(node, &key);
         let group = route.group;
@@ -172,14 +180,16 @@ impl Cluster {
         })
     }
 
-    /// Collects a writer's response, if there is one. Records a receipt for a successful write, and
-    /// resends a write that reached the wrong group.
+    /// Collects a writer's response, if there is one. Records a successful write, and resends a
+    /// write that reached a Raft group that does not own its key.
     fn end_write(&mut self, writer: usize) -> Option<()> {
         let client = writer as u64 + 1;
         let group = self.writers.waiting[writer].as_ref()?.group;
         let group_view = self.world.group_at(self.group(group).index);
-        // A range that has given all its keys away stays sealed until it is retired.
-        let has_keys = || group == 0 || self.map().ranges.iter().any(|range| range.group == group);
+        // A key migration *seals* the moving keys against writes, and the client keeps retrying. If
+        // the range has given away all its keys, the seal is never lifted, so stop waiting.
+        let has_keys =
+            || group == MAIN || self.map().ranges.iter().any(|range| range.group == group);
         let is_sealed_forever = group_view.is_rejected_as_sealed(client) && !has_keys();
         let has_ended = group_view.is_idle(client) || is_sealed_forever;
         let Write {
@@ -201,11 +211,14 @@ impl Cluster {
         }
         // The group rejected the write because it no longer owns the key, so route it again.
         self.totals.misrouted += 1;
-        if group == 0 {
-            // The rejecting node has a map with the key's range. `main` rejects before it checks
-            // sessions, so an earlier attempt may have been executed, and this is a new write.
+        if group == MAIN {
+            // The rejecting node's routing table has the key's range, so route through that node.
+            // `main` rejects before it checks sessions, so an earlier attempt may have been
+            // executed. This is therefore a new write with a new value.
             return self.begin_write(group_view.last_operation(client)?.node, receipt.key);
         }
-        self.send_write(self.group(0).newest_leader()?, receipt.key, Some(value))
+        // The leader of `main` has the newest routing table.
+        let node = self.group(MAIN).newest_leader()?;
+        self.send_write(node, receipt.key, Some(value))
     }
 }

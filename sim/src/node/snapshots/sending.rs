@@ -20,6 +20,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Outgoing {
     to: u64,
+    /// The leader's replication session with the peer. Acknowledgements must echo it.
     lane: Lane,
     snapshot: Arc<Snapshot>,
     /// The number of bytes that the peer has acknowledged.
@@ -33,7 +34,7 @@ pub(super) struct Outgoing {
 pub(crate) enum Sending {
     /// Send the next chunk, or the last one again.
     Send(Chunk),
-    /// The stream has ended.
+    /// The transfer in this replication session has ended, with this outcome.
     End(Lane, Streamed),
 }
 
@@ -68,7 +69,8 @@ impl Outgoing {
 }
 
 impl NodeMut<'_> {
-    /// Starts a stream.
+    /// Starts sending the active snapshot to a peer, replacing any earlier transfer to it. `lane`
+    /// is the leader's replication session with that peer.
     pub fn open_stream(
         &mut self,
         now: u64,
@@ -115,7 +117,8 @@ impl NodeMut<'_> {
         Sending::End(lane, Streamed::Failed)
     }
 
-    /// Handles a chunk acknowledgement.
+    /// Handles a chunk acknowledgement. It must match a transfer's peer, replication session
+    /// (`lane`) and snapshot.
     pub fn on_chunk_ack(
         &mut self,
         now: u64,
@@ -127,6 +130,7 @@ impl NodeMut<'_> {
         let index = outgoing.iter().position(|stream| {
             stream.to == from && stream.lane == ack.lane && stream.snapshot.meta.last == ack.last
         })?;
+        // The peer has the whole snapshot on disk.
         if ack.staged {
             let lane = outgoing.swap_remove(index).lane;
             return Some(Sending::End(lane, Streamed::Delivered));
