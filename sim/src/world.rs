@@ -70,7 +70,7 @@
 //! (`sharding`). One iteration of a process's loop is then a further kind of queued event.
 //!
 //! In these modules, `node` is a one-based node ID and `node_index` is its position in
-//! `Group::nodes`. A `cause` is the ID of the trace event that led to an input, or 0 if unknown.
+//! `Group::nodes`. A `cause` is the ID of the trace event that led to an input, or `NO_CAUSE`.
 
 mod actions;
 mod admin;
@@ -118,6 +118,13 @@ pub use queries::Counts;
 pub use real_files::SnapshotFiles;
 pub(crate) use sharding::Notice;
 
+/// The position of `main` among the groups. It stores the routing table, and has a replica on every
+/// machine.
+const MAIN_INDEX: usize = 0;
+
+/// The cause of an input that no trace event is known to have led to.
+const NO_CAUSE: u64 = 0;
+
 /// The state of a simulated cluster, advanced one event at a time. Cheap to clone.
 ///
 /// Its methods address the *selected* [`Group`], to which it dereferences. That is `main` by
@@ -125,7 +132,8 @@ pub(crate) use sharding::Notice;
 #[derive(Clone, Debug)]
 pub struct World {
     pub(crate) now: u64,
-    /// Machine `n` runs node `n` of `main`.
+    /// The computers. Machine `n` runs node `n` of `main`, the first Raft group, and any replicas
+    /// of further groups.
     pub(crate) machines: Vec<Machine>,
     pub(crate) groups: Groups,
     pub(crate) sharding: Sharding,
@@ -170,7 +178,8 @@ impl World {
     /// If the setup is invalid. Call [`Setup::validate`] first on untrusted input.
     #[must_use]
     pub fn new(setup: &Setup) -> World {
-        World::start(setup, false)
+        let is_tracing = false;
+        World::start(setup, is_tracing)
     }
 
     /// Like [`World::new`], with tracing enabled on every node.
@@ -217,11 +226,13 @@ impl World {
     fn add_group(&mut self, setup: &Setup) -> usize {
         let index = self.groups.all.len();
         self.groups.all.push(Group::new(index, setup, self.now));
+        // One queue slot per client, and one for the fault plan.
         self.queue.add_group(setup.clients as usize + 1);
         self.network.add_group(setup.seed, setup.clients);
         index
     }
 
+    /// Adds a replica to the selected group, with its queue slot and network endpoint.
     fn add_host(&mut self, node: Node) {
         let group = &mut *self.groups;
         self.queue.insert_slot(group.index, group.nodes.len());
@@ -230,7 +241,8 @@ impl World {
         group.nodes.push(node);
     }
 
-    /// Runs `work` with the group at this index selected.
+    /// Runs `work` with the Raft group at this index *selected*: the world's methods and fields
+    /// then address that group.
     pub(crate) fn in_group<T>(&mut self, index: usize, work: impl FnOnce(&mut World) -> T) -> T {
         let before = std::mem::replace(&mut self.groups.selected, index);
         let result = work(self);
@@ -263,6 +275,7 @@ impl World {
         self.groups.host(node_index, &mut self.machines)
     }
 
+    /// Sends a message within the selected group.
     pub(crate) fn transmit(&mut self, from: Endpoint, to: Endpoint, content: Content) {
         let route = (self.index, from, to);
         self.network.send(&mut self.queue, self.now, route, content);
@@ -287,12 +300,14 @@ impl World {
         };
         self.now = self.now.max(time);
         self.step_events.clear();
+        // Run the event, and note the machine on which it happened, if any.
         let machine = match next {
             Next::Arrival { message_slot, seq } => {
                 self.queue.pop_arrival();
                 let envelope = self.network.arrive(message_slot, seq);
                 self.deliver(envelope)
             }
+            // A deadline of one of the group's nodes or clients, or of its fault plan.
             Next::Slot(group, slot) => {
                 self.event_in(group, |world| world.fire_slot(slot));
                 self.groups.all[group]
@@ -300,9 +315,10 @@ impl World {
                     .get(slot)
                     .map(|node| node.machine)
             }
+            // One iteration of a server process's event loop.
             Next::Process(machine) => {
                 self.queue.pop_process(machine);
-                self.in_group(0, |world| world.run_process(machine));
+                self.in_group(MAIN_INDEX, |world| world.run_process(machine));
                 Some(machine)
             }
         };
@@ -312,17 +328,19 @@ impl World {
         true
     }
 
-    /// Delivers a message and returns the receiving machine. `envelope` is `None` if a clog delays
-    /// it.
+    /// Delivers a message and returns the receiving machine. `envelope` is `None` if its link is
+    /// clogged and holds it back.
     fn deliver(&mut self, envelope: Option<Envelope>) -> Option<u64> {
         let Some(envelope) = envelope else {
-            self.event_in(0, |_| {});
+            // The delayed arrival still counts as an event.
+            self.event_in(MAIN_INDEX, |_| {});
             return None;
         };
         let (_, to) = self.network.link_of(&envelope);
         match envelope.content {
+            // Traffic between processes belongs to no Raft group, and is not a numbered event.
             Content::Packet(_) => {
-                self.in_group(0, |world| world.on_packet(envelope));
+                self.in_group(MAIN_INDEX, |world| world.on_packet(envelope));
                 self.drop_stale();
             }
             _ => self.event_in(envelope.group, |world| world.arrive(envelope)),
@@ -364,7 +382,8 @@ impl World {
         self.drop_stale();
     }
 
-    /// Dispatches a due slot. A group's slots are its nodes, then its clients, then the fault plan.
+    /// Handles a due *slot*, the queue entry that holds one owner's next deadline. A group's slots
+    /// are its nodes, then its clients, then the fault plan.
     fn fire_slot(&mut self, slot: usize) {
         let nodes = self.nodes.len();
         let clients = self.clients.len();
@@ -390,7 +409,8 @@ impl World {
         self.schedule_client(client_index);
     }
 
-    /// Handles a client's deadline. A new random operation is recorded in the journal as an action.
+    /// Handles a client's deadline. A new random operation is recorded as an action, so that a
+    /// replay needs no workload.
     fn on_client_due(&mut self, client_index: usize) {
         let (client, mut env) = self.groups.client_at(client_index, self.now);
         let starts_operation = client.current.is_none();
@@ -414,7 +434,7 @@ impl World {
         let from = Endpoint::Client(client_index as u64 + 1);
         let to = Endpoint::Node(node);
         self.transmit(from, to, Content::Request(request));
-        self.network.caused_by(0);
+        self.network.caused_by(NO_CAUSE);
     }
 
     pub(crate) fn schedule_client(&mut self, client_index: usize) {

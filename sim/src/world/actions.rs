@@ -4,7 +4,7 @@
 //! no effect. Each action counts as an event, between the last event and the next. Random faults
 //! have the same effects but follow a plan (`inject`).
 
-use super::World;
+use super::{MAIN_INDEX, NO_CAUSE, World};
 
 use crate::action::{self, Action, ActionError};
 use crate::disk::NextWrite;
@@ -49,14 +49,15 @@ impl World {
 
     /// Like [`hint_stopped`](Self::hint_stopped), but reports a restored connection.
     pub fn hint_reconnected(&mut self, node: u64, peer: u64) {
-        self.hint(node, Input::Link(NodeId(peer), true));
+        let is_up = true;
+        self.hint(node, Input::Link(NodeId(peer), is_up));
     }
 
     fn hint(&mut self, node: u64, hint: Input) {
         let node_index = node as usize - 1;
         if self.nodes[node_index].condition == Up {
             self.begin_event_at(self.now);
-            self.feed(node_index, 0, hint);
+            self.feed(node_index, NO_CAUSE, hint);
             self.end_event();
         }
     }
@@ -79,10 +80,8 @@ impl World {
         self.faults.stop();
         self.schedule_faults();
         // A leader that is busy for an election timeout cannot stay leader (paper 5.6).
-        self.host.busy_max = self
-            .host
-            .busy_max
-            .min(self.setup.timing.election_min.0 / 10);
+        let busy_limit = self.setup.timing.election_min.0 / 10;
+        self.host.busy_max = self.host.busy_max.min(busy_limit);
         let model = &mut self.network.model;
         model.loss_per_million = 0;
         model.reorder_per_million = 0;
@@ -91,10 +90,10 @@ impl World {
         self.network.heal();
         self.network.unclog_all(&mut self.queue, self.now);
         for node in 1..=self.setup.nodes {
-            let host = &mut self.nodes[node as usize - 1];
-            host.fails_next_write = false;
-            host.disk.free_bytes = None;
-            host.disk.corruption.next = None;
+            let replica = &mut self.nodes[node as usize - 1];
+            replica.fails_next_write = false;
+            replica.disk.free_bytes = None;
+            replica.disk.corruption.next = None;
             self.set_disk_stalled(node, false);
             self.restart_or_resume(node);
             self.set_clock_rate(node, MILLION);
@@ -115,12 +114,12 @@ impl World {
             Action::Thaw(node) => self.thaw(*node),
             Action::TimeOut(node) => self.time_out(*node),
             Action::Heartbeat(node) => {
-                self.feed(*node as usize - 1, 0, Input::Fire(Timer::Heartbeat))
+                self.feed(*node as usize - 1, NO_CAUSE, Input::Fire(Timer::Heartbeat))
             }
             Action::CompleteWrite(node) => self.complete_write(*node as usize - 1),
             Action::StallDisk(node) => self.set_disk_stalled(*node, true),
             Action::ResumeDisk(node) => self.set_disk_stalled(*node, false),
-            // The second argument of `cut` is true to cut the links and false to restore them.
+            // The last argument of `set_links_cut` is true to cut links and false to restore them.
             Action::Isolate(node) => {
                 self.set_links_cut(&Fault::Isolate(*node).cut_links(nodes), true)
             }
@@ -134,6 +133,7 @@ impl World {
                 self.network.heal();
                 self.network.unclog_all(&mut self.queue, self.now);
             }
+            // A clogged link queues its messages instead of dropping them.
             Action::Clog { from, to } => self.network.clog(*from, *to),
             Action::Unclog { from, to } => self.unclog(*from, *to),
             Action::Drop(id) => self.network.drop_message(*id),
@@ -174,6 +174,8 @@ impl World {
             Action::Link { ends, quality } => self.network.overrides.set(*ends, *quality),
             Action::Timeouts(timeouts) => self.set_timeouts(timeouts.as_ref()),
             Action::JumpClock { node, by } => self.jump_clock(*node, *by),
+            // This action and the next replay requests that a sharded node made itself: proposing a
+            // routing table, and reading to confirm that its own is current.
             Action::Propose { node, entry } => {
                 let entry = self
                     .store(*node)
@@ -197,10 +199,11 @@ impl World {
         }
     }
 
-    /// Crashes a replica. In `main` (group 0), this takes down its whole machine.
+    /// Crashes a replica. In `main`, the Raft group that every machine runs, this takes down the
+    /// whole machine.
     pub(super) fn crash(&mut self, node: u64) {
         let node_index = node as usize - 1;
-        if self.index == 0 {
+        if self.index == MAIN_INDEX {
             self.end_process(node);
         }
         let now = self.now;
@@ -210,6 +213,7 @@ impl World {
         self.schedule_node(node_index);
     }
 
+    /// Pauses a node, and with it the machine's replicas of other Raft groups.
     pub(super) fn freeze(&mut self, node: u64) {
         let node_index = node as usize - 1;
         self.nodes[node_index].condition = Frozen;
@@ -229,7 +233,7 @@ impl World {
     }
 
     pub(super) fn time_out(&mut self, node: u64) {
-        self.feed(node as usize - 1, 0, Input::Fire(Timer::Election));
+        self.feed(node as usize - 1, NO_CAUSE, Input::Fire(Timer::Election));
     }
 
     /// A stalled disk completes no writes. The pending write completes soon after it resumes.

@@ -42,13 +42,14 @@ impl World {
         true
     }
 
-    /// Dry-runs a request on a copy of the node's core.
+    /// Tries a request on a copy of the node's core, to learn whether it would be rejected.
     pub(super) fn dry_run(
         &self,
         node: u64,
         request: impl FnOnce(&mut Raft, Time, Ticket) -> Result<(), Refusal>,
     ) -> Result<(), ActionError> {
         let mut raft = self.node(node as usize - 1).raft().cloned();
+        // Any unused request ID will do, since the copy is discarded.
         let ticket = Ticket(u64::MAX);
         let now = self.nodes[node as usize - 1].time(self.now);
         let result = raft.as_mut().map(|raft| request(raft, now, ticket));

@@ -6,12 +6,14 @@ use raftwerk_kv::{Request, Store};
 use raftwerk_node::admission::{Levels, UsedIds};
 use std::sync::Arc;
 
-/// The state that a server keeps about the members of `main`, outside its `Node`.
+/// What a server knows about the cluster's members beyond the Raft membership: used IDs and
+/// versions.
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
     /// The IDs that must not be added again.
     pub used_ids: UsedIds,
-    /// The feature levels; `None` if all nodes run the same version.
+    /// The newest request format (*feature level*) that each node supports; `None` if all nodes run
+    /// the same version.
     pub levels: Option<Levels>,
     /// With `levels`: each proposal's level and the members at that time, buffered for a checker.
     pub proposals: Vec<(u8, Members)>,
@@ -37,7 +39,7 @@ impl Roster {
 }
 
 impl World {
-    /// A machine's roster.
+    /// What a machine knows about used IDs and the members' versions.
     pub fn roster(&mut self, machine: u64) -> &mut Roster {
         &mut self.machines[machine as usize - 1].roster
     }
@@ -45,12 +47,13 @@ impl World {
     /// Gives a stopped node its first disk, or a replacement under the same ID. The old disk still
     /// counts for past commits.
     pub fn format_disk(&mut self, node: u64, log: Durable, is_replacement: bool) {
-        let host = &mut self.nodes[node as usize - 1];
-        let mut lost_copies = std::mem::take(&mut host.disk.corruption.lost_copies);
-        lost_copies.push(Arc::new(host.disk.device().clone()));
-        host.has_lost_disk = is_replacement;
-        host.wipe(log);
-        host.disk.corruption.lost_copies = lost_copies;
+        let replica = &mut self.nodes[node as usize - 1];
+        // The durability checks keep a copy of the old contents.
+        let mut lost_copies = std::mem::take(&mut replica.disk.corruption.lost_copies);
+        lost_copies.push(Arc::new(replica.disk.device().clone()));
+        replica.has_lost_disk = is_replacement;
+        replica.wipe(log);
+        replica.disk.corruption.lost_copies = lost_copies;
         self.checks.on_new_disk(node);
     }
 

@@ -4,7 +4,7 @@
 //! [`NodeEvent::Replied`](crate::NodeEvent::Replied) with that number, from the replica that served
 //! it. All functions panic if there is no such node.
 
-use super::World;
+use super::{NO_CAUSE, World};
 use crate::action::{self, Action};
 use crate::node::Caller;
 use raftwerk_core::{Members, NodeId, Time};
@@ -19,16 +19,17 @@ use raftwerk_node::{AdminRequest, Request};
 
 use raftwerk_wire::view::NodeCondition;
 
-/// A node's output for a workload's call.
+/// A node's output for a *call*: a request from a test workload, which identifies it by a number.
 #[derive(Clone, Debug)]
 pub enum CallEvent {
     /// The call with this number has failed.
     Ended(u64, RequestError<Box<AttemptError>>),
-    /// The lock waiter with this number requests a step.
+    /// The lock waiter with this number needs the workload to perform a step, such as a read or
+    /// write.
     Lock(u64, LockStep),
 }
 
-/// A workload's input to a lock waiter.
+/// A workload's input to a lock waiter, the server task that waits until a client holds a lock.
 #[derive(Clone, Debug)]
 pub enum LockInput {
     /// Starts the waiter.
@@ -61,8 +62,8 @@ impl World {
         node.condition == NodeCondition::Up && node.busy_until.is_none()
     }
 
-    /// Sends a request to a node's replica, as one event. Returns false if the node accepts no
-    /// input now.
+    /// Sends a test workload's request to a node's replica, as one event. The reply carries
+    /// `number`. Returns false if the node accepts no input now.
     pub fn call(&mut self, node: u64, number: u64, request: Request) -> bool {
         if !self.accepts_input(node) {
             return false;
@@ -83,8 +84,8 @@ impl World {
         true
     }
 
-    /// Starts a call at a node. Its client waits until `deadline`, in simulation time. Returns
-    /// false if the node is not running.
+    /// Like [`call`](Self::call), but through the server's routing, forwarding and retries. The
+    /// client waits until `deadline`, in simulation time. Returns false if the node is not running.
     pub fn begin_call(&mut self, node: u64, number: u64, mut call: Call, deadline: u64) -> bool {
         let node = &self.nodes[node as usize - 1];
         if node.condition != NodeCondition::Up {
@@ -105,6 +106,7 @@ impl World {
     pub fn send_lock_input(&mut self, node: u64, number: u64, input: LockInput) {
         let machine = self.nodes[node as usize - 1].machine;
         let group = self.number;
+        // Tag the waiter's number with the group, so that its outputs find their way back.
         let number = (self.index as u64) << LOCK_NUMBER_BITS | number;
         let input = match input {
             LockInput::Begin(waiter) => Input::WaitForLock {
@@ -125,7 +127,7 @@ impl World {
         std::mem::take(&mut self.call_events)
     }
 
-    /// Sends a request to a node's replica, and drains the replica.
+    /// Sends a request to a node's replica, and performs the resulting outputs.
     pub(super) fn request(&mut self, node: u64, request: Request, caller: Caller) {
         let node_index = node as usize - 1;
         let now = self.nodes[node_index].time(self.now);
@@ -134,23 +136,24 @@ impl World {
             .submit(now, request, caller)
             .is_some()
         {
-            self.after_input(node_index, 0);
-            self.drain(node_index, 0);
+            self.after_input(node_index, NO_CAUSE);
+            self.drain(node_index, NO_CAUSE);
         }
     }
 
-    /// Feeds a node's replica all the work that its process has queued for it. The journal records
-    /// equivalent actions, so that the group can be replayed without the rest of its cluster.
+    /// Feeds a node's replica all the work that its process has queued for it. Each item is also
+    /// recorded as an action in the group's *journal*, so that the group can be replayed without
+    /// the rest of its cluster.
     pub(crate) fn drain_inputs(&mut self, node: u64) {
         let node_index = node as usize - 1;
         while let Some(process) = self.node(node_index).process
             && let Some(work) = process.next_work(self.nodes[node_index].group)
         {
-            // A request that the core rejects changes nothing, and a replay would skip it.
             let action = self
                 .journal
                 .as_ref()
                 .and_then(|_| self.action_for(node, work));
+            // An admin request that the core rejects changes nothing, so it is not recorded.
             let action = action.filter(|action| match work {
                 Work::Request(Request::Admin(_)) => {
                     self.setup.as_server || self.validate_action(action).is_ok()
@@ -162,15 +165,17 @@ impl World {
                 self.record_action(action);
             }
             self.step_queued_work(node_index);
-            // A server drains once per batch, which a journal cannot express.
+            // Like the real server, feed the whole batch before polling for outputs. A journal
+            // cannot express that, so other runs take one item per event.
             while self.setup.as_server && self.step_queued_work(node_index) {}
-            self.drain(node_index, 0);
+            self.drain(node_index, NO_CAUSE);
             self.end_event();
         }
     }
 
     /// The action that has the same effect as a work item, for the journal.
     fn action_for(&self, node: u64, work: Work) -> Option<Action> {
+        // The only other kind of work is an election.
         let Work::Request(request) = work else {
             return Some(Action::TimeOut(node));
         };
@@ -179,6 +184,7 @@ impl World {
                 node,
                 entry: action::entry::encode_delta(entry, self.store(node)?),
             },
+            // A process reads only to confirm that its routing table is current.
             Request::Read { .. } => Action::ConfirmMap(node),
             // No action can express a guard. Only the workloads of `raftwerk-lab` use one.
             Request::Guarded(..) => return None,
@@ -186,7 +192,8 @@ impl World {
             Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
             Request::Admin(AdminRequest::Change(change)) => {
                 let active = &self.raft(node)?.view().membership()?.members;
-                reconfigure(node, &apply_change(active, change, |_| false).ok()?)
+                let target = apply_change(active, change, |_| false).ok()?;
+                reconfigure(node, &target)
             }
         })
     }
@@ -194,16 +201,16 @@ impl World {
     /// Feeds a node's replica the next work item from its process. Returns false if there is none.
     fn step_queued_work(&mut self, node_index: usize) -> bool {
         let now = self.nodes[node_index].time(self.now);
-        if !self
-            .node_mut(node_index)
-            .process_and_host()
-            .is_some_and(|(process, mut host)| {
-                process.step(now, host.group, ReplicaWork::Queued, &mut host)
-            })
-        {
+        let had_work =
+            self.node_mut(node_index)
+                .process_and_host()
+                .is_some_and(|(process, mut host)| {
+                    process.step(now, host.group, ReplicaWork::Queued, &mut host)
+                });
+        if !had_work {
             return false;
         }
-        self.after_input(node_index, 0);
+        self.after_input(node_index, NO_CAUSE);
         while let Some(reply) = self.node_mut(node_index).next_reply(now) {
             self.reply(reply);
         }

@@ -15,7 +15,7 @@ impl World {
         self.nodes.iter().position(is_spare)
     }
 
-    /// Corrupts a record in the node's log.
+    /// Corrupts the record `before` positions from the end of the node's log.
     pub(super) fn corrupt_record(&mut self, node: u64, before: u64) {
         self.nodes[node as usize - 1].disk.corrupt_record(before);
     }
@@ -51,7 +51,7 @@ impl World {
         self.crash(node);
         #[cfg(feature = "mutants")]
         if self.nodes[node_index].host_mutant == Some(crate::setup::HostMutant::NewId) {
-            // Bootstrap again under the same ID.
+            // A deliberate bug for mutation testing: bootstrap again under the same ID.
             let initial_disk = self.setup.initial_disk();
             self.nodes[node_index].wipe(initial_disk);
             return self.boot(node_index);

@@ -1,6 +1,6 @@
 //! Feeds an input to a replica and turns its outputs into writes, messages and responses.
 
-use super::World;
+use super::{NO_CAUSE, World};
 use crate::checks::Check;
 use crate::network::{Content, Endpoint, Reply};
 use crate::node_events::NodeEvent;
@@ -10,7 +10,8 @@ use raftwerk_node::node::{ReplicaOutput, ReplicaWork};
 use raftwerk_wire::view::EventView;
 
 impl World {
-    /// Feeds one input to a running node and drains it. `cause` is the triggering event.
+    /// Feeds one input to a running node and performs its outputs. `cause` is the ID of the
+    /// triggering trace event.
     pub(super) fn feed(&mut self, node_index: usize, cause: u64, input: Input) {
         self.handle_input(node_index, cause, input);
         self.drain(node_index, cause);
@@ -18,6 +19,7 @@ impl World {
 
     /// Starts a node from its disk.
     pub(super) fn boot(&mut self, node_index: usize) {
+        // A node that cannot read its currentTerm and votedFor must not start.
         if self.nodes[node_index].disk.corruption.hard_state {
             return self.fail_start(node_index);
         }
@@ -27,6 +29,7 @@ impl World {
         let setup = self.setup.clone();
         let now = self.now;
         let is_tracing = self.is_tracing;
+        // Only a real WAL records the applied index, from which the commit index is restored.
         let has_applied_index = self.nodes[node_index].disk.applied.is_some();
         let started = self.node_mut(node_index).start(&setup, now, is_tracing);
         if let Err(err) = started {
@@ -34,6 +37,7 @@ impl World {
             self.checks.fail(Check::Node, detail);
             return;
         }
+        // Report the start to the test workloads, and check the recovered state.
         let group = &mut *self.groups;
         let node = group.nodes[node_index].on(&self.machines);
         if let Some(store) = node.store() {
@@ -48,7 +52,7 @@ impl World {
                 .checks
                 .on_commit_restored(&mut group.nodes[node_index]);
         }
-        self.drain(node_index, 0);
+        self.drain(node_index, NO_CAUSE);
     }
 
     /// Handles all outputs of a node, schedules its next event, and runs every check on it.
@@ -64,17 +68,17 @@ impl World {
             self.after_input(node_index, cause);
         }
         let id = self.nodes[node_index].id;
+        // The core must emit its outputs in a fixed order of kinds, disk writes first. `last_rank`
+        // is the previous output's position in that order, which the checks verify.
         let mut last_rank = 0;
-        // Poll until the replica has no more outputs. `last_rank` lets the checks verify their
-        // order.
         loop {
-            let applicable = self.node(node_index).last_emitted_index();
+            let emitted_index = self.node(node_index).last_emitted_index();
             match self.node_mut(node_index).poll(now) {
                 None => break,
                 Some(ReplicaOutput::Raft(output)) => {
                     self.check_polled(node_index);
                     self.checks
-                        .on_output(id, now, applicable, &mut last_rank, &output);
+                        .on_output(id, now, emitted_index, &mut last_rank, &output);
                     self.handle_core_output(node_index, output);
                 }
                 Some(ReplicaOutput::Drained) => {
@@ -110,9 +114,10 @@ impl World {
             group
                 .checks
                 .on_drained(&group.nodes, &self.machines, node_index);
-        let fenced = |raft: &Raft| raft.view().fenced().is_some();
+        // A core *fences* itself, that is, stops for good, after a write error.
+        let is_fenced = |raft: &Raft| raft.view().fenced().is_some();
         if self.nodes[node_index].has_failed_write
-            && self.node(node_index).raft().is_some_and(fenced)
+            && self.node(node_index).raft().is_some_and(is_fenced)
         {
             // A fenced server exits.
             self.crash(self.nodes[node_index].id);
@@ -148,7 +153,7 @@ impl World {
         let node = group.nodes[node_index].on(&self.machines);
         let raft = node.raft().expect("the core just emitted this output");
         match output {
-            Output::Write(write) => group.nodes[node_index].disk.submit(write, 0),
+            Output::Write(write) => group.nodes[node_index].disk.submit(write, NO_CAUSE),
             Output::Send(message) => {
                 group.checks.on_send(raft, &node.disk, &message);
                 let from = Endpoint::Node(node.id);
@@ -158,18 +163,22 @@ impl World {
                     self.transmit(from, to, content);
                 }
             }
+            // The core allows a read once `index` is applied.
             Output::ReadAt { index, .. } => {
                 group
                     .checks
                     .on_read_released(node.id, node.last_emitted_index(), index.0)
             }
             Output::Removed => group.checks.on_removed(raft),
+            // A leader has repaired this node's corrupt log, so its own disk must hold the entries
+            // again.
             Output::Trusted => {
                 if let Some(from) = group.nodes[node_index].disk.on_trusted() {
                     group.check_disks_from(from.0);
                 }
             }
-            // Fencing is expected after an injected write error or a lost disk.
+            // A core stops for good (*fences* itself) after a write error, or on learning that it
+            // lost its data. Both are expected if that fault was injected.
             Output::Fenced(Fence::Storage) if node.has_failed_write => {}
             Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
             Output::Fenced(reason) => {
@@ -177,10 +186,13 @@ impl World {
                 let detail = format!("S{} fenced itself: {reason:?}", node.id);
                 group.checks.fail(Check::Node, detail);
             }
+            // Send a snapshot to a peer. `lane` is the leader's replication session with it.
             Output::Stream { to, meta, lane } => self.open_stream(node_index, to, lane, &meta),
             Output::Install { meta } => {
                 let node = &mut group.nodes[node_index];
-                if !node.queue_snapshot_load(&meta) && !node.has_unloadable_snapshot {
+                let is_queued = node.queue_snapshot_load(&meta);
+                // Injected corruption excuses a failure to load; a missing snapshot is a bug.
+                if !is_queued && !node.has_unloadable_snapshot {
                     let id = node.id;
                     let last = meta.last;
                     let detail =
@@ -221,15 +233,15 @@ impl World {
         let node = &mut self.groups.nodes[node_index];
         let newest = self.step_events.last();
         let node_event = newest.filter(|event| event.event.node.0 == node.id);
-        let last = node_event.map_or(cause, |event| event.id);
-        node.disk.caused_by(first_new_write, last);
-        self.network.caused_by(last);
-        if node.apply_cause == 0 {
-            node.apply_cause = last;
+        let new_cause = node_event.map_or(cause, |event| event.id);
+        node.disk.caused_by(first_new_write, new_cause);
+        self.network.caused_by(new_cause);
+        if node.apply_cause == NO_CAUSE {
+            node.apply_cause = new_cause;
         }
         if node.timer != timer {
             node.timer = timer;
-            node.timer_cause = last;
+            node.timer_cause = new_cause;
         }
     }
 
@@ -258,8 +270,8 @@ impl World {
                 event,
             });
         }
-        // In a full cluster, events of other groups may be nested in this event and clear the
-        // trace, so notify the observers now.
+        // If processes run their own event loops, an event of another Raft group may be nested in
+        // this one and clear `step_events`, so notify the external checkers now.
         if self.machines[0].is_driven {
             self.notify_observers();
         }

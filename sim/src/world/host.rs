@@ -5,7 +5,7 @@
 //! before a single drain, as the core's contract allows (`raftwerk_core::io`). A frozen host
 //! processes nothing until it resumes.
 
-use super::World;
+use super::{NO_CAUSE, World};
 use crate::checks::Arrival;
 use crate::disk::SyncResult;
 use crate::network::{ClientRequest, Content, Endpoint, Envelope, ReplyBody};
@@ -63,7 +63,8 @@ impl World {
     /// Handles a node's next internal event.
     pub(super) fn on_node_due(&mut self, node_index: usize) {
         let machine = self.nodes[node_index].machine;
-        // A platform with real files must write them before the fsync is reported.
+        // If a test has put real files beneath the disk, they must be written before the fsync is
+        // reported. An I/O error there crashes the machine.
         if self.nodes[node_index].sync_due() <= self.now
             && !self.survives_hook(machine, |platform, world| {
                 platform.before_sync(world, machine)
@@ -93,8 +94,9 @@ impl World {
         node.busy_until = None;
         // A real host may see its disk and timer events anywhere among its messages.
         let mut early = std::mem::take(&mut node.inbox);
-        let late = early.split_off(node.busy_rng.within(0, early.len() as u64) as usize);
-        let mut cause = 0;
+        let split_at = node.busy_rng.within(0, early.len() as u64) as usize;
+        let late = early.split_off(split_at);
+        let mut cause = NO_CAUSE;
         for message in early {
             cause = self.handle_message(node_index, message);
         }
@@ -122,12 +124,13 @@ impl World {
         events
     }
 
-    /// Feeds a message without draining. Returns the event that caused it.
+    /// Feeds a message to a node, without polling its outputs. Returns the ID of the trace event
+    /// that caused the message.
     fn handle_message(&mut self, node_index: usize, envelope: Envelope) -> u64 {
         let Endpoint::Node(from) = envelope.from else {
             return match envelope.content {
                 Content::Request(request) => self.handle_client_request(node_index, request),
-                _ => 0,
+                _ => NO_CAUSE,
             };
         };
         match envelope.content {
@@ -136,8 +139,8 @@ impl World {
                 let raft = node
                     .raft()
                     .filter(|_| !node.is_paused(self.now) && !self.is_excluded(node.machine));
-                // Capture the state before the message for the timer checks, unless the node will
-                // drop it.
+                // The election timer checks compare the state before and after the message. `raft`
+                // is `None` if the node is going to drop the message.
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
                 arrival
                     .iter()
@@ -153,11 +156,12 @@ impl World {
             }
             Content::Chunk(chunk) => self.on_chunk(node_index, from, &chunk, envelope.cause),
             Content::ChunkAck(ack) => self.on_chunk_ack(node_index, from, &ack, envelope.cause),
-            Content::Request(_) | Content::Reply(_) | Content::Packet(_) => 0,
+            Content::Request(_) | Content::Reply(_) | Content::Packet(_) => NO_CAUSE,
         }
     }
 
-    /// Feeds an internal event without draining. Returns the event that caused it.
+    /// Feeds an internal event to a node, without polling its outputs. Returns the ID of the trace
+    /// event that caused it.
     fn handle_local_event(&mut self, node_index: usize, event: LocalEvent) -> u64 {
         match event {
             LocalEvent::Sync => self.complete_sync(node_index),
@@ -182,7 +186,8 @@ impl World {
         }
     }
 
-    /// Collects the trace events of an input, and runs the checks that need no drain.
+    /// Collects the trace events of an input, and runs the checks that do not depend on the
+    /// outputs.
     pub(super) fn after_input(&mut self, node_index: usize, cause: u64) {
         self.collect_trace_events(node_index, cause);
         self.groups.check_input(node_index, &self.machines);
@@ -201,7 +206,7 @@ impl World {
             return self.sync_failed(node_index);
         }
         let Some(synced) = self.nodes[node_index].finish_sync() else {
-            return 0;
+            return NO_CAUSE;
         };
         let seq = synced.seq;
         let cause = synced.cause;
@@ -210,6 +215,7 @@ impl World {
         }
         let id = self.nodes[node_index].id;
         self.checks.on_persisted(id, seq);
+        // Truncating this log must not leave a committed entry without a quorum.
         if let Some(cut) = synced.cut {
             self.check_disks_from(cut.0);
         }
@@ -220,9 +226,11 @@ impl World {
     /// Fails the pending fsync and reports the error to the core.
     fn sync_failed(&mut self, node_index: usize) -> u64 {
         let failed = self.nodes[node_index].fail_sync();
-        failed.map_or(0, |failed| self.report_failed(node_index, failed))
+        failed.map_or(NO_CAUSE, |failed| self.report_failed(node_index, failed))
     }
 
+    /// Reports a failed fsync to the core. A prefix of its writes, even a truncation, may have
+    /// persisted.
     fn report_failed(&mut self, node_index: usize, failed: SyncResult) -> u64 {
         let seq = failed.seq;
         let cause = failed.cause;
@@ -249,14 +257,15 @@ impl World {
     fn handle_client_request(&mut self, node_index: usize, request: ClientRequest) -> u64 {
         let now = self.nodes[node_index].time(self.now);
         if let Some(reply) = self.node_mut(node_index).handle_request(now, request) {
+            // Only a stale read is served at once. Check the age that it reports.
             if let ReplyBody::Read { applied, age, .. } = &reply.result {
                 let drift = self.setup.faults.clocks.drift_ppm;
                 self.checks.on_stale_read(reply.node, *applied, *age, drift);
             }
             self.reply(reply);
         }
-        self.after_input(node_index, 0);
-        0
+        self.after_input(node_index, NO_CAUSE);
+        NO_CAUSE
     }
 
     /// Schedules the node's next event, after starting the pending work of its disk and state

@@ -26,6 +26,7 @@ impl World {
                 }
                 Fault::Stall(node) => self.set_disk_stalled(node, false),
                 Fault::Clog(from, to) => self.unclog(from, to),
+                // The remaining faults cut links.
                 fault => self.set_links_cut(&fault.cut_links(nodes), false),
             }
         } else {
@@ -50,6 +51,7 @@ impl World {
     /// effect.
     fn inject(&mut self, fault: Fault) {
         let condition = |node: u64| self.nodes[node as usize - 1].condition;
+        // Faults that destroy data must leave a quorum.
         let validation = match fault {
             Fault::Wipe(node) => self.validate_wipe(node),
             Fault::CorruptVote(node) => self.validate_vote_corruption(node),
@@ -74,6 +76,7 @@ impl World {
             return;
         }
         self.record_fault_start(fault);
+        // An admin request counts as injected only if it was actually sent.
         if let Fault::Admin(request) | Fault::BurstTransfer(request) | Fault::Replace(request) =
             fault
         {
@@ -104,6 +107,7 @@ impl World {
             }
             Fault::ClockRate(node, rate) => self.set_clock_rate(node, rate),
             Fault::ClockJump(node, jump) => self.jump_clock(node, jump),
+            // The remaining faults cut links.
             fault => self.set_links_cut(&fault.cut_links(self.setup.nodes), true),
         }
     }

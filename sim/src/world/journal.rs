@@ -29,6 +29,7 @@ impl World {
     /// Records the start of a planned fault.
     pub(super) fn record_fault_start(&mut self, fault: Fault) {
         let action = match fault {
+            // An empty set of nodes cuts no links.
             Fault::Partition(0) => return,
             Fault::Crash(node) | Fault::Restart(node) | Fault::FailPermanently(node) => {
                 Action::Crash(node)
@@ -80,6 +81,7 @@ impl World {
                 }
                 return self.record_node_return(node);
             }
+            // An empty set of nodes cuts no links.
             Fault::Partition(0) => return,
             Fault::Cut(from, to) => Action::Restore { from, to },
             Fault::CutBoth(from, to) => {
@@ -106,6 +108,7 @@ impl World {
         self.record_action(action);
     }
 
+    /// Records the action that brings a crashed or frozen node back, unless it is gone for good.
     fn record_node_return(&mut self, node: u64) {
         if self.faults.failed_node() == Some(node) || !self.nodes[node as usize - 1].is_present() {
             return;
@@ -130,6 +133,7 @@ impl World {
         self.record_action(action);
     }
 
+    /// The node IDs in a bit set.
     fn nodes_in(&self, bits: u64) -> Vec<u64> {
         let nodes = 1..=self.setup.nodes;
         nodes.filter(|node| bits & (1 << node) != 0).collect()

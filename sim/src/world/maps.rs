@@ -6,6 +6,7 @@ use crate::ranges::ClusterError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ranges::{MigrationPhase, RangeMap};
 
+/// Every version of the range map, the routing table that Raft group `main` stores in its settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Maps {
     /// One (log index, map) pair per settings revision.
@@ -30,7 +31,9 @@ impl Default for Maps {
 impl Maps {
     /// The map in effect at a log index.
     pub fn at(&self, index: u64) -> &RangeMap {
-        &self.all[self.all.partition_point(|(since, _)| *since <= index) - 1].1
+        let position = self.all.partition_point(|(since, _)| *since <= index) - 1;
+        let (_, map) = &self.all[position];
+        map
     }
 
     /// Adds the next map that `main` has applied, and returns false if there is none. Fails if it
@@ -40,6 +43,7 @@ impl Maps {
         main: &Group,
         notices: &mut Vec<Notice>,
     ) -> Result<bool, ClusterError> {
+        // `all` starts with the empty map, which has no settings revision.
         let Some((index, json)) = main.checks.settings().get(self.all.len() - 1) else {
             return Ok(false);
         };
@@ -48,7 +52,8 @@ impl Maps {
         let has_other_writers = settings.last_id > 0 || !settings.access.users.is_empty();
         let map = self.at(*index);
         let next = settings.ranges;
-        if !next.follows(map) && (next != *map || !has_other_writers) {
+        let is_unrelated_change = next == *map && has_other_writers;
+        if !next.follows(map) && !is_unrelated_change {
             let next = next.generation;
             let before = map.generation;
             return Err(ClusterError::Violation(format!(
@@ -57,7 +62,8 @@ impl Maps {
         }
         let moving = |map: &RangeMap| map.ranges.iter().filter(|range| range.moving > 0).count();
         let begins_move = moving(&next) > moving(map);
-        // If a key migration changed its phase, it has either switched the map or been aborted.
+        // A key migration leaves its copying phase either by *switching* the keys to the target
+        // group, or by aborting.
         if let (Some(before), Some(state)) = (&map.migration, &next.migration) {
             match state.phase {
                 phase if phase == before.phase => {}

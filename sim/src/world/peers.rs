@@ -17,7 +17,8 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::LeaderReport;
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 
-/// The minimum rate of broken connections in runs with migrations, so that late steps are common.
+/// The minimum rate of broken connections in key migration tests, so that migration steps often
+/// arrive late.
 const BROKEN_PER_MILLION: u32 = 40_000;
 /// How late a request may arrive after its connection broke, microseconds.
 const MAX_LATE_DELAY: u64 = 3_000_000;
@@ -26,11 +27,13 @@ const RETRANSMIT_TIMEOUT: u64 = 10_000_000;
 const HEARTBEAT_INTERVAL: u64 = PEER_TIMEOUT / 3;
 
 impl World {
-    /// Sends reports to all peers. Without reports, sends a heartbeat if one is due.
+    /// Sends the status of the Raft groups that a machine leads to all other machines. Without
+    /// reports, sends a heartbeat if one is due.
     pub(super) fn send_reports(&mut self, from: u64, reports: &[LeaderReport]) {
         let is_due =
             !reports.is_empty() || self.now >= self.machines[from as usize - 1].next_heartbeat;
-        if !is_due || self.setup.zones.is_none() {
+        let is_sharded = self.setup.zones.is_some();
+        if !is_due || !is_sharded {
             return;
         }
         self.machines[from as usize - 1].next_heartbeat = self.now + HEARTBEAT_INTERVAL;
@@ -47,7 +50,12 @@ impl World {
         let to = attempt.node;
         let is_down = self.main_host(to).condition == Crashed;
         let can_connect = self.reaches(from, to) && self.reaches(to, from);
-        let min_break_rate = u32::from(self.setup.has_migrations) * BROKEN_PER_MILLION;
+        let min_break_rate = if self.setup.has_migrations {
+            BROKEN_PER_MILLION
+        } else {
+            0
+        };
+        let break_rate = self.network.model.loss_per_million.max(min_break_rate);
         let machine = &mut self.machines[from as usize - 1];
         let connection = &mut machine.peers.entry(to).or_default().connection;
         if is_down || (connection.is_none() && !can_connect) {
@@ -63,10 +71,7 @@ impl World {
             id: pending.register(attempt.id),
         };
         let packet = Packet::Request(id, attempt.group, attempt.request);
-        if !machine
-            .rng
-            .chance(self.network.model.loss_per_million.max(min_break_rate))
-        {
+        if !machine.rng.chance(break_rate) {
             return self.send_in_order(from, to, packet);
         }
         // The connection breaks. Three times in four, the request still arrives, possibly much
@@ -79,7 +84,8 @@ impl World {
         self.disconnect(from, to);
     }
 
-    /// Delivers a reply to its caller at a machine.
+    /// Delivers a reply to whoever made the request at a machine: a peer that forwarded it, a test
+    /// workload, or a test platform.
     pub(super) fn respond(&mut self, machine: u64, caller: Caller, served: Served) {
         match caller {
             Caller::Forwarded(id) => {
@@ -110,11 +116,13 @@ impl World {
     ) {
         let result = match error {
             RequestError::Failed(failure) => match *failure {
+                // A rejection is passed on as the reply. It needs no replica ID or store.
                 AttemptError::Replied(reply) => Ok(Box::new(Served {
                     replica: 0,
                     reply,
                     store: Store::new(),
                 })),
+                // In these cases no replica has received the request.
                 AttemptError::Stopped(false)
                 | AttemptError::Retired
                 | AttemptError::NotAdmitted => Err(AttemptOutcome::NotExecuted),
@@ -158,6 +166,7 @@ impl World {
                 && condition != Crashed
                 && self.now < envelope.sent + RETRANSMIT_TIMEOUT
             {
+                // Retransmit, as TCP would.
                 self.network.send_packet(
                     &mut self.queue,
                     envelope.sent,
@@ -189,6 +198,7 @@ impl World {
                     .handle(now, Input::Reports(from, reports));
             }
             Packet::Request(id, group, request) => {
+                // A forwarded request is never forwarded again.
                 let mut call = Call::new(group, request, RetryWindow::Short);
                 call.policy.executor = Executor::LocalLeader;
                 machine
@@ -198,10 +208,8 @@ impl World {
             Packet::Response(id, result) => {
                 // Ignore a response from an earlier connection, whose attempts have already failed.
                 let connection = machine.peers.get_mut(&from)?.connection.as_mut();
-                let attempt = connection
-                    .filter(|(number, _)| *number == id.connection)?
-                    .1
-                    .take(id.id)?;
+                let (_, pending) = connection.filter(|(number, _)| *number == id.connection)?;
+                let attempt = pending.take(id.id)?;
                 match result {
                     Ok(served) => {
                         let caller = machine

@@ -1,6 +1,6 @@
 //! Hooks for the layers beneath a process, such as real files or the bootstrap protocol.
 
-use super::World;
+use super::{MAIN_INDEX, World};
 use crate::Action;
 use crate::machine::Packet;
 use crate::network::{Content, Endpoint, Envelope};
@@ -17,7 +17,8 @@ use std::any::Any;
 use std::fmt;
 use std::rc::Rc;
 
-/// A layer beneath all processes of a world. Hooks run in install order, with `main` selected.
+/// Test hooks beneath all server processes of a world, which add real files or the bootstrap
+/// protocol, for example. Hooks run in install order, and `world` addresses Raft group `main`.
 ///
 /// Except for [`accepts`](Self::accepts) and [`act`](Self::act), a hook returns false to make the
 /// process exit. It must not crash or start a machine itself.
@@ -138,7 +139,8 @@ impl fmt::Debug for Platforms {
 }
 
 impl World {
-    /// Adds a platform. All machines are stopped first, so that it sees each of them start.
+    /// Adds a set of test hooks. All machines are stopped first, so that the hooks see each of them
+    /// start.
     pub(crate) fn install(&mut self, platform: Box<dyn Platform>) {
         let mut platforms = std::mem::take(&mut self.platforms);
         for machine in 1..=self.machines.len() as u64 {
@@ -163,7 +165,8 @@ impl World {
         result
     }
 
-    /// Calls each platform until one returns false.
+    /// Calls a hook of each installed test platform until one returns false. Returns whether all
+    /// passed.
     pub(super) fn hook(
         &mut self,
         mut call: impl FnMut(&mut dyn Platform, &mut World) -> bool,
@@ -171,8 +174,9 @@ impl World {
         if self.platforms.0.is_empty() {
             return true;
         }
+        // Take the platforms out, so that each can borrow the world mutably.
         let mut platforms = std::mem::take(&mut self.platforms);
-        let passed = self.in_group(0, |world| {
+        let passed = self.in_group(MAIN_INDEX, |world| {
             platforms
                 .0
                 .iter_mut()
@@ -189,17 +193,17 @@ impl World {
         call: impl FnMut(&mut dyn Platform, &mut World) -> bool,
     ) -> bool {
         let survives = self.hook(call);
-        if !survives
-            && self
-                .in_group(0, |world| world.act(&Action::Crash(machine)))
-                .is_err()
-        {
-            self.before_crash(machine);
+        if !survives {
+            let crash = self.in_group(MAIN_INDEX, |world| world.act(&Action::Crash(machine)));
+            // A machine that failed to start cannot crash, but the platforms must still be told.
+            if crash.is_err() {
+                self.before_crash(machine);
+            }
         }
         survives
     }
 
-    /// Returns false if no platform performs the action.
+    /// Offers an action to each installed test platform. Returns false if none performs it.
     pub(crate) fn act_on_host(&mut self, machine: u64, action: HostAction) -> bool {
         // `hook` stops at the first platform that returns false, so both results are negated.
         let has_acted = !self.hook(|platform, world| !platform.act(world, machine, action));
@@ -258,7 +262,7 @@ impl World {
         }
     }
 
-    /// Makes a call at a machine. Its reply goes to [`Platform::reply`].
+    /// Sends a platform's request to a machine. [`Platform::reply`] gets the reply, with `number`.
     pub fn platform_call(&mut self, machine: u64, number: u64, call: Call) {
         self.send_input(machine, Input::Call(call, Caller::Platform(number)));
     }
@@ -273,7 +277,7 @@ impl World {
         self.machines[machine as usize - 1].replica_records = replicas;
     }
 
-    /// The admission state of a machine's process.
+    /// Whether and why a machine's process may take part in Raft; `None` while it is down.
     #[must_use]
     pub fn admission(&self, machine: u64) -> Option<&Admission> {
         Some(

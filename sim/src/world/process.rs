@@ -11,6 +11,7 @@ use raftwerk_node::{Reply, Request};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+/// Tells a server process which peers have sent a recent heartbeat.
 struct SimEnvironment<'a> {
     now: u64,
     peers: &'a BTreeMap<u64, Peer>,
@@ -34,7 +35,8 @@ impl World {
         }
     }
 
-    /// The host of a machine's `main` replica, which holds the machine's power state and clock.
+    /// A machine's replica of `main`, the Raft group that every machine runs. Its power state and
+    /// clock are those of the whole machine.
     pub(crate) fn main_host(&self, machine: u64) -> &Node {
         &self.groups.all[0].nodes[machine as usize - 1]
     }
@@ -52,8 +54,8 @@ impl World {
         }
     }
 
-    /// A loop iteration gets its own timestamp, so that a journal orders it after the event that
-    /// caused it.
+    /// Schedules an iteration of a process's event loop one microsecond from now. The separate
+    /// timestamp makes a replay order it after the event that caused it.
     pub(super) fn wake(&mut self, machine: u64) {
         if self.machines[machine as usize - 1].is_driven {
             self.queue.wake(machine, self.now + 1);
@@ -67,18 +69,19 @@ impl World {
             return;
         };
         let is_idle = machine.inbox.is_empty() && machine.replies.is_empty();
-        let host = self.main_host(id);
+        let clock = self.main_host(id).clock;
         let deadline = process.deadline();
-        if is_idle && deadline > host.time(self.now) {
-            let due = host.clock.when(deadline);
+        if is_idle && deadline > clock.at(self.now) {
+            // Convert the deadline from local time to simulation time.
+            let due = clock.when(deadline);
             self.queue.wake(id, due);
         } else {
             self.wake(id);
         }
     }
 
-    /// Before a replica starts: loads its files and, for `main`, starts the process. False if that
-    /// fails.
+    /// Runs the test hooks that load a starting replica's files. For group `main`, also starts the
+    /// machine's server process. Returns false if a hook fails.
     pub(super) fn prepare_start(&mut self, node_index: usize) -> bool {
         let Node {
             id, machine, group, ..
@@ -89,17 +92,18 @@ impl World {
             || self.survives_hook(machine, |platform, world| {
                 platform.start_process(world, machine, &mut options)
             });
-        if !has_process
-            || !self.survives_hook(machine, |platform, world| {
+        let has_files = has_process
+            && self.survives_hook(machine, |platform, world| {
                 world.in_group(index, |world| {
                     platform.start_replica(world, machine, group, id)
                 })
-            })
-        {
+            });
+        if !has_files {
             return false;
         }
         if group == MAIN {
             self.machines[node_index].process = Some(Rc::new(Process::new(options)));
+            // Tell the new process which range replicas its disk holds.
             for (group, replica) in self.machines[node_index].replica_records.clone() {
                 self.send_input(machine, Input::Restore(group, replica));
             }
@@ -108,7 +112,7 @@ impl World {
         true
     }
 
-    /// A machine is about to crash, with all its replicas and connections.
+    /// Takes down a crashing machine's other replicas and its connections.
     pub(super) fn end_process(&mut self, id: u64) {
         if !self.machines[id as usize - 1].is_driven {
             return;
@@ -116,15 +120,14 @@ impl World {
         self.before_crash(id);
         self.mirror_to_ranges(id, Action::Crash);
         // The machine's range replicas keep their logs, but must be started again.
-        for host in self.groups.all[1..]
-            .iter_mut()
-            .flat_map(|group| &mut group.nodes)
-        {
-            if host.machine == id && host.stage == Stage::Started {
-                host.stage = Stage::Created;
+        let range_groups = self.groups.all[1..].iter_mut();
+        for replica in range_groups.flat_map(|group| &mut group.nodes) {
+            if replica.machine == id && replica.stage == Stage::Started {
+                replica.stage = Stage::Created;
             }
         }
         let machine = &mut self.machines[id as usize - 1];
+        // Keep its routing table for the web UI.
         Rc::make_mut(&mut machine.last_view).map = machine.view().map.clone();
         machine.peers.clear();
         machine.inbox.clear();
@@ -156,19 +159,20 @@ impl World {
             peers: &machine.peers,
         };
         process.advance(now, &environment);
-        let has_read = std::mem::take(&mut machine.has_read);
+        let has_confirmed_map = std::mem::take(&mut machine.has_read);
         // An output may end the process.
         while let Some(output) = self.process(id).and_then(Process::poll) {
-            self.handle_output(id, output, has_read);
+            self.handle_output(id, output, has_confirmed_map);
         }
         self.send_reports(id, &[]);
         self.schedule_process(id);
     }
 
-    /// Performs one output of a process. `has_read` is whether it has just confirmed its range map.
-    fn handle_output(&mut self, machine: u64, output: Output<Caller>, has_read: bool) {
+    /// Performs one output of a process. `has_confirmed_map` is whether it has just confirmed that
+    /// its routing table is current.
+    fn handle_output(&mut self, machine: u64, output: Output<Caller>, has_confirmed_map: bool) {
         match output {
-            Output::Run(group) => self.run_replica(machine, group, has_read),
+            Output::Run(group) => self.run_replica(machine, group, has_confirmed_map),
             Output::Replica(range, step) => self.step_replica(machine, &range, step),
             Output::Forward(attempt) => self.forward(machine, attempt),
             Output::Reports(reports) => self.send_reports(machine, &reports),
@@ -185,6 +189,7 @@ impl World {
             Output::RangesChanged(caller, outcome) => {
                 self.notify(Notice::RangesChanged(machine, caller, outcome))
             }
+            // The simulated operator's request to add a machine has ended.
             Output::MembersChanged(Caller::Discard, _) => {
                 self.notify(Notice::MembersChanged(machine))
             }
@@ -203,7 +208,7 @@ impl World {
     }
 
     /// Runs the work that a process has queued for its replica of a group.
-    fn run_replica(&mut self, machine: u64, group: u32, has_read: bool) {
+    fn run_replica(&mut self, machine: u64, group: u32, has_confirmed_map: bool) {
         let Some((_, replica)) = self
             .replicas_on(machine)
             .into_iter()
@@ -211,8 +216,8 @@ impl World {
         else {
             return;
         };
-        // A membership change based on a stale map could revert a move. Only a read of `main` rules
-        // that out.
+        // A process changes a range's membership to match its routing table. With a stale table,
+        // that could revert a replica move, so it must have confirmed the table first.
         let process = self.machines[machine as usize - 1]
             .process
             .as_ref()
@@ -222,10 +227,9 @@ impl World {
                 process.next_work(group),
                 Some(Work::Request(Request::Admin(_)))
             );
-        if is_reconciling
-            && !has_read
-            && process.view().map.generation < self.sharding.maps.at(u64::MAX).generation
-        {
+        let newest_map = self.sharding.maps.at(u64::MAX);
+        let is_stale = process.view().map.generation < newest_map.generation;
+        if is_reconciling && !has_confirmed_map && is_stale {
             self.sharding.violation = Some(format!(
                 "node {machine} changes the members of group {group} using a stale range map"
             ));

@@ -3,7 +3,7 @@
 //! A simulated disk still decides when a write is reported as synced. The platform writes it to its
 //! files before that, and starts a crashed replica from those files.
 
-use super::World;
+use super::{NO_CAUSE, World};
 use crate::checks::Check;
 use crate::snapshot::Snapshot;
 use raftwerk_core::{Durable, LogId, SnapshotMeta, Write};
@@ -63,6 +63,7 @@ impl World {
         let disk = &mut self.nodes[node as usize - 1].disk;
         disk.restore(durable, store);
         disk.applied = applied;
+        // The real files must not have lost any committed entry.
         self.check_disks_from(1);
     }
 
@@ -73,7 +74,7 @@ impl World {
         let was_low = std::mem::replace(&mut node.disk.uses_reserve, low);
         if low && !was_low && node.condition == NodeCondition::Up && node.busy_until.is_none() {
             self.begin_event(self.now);
-            self.feed(node_index, 0, Input::DiskFull);
+            self.feed(node_index, NO_CAUSE, Input::DiskFull);
             self.end_event();
         }
     }
@@ -109,6 +110,8 @@ mod tests {
         world
     }
 
+    /// A restarting node restores (*recalls*) its commit index from the last applied entry. The
+    /// bootstrap entry is always safe to restore.
     #[test]
     fn recalled_bootstrap_entry_counts_as_committed() {
         let world = run_after_recalling(LogId::new(0, 1));

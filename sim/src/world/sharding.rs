@@ -4,8 +4,8 @@
 //! its machine are recorded in its group's journal, so that the web UI can replay one range as a
 //! classic run.
 
-use super::World;
 use super::maps::Maps;
+use super::{MAIN_INDEX, World};
 use crate::Action;
 use crate::network::Endpoint;
 use crate::node::{Caller, Node, Presence, Stage};
@@ -17,6 +17,7 @@ use raftwerk_wire::record::Replica;
 use raftwerk_wire::view::NodeCondition::Crashed;
 use std::sync::Arc;
 
+/// The state of a cluster whose keys are split into ranges, each with its own Raft group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sharding {
     pub maps: Maps,
@@ -28,16 +29,20 @@ pub(crate) struct Sharding {
 /// A notification for a [`Cluster`](crate::ranges::Cluster)'s operator and writers.
 #[derive(Clone, Debug)]
 pub(crate) enum Notice {
+    /// This machine has crashed.
     Crashed(u64),
+    /// This machine has finished a request to add a member.
     MembersChanged(u64),
+    /// This machine has finished a caller's request to change the ranges.
     RangesChanged(u64, Caller, Result<(), ChangeError>),
     Copying(MigrationProgress),
-    /// The map at this log index moves keys to another group.
+    /// The routing table at this log index hands migrated keys from one group to another.
     Switched {
         source: u32,
         target: u32,
         index: u64,
     },
+    /// A forced recovery has replaced the group with this number.
     Recovered(u32),
 }
 
@@ -45,14 +50,15 @@ impl World {
     /// The group numbers and IDs of the replicas that run on a machine.
     #[must_use]
     pub fn replicas_on(&self, machine: u64) -> Vec<(u32, u64)> {
-        let hosts = self.groups.all.iter().flat_map(|group| &group.nodes);
-        hosts
-            .filter(|host| host.machine == machine && host.condition != Crashed)
-            .map(|host| (host.group, host.id))
+        let nodes = self.groups.all.iter().flat_map(|group| &group.nodes);
+        nodes
+            .filter(|node| node.machine == machine && node.condition != Crashed)
+            .map(|node| (node.group, node.id))
             .collect()
     }
 
-    /// Runs `work` with a replica's group selected, even if a recovery has replaced that group.
+    /// Runs `work` on the world, whose methods then address this replica's Raft group, even if a
+    /// forced recovery has replaced that group.
     ///
     /// # Panics
     /// If no map has named this replica.
@@ -62,27 +68,31 @@ impl World {
         replica: u64,
         work: impl FnOnce(&mut World) -> T,
     ) -> T {
+        // A recovered range keeps its group number and continues its replica IDs, so the oldest
+        // group that has this ID owns the replica.
         let index = self.groups.all.iter().position(|candidate| {
             candidate.number == group && replica <= candidate.nodes.len() as u64
         });
         self.in_group(index.expect("a map has named this replica"), work)
     }
 
+    /// Queues a notification for the simulated operator, which only a sharded cluster has.
     pub(super) fn notify(&mut self, notice: Notice) {
         if self.setup.zones.is_some() {
             self.sharding.notices.push(notice);
         }
     }
 
-    /// Repeats an action on a node of `main` for each range replica on the same machine.
+    /// Extends a fault from a node of `main`, the first Raft group, to the machine's replicas of
+    /// all other groups. `action` builds the fault for a replica ID.
     pub(super) fn mirror_to_ranges(&mut self, machine: u64, action: impl Fn(u64) -> Action) {
-        if self.index != 0 {
+        if self.index != MAIN_INDEX {
             return;
         }
         for index in 1..self.groups.all.len() {
             for node_index in 0..self.groups.all[index].nodes.len() {
-                let host = &self.groups.all[index].nodes[node_index];
-                if host.machine == machine && host.stage != Stage::Destroyed {
+                let node = &self.groups.all[index].nodes[node_index];
+                if node.machine == machine && node.stage != Stage::Destroyed {
                     // Most actions are rejected for a replica that is not running.
                     let _ = self.in_group(index, |world| world.act(&action(node_index as u64 + 1)));
                 }
@@ -90,15 +100,17 @@ impl World {
         }
     }
 
-    /// Creates the groups and hosts of all newly applied maps, before any process acts on them.
+    /// Creates the Raft groups and replicas that new versions of the routing table (the range map)
+    /// list, before any process acts on them.
     pub(super) fn create_groups_for_new_maps(&mut self) {
+        // `zones` is set only in a sharded cluster.
         while self.setup.zones.is_some() {
             let Sharding {
                 maps,
                 notices,
                 violation,
             } = &mut self.sharding;
-            match maps.add_next(&self.groups.all[0], notices) {
+            match maps.add_next(&self.groups.all[MAIN_INDEX], notices) {
                 Ok(true) => {}
                 Ok(false) => return,
                 Err(err) => {
@@ -113,13 +125,13 @@ impl World {
         }
     }
 
-    /// Makes sure that a range has a group, and a host for each replica. A recovery replaces the
-    /// group.
+    /// Makes sure that a range has a Raft group, with a simulated disk and clock for each replica.
+    /// After a forced recovery, the range gets a new group.
     fn plan_range(&mut self, range: &KeyRange) {
         let index = match self.groups.current(range.group) {
             Some(index) if self.groups.all[index].recoveries >= range.recoveries => index,
-            Some(lost) => {
-                self.groups.all[lost].lost_at = Some(self.now);
+            Some(replaced) => {
+                self.groups.all[replaced].lost_at = Some(self.now);
                 self.notify(Notice::Recovered(range.group));
                 self.add_range(range)
             }
@@ -134,15 +146,15 @@ impl World {
 
     /// Creates the group for a range, with a setup derived from that of `main`. Returns its index.
     fn add_range(&mut self, range: &KeyRange) -> usize {
-        let mut setup = (*self.groups.all[0].initial_setup).clone();
+        let mut setup = (*self.groups.all[MAIN_INDEX].initial_setup).clone();
         // Give every incarnation of every range its own random streams.
         setup.seed ^= u64::from(range.group) << 32 ^ range.recoveries << 48;
         setup.nodes = range.last_initial_replica;
         if range.recoveries > 0 {
-            // A recovered range starts from one replica. All earlier IDs belong to the lost
+            // A recovered range starts from one replica. All earlier IDs belong to the replaced
             // group.
             setup.nodes = 1;
-            // Bits 0 to the last lost replica ID.
+            // A bit set of all those IDs.
             setup.dead_replicas = (2 << range.last_lost_replica) - 1;
         }
         if setup.as_server || setup.has_migrations {
@@ -157,7 +169,8 @@ impl World {
         index
     }
 
-    /// Adds the host of a replica that has yet to start. The journal shows it as a crashed node.
+    /// Adds a range replica that has yet to start. The group's journal, from which the range can be
+    /// replayed alone, shows it as a node that joins and crashes at once.
     fn plan_replica(&mut self, range: &KeyRange, id: u64) {
         if id > self.setup.nodes {
             let setup = Arc::make_mut(&mut self.setup);
@@ -170,24 +183,30 @@ impl World {
             }
         }
         self.record_action(Action::Crash(id));
-        let mut host = Node::new(&self.setup, id);
-        host.skip_first_start(&self.setup.disk);
-        host.group = range.group;
-        host.presence = Presence::Present;
-        // After a recovery, the IDs of the lost replicas are nodes that stay down.
-        (host.machine, host.stage) = range
-            .node_of(id)
-            .map_or((1, Stage::Destroyed), |machine| (machine, Stage::Planned));
-        let main = self.main_host(host.machine);
-        host.clock = main.clock;
-        host.stalled = main.stalled;
+        let mut node = Node::new(&self.setup, id);
+        node.skip_first_start(&self.setup.disk);
+        node.group = range.group;
+        node.presence = Presence::Present;
+        // After a forced recovery, the old replica IDs have no machine. They become placeholders on
+        // machine 1 that never start.
+        let machine = range.node_of(id);
+        node.machine = machine.unwrap_or(1);
+        node.stage = if machine.is_some() {
+            Stage::Planned
+        } else {
+            Stage::Destroyed
+        };
+        // All replicas on a machine share its clock and disk state.
+        let main = self.main_host(node.machine);
+        node.clock = main.clock;
+        node.stalled = main.stalled;
         if range.recoveries > 0 {
-            host.wipe(initial_log(range, id));
+            node.wipe(initial_log(range, id));
         }
-        self.add_host(host);
+        self.add_host(node);
     }
 
-    /// A process creates, starts or destroys a replica.
+    /// Creates, starts or destroys a range replica at the request of its machine's process.
     pub(super) fn step_replica(&mut self, machine: u64, range: &KeyRange, step: ReplicaStep) {
         if !self.survives_hook(machine, |platform, world| {
             platform.replica_step(world, machine, range, step)
@@ -200,18 +219,18 @@ impl World {
             ReplicaStep::Destroy(id) => (id, Stage::Destroyed),
         };
         let destroyed = stage == Stage::Destroyed;
+        // Creation and removal are durable, so that a restart finds them.
         if stage != Stage::Started {
             self.machines[machine as usize - 1]
                 .replica_records
                 .push((range.group, Replica { id, destroyed }));
         }
         self.in_replica(range.group, id, |world| {
-            let host = &mut world.nodes[id as usize - 1];
+            let node = &mut world.nodes[id as usize - 1];
+            let previous_stage = std::mem::replace(&mut node.stage, stage);
             // Only a bug creates a replica twice, and the checks must see the resulting data loss.
-            if std::mem::replace(&mut host.stage, stage) != Stage::Planned
-                && stage == Stage::Created
-            {
-                host.wipe(initial_log(range, id));
+            if stage == Stage::Created && previous_stage != Stage::Planned {
+                node.wipe(initial_log(range, id));
             }
             if destroyed {
                 world.mark_destroyed(id);
@@ -224,6 +243,7 @@ impl World {
         self.send_input(machine, Input::ReplicaStepDone);
     }
 
+    /// Marks a replica as destroyed. In key migration tests, clients then stop trying it.
     pub(super) fn mark_destroyed(&mut self, replica: u64) {
         self.nodes[replica as usize - 1].stage = Stage::Destroyed;
         if self.setup.has_migrations {
@@ -246,7 +266,8 @@ impl World {
             .collect()
     }
 
-    /// Records the current cuts in the journal of each range for which they have changed.
+    /// Records the cut links as actions of each range for which they have changed, so that the
+    /// range can be replayed alone.
     pub(super) fn record_cuts(&mut self) {
         for index in 1..self.groups.all.len() {
             self.in_group(index, |world| {
@@ -272,11 +293,8 @@ fn cuts_as_actions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Action> {
         && cuts.len() == 2 * unreachable.len() * reachable.len()
         && cuts.iter().all(crosses)
     {
-        return vec![Action::Partition(vec![std::cmp::min_by_key(
-            unreachable,
-            reachable,
-            Vec::len,
-        )])];
+        let smaller_side = std::cmp::min_by_key(unreachable, reachable, Vec::len);
+        return vec![Action::Partition(vec![smaller_side])];
     }
     let single_cuts = cuts.iter().map(|&(from, to)| Action::Cut { from, to });
     [Action::Heal].into_iter().chain(single_cuts).collect()
@@ -284,6 +302,7 @@ fn cuts_as_actions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Action> {
 
 /// The disk that a range's replica is created with.
 fn initial_log(range: &KeyRange, id: u64) -> Durable {
+    // Replicas from before a forced recovery are only placeholders.
     if id <= range.last_lost_replica {
         return Durable::default();
     }

@@ -1,6 +1,6 @@
 //! Snapshot transfer: turns the results of `node::snapshots` into inputs and messages.
 
-use super::World;
+use super::{NO_CAUSE, World};
 use crate::checks::Check;
 use crate::network::{Chunk, ChunkAck, Content, Endpoint};
 use crate::node::{ChunkOutcome, Sending, StreamStart};
@@ -8,7 +8,8 @@ use raftwerk_core::{Lane, NodeId, SnapshotMeta};
 use raftwerk_node::Input;
 
 impl World {
-    /// Starts sending a snapshot at the core's request.
+    /// Starts sending a snapshot at the core's request. `lane` is the leader's replication session
+    /// with the peer.
     pub(super) fn open_stream(
         &mut self,
         node_index: usize,
@@ -35,7 +36,7 @@ impl World {
         }
     }
 
-    /// Handles a chunk. Returns the event that caused it.
+    /// Handles a snapshot chunk. Returns `cause`, the ID of the trace event that sent it.
     pub(super) fn on_chunk(
         &mut self,
         node_index: usize,
@@ -51,6 +52,7 @@ impl World {
         if let Some(ack) = ack {
             self.send_to_peer(node_index, from, Content::ChunkAck(ack));
         }
+        // The whole snapshot is already on disk, so tell the core that it can be installed.
         if let Some((lane, meta)) = staged {
             self.handle_input(node_index, cause, Input::Staged(lane, meta));
         }
@@ -81,11 +83,13 @@ impl World {
         let now = self.now;
         let model = self.setup.snapshots;
         while let Some((to, sending)) = self.node_mut(node_index).resend(now, &model) {
-            self.continue_stream(node_index, to, sending, 0);
+            self.continue_stream(node_index, to, sending, NO_CAUSE);
         }
-        0
+        NO_CAUSE
     }
 
+    /// Sends the next chunk, or tells the core how the transfer in its replication session (`lane`)
+    /// ended.
     fn continue_stream(&mut self, node_index: usize, to: u64, sending: Sending, cause: u64) {
         match sending {
             Sending::Send(chunk) => {
@@ -101,21 +105,21 @@ impl World {
         }
     }
 
-    /// The node's own snapshot is on disk.
+    /// Tells the core that the node's own snapshot is on disk.
     pub(super) fn snapshot_taken(&mut self, node_index: usize) -> u64 {
         if let Some(meta) = self.node_mut(node_index).snapshot_taken() {
-            self.handle_input(node_index, 0, Input::SnapshotTaken(meta));
+            self.handle_input(node_index, NO_CAUSE, Input::SnapshotTaken(meta));
         }
-        0
+        NO_CAUSE
     }
 
-    /// A received snapshot is staged on disk.
+    /// Tells the sender and the core that a received snapshot is on disk.
     pub(super) fn snapshot_synced(&mut self, node_index: usize) -> u64 {
         if let Some((from, ack, lane, meta)) = self.node_mut(node_index).snapshot_synced() {
             self.send_to_peer(node_index, from, Content::ChunkAck(ack));
-            self.handle_input(node_index, 0, Input::Staged(lane, meta));
+            self.handle_input(node_index, NO_CAUSE, Input::Staged(lane, meta));
         }
-        0
+        NO_CAUSE
     }
 
     fn send_to_peer(&mut self, node_index: usize, to: u64, content: Content) {

@@ -85,14 +85,17 @@ impl World {
             PlannedChange::Corruption(node) => corrupted = Some(node),
             PlannedChange::Members(members) => target = Some(members),
         }
+        // Collect every membership that may take effect, also after a restart or at the end of the
+        // run.
         let on_disk = self.members_on_disks();
-        let healed = self.voters_after_healing();
+        let after_healing = self.voters_after_healing();
         let memberships: Vec<&Members> = (self.selected().possible_memberships().chain(&on_disk))
-            .chain(healed.as_ref())
+            .chain(after_healing.as_ref())
             .chain(target)
             .collect();
         let is_lost = |node: &Node| !node.is_present() || wiped == Some(node.id);
         let lost = |id: NodeId| self.nodes.get(id.0 as usize - 1).is_none_or(is_lost);
+        // Count the nodes that still exist but cannot vote for now.
         let abstaining = self.nodes.iter().filter(|node| {
             let is_corrupt = node.disk.corruption.hard_state || node.disk.is_corrupt();
             let abstains = is_corrupt
@@ -112,7 +115,8 @@ impl World {
             .collect()
     }
 
-    /// The voters after healing, or `None` if an autopilot chooses them.
+    /// The voters once all faults have ended, when every node is made a voter again. `None` if an
+    /// autopilot (automatic membership management) chooses them.
     fn voters_after_healing(&self) -> Option<Members> {
         let voters = Members::of_voters(self.present().map(NodeId));
         self.setup.autopilot.is_none().then_some(voters)
@@ -140,6 +144,7 @@ impl World {
         lost: impl Fn(NodeId) -> bool,
         abstaining: usize,
     ) -> bool {
+        // Replica placement runs only where the processes run their own event loops.
         if self.machines.iter().any(|machine| machine.is_driven) {
             return survive_any(MIN_NODES as u64, abstaining as u64);
         }
