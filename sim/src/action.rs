@@ -224,7 +224,8 @@ pub enum Action {
     },
     /// Restart all running nodes with these timeouts. `None` restores the initial timeouts.
     Timeouts(Option<Timeouts>),
-    /// Replay a node's proposal of a range map or a key migration step.
+    /// Replay a sharded node's own proposal: a new routing table (range map) or a key migration
+    /// step.
     Propose {
         /// The node.
         node: u64,

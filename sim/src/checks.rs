@@ -1,7 +1,7 @@
 //! Invariants, checked after every event.
 //!
 //! The checks are incremental: each inspects only what the event changed, so all can stay enabled
-//! in every run. Node state is compared with a [`Ledger`] of the whole run: the entry seen under
+//! in every run. Node state is compared with a [`GlobalLog`] of the run: the entry seen under
 //! each log ID, the committed prefix, and the state machine digest at each index. Client responses
 //! are compared with a reference model ([`Oracle`]). At the end of a run, [`Checks::recheck_all`]
 //! rechecks the full logs. A crashed node's disk still counts toward quorums (pitfall X2), and an
@@ -72,6 +72,7 @@ impl From<&Violation> for ViolationView {
 /// State of all checks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Checks {
+    /// Every log entry that any node has had, and the committed prefix.
     ledger: Ledger,
     /// (term, leader), in order of term.
     leaders: Vec<(u64, u64)>,
@@ -83,10 +84,13 @@ pub(crate) struct Checks {
     blockers: BTreeMap<NodeId, elections::Blocker>,
     /// How often such a learner has campaigned.
     pub learner_campaigns: u64,
+    /// The reference store, which executes the committed log independently.
     oracle: Oracle,
     /// Requests, as (session, sequence), whose clients were told that they failed.
     failed_requests: BTreeSet<(u64, u64)>,
+    /// The requests that cores have accepted and not yet resolved.
     tickets: Tickets,
+    /// With leader leases: when each node may vote or campaign again.
     quiet_period: QuietPeriod,
     /// By node: the writes its disk has not finished.
     pending_writes: Vec<PendingWrites>,
@@ -231,8 +235,9 @@ impl Checks {
         self.ledger.memory() + self.oracle.memory() + self.tickets.memory() + tables as u64
     }
 
-    /// Checks an output emitted at local time `now`. `last_rank` is the rank of this drain's
-    /// previous output, and `emitted` is the last index passed to the state machine.
+    /// Checks an output emitted at local time `now`. A core must emit each batch of outputs in a
+    /// fixed order of kinds, and `last_rank` is the previous output's place in that order.
+    /// `emitted` is the last index passed to the state machine.
     pub fn on_output(
         &mut self,
         node: u64,
@@ -285,8 +290,8 @@ pub fn describe_check(name: &str) -> Option<(&'static str, &'static str)> {
     catalog.find(&format!("{key}.title")).zip(catalog.find(key))
 }
 
-/// An output's position in the order that the core promises for one drain. Writes come first, so
-/// that the disk works while messages are sent.
+/// An output's position in the order that the core promises within one batch of outputs. Writes
+/// come first, so that the disk works while messages are sent.
 fn rank(output: &Output) -> u8 {
     match output {
         Output::Write(_) => 0,

@@ -79,7 +79,8 @@ pub(crate) struct Operation {
     is_opening_session: bool,
     /// The encoded request for the log, once it is known.
     payload: Option<Payload>,
-    /// Attempts from this number on belong to the current phase.
+    /// Attempts from this number on belong to the current phase: opening the session, or the
+    /// operation itself.
     first_attempt: u64,
     /// True while awaiting a response, false during backoff.
     is_awaiting_response: bool,
@@ -243,6 +244,7 @@ impl Client {
             (_, Some(_)) if current.is_opening_session => {
                 RequestBody::Write(Request::from(Command::OpenSession).encode().into())
             }
+            // The paper's plain log has no sessions, so the command is sent untagged.
             (_, Some(command)) if env.setup.paper_log => {
                 let encode = || Request::from(command.clone()).encode().into();
                 RequestBody::Write(current.payload.get_or_insert_with(encode).clone())
@@ -281,9 +283,10 @@ impl Client {
             return None;
         }
         let is_latest_attempt = reply.attempt == self.attempt && current.is_awaiting_response;
+        // With the paper's plain log there are no sessions, so a write must not be retried blindly.
         let is_sessionless = env.setup.paper_log && current.payload.is_some();
         match reply.result {
-            ReplyBody::Done { id, result: answer } => {
+            ReplyBody::Done { id, result } => {
                 let open_session = Command::OpenSession;
                 let command = current
                     .command
@@ -292,20 +295,22 @@ impl Client {
                 let command = command.unwrap_or(&open_session);
                 env.checks.on_acknowledged(WriteResponse {
                     id,
-                    result: &answer,
+                    result: &result,
                     tag: tag.filter(|_| !current.is_opening_session),
                     command,
                     completed_at_start: current.completed_at_start,
                 });
-                if is_rejected_as_sealed(command, &answer) {
-                    // The key migration may be aborted, so retry in the same session.
-                    if is_latest_attempt {
-                        self.sealed_rejection_index = id.index.0;
+                if is_rejected_as_sealed(command, &result) {
+                    // A key migration has blocked writes to the key. It may yet be aborted, so
+                    // retry in the same session.
+                    if !is_latest_attempt {
+                        return None;
                     }
-                    return is_latest_attempt.then(|| self.back_off(env, reply.node))?;
+                    self.sealed_rejection_index = id.index.0;
+                    return self.back_off(env, reply.node);
                 }
                 current.node = reply.node;
-                self.on_write_response(env, transact::as_compare_response(answer))
+                self.on_write_response(env, transact::as_compare_response(result))
             }
             ReplyBody::Read {
                 item,
@@ -343,7 +348,7 @@ impl Client {
                 current.may_have_executed |= !current.is_opening_session;
                 self.back_off(env, reply.node)
             }
-            // A range's store returns the same error for a key that has migrated.
+            // The key belongs to another Raft group. Report it like a key that has migrated.
             ReplyBody::StaleMap if is_latest_attempt => {
                 current.node = reply.node;
                 self.on_write_response(env, CommandResult::Rejected(StoreError::Moved))
@@ -392,9 +397,9 @@ impl Client {
     }
 
     /// Completes a write or, if the response only opened the session, sends the write itself.
-    fn on_write_response(&mut self, env: &mut Env, answer: CommandResult) -> NextRequest {
+    fn on_write_response(&mut self, env: &mut Env, result: CommandResult) -> NextRequest {
         let current = self.current.as_mut()?;
-        match answer {
+        match result {
             CommandResult::SessionOpened { session } if current.is_opening_session => {
                 current.is_opening_session = false;
                 current.first_attempt = self.attempt + 1;
@@ -407,9 +412,9 @@ impl Client {
                 self.finish(env, outcome);
                 self.session = None;
             }
-            answer => {
-                self.source.on_write(&current.op, &answer);
-                self.finish(env, OperationOutcome::Written(answer));
+            result => {
+                self.source.on_write(&current.op, &result);
+                self.finish(env, OperationOutcome::Written(result));
             }
         }
         None

@@ -93,7 +93,7 @@ impl Disk {
         self.pending.push_back((write, cause));
     }
 
-    /// Records the event that issued the writes from `from` on.
+    /// Records the trace event that issued the pending writes from position `from` on.
     pub fn caused_by(&mut self, from: usize, cause: u64) {
         self.pending
             .iter_mut()
@@ -164,12 +164,15 @@ impl Disk {
                 (*free_bytes + self.device.freed_by(&write)).saturating_sub(bytes_appended(&write));
         }
         // Rewriting the hard state repairs it.
-        self.corruption.hard_state &= write.hard_state.is_none();
+        if write.hard_state.is_some() {
+            self.corruption.hard_state = false;
+        }
         let cut = write.cut_from;
         let trimmed = write.trim_to;
         let installs = write.install.is_some();
         let appended = write.append.last().map(|entry| entry.id.index.0);
         self.device.perform(write);
+        // A corrupt record remains only if the write did not replace, truncate or compact it.
         self.corruption.retain(|index| {
             !installs
                 && cut.is_none_or(|cut| index < cut.0)
@@ -180,8 +183,7 @@ impl Disk {
         }
     }
 
-    /// Ends the suspect state once a leader has repaired the log. Returns the first index that was
-    /// lost.
+    /// Records that a leader has repaired the corrupt log. Returns the first index that was lost.
     pub fn on_trusted(&mut self) -> Option<Index> {
         self.corruption.lost_copies.clear();
         self.injected.count(Class::CorruptLogRepaired);
@@ -252,7 +254,8 @@ impl Disk {
     }
 
     /// Recovers the durable state at startup. A torn tail is truncated, so it is reported only
-    /// once. Corruption keeps the node suspect across restarts, until the core trusts the log.
+    /// once. After corruption, the log stays *suspect* (it may lack acknowledged entries) across
+    /// restarts, until a leader has repaired it.
     pub fn open(&mut self) -> Durable {
         let are_snapshots_intact = self.device.drop_corrupt_snapshots(&mut self.corruption);
         self.injected

@@ -224,7 +224,8 @@ impl Faults {
         Some(self.active.remove(position).1)
     }
 
-    /// Draws the fault that is due, from the first plan that has one. `None`: no fault this time.
+    /// Draws the fault that is due, from the first schedule that has one. Faults that last a while
+    /// also get an end time. `None` means no fault this time.
     pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<Fault> {
         if self.next_stall <= now {
             return self.draw_stall(now, plan, state);
@@ -286,7 +287,8 @@ impl Faults {
         let targets_leader = self.selection_rng.chance(plan.target_leader_per_million);
         let random_node = self.selection_rng.within(1, nodes);
         // Any node except `random_node`.
-        let other = (random_node + self.selection_rng.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
+        let distance = self.selection_rng.within(1, nodes.max(2) - 1);
+        let other = (random_node + distance - 1) % nodes + 1;
         // A random subset of the nodes. It is shifted below, because bit n stands for node n.
         let set = self.selection_rng.below(1 << nodes);
         let node = leader.filter(|_| targets_leader).unwrap_or(random_node);
@@ -317,6 +319,7 @@ impl Faults {
         has_capacity.then_some(fault)
     }
 
+    /// Draws a disk stall, unless too many faults are active or too many disks are stalled.
     fn draw_stall(&mut self, now: u64, plan: &FaultPlan, state: ClusterState) -> Option<Fault> {
         let pause = self
             .stall_rng

@@ -34,6 +34,7 @@ pub fn heal(world: &mut World) {
     }
 }
 
+/// Ends every fault, and then runs the liveness checks in order until one fails.
 fn heal_all(world: &mut World) {
     if !autopilot::replaces_failed_voter(world) {
         return;
@@ -61,10 +62,11 @@ fn heal_all(world: &mut World) {
 /// consensus must have ended (pitfall M9), and the leader must be a voter (pitfall M6).
 fn becomes_idle(world: &mut World) -> bool {
     let is_idle = |world: &mut World| {
-        world.has_no_pending_requests() && world.applied_everywhere(world.committed()) && {
-            let members = world.members();
-            !members.is_joint() && world.leaders().all(|leader| members.is_voter(leader))
+        if !world.has_no_pending_requests() || !world.applied_everywhere(world.committed()) {
+            return false;
         }
+        let members = world.members();
+        !members.is_joint() && world.leaders().all(|leader| members.is_voter(leader))
     };
     if run_until(world, is_idle) {
         return true;
@@ -84,6 +86,7 @@ fn becomes_idle(world: &mut World) -> bool {
     false
 }
 
+/// Restores the voters: all nodes or, with automatic membership management, its target number.
 fn are_voters_again(world: &mut World) -> bool {
     if world.setup().autopilot.is_some() {
         return autopilot::reaches_target(world) && becomes_idle(world);
@@ -138,8 +141,8 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
         if !world.is_idle(1) {
             return false;
         }
-        let answered = world.counts().answered;
-        if responses_at_request.is_some_and(|before| answered > before) {
+        let responses = world.counts().answered;
+        if responses_at_request.is_some_and(|before| responses > before) {
             return true;
         }
         let key = "alive".to_string();
@@ -148,7 +151,7 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
         let client = 1;
         let node = nodes.next().expect("`nodes` is not empty");
         if world.act(&Action::Request { client, node, op }).is_ok() {
-            responses_at_request = Some(answered);
+            responses_at_request = Some(responses);
         }
         false
     });

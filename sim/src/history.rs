@@ -58,7 +58,7 @@ pub struct BranchInfo {
 /// A recorded run with a current position.
 #[derive(Clone, Debug)]
 pub struct History<S: Simulation = World> {
-    /// Identifies the run. Clones share it.
+    /// Identifies the run by its address. Clones share it.
     run: Arc<()>,
     world: S,
     /// Sorted by ID.
@@ -151,7 +151,8 @@ impl<S: Simulation> History<S> {
     /// # Errors
     /// The action is not possible. The history is unchanged.
     pub fn act(&mut self, action: S::Action, at: u64) -> Result<(), HistoryError> {
-        self.perform(action, at, self.position() < self.end())
+        let starts_branch = self.position() < self.end();
+        self.perform(action, at, starts_branch)
     }
 
     /// Like [`History::act`], but always starts a branch.
@@ -159,14 +160,16 @@ impl<S: Simulation> History<S> {
     /// # Errors
     /// The action is not possible. The history is unchanged.
     pub fn act_on_new_branch(&mut self, action: S::Action, at: u64) -> Result<(), HistoryError> {
-        self.perform(action, at, true)
+        let starts_branch = true;
+        self.perform(action, at, starts_branch)
     }
 
+    /// Performs and records an action, on a new branch if `starts_branch` is set.
     fn perform(
         &mut self,
         action: S::Action,
         at: u64,
-        force_branch: bool,
+        starts_branch: bool,
     ) -> Result<(), HistoryError> {
         let position = self.position();
         if position >= MAX_POSITION {
@@ -176,7 +179,7 @@ impl<S: Simulation> History<S> {
             self.now(),
             self.next_time().unwrap_or(u64::MAX - 1).max(self.now()),
         );
-        if force_branch {
+        if starts_branch {
             // Keep the previous state: the branch is created only if the action succeeds.
             let before = self.world.clone();
             self.world.act_at(&action, at)?;
@@ -200,13 +203,10 @@ impl<S: Simulation> History<S> {
     pub fn branch_here(&mut self) -> Result<(), HistoryError> {
         let evicted = self.branch_to_evict()?;
         let parent = self.owner(self.position());
-        // The parent may have thinned the shared part of its timeline.
-        let timeline = if self.position()
-            < parent
-                .timeline
-                .last_thinned_position
-                .min(MAX_REBUILT_EVENTS)
-        {
+        // To save memory, the parent may have dropped detail from the shared part of its timeline.
+        // Rebuild that part, unless the replay would take too long.
+        let has_lost_detail = self.position() < parent.timeline.last_thinned_position;
+        let timeline = if has_lost_detail && self.position() < MAX_REBUILT_EVENTS {
             self.rebuild_timeline()
         } else {
             parent.timeline.truncated_to(&self.world)
@@ -256,7 +256,8 @@ impl<S: Simulation> History<S> {
         }
     }
 
-    /// Thins the largest branch's snapshots until all are within their limits.
+    /// Drops every second snapshot of the largest branch, repeatedly, until all are within their
+    /// limits.
     fn thin_snapshots(&mut self) {
         loop {
             let total: u64 = self

@@ -172,13 +172,12 @@ impl Network {
         let duplicate_delay = injected
             .count_if(Class::MessageDuplicated, is_duplicated)
             .then(|| rng.duplicate.within(model.delay_min, 3 * model.delay_max));
+        // Sometimes a stray copy with another cluster's ID arrives too.
         let foreign = match &content {
             Content::Peer(message) if rng.foreign.chance(model.foreign_per_million) => {
                 let delay = rng.foreign.within(model.delay_min, model.delay_max);
-                Some((
-                    delay,
-                    Content::Peer(foreign_copy(message, rng.foreign.below(2))),
-                ))
+                let term_offset = rng.foreign.below(2);
+                Some((delay, Content::Peer(foreign_copy(message, term_offset))))
             }
             _ => None,
         };
@@ -202,6 +201,7 @@ impl Network {
         (from, to): (u64, u64),
         packet: Box<Packet>,
     ) {
+        // In group 0, replica IDs are machine IDs.
         let route = (0, Endpoint::Node(from), Endpoint::Node(to));
         self.enqueue(queue, sent, due, route, false, Content::Packet(packet));
         // Packets have no trace event, so they are not attributed to this step's cause.
@@ -391,7 +391,7 @@ impl Network {
         self.cuts.fill(0);
     }
 
-    /// Clogs one direction.
+    /// Clogs one direction: it queues its messages until it is unclogged.
     pub fn clog(&mut self, from: u64, to: u64) {
         self.clogs.begin(from, to);
     }

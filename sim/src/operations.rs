@@ -21,7 +21,7 @@ pub(crate) fn client(client: &Client) -> ClientView {
     }
 }
 
-/// A reduced client view for the web UI's stage, with only the last finished operation.
+/// A reduced client view for the cluster animation, with only the last finished operation.
 pub(crate) fn client_outline(client: &Client) -> ClientView {
     ClientView {
         id: client.id,
@@ -84,7 +84,7 @@ fn describe_outcome(op: &Op, outcome: &OperationOutcome) -> (&'static str, Strin
             "ok",
             format!("{}{}", describe_item(item), age_suffix(op, *age)),
         ),
-        OperationOutcome::Written(answer) => describe_write(op, answer),
+        OperationOutcome::Written(response) => describe_write(op, response),
         OperationOutcome::Failed(reason) => ("failed", t!(reason).to_string()),
         OperationOutcome::Unknown(reason) => ("unknown", t!("op.unknown", why = t!(reason))),
     }
@@ -120,8 +120,8 @@ fn key_value(item: &KeyValue) -> String {
 }
 
 /// Like `describe_outcome`, for a write that the store has executed.
-fn describe_write(op: &Op, answer: &CommandResult) -> (&'static str, String) {
-    match answer {
+fn describe_write(op: &Op, response: &CommandResult) -> (&'static str, String) {
+    match response {
         CommandResult::Put { revision, .. } => ("ok", t!("op.written_as_revision", revision)),
         CommandResult::Deleted {
             previous: Some(_),
@@ -232,13 +232,16 @@ fn reply_fields(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
     let mut fields = Vec::new();
     let mut field = |name: &str, value: String| fields.push((name.to_string(), value));
     match result {
-        ReplyBody::Done { id, result: answer } => {
-            let text = match (answer, op) {
+        ReplyBody::Done {
+            id,
+            result: response,
+        } => {
+            let text = match (response, op) {
                 (CommandResult::SessionOpened { session }, _) => t!("op.session_open", session),
-                (answer, Some(op)) => {
-                    describe_write(op, &transact::as_compare_response(answer.clone())).1
+                (response, Some(op)) => {
+                    describe_write(op, &transact::as_compare_response(response.clone())).1
                 }
-                (answer, None) => format!("{answer:?}"),
+                (response, None) => format!("{response:?}"),
             };
             field(t!("op.says"), text);
             field(t!("op.entry"), id.to_string());

@@ -34,7 +34,7 @@ use std::hash::Hasher;
 pub const URL_FRAGMENT: &str = "#run=";
 /// Maximum file size in bytes.
 pub const MAX_FILE: usize = 4 << 20;
-/// Maximum remark length in characters.
+/// Maximum annotation length in characters.
 pub const MAX_REMARK: usize = 500;
 /// Maximum token length in characters.
 const MAX_TOKEN: usize = 1 << 20;
@@ -74,7 +74,7 @@ pub struct RecordedBranch<A = Action> {
     #[serde(default = "Vec::new", rename = "deeds")]
     pub actions: Vec<RecordedAction<A>>,
     /// The user's notes, in order.
-    #[serde(default)]
+    #[serde(default, rename = "remarks")]
     pub remarks: Vec<Remark>,
     /// The last recorded position.
     #[serde(default)]
@@ -121,7 +121,7 @@ pub struct SavedPosition {
     pub hash: u32,
 }
 
-/// A note that is shown when playback reaches its position.
+/// A user's note, which is shown when playback reaches its position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remark {
     /// The event after which it is shown.
@@ -232,10 +232,10 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
             "a branch is missing",
         )?;
 
-        let remarks = || branches.iter().flat_map(|branch| &branch.remarks);
+        let annotations = || branches.iter().flat_map(|branch| &branch.remarks);
         require(
-            remarks().count() <= MAX_REMARKS
-                && remarks().all(|remark| remark.text.chars().count() <= MAX_REMARK),
+            annotations().count() <= MAX_REMARKS
+                && annotations().all(|note| note.text.chars().count() <= MAX_REMARK),
             "its remarks are too many or too long",
         )
     }
@@ -313,7 +313,8 @@ impl Recording {
         if text.is_empty() {
             return Err(RecordingError::Empty);
         }
-        // A remark may contain a URL.
+        // Anything but JSON is a token or a link. An annotation inside the JSON may contain a link
+        // too.
         let is_json = text.contains('{') && !text.contains(URL_FRAGMENT);
         if !is_json && !text.starts_with('{') {
             return Recording::from_token(text);

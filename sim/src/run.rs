@@ -58,9 +58,11 @@ impl Run {
         Run::of_group(world.selected())
     }
 
+    /// Converts one Raft group's recorded actions into a run that needs no fault plan or workload.
     pub(crate) fn of_group(group: GroupView) -> Run {
         let plan = &group.initial_setup.faults;
-        // Healing must know which node fails permanently, and when.
+        // The final liveness checks must know which node fails permanently, and when. In runs with
+        // membership requests they restart that node, so the plan is not needed.
         let is_failure_permanent = !plan.churn.changes_membership();
         let faults = FaultPlan {
             permanent_failure: if is_failure_permanent {

@@ -110,7 +110,8 @@ pub struct Setup {
     pub only_safety: bool,
 }
 
-/// The mutants outside the core that a link can carry, by their stored names.
+/// The deliberate bugs outside the core that a saved run can enable. Each variant names the rule
+/// that its mutant breaks.
 #[cfg(feature = "mutants")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HostMutant {
@@ -360,7 +361,7 @@ impl Setup {
         let next = node % self.nodes + 1;
         // Search from the next ID, wrapping around. `dead_replicas` is a bit set.
         let mut all = (next..=self.nodes).chain(1..next);
-        all.find(|id| self.dead_replicas >> id & 1 == 0)
+        all.find(|id| (self.dead_replicas >> id) & 1 == 0)
             .unwrap_or(next)
     }
 
@@ -384,7 +385,8 @@ impl Setup {
         }
     }
 
-    /// The quiet period after a node hears its leader, votes or starts; `None` without leases.
+    /// With leader leases: how long a node must not vote or campaign after it hears its leader,
+    /// votes or starts.
     #[must_use]
     pub fn quiet_period(&self) -> Option<Span> {
         let leases = self.switches.lease_reads;
@@ -407,6 +409,7 @@ impl Setup {
         }
     }
 
+    /// The Raft rule that mutation testing has disabled on this node, if any.
     #[cfg(feature = "mutants")]
     fn broken_by(&self, node: u64) -> raftwerk_core::Broken {
         let active = self

@@ -1,7 +1,7 @@
 //! A list whose copies share common parts, so that a world is cheap to clone.
 //!
 //! Items are stored in chunks of [`CHUNK`]. A clone copies one pointer per chunk, and the first
-//! change after it copies one chunk. Logs on disk and the checks' ledger grow only at their end, so
+//! change after it copies one chunk. Logs on disk and the checks' records only grow at the end, so
 //! a snapshot of a long run costs little more than its new part.
 
 use std::sync::Arc;

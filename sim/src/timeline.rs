@@ -24,13 +24,13 @@ pub const MAX_MARKS: usize = 1_024;
 pub struct Timeline {
     /// Time of the last recorded event, microseconds.
     pub end_time: u64,
-    /// One lane per node, in ID order.
+    /// One row of the chart per node, in ID order.
     pub lanes: Vec<Lane>,
     /// The marks, in time order.
     pub marks: Vec<Landmark>,
 }
 
-/// One node over time.
+/// One node's row in the timeline chart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lane {
     /// The node ID.
@@ -56,7 +56,7 @@ pub struct Span {
     pub condition: NodeCondition,
 }
 
-/// A notable event on the timeline.
+/// A marker for a notable event on the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Landmark {
     /// The time in microseconds.
@@ -132,6 +132,7 @@ impl Recorder {
             }
         }
         copy.timeline.lanes.retain(|lane| !lane.spans.is_empty());
+        // Only a single Raft group has commits, elections and violations to track.
         if let Some(world) = world.as_world() {
             copy.committed = world.committed();
             copy.elections = world.counts().elections;
@@ -146,7 +147,7 @@ impl Recorder {
         let faults = marks.filter(|mark| {
             matches!(mark.subject, MarkSubject::Fault(_)) && mark.position <= position
         });
-        faults.take(count).map(Mark::landmark).collect()
+        faults.take(count).map(Mark::to_marker).collect()
     }
 
     /// The last note up to an event.
@@ -157,7 +158,7 @@ impl Recorder {
             .filter(|mark| matches!(mark.subject, MarkSubject::Note(_)));
         notes
             .rfind(|mark| mark.position <= position)
-            .map(Mark::landmark)
+            .map(Mark::to_marker)
     }
 
     /// Records an event.
@@ -192,7 +193,8 @@ impl Recorder {
         }
     }
 
-    /// Extends each node's last span to now, or starts a new span if the node's state has changed.
+    /// Extends the last span in each node's row (*lane*) to now, or starts a new span if the node's
+    /// state has changed.
     fn update_lanes(&mut self, world: &impl Simulation) {
         let now = world.now();
         let position = world.events();
@@ -225,6 +227,7 @@ impl Recorder {
         }
     }
 
+    /// Adds a marker at the current event, and drops older ones if there are too many.
     fn add_mark(&mut self, world: &impl Simulation, subject: MarkSubject) {
         let time = world.now();
         let position = world.events();
@@ -262,7 +265,7 @@ impl Recorder {
     /// The timeline as it is now.
     pub fn to_timeline(&self) -> Timeline {
         let mut timeline = self.timeline.clone();
-        timeline.marks = self.marks.iter().map(Mark::landmark).collect();
+        timeline.marks = self.marks.iter().map(Mark::to_marker).collect();
         timeline
     }
 
@@ -288,7 +291,7 @@ fn merge_shortest_span(spans: &mut Vec<Span>) {
     spans[shortest - 1].to = removed.to;
 }
 
-/// A [`Landmark`] without its text.
+/// A timeline marker without its text.
 #[derive(Clone, Debug)]
 struct Mark {
     time: u64,
@@ -329,7 +332,8 @@ impl fmt::Debug for Note {
 }
 
 impl Mark {
-    fn landmark(&self) -> Landmark {
+    /// Adds the text, in the current language.
+    fn to_marker(&self) -> Landmark {
         let (kind, text, action) = match &self.subject {
             MarkSubject::Commit(index) => {
                 (LandmarkKind::Commit, t!("landmark.commit", index), None)

@@ -30,8 +30,8 @@ pub(crate) fn command(op: &Op) -> Option<Command> {
 }
 
 /// Converts a transaction's response to the equivalent compare-and-set response.
-pub(crate) fn as_compare_response(answer: CommandResult) -> CommandResult {
-    match answer {
+pub(crate) fn as_compare_response(result: CommandResult) -> CommandResult {
+    match result {
         CommandResult::Transaction {
             succeeded,
             revision,

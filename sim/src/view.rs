@@ -39,7 +39,10 @@ impl World {
     pub fn view(&self, now: u64) -> ClusterView {
         let (flights, client_flights) = self.in_flight_messages(0, |_| true);
         ClusterView {
-            nodes: self.replicas().map(|node| card(node, now)).collect(),
+            nodes: self
+                .replicas()
+                .map(|node| full_node_view(node, now))
+                .collect(),
             flights,
             client_flights,
             clients: self.clients.iter().map(client).collect(),
@@ -48,13 +51,17 @@ impl World {
         }
     }
 
-    /// A reduced view for the web UI's stage, cheap enough for every frame. It has no log entries,
-    /// keys, checks or earlier operations, and only `message` includes its fields.
+    /// A reduced view for the cluster animation, cheap enough for every frame. It has no log
+    /// entries, keys, checks or earlier operations, and only the message with the ID `message`
+    /// includes its fields.
     #[must_use]
     pub fn stage(&self, now: u64, message: Option<u64>) -> ClusterView {
         let (flights, client_flights) = self.in_flight_messages(0, |id| message == Some(id));
         ClusterView {
-            nodes: self.replicas().map(|node| outline(node, now)).collect(),
+            nodes: self
+                .replicas()
+                .map(|node| reduced_node_view(node, now))
+                .collect(),
             flights,
             client_flights,
             clients: self.clients.iter().map(client_outline).collect(),
@@ -79,6 +86,7 @@ impl World {
         peers.collect()
     }
 
+    /// The fields that the full view and the reduced view have in common.
     fn shared_view(&self, now: u64) -> ClusterView {
         ClusterView {
             now,
@@ -204,7 +212,7 @@ fn client_message(
 }
 
 /// A node's full view. A crashed node is shown from its disk.
-fn card(node: NodeRef, now: u64) -> NodeCard {
+fn full_node_view(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft().zip(node.store()) {
         Some((raft, store)) => {
             let mut view = NodeView::of(raft, store, now, SHOWN_ENTRIES);
@@ -218,19 +226,19 @@ fn card(node: NodeRef, now: u64) -> NodeCard {
         }
         None => crashed_node_view(node, now, SHOWN_ENTRIES),
     };
-    card_with(node, view)
+    node_card(node, view)
 }
 
 /// A node's reduced view, without log entries or keys.
-fn outline(node: NodeRef, now: u64) -> NodeCard {
+fn reduced_node_view(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft() {
         Some(raft) => to_simulation_time(node, NodeView::outline(raft, now)),
         None => crashed_node_view(node, now, 0),
     };
-    card_with(node, view)
+    node_card(node, view)
 }
 
-fn card_with(node: NodeRef, view: NodeView) -> NodeCard {
+fn node_card(node: NodeRef, view: NodeView) -> NodeCard {
     let id = node.id;
     let condition = node.condition;
     NodeCard {

@@ -84,6 +84,7 @@ impl OperationSource {
         // The index follows the order of `weights`.
         let op = match self.op_rng.weighted(&weights) {
             Some(1) => Op::Delete { key },
+            // Expect the value that this client saw last, so that the comparison often succeeds.
             Some(2) => {
                 let expect = self.last_seen.get(key_index).copied().flatten();
                 let expect = expect.map(value_text);

@@ -42,6 +42,7 @@ fn attempt(lesson: &mut Lesson, history: &mut History, actions: &[&str]) -> Opti
     verdict(lesson, history)
 }
 
+/// Plays each challenge's solution, and checks that a recording of it counts as solved.
 #[test]
 fn every_solution_is_accepted_from_a_recording() {
     for file in challenges() {
@@ -85,6 +86,8 @@ fn no_challenge_solves_itself() {
     }
 }
 
+/// A forbidden action makes an attempt invalid, and one that triggers the challenge's failure
+/// condition makes it fail. Each case is (challenge ID, action, verdict).
 #[test]
 fn shortcuts_do_not_count() {
     for (id, action, expected) in [
@@ -125,7 +128,8 @@ fn verdict_is_per_branch_and_setup_is_fixed() {
     assert!(Lesson::resume(file_in("challenges", "stop-four"), &progress, &mut history).is_none());
 }
 
-/// Each attempt is a list of commands and pauses in milliseconds, and ends in the next near miss.
+/// A near miss is a hint shown when the reader almost reaches a goal. Each attempt is a challenge
+/// ID with commands and pauses in milliseconds, and triggers that challenge's next near miss.
 #[test]
 fn every_near_miss_is_reported() {
     let attempts = [

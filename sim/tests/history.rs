@@ -27,8 +27,8 @@ enum UserStep {
     Back,
     Act(Action),
     Switch(usize),
-    NextLandmark,
-    PreviousLandmark,
+    NextNotableEvent,
+    PreviousNotableEvent,
 }
 
 /// Any action on a three-node cluster. Many are invalid in a given state, which is part of the
@@ -99,8 +99,8 @@ fn any_step() -> impl Strategy<Value = UserStep> {
         2 => Just(UserStep::Back),
         5 => any_action().prop_map(UserStep::Act),
         1 => (0..6usize).prop_map(UserStep::Switch),
-        1 => Just(UserStep::NextLandmark),
-        1 => Just(UserStep::PreviousLandmark),
+        1 => Just(UserStep::NextNotableEvent),
+        1 => Just(UserStep::PreviousNotableEvent),
     ]
 }
 
@@ -125,10 +125,10 @@ fn perform(history: &mut History, step: UserStep) {
             }
         }
         UserStep::Switch(id) => history.switch(id),
-        UserStep::NextLandmark => {
+        UserStep::NextNotableEvent => {
             history.next_landmark();
         }
-        UserStep::PreviousLandmark => {
+        UserStep::PreviousNotableEvent => {
             history.previous_landmark();
         }
     }
@@ -220,7 +220,7 @@ proptest! {
         }
     }
 
-    /// A branch has the same timeline and landmarks as the same run without other branches.
+    /// A branch has the same timeline and notable events as the same run without other branches.
     #[test]
     fn branches_are_independent(
         seed in 0..1_000u64,
@@ -235,7 +235,7 @@ proptest! {
             history.switch(branch.id);
             let mut linear = linear_history(&recording, index);
             prop_assert_eq!(linear.timeline(), history.timeline());
-            prop_assert_eq!(landmarks(&mut linear), landmarks(&mut history));
+            prop_assert_eq!(notable_events(&mut linear), notable_events(&mut history));
         }
     }
 }
@@ -259,8 +259,8 @@ fn branch_keeps_spans_that_parent_merged_later() {
     );
 }
 
-/// A branch's landmarks, newest first.
-fn landmarks(history: &mut History) -> Vec<u64> {
+/// The positions of a branch's notable events, such as elections and commits, newest first.
+fn notable_events(history: &mut History) -> Vec<u64> {
     history.seek(history.end());
     let mut all = Vec::new();
     while history.previous_landmark() {
@@ -321,6 +321,7 @@ fn events_are_the_same_after_seek_and_replay() {
     }
 }
 
+/// Each trace event names its cause, and the chain behind a follower's commit leads to the leader.
 #[test]
 fn follower_commit_is_caused_by_leader() {
     let mut history = History::new(Setup::playground(3, 5));
@@ -382,7 +383,7 @@ fn acting_in_the_past_keeps_the_old_branch() {
 }
 
 #[test]
-fn landmarks_are_visited_in_order_both_ways() {
+fn notable_events_are_visited_in_order_both_ways() {
     let mut history = History::new(Setup::playground(3, 2));
     history.run_until(3_000_000, 100_000);
     history.seek(0);
@@ -392,7 +393,7 @@ fn landmarks_are_visited_in_order_both_ways() {
     }
     assert!(
         forward.len() > 5,
-        "an election has more than five landmarks: {forward:?}"
+        "an election has more than five notable events: {forward:?}"
     );
     assert!(forward.is_sorted_by(|a, b| a < b));
     let mut back = vec![history.position()];
@@ -405,7 +406,7 @@ fn landmarks_are_visited_in_order_both_ways() {
 }
 
 #[test]
-fn idle_cluster_has_no_next_landmark() {
+fn idle_cluster_has_no_next_notable_event() {
     let mut history = History::new(Setup::playground(3, 2));
     history.run_until(3_000_000, 100_000);
     let position = history.position();
@@ -512,6 +513,8 @@ fn branch_with_messages() -> (History, MessageCache) {
     (history, messages)
 }
 
+/// Every message that the animation's view (`stage`) shows in flight is in the cache, sent before
+/// and delivered after that position.
 #[test]
 fn cached_messages_match_the_stage_view() {
     let (mut history, messages) = branch_with_messages();
@@ -547,12 +550,13 @@ fn cached_messages_match_the_stage_view() {
     assert!(seen > 100, "{seen} messages were in flight");
 }
 
+/// After a fork, nothing that the parent branch did later is visible on the child.
 #[test]
-fn branch_has_only_its_own_messages_and_landmarks() {
+fn branch_has_only_its_own_messages_and_notable_events() {
     let (mut history, messages) = branch_with_messages();
     let last = history.last_event();
     assert!(history.event(last).is_some() && history.event(last + 1).is_none());
-    let landmarks = history.landmarks(0);
+    let notable_events = history.landmarks(0);
     for message in messages.all().step_by(17) {
         history.seek(message.sent_in_event.expect("the whole branch is cached"));
         let view = history.stage(history.now(), None);
@@ -566,18 +570,19 @@ fn branch_has_only_its_own_messages_and_landmarks() {
     }
     assert_eq!(
         history.landmarks(700),
-        landmarks[landmarks.partition_point(|mark| mark.0 <= 700)..]
+        notable_events[notable_events.partition_point(|mark| mark.0 <= 700)..]
     );
+    // Stepping forward visits the same (position, time) pairs as the list.
     let mut found = Vec::new();
     history.seek(0);
     let end = history.end();
     while history.next_landmark() && history.position() <= end {
         found.push((history.position(), history.now()));
     }
-    // The crash is not an event of a node.
-    let crash = landmarks.iter().filter(|mark| !found.contains(mark));
+    // Only the crash is missing, because it is an action and not a node's trace event.
+    let crash = notable_events.iter().filter(|mark| !found.contains(mark));
     assert_eq!(crash.map(|mark| mark.0).collect::<Vec<_>>(), [601]);
-    assert!(found.iter().all(|mark| landmarks.contains(mark)));
+    assert!(found.iter().all(|mark| notable_events.contains(mark)));
 }
 
 /// An idle history stores four bytes per event, and a run ends after four million events. The

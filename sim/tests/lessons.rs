@@ -92,12 +92,12 @@ fn lessons_end_like_their_headless_runs() {
 
 /// A history's trace up to its current position. Each event is read only once.
 #[derive(Default)]
-struct Observations {
+struct TraceReader {
     trace: Trace,
     last: u64,
 }
 
-impl Observations {
+impl TraceReader {
     fn read(&mut self, history: &History) {
         let last = history.recent_events(1).last().map_or(0, |event| event.id);
         for id in self.last + 1..=last {
@@ -115,12 +115,12 @@ fn all_steps(steps: &[ScenarioStep]) -> Vec<&ScenarioStep> {
     steps.iter().chain(inside).collect()
 }
 
-/// The current text's claims that do not hold in the current view.
-fn false_claims(
+/// The current caption's `expect` conditions that do not hold in the current view.
+fn failed_expectations(
     file: &ScenarioFile,
     lesson: &Lesson,
     history: &History,
-    seen: &mut Observations,
+    seen: &mut TraceReader,
 ) -> Vec<String> {
     seen.read(history);
     let view = history.view(history.now());
@@ -137,11 +137,12 @@ fn false_claims(
         .iter()
         .find(has_caption)
         .expect("a step has this caption");
-    let holds = |claim: &&String| {
-        Expression::parse(claim).and_then(|claim| claim.holds(context)) == Ok(true)
+    let holds = |expectation: &&String| {
+        Expression::parse(expectation).and_then(|expectation| expectation.holds(context))
+            == Ok(true)
     };
-    let failures = step.expect.iter().filter(|claim| !holds(claim));
-    let describe = |claim| format!("{}, {:?}: {claim}", file.id, caption.key);
+    let failures = step.expect.iter().filter(|expectation| !holds(expectation));
+    let describe = |expectation| format!("{}, {:?}: {expectation}", file.id, caption.key);
     failures.map(describe).collect()
 }
 
@@ -151,18 +152,18 @@ fn every_caption_matches_the_view() {
     for id in ids() {
         let file = file(&id);
         let (mut lesson, mut history) = Lesson::begin(file.clone()).unwrap();
-        let mut seen = Observations::default();
-        failures.extend(false_claims(&file, &lesson, &history, &mut seen));
+        let mut seen = TraceReader::default();
+        failures.extend(failed_expectations(&file, &lesson, &history, &mut seen));
         loop {
             while play_to_next_stop(&mut lesson, &mut history) {
-                failures.extend(false_claims(&file, &lesson, &history, &mut seen));
+                failures.extend(failed_expectations(&file, &lesson, &history, &mut seen));
             }
             let forks = lesson.view(&history, "en").forks;
             let Some((name, _)) = forks.first() else {
                 break;
             };
             lesson.take_fork(&mut history, name).unwrap();
-            seen = Observations::default();
+            seen = TraceReader::default();
         }
     }
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
@@ -223,6 +224,7 @@ fn lessons_show_every_caption_in_order() {
     }
 }
 
+/// The caption and the state of the quiz question depend only on the position in the run.
 #[test]
 fn captions_are_tied_to_their_positions() {
     let (mut lesson, mut history) = Lesson::begin(file("cold-start")).unwrap();
@@ -279,6 +281,7 @@ fn seeking_does_not_change_a_lesson() {
     assert_eq!(history.hash(), headless_hash(file("figure-8")));
 }
 
+/// The Figure 8 lesson offers an alternative continuation, the fork named "way".
 #[test]
 fn alternative_branch_starts_at_its_fork() {
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
@@ -311,6 +314,8 @@ fn lesson_awaiting_partition() -> (Lesson, History) {
     (lesson, history)
 }
 
+/// The lesson waits for the reader, and accepts any action with the same effect as the requested
+/// one.
 #[test]
 fn lesson_accepts_equivalent_action() {
     let (mut lesson, mut history) = lesson_awaiting_partition();
@@ -327,6 +332,7 @@ fn lesson_accepts_equivalent_action() {
     assert_eq!(history.hash(), headless_hash(file("two-leaders")));
 }
 
+/// An action that the lesson did not ask for starts a branch, from which the reader can return.
 #[test]
 fn other_action_branches_off_the_lesson() {
     let (mut lesson, mut history) = lesson_awaiting_partition();

@@ -5,6 +5,8 @@ use raftwerk_sim::scenario::Lesson;
 use raftwerk_sim::{Action, History, Recording, Setup, World, heal};
 use raftwerk_wire::view::{EntryView, OperationView};
 
+/// Performs scenario commands, and then runs for this many milliseconds. `ask 1 at 2: ...` sends a
+/// request from client 1 to S2, and `beat 1` fires S1's heartbeat timer.
 fn run(world: &mut World, commands: &[&str], millis: u64) {
     for command in commands {
         let action = Action::parse(command).expect("the command parses");
@@ -64,6 +66,8 @@ fn follower_commits_entries_as_it_catches_up() {
     assert_eq!(follower.commit, 2);
 }
 
+/// The leader crashes just after it receives a write. Without sessions, a retry could execute it
+/// twice.
 #[test]
 fn unanswered_write_is_unknown_and_not_retried() {
     let mut world = cluster();
@@ -74,6 +78,8 @@ fn unanswered_write_is_unknown_and_not_retried() {
     assert_eq!(texts(&world, 2), ["no-op", "put x=1", "no-op"]);
 }
 
+/// A redirect proves that the write was not executed, so it is resent. After a leader change, its
+/// outcome is unknown.
 #[test]
 fn write_follows_redirect_but_not_leader_change() {
     let mut world = cluster();
@@ -138,6 +144,7 @@ fn figure_7_matches_the_paper() {
     assert_eq!(terms_at(&mut lesson, &mut history, "seven"), paper);
 }
 
+/// Each string is one node's log, with a digit for each entry's term.
 #[test]
 fn figure_8_matches_the_paper() {
     let (mut lesson, mut history) = Lesson::begin(file_in("scenarios", "figure-8")).unwrap();

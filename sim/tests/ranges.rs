@@ -25,7 +25,8 @@ fn ticks(cluster: &mut Cluster, count: u64) {
     (0..count).for_each(|_| cluster.tick());
 }
 
-/// Five nodes, of which 1 to 3 hold a range whose snapshot takes many chunks. Node 4 does not lead.
+/// Five nodes. Range "r" (keys "a" to "g") is Raft group 1, with replicas on nodes 1 to 3 and a
+/// snapshot of many chunks. Node 4 does not lead group 0, which stores the routing table.
 fn loaded_cluster() -> Cluster {
     let with_seed = |seed| {
         let mut setup = Setup::playground(5, seed);
@@ -43,6 +44,7 @@ fn loaded_cluster() -> Cluster {
         .expect("some seed has another leader")
 }
 
+/// Moves the replica of range "r" from node 3 to node 4, where it gets replica ID 4.
 fn move_to_4() -> Event {
     Event::Change(RangeChange::Move {
         name: "r".into(),
@@ -51,6 +53,7 @@ fn move_to_4() -> Event {
     })
 }
 
+/// Splits range "r" at its median key. The new range "s" becomes Raft group 2.
 fn split() -> Event {
     Event::Change(RangeChange::Split {
         name: "r".into(),
@@ -60,6 +63,7 @@ fn split() -> Event {
     })
 }
 
+/// The nodes that hold replicas of the first range.
 fn replica_nodes(cluster: &Cluster) -> Vec<u64> {
     cluster.map().ranges[0]
         .replicas
@@ -68,6 +72,7 @@ fn replica_nodes(cluster: &Cluster) -> Vec<u64> {
         .collect()
 }
 
+/// Node 4 is frozen, so the range's leader sends to a replica that node 4 has not created yet.
 #[test]
 fn messages_to_uncreated_replica_are_harmless() {
     let mut cluster = loaded_cluster();
@@ -85,8 +90,8 @@ fn messages_to_uncreated_replica_are_harmless() {
     assert_eq!(replica_nodes(&cluster), [1, 2, 4]);
 }
 
-/// After a power cut, a node may have an older map than the one that created its replicas. If it
-/// destroyed and recreated them, they could vote twice in one term.
+/// After a power cut, a node may have an older routing table (range map) than the one that created
+/// its replicas. If it destroyed and recreated them, they could vote twice in one term.
 #[test]
 fn hard_state_survives_power_cut_during_range_change() {
     // Cut the power at varying times after the new range appears. `votes` counts the runs that
@@ -97,6 +102,7 @@ fn hard_state_survives_power_cut_during_range_change() {
         cluster.act_when_idle(vec![Event::add("s", "g", "m"), move_to_4()]);
         run_until(&mut cluster, |cluster| cluster.map().ranges.len() == 2);
         ticks(&mut cluster, delay_ticks);
+        // The durable term and vote of each replica of the new range, Raft group 2.
         let hard_states = |cluster: &Cluster| {
             [1, 2, 3].map(|id| {
                 cluster
@@ -131,6 +137,8 @@ fn hard_state_survives_power_cut_during_range_change() {
     );
 }
 
+/// A move to node 4 is cancelled while its new replica in Raft group 1 receives a snapshot. The
+/// replica is destroyed without installing it.
 #[test]
 fn replica_is_destroyed_during_snapshot_transfer() {
     let mut cluster = loaded_cluster();
@@ -161,6 +169,8 @@ fn replica_is_destroyed_during_snapshot_transfer() {
     assert_eq!(replica_nodes(&cluster), [1, 2, 3]);
 }
 
+/// A node with a stale routing table sends a write to the wrong Raft group, which rejects it. The
+/// retry reaches the new range "s", group 2.
 #[test]
 fn write_routed_by_stale_map_reaches_its_range() {
     let mut cluster = loaded_cluster();
@@ -180,10 +190,13 @@ fn write_routed_by_stale_map_reaches_its_range() {
     assert!(cluster.group(2).keys(9).contains(&"hat".to_string()));
 }
 
+/// A node with a stale routing table sends a write to a replica that has been removed from its
+/// range.
 #[test]
 fn write_routed_to_retired_leader_reaches_new_leader() {
     let mut cluster = Cluster::playground(5, 1);
     let range = cluster.map().ranges[0].clone();
+    // The ID of the replica that leads the range, Raft group 1.
     let old = cluster.view().report(1).unwrap().replica;
     let name = range.name.clone();
     let from = range.node_of(old).unwrap();
@@ -204,6 +217,8 @@ fn write_routed_to_retired_leader_reaches_new_leader() {
     cluster.finish().unwrap();
 }
 
+/// Replica IDs are never reused, and the simulator supports 31 per range. A further move is
+/// rejected.
 #[test]
 fn range_uses_up_to_31_replica_ids() {
     let mut setup = Setup::playground(4, 1);
@@ -227,6 +242,8 @@ fn range_uses_up_to_31_replica_ids() {
     assert!(cluster.take_rejection().unwrap().contains("31 replica IDs"));
 }
 
+/// A key is written while a range that would cover it is being created. The new range would start
+/// empty and hide the key, so its creation is rejected.
 #[test]
 fn new_range_does_not_hide_concurrent_write() {
     let mut cluster = loaded_cluster();
@@ -243,6 +260,7 @@ fn new_range_does_not_hide_concurrent_write() {
     assert_eq!(cluster.map().ranges.len(), 1);
 }
 
+/// One node leaves and another joins while a replica is being moved.
 #[test]
 fn members_change_during_a_move() {
     for leaving_node in 1..=5 {
@@ -266,6 +284,8 @@ fn members_change_during_a_move() {
     }
 }
 
+/// Two of the range's three nodes crash. Its replicas must stay where they are, and no node is
+/// removed.
 #[test]
 fn range_without_quorum_is_not_moved() {
     let mut cluster = loaded_cluster();
@@ -278,6 +298,8 @@ fn range_without_quorum_is_not_moved() {
     cluster.finish().unwrap();
 }
 
+/// `heal_majority` keeps as many nodes down as it can. It must leave two of a new range's three
+/// replicas running, even though that Raft group has not started yet.
 #[test]
 fn majority_healing_keeps_quorum_of_unstarted_range() {
     let mut cluster = Cluster::new(Setup::playground(7, 1), 0);
@@ -300,6 +322,8 @@ fn majority_healing_keeps_quorum_of_unstarted_range() {
     run_until(&mut cluster, |cluster| cluster.group(1).committed() > 0);
 }
 
+/// Replica placement transfers leadership to a range's preferred replica, and tries again if the
+/// first transfer fails.
 #[test]
 fn failed_transfer_is_retried_after_target_responds() {
     let cluster = loaded_cluster();
@@ -352,6 +376,8 @@ fn split_survives_power_cut_at_any_time() {
     }
 }
 
+/// After a split, a move, a join and a crash, each Raft group's recorded actions reproduce its
+/// state without the other groups.
 #[test]
 fn each_group_replays_as_its_own_run() {
     let mut cluster = loaded_cluster();
@@ -432,6 +458,7 @@ fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
+/// Stalled disks or cut links that leave no quorum stop all three Raft groups from committing.
 #[test]
 fn machine_faults_affect_all_its_groups() {
     let stalls = [1, 2].map(Action::StallDisk).to_vec();

@@ -1,5 +1,5 @@
-//! The *Break a rule* runs: each is short, ends in a safety violation, passes with the rule
-//! enabled, and quotes the real source.
+//! The *Break a rule* lessons, each of which disables one Raft rule with a mutant. Each is short,
+//! ends in a safety violation, passes with the rule enabled, and quotes the real source.
 
 #![cfg(feature = "mutants")]
 
@@ -69,6 +69,7 @@ fn lines(source: &Source) -> impl Iterator<Item = &str> {
     source.lines.iter().map(String::as_str)
 }
 
+/// Each lesson shows its deliberate bug (its mutant) as a diff, which must not go out of date.
 #[test]
 fn the_displayed_diff_matches_the_source_and_the_mutant() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");

@@ -155,6 +155,8 @@ fn only_lost_chunks_are_resent() {
     assert!(lost > 3);
 }
 
+/// The follower is isolated in the middle of a snapshot transfer, and still installs the snapshot
+/// after it reconnects.
 #[test]
 fn interrupted_stream_resumes() {
     let (mut world, _, follower) = cluster_with_lagging_follower(4);

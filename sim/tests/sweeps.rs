@@ -8,7 +8,7 @@ use raftwerk_core::rng::Rng;
 use raftwerk_sim::{FaultCounts, Setup, World, heal};
 use random::random_run;
 
-/// A class that never has an effect proves nothing.
+/// Every kind of fault takes effect in some random run. One that never does would prove nothing.
 #[test]
 fn x6_random_runs_inject_every_fault_class() {
     let mut all = FaultCounts::default();
@@ -20,6 +20,7 @@ fn x6_random_runs_inject_every_fault_class() {
     }
 }
 
+/// Nodes are told at random that their leader's process has stopped, which is often false.
 #[test]
 fn false_hints_during_random_faults_violate_no_invariant() {
     for seed in 0..100 {

@@ -52,6 +52,8 @@ fn until_idle(world: &mut World) -> Vec<InFlightClientMessage> {
     }
 }
 
+/// A client's first write goes to a follower, which redirects it. The client then opens a session
+/// at the leader and sends the write.
 #[test]
 fn requests_and_responses_are_visible_in_flight() {
     let (mut world, leader) = stable_cluster(5);
@@ -172,6 +174,8 @@ fn client_messages_can_be_dropped_delivered_and_duplicated() {
     assert_eq!(world.violation(), None);
 }
 
+/// The cheap view that the animation draws in every frame (`stage`) equals the full view with its
+/// details removed.
 #[test]
 fn stage_view_is_subset_of_full_view() {
     let mut setup = Setup::random(3);

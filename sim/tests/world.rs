@@ -69,7 +69,8 @@ fn same_seed_gives_same_run() {
     assert_eq!(state_hashes_digest(1, 500), state_hashes_digest(1, 500));
 }
 
-/// Run links and saved runs store state hashes, so these hashes must not change.
+/// Run links and saved runs store state hashes, so these must stay as they were in the release
+/// built from commit e3c4c09.
 #[test]
 fn random_runs_keep_their_hashes_from_e3c4c09() {
     let all = (0..20).fold(0, |all, seed| all ^ state_hashes_digest(seed, 5_000));

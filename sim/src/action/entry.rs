@@ -20,17 +20,17 @@ fn settings_in(store: &Store) -> &[u8] {
 /// Encodes an entry as a delta against the store's settings.
 pub fn encode_delta(entry: &[u8], store: &Store) -> String {
     let settings = settings_in(store);
-    // Settings are JSON, so match comma-separated fields: extend the current copy, start a new copy
-    // at a field with the same text, or else store the field literally.
-    // The offsets at which the fields of the settings begin.
+    // Settings are JSON, so match comma-separated fields. `starts` holds each field's offset.
     let starts = Vec::from_iter((1..=settings.len()).filter(|at| settings[at - 1] == b','));
     let mut segments = vec![Segment::default()];
     for field in entry.split_inclusive(|byte| *byte == b',') {
         let (offset, length, literal) =
             segments.last_mut().expect("the list starts with a segment");
         if literal.is_empty() && settings[*offset + *length..].starts_with(field) {
+            // The field continues the current copy.
             *length += field.len();
         } else if let Some(at) = starts.iter().find(|at| settings[**at..].starts_with(field)) {
+            // The field occurs elsewhere in the settings, so start a new copy there.
             segments.push((*at, field.len(), Vec::new()));
         } else {
             literal.extend(field);

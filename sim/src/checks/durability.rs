@@ -25,6 +25,8 @@ impl Checks {
             }
             Body::AppendReply {
                 result:
+                    // `Regaining` is the acknowledgement of a node that is refetching a corrupt
+                    // log.
                     AppendResult::Accepted { durable, .. } | AppendResult::Regaining { durable, .. },
                 ..
             } => self.on_append_ack(raft, disk, message, *durable),

@@ -22,6 +22,8 @@ impl Checks {
     /// `candidate_last`.
     pub(super) fn on_vote_request(&mut self, raft: &Raft, candidate_last: LogId) {
         let view = raft.view();
+        // A learner blocks the candidate if the candidate's log goes beyond the entry that made it
+        // a learner, but is behind the learner's own log.
         if let Some(membership) = view.membership()
             && membership.members.learners.contains(&view.id())
             && membership.id < candidate_last

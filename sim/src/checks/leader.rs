@@ -16,7 +16,8 @@ use std::collections::BTreeMap;
 /// The checker's state for one leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderState {
-    /// The leader's term and the index of its membership entry.
+    /// The leader's term and the index of its membership entry. A change of either begins a new
+    /// *epoch*.
     epoch: (u64, Index),
     /// When the epoch began. Every peer counts as contacted at that time.
     since: Time,
@@ -29,7 +30,7 @@ pub(super) struct LeaderState {
 /// A catch-up round of a future voter.
 #[derive(Clone, Copy, Debug)]
 struct TimedRound {
-    /// The ticket of the membership change.
+    /// The request ID of the membership change; `None` if the autopilot made it.
     ticket: Option<Ticket>,
     number: u64,
     /// The round is complete when the peer's matchIndex reaches this.
@@ -86,8 +87,8 @@ impl Checks {
         self.leader_state(leader).last_contact.insert(from, now);
     }
 
-    /// After a drain, a leader with no overdue deadline must have heard from a majority of each
-    /// voter set within an election timeout (thesis 6.2, pitfall M4).
+    /// Once its outputs are handled, a leader with no overdue deadline must have heard from a
+    /// majority of each voter set within an election timeout (thesis 6.2, pitfall M4).
     pub(super) fn check_quorum_contact(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         let leader = view.id();
@@ -137,6 +138,8 @@ impl Checks {
         now: Time,
     ) -> bool {
         let matched = peer(view, node).map_or(Index(0), |peer| peer.matched);
+        // Only a round of the current membership change counts. The ticket is the change's request
+        // ID.
         let ticket = view.change().map(|change| change.ticket);
         let leader_state = self.leader_states.get(view.id().0 as usize - 1);
         let round = leader_state.and_then(|leader_state| leader_state.rounds.get(&node));
@@ -178,6 +181,7 @@ impl Checks {
             probe,
             hint,
         } = before;
+        // `pace` is the peer's replication state: probe, replicate or snapshot.
         let progress = |peer: &Peer| (peer.pace, peer.next, peer.in_flight);
         let Some(new) = peer(view, old.id).filter(|new| progress(new) != progress(&old)) else {
             // The leader ignored the rejection.

@@ -7,7 +7,7 @@ use crate::node::Node;
 use raftwerk_core::Time;
 
 impl Checks {
-    /// A node was drained. If it has a lease now, no other node may have one.
+    /// If this node holds a leader lease now, no other node may hold one.
     pub(super) fn check_single_lease(
         &mut self,
         nodes: &[Node],

@@ -43,7 +43,8 @@ struct IndexRecord {
     digest: Option<u64>,
 }
 
-/// The ledger of a run.
+/// What all nodes together have done to the log during a run: every entry seen, the committed
+/// prefix, and the state machine's digest at each index.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ledger {
     indexes: SharedList<IndexRecord>,
@@ -62,7 +63,7 @@ pub(super) fn hash_of(entry: &Entry) -> u64 {
 }
 
 impl Ledger {
-    /// An empty ledger. `initial` are the members before the first entry, if no entry names them.
+    /// An empty record. `initial` are the members before the first entry, if no entry names them.
     pub fn new(initial: Option<Members>) -> Ledger {
         let members = initial.map(|members| ((0, 0), Arc::new(members)));
         Ledger {

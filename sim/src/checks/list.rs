@@ -69,7 +69,7 @@ pub(crate) enum Check {
     Files,
     /// External check: one loop iteration applies a bounded amount of work.
     ApplyLimit,
-    /// Every request that the core accepts is resolved exactly once.
+    /// Every request that the core accepts, identified by its *ticket*, is resolved exactly once.
     Tickets,
     /// The cluster makes progress once all faults have ended.
     Progress,

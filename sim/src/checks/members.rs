@@ -37,9 +37,11 @@ impl Checks {
         });
         if !is_removal_committed {
             let id = membership.map(|membership| membership.id);
-            let detail =
-                format!("{node} learns that it was removed, but the members {id:?} name it, or");
-            self.fail(Check::Members, format!("{detail} are not committed"));
+            let detail = format!(
+                "{node} learns that it was removed, but the members {id:?} name it, or \
+                 are not committed"
+            );
+            self.fail(Check::Members, detail);
         }
     }
 
@@ -97,9 +99,11 @@ impl Checks {
     }
 }
 
-/// Whether the autopilot reduces the voter count below both its target and the current count.
+/// Whether the autopilot, which changes the membership without a request, reduces the voter count
+/// below both its target and the current count.
 fn leaves_too_few(raft: &Raft, old: &Members, new: &Members) -> bool {
     let view = raft.view();
+    // Only a requested change has a request ID (`ticket`).
     let is_automatic = view.change().is_some_and(|change| change.ticket.is_none());
     let policy = view.config().autopilot.filter(|_| is_automatic);
     policy.is_some_and(|policy| {

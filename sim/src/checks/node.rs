@@ -1,4 +1,4 @@
-//! Checks a node after each input against its previous state, the ledger and the disks.
+//! Checks a node after each input against its previous state, the global log and the disks.
 
 use super::ledger::{CommitRecord, EntryRecord, hash_of};
 use super::members::has_entry_on_disk;
@@ -70,8 +70,8 @@ impl Checks {
     /// Checks the commit index that a starting node has restored from the applied-index file.
     pub fn on_commit_restored(&mut self, node: &mut Node) {
         let summary = node.summary;
-        // A recovered range may restore the bootstrap entry as committed: the entry has the same ID
-        // in the range's lost group.
+        // Index 1 is always allowed. A range that was recovered by force may restore its bootstrap
+        // entry as committed, because the replaced group's has the same ID.
         let snapshot_index = summary.snapshot.index.0;
         if summary.commit > self.ledger.committed().max(snapshot_index).max(1) {
             let detail = format!(
@@ -80,11 +80,12 @@ impl Checks {
             );
             self.fail(Check::CommitRule, detail);
         }
-        // The first drain then checks the restored commit index like any other commit.
+        // Lower the recorded commit index, so that the next check treats the restored one like any
+        // other commit.
         node.summary.commit = summary.commit.min(snapshot_index);
     }
 
-    /// Checks the invariants that must hold after a drain.
+    /// Checks the invariants that must hold once all of a node's outputs have been handled.
     pub fn on_drained(
         &mut self,
         nodes: &[Node],
@@ -109,8 +110,8 @@ impl Checks {
         self.on_input(nodes, machines, node_index)
     }
 
-    /// A node has handled an input; others may follow before the drain. Returns the summary to
-    /// compare with next time.
+    /// Checks how one input has changed a node, whose outputs may still be pending. Returns the
+    /// summary to compare with next time.
     pub fn on_input(
         &mut self,
         nodes: &[Node],
@@ -223,7 +224,7 @@ impl Checks {
         }
     }
 
-    /// Checks Leader Append-Only, and records the new entries in the ledger.
+    /// Checks Leader Append-Only, and records the new entries in the global log.
     fn on_log_changed(
         &mut self,
         node: u64,
@@ -241,15 +242,16 @@ impl Checks {
             self.fail(Check::AppendOnly, detail);
         }
         // After a truncation, everything above the commit index may be new.
-        let from = if kept_last_entry {
+        let unchanged_up_to = if kept_last_entry {
             before.last.index.0
         } else {
             before.commit.min(after.commit)
-        } + 1;
-        self.record_entries(node, raft, from, after.last.index.0);
+        };
+        self.record_entries(node, raft, unchanged_up_to + 1, after.last.index.0);
     }
 
-    /// Records the entries `from..=to` in the ledger, which checks Log Matching and finds gaps.
+    /// Records the entries `from..=to` in the log of everything seen on any node, which checks Log
+    /// Matching and finds gaps.
     fn record_entries(&mut self, node: u64, raft: &Raft, from: u64, to: u64) {
         let Some(first) = self.first_index(node, raft) else {
             return;
@@ -323,8 +325,8 @@ impl Checks {
         let Some(first) = self.first_index(node, raft) else {
             return;
         };
-        // Compare each newly committed entry with the ledger, or record it if this node is the
-        // first to commit it.
+        // Compare each newly committed entry with what other nodes have committed, or record it if
+        // this node is the first.
         let from = first.max(before.commit + 1);
         for entry in raft.entries(Index(from), Index(after.commit.min(last))) {
             let id = entry.id;

@@ -116,8 +116,8 @@ impl Oracle {
         actual: &CommandResult,
     ) -> ExpectedResponse {
         self.start_versions_if_needed(&request.command);
-        // A migration may have sealed the keys against writes. The reference store cannot predict
-        // that, so it accepts the real store's rejection.
+        // While keys migrate to another Raft group, they are *sealed* against writes. The reference
+        // store cannot predict that, so it accepts the real store's rejection.
         let is_sealed =
             self.last_migration_index > 0 && is_rejected_as_sealed(&request.command, actual);
         let Some(tag) = request.session else {
@@ -142,16 +142,16 @@ impl Oracle {
             _ if is_sealed => return ExpectedResponse::Again(actual.clone()),
             _ => {}
         }
-        let answer = self.perform(index, &request.command, actual);
+        let result = self.perform(index, &request.command, actual);
         if let Some(session) = self.sessions.get_mut(&tag.session) {
             session.newest = Some(ExecutedRequest {
                 sequence: tag.sequence,
                 index,
                 command: request.command,
-                answer: answer.clone(),
+                answer: result.clone(),
             });
         }
-        ExpectedResponse::First(answer)
+        ExpectedResponse::First(result)
     }
 
     /// Executes a command, without session handling. Commands whose result depends on other groups
@@ -200,6 +200,8 @@ impl Oracle {
                 Some(_) => CommandResult::SessionClosed,
                 None => CommandResult::UnknownSession,
             },
+            // A node's own range read during a key migration, which the reference store does not
+            // model.
             Command::Transaction(transaction) if migration::is_conflict_search(transaction) => {
                 actual.clone()
             }
@@ -207,12 +209,14 @@ impl Oracle {
             Command::Compact { revision } => self.compact(*revision),
             Command::GrantLease { lease, .. } => self.grant(*lease),
             Command::RevokeLeases { leases } => self.revoke(index, leases),
-            // Simulated clients never reuse the ID of a shared lease.
+            // Leases that span Raft groups. Simulated clients never reuse their IDs, so releasing
+            // one is a plain revocation.
             Command::SharedLeases {
                 step: LeaseStep::Release,
                 leases,
             } => self.revoke(index, &Vec::from_iter(leases.iter().map(|lease| lease.id))),
-            // The `ledger` plug-in checks the lease log against the keys of all groups.
+            // The other steps depend on other groups, so a cross-group checker in `raftwerk-lab`
+            // covers them.
             Command::SharedLeases { .. } => actual.clone(),
             Command::SetSettings { expect, value } => self.set_settings(index, *expect, value),
         }
@@ -251,7 +255,7 @@ impl Oracle {
         if self.lacks_lease(operations) {
             return CommandResult::Rejected(StoreError::NoSuchLease);
         }
-        let answers = operations.iter().map(|operation| match operation {
+        let results = operations.iter().map(|operation| match operation {
             Operation::Put(put) => {
                 let lease = put.lease.unwrap_or(0);
                 // A put without a value keeps the key's current value.
@@ -285,7 +289,7 @@ impl Oracle {
             other => panic!("no client of the simulator sends {other:?}"),
         });
         CommandResult::Transaction {
-            answers: answers.collect(),
+            answers: results.collect(),
             succeeded,
             revision: self.revision,
         }
@@ -535,8 +539,8 @@ mod tests {
                     let index = 2 * at as u64 + 1;
                     let expected = store.apply(index, 0, &request.encode());
                 let response = oracle.execute(index, request, &CommandResult::Malformed);
-                let (ExpectedResponse::First(answer) | ExpectedResponse::Again(answer)) = response;
-                    prop_assert_eq!(answer, expected);
+                let (ExpectedResponse::First(result) | ExpectedResponse::Again(result)) = response;
+                    prop_assert_eq!(result, expected);
                     history.push((index, store.clone()));
                 }
                 // Every past state must still be readable, also at the unused index after it.

@@ -44,13 +44,13 @@ impl Checks {
         index: u64,
         digest: u64,
         entry: &[u8],
-        answer: &CommandResult,
+        response: &CommandResult,
     ) {
         // The first node to apply an index sets the expected digest.
         match self.ledger.digest(index) {
             None => {
                 self.ledger.set_digest(index, digest);
-                self.execute(node, index, entry, answer);
+                self.execute(node, index, entry, response);
             }
             Some(known) if known != digest => self.fail(
                 Check::SameState,
@@ -67,20 +67,21 @@ impl Checks {
     }
 
     /// Runs once per index, since equal digests imply equal responses.
-    fn execute(&mut self, node: u64, index: u64, entry: &[u8], answer: &CommandResult) {
+    fn execute(&mut self, node: u64, index: u64, entry: &[u8], response: &CommandResult) {
         let Ok(request) = Request::decode(entry) else {
-            if *answer != CommandResult::Malformed {
-                let detail = format!("S{node} returns {answer:?} for malformed entry {index}");
+            if *response != CommandResult::Malformed {
+                let detail = format!("S{node} returns {response:?} for malformed entry {index}");
                 self.fail(Check::Linearizable, detail);
             }
             return;
         };
-        // A leader may raise any command to a format that starts the version history.
+        // The store starts its MVCC history at the first entry in a newer request format, and a
+        // leader may encode any command in that format.
         if Request::version_of(entry) >= raftwerk_kv::TRANSACTION_VERSION {
             self.oracle.keep_versions();
         }
         let tag = request.session;
-        let (check, expected) = match self.oracle.execute(index, request, answer) {
+        let (check, expected) = match self.oracle.execute(index, request, response) {
             ExpectedResponse::First(expected) => {
                 if tag
                     .is_some_and(|tag| self.failed_requests.contains(&(tag.session, tag.sequence)))
@@ -93,12 +94,12 @@ impl Checks {
             }
             ExpectedResponse::Again(expected) => (Check::SessionResponses, expected),
         };
-        if expected != *answer {
+        if expected != *response {
             let detail = t!(
                 "violation.response",
                 node,
                 index,
-                said = describe_response(answer),
+                said = describe_response(response),
                 right = describe_response(&expected)
             );
             self.fail(check, detail);
@@ -119,8 +120,8 @@ impl Checks {
         match write.tag {
             None if *write.command == Command::OpenSession => self.on_opened(&write),
             None => self.on_sessionless(&write),
-            // `execute` has checked that the request was not executed earlier. A later duplicate
-            // may have been.
+            // A key migration has blocked the write. `execute` has checked that it was not executed
+            // earlier; a later duplicate may have been.
             Some(_) if is_rejected_as_sealed(write.command, write.result) => {}
             Some(tag) => self.on_executed(&write, tag),
         }

@@ -34,6 +34,7 @@ fn stable_cluster() -> (World, u64) {
 
 fn stable_cluster_with_seed(seed: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(3, seed));
+    // Durations are in simulated microseconds.
     run(&mut world, 2_000_000);
     let leader = world.newest_leader().unwrap();
     for value in ["1", "2"] {
@@ -118,6 +119,7 @@ fn detects_two_leaders_in_one_term() {
     assert!(seen);
 }
 
+/// Two followers lose their logs, and then elect one of themselves.
 #[test]
 fn detects_leader_missing_committed_entries() {
     let (mut world, leader) = stable_cluster();
@@ -133,6 +135,7 @@ fn detects_leader_missing_committed_entries() {
     );
 }
 
+/// A follower restarts with a different command under an existing entry ID.
 #[test]
 fn detects_entry_changed_on_disk() {
     let (mut world, leader) = stable_cluster();
@@ -243,6 +246,7 @@ fn detects_invalid_state_transitions() {
     assert!(failed.contains(check_name(Check::AppendOnly)), "{failed:?}");
 }
 
+/// Acknowledgements, votes and RequestVotes must not promise more than the sender's disk holds.
 #[test]
 fn detects_message_sent_before_durable() {
     let (world, leader) = stable_cluster();
@@ -255,6 +259,7 @@ fn detects_message_sent_before_durable() {
         term: raft.view().term(),
         body,
     };
+    // An AppendEntries acknowledgement up to `durable`. The check ignores the other fields.
     let accepted = |durable| Body::AppendReply {
         lane: Lane::default(),
         round: Round(1),
@@ -362,6 +367,7 @@ fn empty_write() -> raftwerk_core::Write {
     }
 }
 
+/// Within one batch of outputs, a disk write must come before entries to apply.
 #[test]
 fn detects_outputs_out_of_order() {
     let mut checks = Checks::default();
@@ -370,6 +376,7 @@ fn detects_outputs_out_of_order() {
         from: Index(1),
         to: Index(1),
     };
+    // The first arguments are the node, its local time and the last index emitted for applying.
     checks.on_output(1, Time(0), 0, &mut last_rank, &apply);
     assert_eq!(checks.violation(), None);
     checks.on_output(1, Time(0), 1, &mut last_rank, &Output::Write(empty_write()));

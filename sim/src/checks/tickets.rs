@@ -13,7 +13,8 @@ use raftwerk_core::trace::Role;
 use raftwerk_core::{LogId, NodeId, Outcome, Output, Raft, Ticket};
 use std::collections::BTreeSet;
 
-/// The kind of request that a ticket tracks.
+/// The kind of request that a *ticket* stands for. A ticket is the ID under which the core reports
+/// a request's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TicketKind {
     /// A proposal that became this entry.
@@ -60,7 +61,7 @@ impl Checks {
         self.tickets.open()
     }
 
-    /// A core accepted a request.
+    /// A core accepted a request under this ID, which must not be in use.
     pub fn on_ticket_opened(&mut self, node: u64, ticket: Ticket, kind: TicketKind) {
         let open = self.tickets.for_node(node);
         let is_duplicate = open.iter().any(|(other, _)| *other == ticket);
@@ -79,7 +80,8 @@ impl Checks {
         self.clear_pending_writes(node);
     }
 
-    /// Checks an output that may resolve a ticket. `emitted` is the last index emitted for
+    /// Checks an output that may resolve a *ticket*, the ID of an accepted request. The ticket must
+    /// be open, and the outcome must fit its kind. `emitted` is the last index emitted for
     /// applying.
     pub(super) fn check_ticket_resolution(&mut self, node: u64, emitted: u64, output: &Output) {
         let (ticket, outcome) = match output {
@@ -92,6 +94,7 @@ impl Checks {
             let detail = format!("S{node} ends {ticket}, which is not open: {output:?}");
             return self.fail(Check::Tickets, detail);
         };
+        // Reads have no `Outcome`. `HandedOver` is a completed leadership transfer.
         match (open.remove(position).1, outcome) {
             (TicketKind::Read, None) => {}
             (TicketKind::Entry(id), Some(outcome)) => self.on_settled(node, id, outcome, emitted),
@@ -152,13 +155,15 @@ impl Checks {
         }
     }
 
-    /// After a drain, checks that the core is still working on every open ticket.
+    /// Once a core's outputs are handled, checks that it is still working on every accepted request
+    /// (*ticket*) that it has not resolved.
     pub(super) fn check_open_tickets(&mut self, node: &Node, raft: &Raft) {
         let open = self.tickets.for_node(node.id);
         if open.is_empty() {
             return;
         }
         let view = raft.view();
+        // A proposal waits only at the leader that appended it, until it is emitted for applying.
         let is_pending = |id: LogId| {
             view.role() == Role::Leader && view.term() == id.term && view.applying() < id.index
         };

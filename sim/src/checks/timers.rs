@@ -16,16 +16,16 @@ use std::collections::VecDeque;
 pub(crate) struct Arrival {
     from: NodeId,
     term: u64,
-    what: MessageKind,
+    kind: MessageKind,
     /// Whether the message is part of a leadership transfer.
-    handed: bool,
+    is_transfer: bool,
     role: Role,
     /// The receiver's currentTerm and votedFor.
-    ballot: (u64, Option<NodeId>),
+    old_term_and_vote: (u64, Option<NodeId>),
     /// The receiver's election timer; `None` for a leader.
-    was: Option<Deadline>,
+    old_timer: Option<Deadline>,
     /// Set if the message rejects an AppendEntries request.
-    refused: Option<RejectionContext>,
+    rejection: Option<RejectionContext>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl Arrival {
     /// Called before the message is processed.
     pub fn new(raft: &Raft, message: &Message) -> Arrival {
         let view = raft.view();
-        let what = match &message.body {
+        let kind = match &message.body {
             _ if message.cluster != view.config().cluster => MessageKind::Other,
             Body::Append { prev, entries, .. } if !are_contiguous(*prev, entries) => {
                 MessageKind::Other
@@ -55,12 +55,12 @@ impl Arrival {
         Arrival {
             from: message.from,
             term: message.term.0,
-            what,
-            handed: quiet_period::is_transfer(message),
+            kind,
+            is_transfer: quiet_period::is_transfer(message),
             role: view.role(),
-            ballot: (view.term().0, view.vote()),
-            was: view.election(),
-            refused: RejectionContext::new(view, message),
+            old_term_and_vote: (view.term().0, view.vote()),
+            old_timer: view.election(),
+            rejection: RejectionContext::new(view, message),
         }
     }
 }
@@ -78,7 +78,7 @@ pub(super) type PendingWrites = VecDeque<(WriteSeq, Time)>;
 impl Checks {
     /// A message is about to be processed.
     pub fn on_arrival(&mut self, arrival: &Arrival) {
-        self.set_transferring(arrival.handed);
+        self.set_transferring(arrival.is_transfer);
     }
 
     /// A message was processed at local time `now`. The election timer must have been reset if the
@@ -90,22 +90,25 @@ impl Checks {
         if is_current_term {
             self.on_peer_contact(view.id(), arrival.from, now);
         }
-        if let Some(refused) = arrival.refused {
-            self.check_backtracking(raft, refused);
+        if let Some(rejection) = arrival.rejection {
+            self.check_backtracking(raft, rejection);
         }
-        let is_from_leader = arrival.what == MessageKind::Leader
+        let is_from_leader = arrival.kind == MessageKind::Leader
             && is_current_term
             && view.leader() == Some(arrival.from);
         if is_from_leader {
+            // With leader leases, the node must not vote or campaign for a while. And now that
+            // there is a leader, a learner no longer needs to break an election deadlock.
             self.start_quiet_period(raft, now);
             self.blockers.remove(&view.id());
         }
         if let MessageKind::Vote(candidate_last) | MessageKind::PreVote(candidate_last) =
-            arrival.what
+            arrival.kind
         {
             self.on_vote_request(raft, candidate_last);
         }
-        let (Some(old_timer), Some(new_timer)) = (arrival.was, view.election()) else {
+        // A leader has no election timer. A timer's `set` is the time of its last reset.
+        let (Some(old_timer), Some(new_timer)) = (arrival.old_timer, view.election()) else {
             return;
         };
         if is_from_leader && new_timer.set != now {
@@ -117,7 +120,7 @@ impl Checks {
             );
             return self.fail(Check::ElectionTimer, detail);
         }
-        let voted_for_log = match arrival.what {
+        let voted_for_log = match arrival.kind {
             MessageKind::Vote(candidate_last)
                 if is_current_term && view.vote() == Some(arrival.from) =>
             {
@@ -139,7 +142,8 @@ impl Checks {
         }
         let voted = voted_for_log.is_some();
         // A new vote must reset the timer. A repeated vote may.
-        if voted && arrival.ballot != (view.term().0, view.vote()) && new_timer.set != now {
+        let is_new_vote = voted && arrival.old_term_and_vote != (view.term().0, view.vote());
+        if is_new_vote && new_timer.set != now {
             let id = view.id();
             let to = arrival.from;
             let set = new_timer.set;
@@ -190,8 +194,8 @@ impl Checks {
         self.pending_writes(node).clear();
     }
 
-    /// A node was drained. If a leader has no overdue deadline and its disk has finished nothing
-    /// for an election timeout, it must be transferring leadership (pitfall D8).
+    /// If a leader has no overdue deadline and its disk has finished nothing for an election
+    /// timeout, it must be transferring leadership (pitfall D8).
     pub(super) fn check_stalled_leader(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         if view.role() != Role::Leader || raft.deadline() <= now {

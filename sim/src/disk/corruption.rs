@@ -120,7 +120,8 @@ impl Device {
         false
     }
 
-    /// Truncates the log at the first corrupt record and marks the lost range as suspect.
+    /// Truncates the log at the first corrupt record, and records the lost range, which the node
+    /// may have acknowledged.
     pub(super) fn recover(&mut self, corruption: &mut Corruption) {
         let covered = self.snapshot_index();
         if corruption
@@ -159,6 +160,8 @@ mod tests {
         device
     }
 
+    /// Recovery cuts the log at the first corrupt record, and remembers the lost index range (the
+    /// *suspicion*), which the node may have acknowledged.
     #[test]
     fn recovery_truncates_at_corruption_and_stays_suspect() {
         let mut device = device(9);
@@ -190,6 +193,7 @@ mod tests {
             next: Some(NextWrite::Misdirected(2)),
             ..Corruption::default()
         };
+        // The append of index 9 lands on index 6, so both are unreadable.
         assert!(corruption.on_append(0, 9));
         assert_eq!(corruption.corrupt_indexes, BTreeSet::from([6, 9]));
         corruption.retain(|index| index < 9);

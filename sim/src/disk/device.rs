@@ -257,8 +257,8 @@ mod tests {
         assert!(!device.has_entry(9, Some(2)) && !device.has_entry(10, None));
     }
 
-    /// Pitfall S3: after a crash at any point of a write that installs a snapshot, the disk holds
-    /// the old log or the snapshot, and a node can start from either.
+    /// After a crash at any point of a write that installs a snapshot, the disk holds the old log
+    /// or the snapshot, and a node can start from either (pitfall S3).
     #[test]
     fn snapshot_install_is_atomic() {
         let mut before = device();
@@ -271,6 +271,7 @@ mod tests {
             ..write(2)
         };
         let mut installed = 0;
+        // Crash after each number of records of the write.
         for kept in 0..=record_count(&write) {
             let mut device = before.clone();
             device.perform(write_prefix(write.clone(), kept));

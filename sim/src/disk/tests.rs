@@ -51,6 +51,8 @@ fn write(seq: u64, cut: Option<u64>, ids: &[(u64, u64)]) -> Write {
     }
 }
 
+/// The first write is synced. The second, which would replace entry 2, is still syncing at the
+/// crash.
 #[test]
 fn crash_loses_only_unsynced_writes() {
     let mut disk = Disk::default();
@@ -158,8 +160,8 @@ fn assert_recovers_every_prefix(model: &DiskModel, seeds: u64) {
     assert!(torn > 300 && clean > 300, "{torn} torn, {clean} clean");
 }
 
-/// Pitfall D3: tries every subset of the pending records. Records after the first gap are not
-/// recovered, even if intact, and do not reappear later.
+/// A crash may persist any subset of the pending records, and this tries them all. Records after
+/// the first gap are not recovered, even if intact, and do not reappear later.
 #[test]
 fn d3_entries_after_a_hole_are_discarded() {
     let all: Vec<Write> = disk_with_pending_writes()

@@ -84,12 +84,12 @@ impl ChurnInjector {
             },
             // Bit n stands for node n, so bit 0 is unused. A node cannot be both a voter and a
             // learner.
-            _ => AdminAction::SetMembers {
-                voters: (voters << 1) as u16,
-                learners: (learner_bits as u16)
-                    & !((voters << 1) as u16)
-                    & (((1 << nodes) - 1) << 1),
-            },
+            _ => {
+                let all_nodes: u16 = ((1 << nodes) - 1) << 1;
+                let voters = (voters << 1) as u16;
+                let learners = (learner_bits as u16) & !voters & all_nodes;
+                AdminAction::SetMembers { voters, learners }
+            }
         };
         let leader = state.pick_leader(leader_choice)?;
         Some(AdminRequest { leader, action })
@@ -131,7 +131,8 @@ fn without(list: &[NodeId], node: NodeId) -> Vec<NodeId> {
     others.copied().collect()
 }
 
-/// The next step of the replacement; `None` when nothing is left to do.
+/// The next membership on the way to replacing the wiped node `old` with `new`; `None` when nothing
+/// is left to do.
 fn next_replacement_step(
     current: &Members,
     old: u64,

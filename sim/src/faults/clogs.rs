@@ -37,7 +37,8 @@ impl ClogInjector {
             .filter(|_| targets_leader)
             .unwrap_or(random_node);
         // Any other node.
-        let peer = (node + rng.within(1, nodes.max(2) - 1) - 1) % nodes + 1;
+        let distance = rng.within(1, nodes.max(2) - 1);
+        let peer = (node + distance - 1) % nodes + 1;
         let fault = match rng.below(2) {
             0 => Fault::Clog(node, peer),
             _ => Fault::Clog(peer, node),

@@ -78,6 +78,7 @@ impl WipeInjector {
             return Some(Fault::Wipe(self.node));
         }
         self.poll_at = now + self.stream.within(1, MAX_POLL_INTERVAL);
+        // With a single replacement, draw no random number, so that existing seeds keep their runs.
         let choice = match self.replacements.len() as u64 {
             1 => 0,
             count => self.stream.below(count.max(1)) as usize,

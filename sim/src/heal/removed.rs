@@ -44,13 +44,14 @@ fn uninformed(world: &World) -> Option<NodeId> {
             return false;
         };
         let considers_itself_voter = membership.members.is_voter(NodeId(node.id));
+        // A node can only be told by a leader that it knows as a voter, and whose term it accepts.
         let contacts_leader = leader.is_none_or(|leader| membership.members.is_voter(leader));
         let accepts_leader_term = term.is_none_or(|term| view.term() <= term);
-        let is_suspect = view.suspect().is_some();
+        let has_corrupt_log = view.suspect().is_some();
         (considers_itself_voter || view.role() != Role::Follower)
             && contacts_leader
             && accepts_leader_term
-            && !is_suspect
+            && !has_corrupt_log
     };
     let non_members = world.replicas();
     let mut non_members = non_members.filter(|node| !members.contains(NodeId(node.id)));

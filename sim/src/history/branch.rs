@@ -25,8 +25,9 @@ pub(super) struct Branch<S: Simulation = World> {
     pub end: u64,
     /// Actions and their times, by position.
     pub actions: BTreeMap<u64, (u64, S::Action)>,
-    /// The user's notes, by position.
+    /// The user's annotations, by position.
     pub remarks: BTreeMap<u64, String>,
+    /// Copies of the whole simulation to seek from, by position.
     pub snapshots: BTreeMap<u64, S>,
     pub snapshot_bytes: u64,
     /// Events between two snapshots.

@@ -6,7 +6,7 @@ use crate::recording::{MAX_REMARK, MAX_REMARKS};
 use crate::text::t;
 use std::fmt;
 
-/// Why an action, branch or remark cannot be added to a [`History`](super::History).
+/// Why an action, branch or annotation cannot be added to a [`History`](super::History).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HistoryError {
     /// The simulation rejected the action.
@@ -15,9 +15,9 @@ pub enum HistoryError {
     RunFull,
     /// The branch limit has been reached, and no branch can be evicted.
     TooManyBranches,
-    /// The remark is longer than [`MAX_REMARK`].
+    /// The annotation is longer than [`MAX_ANNOTATION_CHARS`].
     RemarkTooLong,
-    /// The run has reached its limit of remarks.
+    /// The run has reached its limit of annotations.
     TooManyRemarks,
 }
 
@@ -33,8 +33,14 @@ impl fmt::Display for HistoryError {
             Self::Action(err) => err.fmt(f),
             Self::RunFull => f.write_str(&t!("error.run_full", MAX_POSITION)),
             Self::TooManyBranches => f.write_str(&t!("error.too_many_branches", MAX_BRANCHES)),
-            Self::RemarkTooLong => write!(f, "A remark has at most {MAX_REMARK} characters."),
-            Self::TooManyRemarks => write!(f, "A run has at most {MAX_REMARKS} remarks."),
+            Self::RemarkTooLong => {
+                let limit = MAX_REMARK;
+                write!(f, "A remark has at most {limit} characters.")
+            }
+            Self::TooManyRemarks => {
+                let limit = MAX_REMARKS;
+                write!(f, "A run has at most {limit} remarks.")
+            }
         }
     }
 }

@@ -2,8 +2,8 @@
 //! limit.
 //!
 //! A decoded event takes about 200 bytes, an encoded one about 30. Each event's step, and whether
-//! it is a *landmark* (a notable event, such as an election or a commit), are stored in a header.
-//! So jumping between landmarks and listing the latest events decode only what is shown.
+//! it is *notable* (such as an election or a commit), are stored in a header. So jumping between
+//! notable events and listing the latest events decode only what is shown.
 
 use raftwerk_core::trace::Event;
 use raftwerk_wire::view::EventView;
@@ -19,7 +19,8 @@ pub(super) const MAX_BYTES: u64 = 24 << 20;
 struct EventHeader {
     /// The end offset of the encoded event.
     end: u32,
-    /// Bit 0 is set for a landmark. The other bits count the steps since the chunk's first event.
+    /// Bit 0 is set for a notable event, such as an election or a commit. The other bits count the
+    /// simulation steps since the chunk's first event.
     step_and_flag: u32,
 }
 
@@ -51,7 +52,7 @@ impl Chunk {
         self.first_step + u64::from(self.headers[index].step_and_flag >> 1)
     }
 
-    fn is_landmark(&self, index: usize) -> bool {
+    fn is_notable(&self, index: usize) -> bool {
         self.headers[index].step_and_flag & 1 == 1
     }
 
@@ -84,6 +85,8 @@ impl Chunk {
 impl EventLog {
     /// Adds the next event.
     pub fn push(&mut self, view: &EventView) {
+        // Start a new chunk if the last one is full, or if the step offset would not fit in 31
+        // bits.
         let overflows_step =
             |chunk: &Chunk| view.step - chunk.first_step > u64::from(u32::MAX >> 1);
         if self
@@ -144,7 +147,7 @@ impl EventLog {
             .flatten()
     }
 
-    /// The step of each landmark event in `(from, to]`.
+    /// The simulation step of each notable event, such as an election or a commit, in `(from, to]`.
     pub fn landmarks(&self, from: u64, to: u64) -> impl Iterator<Item = u64> {
         let skip = self
             .chunks
@@ -152,14 +155,14 @@ impl EventLog {
         let chunks = self.chunks.iter().skip(skip);
         let events =
             chunks.flat_map(|chunk| (0..chunk.headers.len()).map(move |index| (chunk, index)));
-        let events = events.map(|(chunk, index)| (chunk.step(index), chunk.is_landmark(index)));
+        let events = events.map(|(chunk, index)| (chunk.step(index), chunk.is_notable(index)));
         let events = events.take_while(move |(step, _)| *step <= to);
         events
-            .filter(move |(step, is_landmark)| *step > from && *is_landmark)
+            .filter(move |(step, is_notable)| *step > from && *is_notable)
             .map(|(step, _)| step)
     }
 
-    /// The first landmark step in `(from, to]`.
+    /// The step of the first notable event in `(from, to]`.
     pub fn landmark_after(&self, from: u64, to: u64) -> Option<u64> {
         self.landmarks(from, to).next()
     }
@@ -170,14 +173,14 @@ impl EventLog {
         Some(chunk.first_id + chunk.headers.len() as u64 - 1)
     }
 
-    /// Last landmark step below `before`.
+    /// The step of the last notable event before step `before`.
     pub fn landmark_before(&self, before: u64) -> Option<u64> {
         let keep = self
             .chunks
             .partition_point(|chunk| chunk.first_step < before);
         for chunk in self.chunks.iter().take(keep).rev() {
             for index in (0..chunk.headers.len()).rev() {
-                if chunk.step(index) < before && chunk.is_landmark(index) {
+                if chunk.step(index) < before && chunk.is_notable(index) {
                     return Some(chunk.step(index));
                 }
             }
@@ -197,9 +200,9 @@ mod tests {
     use raftwerk_core::trace::{Cause, Kind};
     use raftwerk_core::{LogId, NodeId, Term, Time};
 
-    fn event(id: u64, step: u64, landmark: bool) -> EventView {
+    fn event(id: u64, step: u64, is_notable: bool) -> EventView {
         let to = NodeId(2);
-        let kind = if landmark {
+        let kind = if is_notable {
             Kind::BecameLeader { votes: vec![to] }
         } else {
             Kind::AppendedNoop {
@@ -241,9 +244,10 @@ mod tests {
     }
 
     #[test]
-    fn landmarks_are_found_in_both_directions() {
+    fn notable_events_are_found_in_both_directions() {
         let mut log = EventLog::default();
         (1..2_000).for_each(|id| log.push(&event(id, 2 * id, id % 100 == 0)));
+        // Every hundredth event is notable, and events are two steps apart.
         assert_eq!(log.landmark_after(0, 9_999), Some(200));
         assert_eq!(log.landmark_after(200, 9_999), Some(400));
         assert_eq!(log.landmark_after(200, 399), None);

@@ -1,7 +1,7 @@
 //! The messages of a recorded run, from sending to delivery or loss.
 //!
-//! Storing them during the run would dominate memory use. Instead, [`MessageCache`] reconstructs them
-//! on demand by replaying a copy of the world.
+//! Storing them during the run would dominate memory use. Instead, [`MessageCache`] reconstructs
+//! them on demand by replaying a copy of the world.
 
 use super::{History, replay_event};
 use crate::world::World;
@@ -113,7 +113,8 @@ impl MessageCache {
             in_flight: Vec::new(),
             newest: 0,
         };
-        messages.record_step(true);
+        let is_start = true;
+        messages.record_step(is_start);
         messages
     }
 
@@ -134,7 +135,7 @@ impl MessageCache {
         self.by_id.get(&id)
     }
 
-    /// The cached landmark events, in order.
+    /// The cached notable events, such as elections and commits, in order.
     pub fn events(&self) -> impl DoubleEndedIterator<Item = &EventView> {
         self.events.values()
     }
@@ -144,7 +145,8 @@ impl MessageCache {
         self.replay_world = world.clone();
         self.in_flight.clear();
         self.newest = 0;
-        self.record_step(true);
+        let is_start = true;
+        self.record_step(is_start);
     }
 
     /// Records the effects of the last replayed event. `is_start` is set at the start of a replay.
@@ -153,7 +155,7 @@ impl MessageCache {
         let messages = &mut self.by_id;
         let event = replay_world.events();
         let time = replay_world.now();
-        let flights = replay_world.network.in_flight(replay_world.index);
+        let envelopes = replay_world.network.in_flight(replay_world.index);
         // A heartbeat's response is sent in the event that delivers the heartbeat.
         let mut delivered_heartbeat = is_start;
         // Update the messages that were in flight. Those that are gone have arrived or were lost.
@@ -161,13 +163,13 @@ impl MessageCache {
             let Some(message) = messages.get_mut(id) else {
                 return false;
             };
-            let found = flights.binary_search_by_key(id, |flight| flight.id);
+            let found = envelopes.binary_search_by_key(id, |envelope| envelope.id);
             if let Ok(at) = found {
-                let flight = flights[at];
-                let cut = replay_world.network.is_cut(flight.from, flight.to);
+                let envelope = envelopes[at];
+                let cut = replay_world.network.is_cut(envelope.from, envelope.to);
                 message
                     .message
-                    .update(flight.arrival_time(), flight.lost || cut);
+                    .update(envelope.arrival_time(), envelope.lost || cut);
             } else {
                 let is_delivered = message.message.due() == Some(time)
                     && reaches_receiver(replay_world, &message.message);
@@ -201,12 +203,13 @@ impl MessageCache {
                 message_entry.is_heartbeat = is_heartbeat;
             }
         }
-        let newest = flights.last().map_or(0, |flight| flight.id);
+        let newest = envelopes.last().map_or(0, |envelope| envelope.id);
         self.newest = self.newest.max(newest);
-        let landmarks = replay_world.last_step_events().iter();
-        let landmarks = landmarks.filter(|event| event.event.kind.is_landmark());
+        // Keep the notable trace events, such as elections and commits.
+        let notable = replay_world.last_step_events().iter();
+        let notable = notable.filter(|event| event.event.kind.is_landmark());
         self.events
-            .extend(landmarks.map(|event| (event.id, event.clone())));
+            .extend(notable.map(|event| (event.id, event.clone())));
     }
 
     /// The position just before the first uncached event in a range.
@@ -278,7 +281,8 @@ impl History {
             }
             let position = cache.replay_world.events();
             replay_event(&mut cache.replay_world, self.action_at(position));
-            cache.record_step(false);
+            let is_start = false;
+            cache.record_step(is_start);
             cache.mark_cached(position);
         }
         max_events

@@ -1,4 +1,4 @@
-//! Queries on a recorded run: events and their causes, landmarks, views and the timeline.
+//! Queries on a recorded run: events and their causes, notable events, views and the timeline.
 
 use super::branch::Branch;
 use super::{History, Simulation};
@@ -8,16 +8,16 @@ use crate::timeline::{Landmark, LandmarkKind, Timeline};
 use crate::world::World;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 
-/// How far [`History::next_landmark`] plays beyond the end, in events and in microseconds.
+/// How far [`History::next_notable_event`] plays beyond the end, in events and in microseconds.
 const LOOKAHEAD_EVENTS: u64 = 20_000;
 const LOOKAHEAD_TIME: u64 = 10_000_000;
 
 impl History {
-    /// Seeks to the next landmark (a notable event, such as an election or a commit), extending the
-    /// run by up to 10 simulated seconds. Returns false if there is none.
+    /// Seeks to the next notable event, such as an election or a commit, extending the run by up to
+    /// 10 simulated seconds. Returns false if there is none.
     pub fn next_landmark(&mut self) -> bool {
         let position = self.position();
-        if let Some(found) = self.landmark_after(position) {
+        if let Some(found) = self.recorded_notable_event_after(position) {
             self.seek(found);
             return true;
         }
@@ -28,12 +28,8 @@ impl History {
             if self.next_time().is_none_or(|next| next > until) || !self.forward() {
                 break;
             }
-            if self
-                .world
-                .last_step_events()
-                .iter()
-                .any(|event| event.event.kind.is_landmark())
-            {
+            let new_events = self.world.last_step_events();
+            if new_events.iter().any(|view| view.event.kind.is_landmark()) {
                 return true;
             }
         }
@@ -41,17 +37,19 @@ impl History {
         false
     }
 
-    fn landmark_after(&self, position: u64) -> Option<u64> {
+    fn recorded_notable_event_after(&self, position: u64) -> Option<u64> {
         let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut oldest_first = ancestry.into_iter().rev();
         oldest_first.find_map(|(branch, last)| branch.events.landmark_after(position, last))
     }
 
-    /// The positions and times of the landmarks and actions after a position, in order.
+    /// The notable events and the actions after a position, as (position, time), in order.
     #[must_use]
     pub fn landmarks(&self, after: u64) -> Vec<(u64, u64)> {
         let ancestry: Vec<(&Branch, u64)> = self.ancestry().collect();
         let mut all = Vec::new();
+        // Walk from the root to the current branch. Each ancestor contributes the positions up to
+        // `last`.
         for (branch, last) in ancestry.into_iter().rev() {
             let from = after.max(branch.fork_position);
             if from >= last {
@@ -84,14 +82,14 @@ impl History {
             .ancestry()
             .flat_map(|(branch, last)| branch.actions.range(..last.min(until)).rev());
         let requests = actions.filter(|(_, (_, action))| matches!(action, Action::Request { .. }));
-        let landmark = |(position, (time, action)): (&u64, &(u64, Action))| Landmark {
+        let to_marker = |(position, (time, action)): (&u64, &(u64, Action))| Landmark {
             time: *time,
             position: position + 1,
             kind: LandmarkKind::Request,
             text: action.to_string(),
             action: Some(action.clone()),
         };
-        let mut requests = Vec::from_iter(requests.take(count).map(landmark));
+        let mut requests = Vec::from_iter(requests.take(count).map(to_marker));
         requests.reverse();
         requests
     }
@@ -135,7 +133,8 @@ impl History {
         view
     }
 
-    /// A reduced view that is cheap enough for every frame. Only `message` includes its fields.
+    /// A reduced view that is cheap enough to draw in every frame. Only the in-flight message with
+    /// the ID `message` includes its fields.
     #[must_use]
     pub fn stage(&self, playhead: u64, message: Option<u64>) -> ClusterView {
         self.world.stage(playhead, message)
@@ -143,7 +142,8 @@ impl History {
 }
 
 impl<S: Simulation> History<S> {
-    /// Seeks to the previous landmark. Returns false if there is none.
+    /// Seeks to the previous notable event, such as an election or a commit. Returns false if there
+    /// is none.
     pub fn previous_landmark(&mut self) -> bool {
         let position = self.position();
         let found = self.ancestry().find_map(|(branch, last)| {

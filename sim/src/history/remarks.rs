@@ -1,13 +1,13 @@
-//! Remarks: notes that a user attaches to positions in a run.
+//! Annotations: notes that a user attaches to positions in a run.
 
 use super::{History, HistoryError, Simulation};
 use crate::recording::{MAX_REMARK, MAX_REMARKS};
 
 impl<S: Simulation> History<S> {
-    /// Attaches a remark to the current position. An empty text removes it.
+    /// Attaches a user's note to the current position. An empty text removes it.
     ///
     /// # Errors
-    /// The text is too long, or there are too many remarks. The history is unchanged.
+    /// The text is too long, or there are too many annotations. The history is unchanged.
     pub fn remark(&mut self, text: &str) -> Result<(), HistoryError> {
         let position = self.position();
         let count: usize = self
@@ -15,7 +15,9 @@ impl<S: Simulation> History<S> {
             .iter()
             .map(|branch| branch.remarks.len())
             .sum();
-        let existing = self.remarks().find(|(_, at, _)| *at == position);
+        let existing = self
+            .visible_annotations()
+            .find(|(_, at, _)| *at == position);
         let existing = existing.map(|(branch, _, _)| branch);
         let text = text.trim();
         if text.chars().count() > MAX_REMARK {
@@ -24,41 +26,43 @@ impl<S: Simulation> History<S> {
         if count >= MAX_REMARKS && existing.is_none() && !text.is_empty() {
             return Err(HistoryError::TooManyRemarks);
         }
+        // Edit an existing annotation on its own branch. A new one goes to the branch that recorded
+        // this position.
         let owner = existing.unwrap_or(self.owner(position).id);
         let owner = self.branches.iter_mut().find(|branch| branch.id == owner);
-        let remarks = &mut owner
+        let annotations = &mut owner
             .expect("the owner is this branch or an ancestor")
             .remarks;
         if text.is_empty() {
-            remarks.remove(&position);
+            annotations.remove(&position);
         } else {
-            remarks.insert(position, text.to_string());
+            annotations.insert(position, text.to_string());
         }
         Ok(())
     }
 
-    /// The remark at this position.
+    /// The annotation at this position.
     #[must_use]
     pub fn remark_here(&self) -> Option<&str> {
         let here = self.position();
-        let found = self.remarks().find(|(_, at, _)| *at == here);
+        let found = self.visible_annotations().find(|(_, at, _)| *at == here);
         found.map(|(_, _, text)| text)
     }
 
-    /// Position of the next remark after this one.
+    /// The position of the first annotation after `position`.
     #[must_use]
     pub fn remark_after(&self, position: u64) -> Option<u64> {
-        let positions = self.remarks().map(|(_, at, _)| at);
+        let positions = self.visible_annotations().map(|(_, at, _)| at);
         positions.filter(|at| *at > position).min()
     }
 
-    /// The remarks visible on this branch, as (branch, position, text).
-    fn remarks(&self) -> impl Iterator<Item = (usize, u64, &str)> {
+    /// The annotations visible on this branch, as (branch, position, text).
+    fn visible_annotations(&self) -> impl Iterator<Item = (usize, u64, &str)> {
         let mut last_visible = u64::MAX;
         self.ancestry().flat_map(move |(branch, last)| {
             last_visible = last_visible.min(last);
-            let remarks = branch.remarks.range(..=last_visible);
-            remarks.map(|(at, text)| (branch.id, *at, text.as_str()))
+            let visible = branch.remarks.range(..=last_visible);
+            visible.map(|(at, text)| (branch.id, *at, text.as_str()))
         })
     }
 }

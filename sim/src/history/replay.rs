@@ -21,7 +21,7 @@ impl History {
         History::replayed(World::traced(&recording.setup), recording)
     }
 
-    /// Replays a run and seeks to its claimed violation, or to its end.
+    /// Replays a run and seeks to its expected violation, or to its end.
     #[must_use]
     pub fn of_run(run: &Run) -> History {
         History::of(&run.clone().into())
@@ -67,8 +67,9 @@ impl<S: Simulation> History<S> {
         }
     }
 
-    /// Replays a recording from its initial state. If it claims a panic, the replay stops there so
-    /// that the caller does not panic too.
+    /// Replays a recording from its initial state. A recording may *claim* the violation that it
+    /// reproduces. If that is a panic, the replay stops there so that the caller does not panic
+    /// too.
     #[must_use]
     pub fn replayed<T>(start: S, recording: &Recording<T, S::Action>) -> Self {
         let mut history = History::starting_at(start);
@@ -87,9 +88,9 @@ impl<S: Simulation> History<S> {
             }
             history.replay_actions(&branch.actions, last);
             history.play_to(branch.end.min(last));
-            let remarks = branch.remarks.iter();
-            let remarks = remarks.map(|remark| (remark.event, remark.text.clone()));
-            history.branches[history.current].remarks.extend(remarks);
+            let notes = branch.remarks.iter();
+            let notes = notes.map(|note| (note.event, note.text.clone()));
+            history.branches[history.current].remarks.extend(notes);
         }
         // Seek to the saved position: by event number if there is one, otherwise by time.
         let saved = &recording.position;

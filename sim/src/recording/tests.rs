@@ -3,15 +3,15 @@
 use super::*;
 use crate::history::History;
 
-/// A run with two branches and a remark, positioned before its end.
+/// A run with two branches and an annotation, positioned before its end.
 fn sample_recording() -> Recording {
     let mut history = History::new(Setup::playground(5, 7));
     history.run_until(400_000, 1_000);
     history
         .act(Action::Partition(vec![vec![1, 2]]), 400_000)
-        // Record the root branch, then fork at event 30 by acting in the past.
         .unwrap();
     history.run_until(900_000, 1_000);
+    // Fork at event 30 by acting in the past.
     history.seek(30);
     history.act(Action::Crash(3), 0).unwrap();
     history.run_until(500_000, 1_000);
@@ -35,15 +35,15 @@ fn token_and_file_round_trip() {
     assert_eq!(history.recording(), recording);
 }
 
-/// A remark is not shown at other positions or on branches that fork earlier.
+/// An annotation is not shown at other positions or on branches that fork earlier.
 #[test]
-fn remark_is_shown_at_its_event() {
+fn annotation_is_shown_at_its_event() {
     let mut history = History::of(&sample_recording());
     assert_eq!(history.remark_here(), None);
     assert_eq!(history.remark_after(0), Some(31));
     history.seek(31);
     assert_eq!(history.remark_here(), Some("Grüezi, S3"));
-    // Event 30 is the fork. A remark there belongs to the child, so the root does not see it.
+    // Event 30 is the fork. A note there belongs to the child, so the root does not see it.
     history.back();
     history.remark("Here S3 crashes").unwrap();
     history.switch(0);
@@ -52,7 +52,7 @@ fn remark_is_shown_at_its_event() {
         (None, None)
     );
     history.remark("Here are two ways").unwrap();
-    // Removing the child's remark reveals the root's.
+    // Removing the child's annotation reveals the root's.
     history.switch(1);
     history.remark(" ").unwrap();
     assert_eq!(history.remark_here(), Some("Here are two ways"));

@@ -132,6 +132,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
+    /// Starts an attempt at the history's current position.
     pub fn new(history: &History) -> Attempt {
         Attempt {
             start: (history.position(), history.hash()),
@@ -146,6 +147,7 @@ impl Attempt {
 
     /// Catches up with `history`. Returns whether the attempt ends exactly at its position.
     pub fn update(&mut self, challenge: &Challenge, history: &History) -> bool {
+        // On another branch, start the replay over.
         if self.branch != history.branch() {
             *self = Attempt {
                 start: self.start,

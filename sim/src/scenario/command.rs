@@ -84,7 +84,9 @@ pub enum Command {
     Rejected(Action),
 }
 
-/// One example of each command, for error messages and documentation.
+/// One example of each command, for error messages and documentation. The keywords are a released
+/// format: `beat` is a heartbeat, `rot` is corruption, `calm` ends all faults, and `ask` is a
+/// client request.
 pub const COMMANDS: &[&str] = &[
     "crash 1",
     "restart 1",
@@ -302,6 +304,7 @@ impl Action {
                 .map(Action::Partition),
             "cut-off" => numbers(rest.split_whitespace()).map(Action::CutOff),
             "rejoin" => numbers(rest.split_whitespace()).map(Action::Rejoin),
+            // The keywords are a released format, so they differ from the action names.
             "calm" if rest.is_empty() => Ok(Action::StopFaults),
             "calm-but-gone" if rest.is_empty() => Ok(Action::StopTransientFaults),
             "heal" if rest.is_empty() => Ok(Action::Heal),

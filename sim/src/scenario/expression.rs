@@ -290,6 +290,7 @@ fn resolve(segments: &[Segment], context: EvalContext) -> Result<Value, Scenario
             Some(violation) => text(&violation.check),
             None => Value::None,
         },
+        // `count(Kind, node, 'text')` counts matching trace events.
         "count" => {
             let mut arguments = first.arguments.iter().map(String::as_str);
             let kind = arguments.next().unwrap_or("*");
@@ -300,6 +301,7 @@ fn resolve(segments: &[Segment], context: EvalContext) -> Result<Value, Scenario
                     .count(kind, node, arguments.next().unwrap_or("")),
             )
         }
+        // `flying('Append 1->2')` counts matching messages in flight.
         "flying" => {
             let pattern = Pattern::read(first.arguments.first().map_or("any *->*", |text| text))?;
             let is_match = |message: &&raftwerk_wire::view::InFlightMessage| {
@@ -380,6 +382,7 @@ fn node_field(
             Role::Candidate => "candidate",
             Role::Leader => "leader",
         }),
+        // `entry(3)` is the term of the log entry at index 3.
         "entry" => {
             let index: u64 = argument()
                 .parse()
@@ -409,6 +412,7 @@ fn node_field(
         "heard" => open_links(cluster, |other| (node.id, other)),
         "voters" => list(&view.voters),
         "learners" => list(&view.learners),
+        // The reason for which the node has stopped itself, if it has.
         "fenced" => view.fenced.as_deref().map_or(Value::None, text),
         name => numeric_field(view, name).ok_or_else(|| {
             evaluation_error(format!(
@@ -456,6 +460,7 @@ fn peer_field(view: &NodeView, id: &str, rest: &[Segment]) -> Result<Value, Scen
         "next" => Value::Number(peer.next),
         "match" => Value::Number(peer.matched),
         "in_flight" => count(peer.in_flight),
+        // The replication state: probe, replicate or snapshot.
         "pace" => text(&format!("{:?}", peer.pace).to_ascii_lowercase()),
         name => {
             return Err(evaluation_error(format!(
@@ -465,6 +470,7 @@ fn peer_field(view: &NodeView, id: &str, rest: &[Segment]) -> Result<Value, Scen
     })
 }
 
+/// Evaluates the rest of a path that starts at a client, such as `outcome` in `C1.outcome`.
 fn client_field(view: &ClusterView, id: u64, rest: &[Segment]) -> Result<Value, ScenarioError> {
     let client = view.clients.iter().find(|client| client.id == id);
     let client = client.ok_or_else(|| evaluation_error(format!("there is no C{id}")))?;

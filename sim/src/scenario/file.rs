@@ -101,8 +101,8 @@ pub struct ScenarioFile {
     /// The node names used in the paper's figure, in order.
     #[serde(default)]
     pub names: Vec<String>,
-    /// Texts by language and key ([`super::CapturedText`]). English and a `title` are required; every
-    /// other language has the same keys and values.
+    /// Texts by language and key ([`super::CapturedText`]). English and a `title` are required;
+    /// every other language has the same keys and values.
     #[serde(rename = "words")]
     pub texts: BTreeMap<String, Captions>,
     /// The steps, in order.
@@ -299,6 +299,7 @@ impl ScenarioFile {
         if !english.contains_key("title") {
             errors.push(format!("{name}: the text \"title\" is missing"));
         }
+        // Validate every step, and collect the text keys that they use.
         let mut validator = Validator {
             name,
             texts: english,
@@ -307,11 +308,11 @@ impl ScenarioFile {
             errors: &mut errors,
         };
         validator.steps("step", &file.steps);
-        if let Some(broken) = &file.mutant {
+        if let Some(mutant) = &file.mutant {
             validator.require_text("broken", "harm");
-            validator.steps("kept step", &broken.steps_without_mutant);
+            validator.steps("kept step", &mutant.steps_without_mutant);
             if file.without_mutant().is_none() {
-                let id = &broken.same_until;
+                let id = &mutant.same_until;
                 validator.report("broken", format!("no step has the id {id:?}"));
             }
         }
@@ -371,6 +372,7 @@ impl ScenarioFile {
         setup.client_timeouts.attempt = ms(times.attempt_timeout);
         setup.client_timeouts.operation = ms(times.operation_timeout);
         setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
+        // A scenario or a challenge may enable a deliberate bug (a mutant) on every node.
         if self.mutant.is_some() {
             errors.extend(break_rule(&mut setup, &self.id).err().map(String::from));
         }
@@ -456,6 +458,7 @@ struct Validator<'a, 'w> {
 }
 
 impl<'a> Validator<'a, '_> {
+    /// Validates a challenge's goals, texts and solution.
     fn challenge(&mut self, challenge: &'a Challenge, setup_steps: &[ScenarioStep]) {
         let location = "challenge";
         // The steps that set up a challenge must run without pausing until the last one.
@@ -509,6 +512,7 @@ impl<'a> Validator<'a, '_> {
         }
     }
 
+    /// Validates one step. Its question must be resolved by one of its `siblings`.
     fn step(&mut self, location: &str, step: &'a ScenarioStep, siblings: &[ScenarioStep]) {
         self.report_error(
             location,

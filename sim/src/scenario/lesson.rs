@@ -71,10 +71,11 @@ pub struct Lesson {
     file: Arc<ScenarioFile>,
     player: Player,
     branch: usize,
-    /// The player's pending directive.
+    /// The script's next instruction, if it has been fetched but not executed.
     directive: Option<Directive>,
     /// Whether the reader is asked to perform the pending directive.
     awaits_reader: bool,
+    /// The playback speed between captions.
     tempo: Tempo,
     /// Whether the playback speed has been computed up to the next caption.
     is_tempo_planned: bool,
@@ -178,7 +179,7 @@ impl Lesson {
         }
     }
 
-    /// Executes the next directive at the end of the branch.
+    /// Executes the script's next instruction (*directive*) at the end of the branch.
     fn extend_run(&mut self, history: &mut History, until: u64) -> Advance {
         if self.awaits_reader {
             return Advance::Stop;
@@ -221,8 +222,8 @@ impl Lesson {
         }
     }
 
-    /// Fetches the next directive without executing it. Returns `Some` if there is a caption to
-    /// read first or the lesson has failed.
+    /// Fetches the script's next instruction without executing it. Returns `Some` if there is a
+    /// caption to read first or the lesson has failed.
     fn prepare(&mut self, history: &History) -> Option<Advance> {
         while self.directive.is_none() {
             match self.player.next(history.world()) {
@@ -251,8 +252,9 @@ impl Lesson {
         Some(Advance::Stop)
     }
 
-    /// Takes new notes from the player; returns whether there were any.
+    /// Takes the new captions, questions and tasks from the script; returns whether there were any.
     fn collect_notes(&mut self, history: &History) -> bool {
+        // A lesson does not show the text trace.
         self.player.take_lines();
         let notes = self.player.take_notes();
         let has_notes = !notes.is_empty();
@@ -267,7 +269,8 @@ impl Lesson {
         has_notes
     }
 
-    /// Plays a copy up to the next caption to compute the playback speed.
+    /// Plays a copy up to the next caption, to find the notable events, such as elections and
+    /// commits, around which playback slows down.
     fn plan_tempo(&mut self, world: &World, directive: &Directive) {
         let mut player = self.player.clone();
         let mut world = world.clone();

@@ -63,7 +63,7 @@ pub struct Player {
     /// Messages that the current command has yet to process.
     targets: VecDeque<(MessageAction, u64)>,
     /// The active `always` commands.
-    rules: Vec<(MessageAction, Pattern)>,
+    always_commands: Vec<(MessageAction, Pattern)>,
     /// The last message checked against the `always` commands.
     last_checked_message: u64,
     open_questions: Vec<QuestionSpec>,
@@ -90,7 +90,7 @@ impl Player {
             trace_start: 0,
             commands: VecDeque::new(),
             targets: VecDeque::new(),
-            rules: Vec::new(),
+            always_commands: Vec::new(),
             last_checked_message: 0,
             open_questions: Vec::new(),
             trace: Trace::default(),
@@ -163,7 +163,7 @@ impl Player {
     /// Finds the next thing to do, in order of priority: an `always` command, the rest of the
     /// current command, the step's next command, and then the next step.
     fn directive(&mut self, world: &World) -> Result<Directive, ScenarioError> {
-        if let Some(action) = self.apply_standing_rules(world) {
+        if let Some(action) = self.next_always_action(world) {
             return Ok(Directive::Act(world.now(), action));
         }
         loop {
@@ -194,8 +194,8 @@ impl Player {
     }
 
     /// The next action that the `always` commands require for new messages.
-    fn apply_standing_rules(&mut self, world: &World) -> Option<Action> {
-        if self.rules.is_empty() {
+    fn next_always_action(&mut self, world: &World) -> Option<Action> {
+        if self.always_commands.is_empty() {
             return None;
         }
         for message in world.peer_messages() {
@@ -206,7 +206,7 @@ impl Player {
             let is_match = |(_, pattern): &&(MessageAction, Pattern)| {
                 pattern.matches(message.kind, message.from, message.to)
             };
-            if let Some((action, _)) = self.rules.iter().find(is_match) {
+            if let Some((action, _)) = self.always_commands.iter().find(is_match) {
                 return Some(action.on(message.id));
             }
         }
@@ -222,6 +222,7 @@ impl Player {
         due.max(world.now())
     }
 
+    /// The start time in microseconds, if the condition is a time.
     fn due(&self, when: &When) -> Option<u64> {
         match when {
             When::At(ms) => Some(ms * 1_000),
@@ -259,6 +260,7 @@ impl Player {
         Ok(is_ready)
     }
 
+    /// Starts a step: shows its task, if any, and queues its commands.
     fn begin(&mut self, step: &ScenarioStep, world: &World) -> Result<(), ScenarioError> {
         self.has_started = true;
         // The next step may wait for an immediate effect of this step's commands.
@@ -325,7 +327,7 @@ impl Player {
                 self.targets.extend(first.map(|id| (message_action, id)));
             }
             Command::Always(message_action, pattern) => {
-                if self.rules.is_empty() {
+                if self.always_commands.is_empty() {
                     self.last_checked_message =
                         world.peer_messages().last().map_or(0, |message| message.id);
                 }
@@ -333,7 +335,7 @@ impl Player {
                     "> from now on, {} {pattern}",
                     message_action.name()
                 ));
-                self.rules.push((message_action, pattern));
+                self.always_commands.push((message_action, pattern));
             }
             Command::Rejected(action) => match world.clone().act(&action) {
                 Err(err) => self.lines.push(format!("> {action}; refused: {err}")),
@@ -345,7 +347,7 @@ impl Player {
             },
             Command::CancelAlways => {
                 self.lines.push("> standing orders end".to_string());
-                self.rules.clear();
+                self.always_commands.clear();
             }
         }
         Ok(None)

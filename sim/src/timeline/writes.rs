@@ -24,7 +24,7 @@ struct Write {
 pub(crate) struct Writes(VecDeque<Write>);
 
 impl Writes {
-    /// Call after each event.
+    /// Tracks the commands that the last event appended or committed.
     pub fn record(&mut self, world: &World) {
         for event in world.last_step_events().iter().map(|view| &view.event) {
             let Some(raft) = world.node(event.node.0 as usize - 1).raft() else {
@@ -88,6 +88,7 @@ impl Writes {
                 entry: EntryView::from(&write.entry),
                 committed: write.committed.is_some_and(|at| at <= position),
             })
+            // An uncommitted write is only shown while it is recent.
             .filter(|lost| lost.committed || view.committed < lost.entry.index + MAX_ENTRIES_BEHIND)
             .max_by_key(|lost| lost.committed)
     }
@@ -132,5 +133,5 @@ fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
             None => {}
         }
     }
-    replaced || !on_crashed_node && index <= view.committed
+    replaced || (!on_crashed_node && index <= view.committed)
 }

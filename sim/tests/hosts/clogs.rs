@@ -4,6 +4,7 @@
 use super::{act, node, run};
 use raftwerk_sim::{Action, Clogs, Op, Setup, World, heal};
 
+/// How often the fault class with this report label has taken effect.
 fn injected(world: &World, name: &str) -> u64 {
     let found = world
         .injected()

@@ -7,6 +7,7 @@ use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, CorruptionPlan, FaultPlan, Op, Setup, World, heal};
 use raftwerk_wire::view::NodeCondition;
 
+/// How often the fault class with this report label has taken effect.
 fn injected(world: &World, name: &str) -> u64 {
     let found = world
         .injected()
@@ -50,6 +51,8 @@ fn stable_cluster(setup: &Setup, writes: u64) -> (World, u64, u64) {
     (world, leader, leader % 3 + 1)
 }
 
+/// A node that cannot read its term and vote might vote twice, so it never restarts under its ID.
+/// Its machine joins as a spare node instead.
 #[test]
 fn d9_node_with_corrupt_vote_returns_under_new_id() {
     let (mut world, leader, follower) = stable_cluster(&setup(4, 1), 3);
@@ -101,7 +104,8 @@ fn new_term_repairs_corrupt_hard_state() {
     assert_eq!(world.violation(), None);
 }
 
-/// The operator replaces members whose hard state is corrupt.
+/// Random faults corrupt the hard state of voters and restart them. The simulated operator replaces
+/// each with one of the two spare nodes.
 #[test]
 fn d9_nodes_with_corrupt_votes_are_replaced() {
     let mut setup = setup(5, 2);
@@ -134,6 +138,8 @@ fn d9_nodes_with_corrupt_votes_are_replaced() {
     assert_eq!(world.violation(), None);
 }
 
+/// A node that restarts with a corrupt snapshot loses its whole log. It is then *suspect*: it does
+/// not vote until a leader has sent the log again.
 #[test]
 fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     let (mut world, leader, follower) = stable_cluster(&setup(3, 0), 12);
@@ -167,6 +173,7 @@ fn d3_corrupt_snapshot_makes_whole_log_suspect() {
     assert_eq!(world.violation(), None);
 }
 
+/// A leader verifies its snapshot before sending it, and takes a new one if it is corrupt.
 #[test]
 fn d3_leader_replaces_corrupt_snapshot_before_sending() {
     let (mut world, leader, follower) = stable_cluster(&setup(3, 0), 2);

@@ -31,6 +31,7 @@ fn stable_cluster() -> (World, u64) {
     (world, leader)
 }
 
+/// How often the fault class with this report label has taken effect.
 fn injected(world: &World, name: &str) -> u64 {
     let found = world
         .injected()
@@ -39,6 +40,8 @@ fn injected(world: &World, name: &str) -> u64 {
     found.expect("the fault class exists").1
 }
 
+/// A leader that has only its reserved disk space left rejects writes, but keeps leading and
+/// serving reads.
 #[test]
 fn d7_leader_low_on_space_serves_only_reads() {
     let (mut world, leader) = stable_cluster();
@@ -128,6 +131,8 @@ fn d7_compaction_frees_space() {
     assert_eq!(condition(&world, follower), NodeCondition::Up);
 }
 
+/// Each case gives the weights of restart and transfer bursts, and the report label that counts
+/// them.
 #[test]
 fn restart_and_transfer_bursts_occur_and_are_tolerated() {
     for (restart, transfer, name) in [

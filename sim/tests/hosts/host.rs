@@ -65,6 +65,7 @@ fn busy_host_batches_inputs_into_one_write() {
     assert_eq!(node(&world, leader).store.keys, 1);
 }
 
+/// Applying a batch takes 200 ms. Neither a write's response nor a follower read may overtake it.
 #[test]
 fn slow_state_machine_delays_responses_and_reads() {
     let mut setup = Setup::playground(3, 1);
@@ -110,6 +111,8 @@ fn slow_state_machine_delays_responses_and_reads() {
     assert_eq!(world.violation(), None);
 }
 
+/// A leader whose disk completes no writes transfers leadership, and catches up once the disk
+/// resumes.
 #[test]
 fn d8_leader_with_stalled_disk_transfers_leadership() {
     let (mut world, leader) = stable_cluster(&Setup::playground(3, 1));

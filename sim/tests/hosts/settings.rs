@@ -23,6 +23,7 @@ fn delay(min: u64, max: u64) -> LinkQuality {
     }
 }
 
+/// Sets the quality of one link, or of all links if `ends` is `None`. No `quality` resets it.
 fn link(ends: Option<(u64, u64)>, quality: Option<LinkQuality>) -> Action {
     Action::Link { ends, quality }
 }
@@ -50,6 +51,8 @@ fn message_delays(world: &mut World, a: u64, b: u64) -> Vec<u64> {
     found
 }
 
+/// A delay set for one link takes precedence over the delay for all links, until both are reset.
+/// Times are in microseconds.
 #[test]
 fn link_override_applies_until_reset() {
     let (mut world, leader, follower) = stable_cluster(3);
@@ -159,6 +162,7 @@ fn new_node_joins_as_learner_and_replaces_voter() {
     act(&mut world, change(voters.clone(), vec![]));
     // Until the change commits, collect (is joint, nodes that have persisted the membership).
     let mut seen = Vec::new();
+    // `confirmed` lists those nodes, and is `None` once the membership is committed.
     while node(&world, leader).voters != voters || node(&world, leader).confirmed.is_some() {
         assert!(world.step());
         let view = node(&world, leader);

@@ -15,6 +15,8 @@ fn setup() -> Setup {
     }
 }
 
+/// S2's disk is wiped after three seconds. Its machine starts as the spare, S4, which replaces S2
+/// as a voter.
 #[test]
 fn d9_wiped_machine_returns_as_new_node() {
     let mut setup = setup();
@@ -52,6 +54,7 @@ fn healing_adds_node_wiped_before_first_commit() {
     assert_eq!(world.members().voters, [1, 2, 4].map(NodeId));
 }
 
+/// The simulator rejects a wipe that would leave no quorum, or for which no spare node ID is left.
 #[test]
 fn x5_unsurvivable_faults_are_not_injected() {
     let mut world = World::traced(&setup());

@@ -1,7 +1,7 @@
 //! Key migrations and imports, during which the reference store follows the real one.
 //!
 //! A single group cannot tell whether the right keys were moved in or out. This module only records
-//! them, and the `ledger` plug-in compares the records of all groups.
+//! them, and a checker in `raftwerk-lab` compares the records of all groups.
 
 use super::Oracle;
 use crate::checks::Checks;
@@ -9,10 +9,10 @@ use raftwerk_kv::{
     Command, CommandResult, Keys, Operation, Payload, Store, StoreError, Transaction,
 };
 
-/// Whether a request was rejected because a migration or an import has sealed its keys. Sessions do
-/// not cache such a response.
-pub(crate) fn is_rejected_as_sealed(command: &Command, answer: &CommandResult) -> bool {
-    match answer {
+/// Whether a request was rejected because a key migration or an import has *sealed* its keys
+/// against writes. Sessions do not cache such a response.
+pub(crate) fn is_rejected_as_sealed(command: &Command, result: &CommandResult) -> bool {
+    match result {
         CommandResult::Rejected(StoreError::Sealed) => true,
         CommandResult::Rejected(StoreError::Importing) => {
             !matches!(command, Command::Migration { .. })
@@ -30,7 +30,7 @@ pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
 }
 
 impl Checks {
-    /// Records a node's store after a migration step.
+    /// Records a node's store after one step of a key migration between Raft groups.
     pub fn on_migration(&mut self, store: &Store) {
         if store.applied() > self.oracle.last_migration_index {
             self.oracle.copy_changes_from(store);

@@ -14,6 +14,7 @@ fn failed_check(checks: &Checks) -> Option<&'static str> {
     checks.violation().map(|violation| violation.check)
 }
 
+/// A stable cluster, a copy of its leader's core, and a follower's ID.
 fn leader_and_peer() -> (World, Raft, NodeId) {
     let (world, leader) = stable_cluster();
     let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
@@ -21,6 +22,7 @@ fn leader_and_peer() -> (World, Raft, NodeId) {
     (world, raft, peer)
 }
 
+/// Proposes this many ten-byte commands under unused request IDs, and discards the outputs.
 fn propose(raft: &mut Raft, now: Time, commands: u64) {
     for ticket in 0..commands {
         let command = Payload::from(&b"0123456789"[..]);
@@ -75,6 +77,8 @@ fn detects_too_many_uncommitted_bytes() {
     assert_eq!(failure(&raft, 100), Some(check_name(Check::BoundedLog)));
 }
 
+/// After a follower rejects an AppendEntries, the leader must move nextIndex back as far as the
+/// follower's hint allows.
 #[test]
 fn detects_incorrect_backtracking() {
     let (world, mut raft, peer) = leader_and_peer();
@@ -89,6 +93,8 @@ fn detects_incorrect_backtracking() {
         membership: Index(1),
         generation: 0,
     };
+    // `probe` is the rejected prevLogIndex and prevLogTerm, and `hint` is where the follower
+    // suggests to continue.
     let rejection = |probe: LogId, hint: LogId| Message {
         cluster: view.config().cluster,
         from: peer,
@@ -127,10 +133,12 @@ fn detects_incorrect_backtracking() {
         violation_name,
         "the hint's term is above the probe's"
     );
-    // While it probes, any other rejection must change nothing.
+    // A broken connection (`link(.., false)`) makes the leader probe the follower. From then on,
+    // only the rejection of its last probe may change nextIndex.
     let mut probing = raft.clone();
     probing.link(now, peer, false);
     while probing.poll().is_some() {}
+    // Reconnecting changes the replication state, which stands in for a wrong reaction.
     let reconnect = |raft: &mut Raft| raft.link(now, peer, true);
     assert_eq!(
         failure(&probing, &valid_rejection, &reconnect),
@@ -178,6 +186,7 @@ fn detects_promotion_of_slow_learner() {
         !is_too_slow(&checks, view.last().index),
         "no round has been observed"
     );
+    // This check also starts timing the catch-up round.
     checks.check_quorum_contact(raft, now);
     assert!(
         is_too_slow(&checks, view.last().index),

@@ -36,6 +36,7 @@ fn detects_voting_without_membership() {
     }
 }
 
+/// A learner whose newer log made it reject a candidate may campaign once, to break the deadlock.
 #[test]
 fn blocking_learner_may_campaign_once() {
     let mut members = Members::of_voters([NodeId(2), NodeId(3)]);
@@ -74,7 +75,7 @@ fn blocking_learner_may_campaign_once() {
 fn detects_membership_differing_from_log() {
     let (mut world, leader) = stable_cluster();
     let raft = world.node(leader as usize - 1).raft().unwrap();
-    // Make the ledger believe that index 2 holds a membership that no node uses.
+    // Make the checker believe that index 2 holds a membership that no node uses.
     let entry = raft.entries(Index(2), Index(2)).next();
     let id = entry.expect("the log has index 2").id;
     let body = EntryBody::Membership(Members::of_voters([NodeId(leader)]).into());
@@ -84,6 +85,8 @@ fn detects_membership_differing_from_log() {
     assert!(found.contains(check_name(Check::Members)), "{found:?}");
 }
 
+/// A leader may change the membership only after it has committed both the previous membership and
+/// an entry of its own term.
 #[test]
 fn detects_premature_membership_change() {
     let demote_follower = |world: &mut crate::World, leader: u64| {

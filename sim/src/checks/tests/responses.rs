@@ -17,7 +17,7 @@ fn checks_after_two_writes() -> Checks {
         (request(1), put(2, None)),
         (request(2), put(3, Some(item(1)))),
     ];
-    for (position, (request, answer)) in entries.into_iter().enumerate() {
+    for (position, (request, response)) in entries.into_iter().enumerate() {
         let term = 1;
         let hash = 0;
         let leader_term = 1;
@@ -28,20 +28,23 @@ fn checks_after_two_writes() -> Checks {
             leader_term,
             quorum: Default::default(),
         });
-        checks.on_apply(1, index, index, &request.encode(), &answer);
+        checks.on_apply(1, index, index, &request.encode(), &response);
     }
     assert_eq!(checks.violation(), None);
     checks
 }
 
+/// The request with this sequence number in session 1, which sets x to that number.
 fn request(sequence: u64) -> Request {
     Request::tagged(1, sequence, Command::put("x", sequence.to_string()))
 }
 
+/// The response to opening a session.
 fn opened(session: u64) -> CommandResult {
     CommandResult::SessionOpened { session }
 }
 
+/// The response to a put that created this revision and replaced `previous`.
 fn put(revision: u64, previous: Option<KeyValue>) -> CommandResult {
     CommandResult::Put { revision, previous }
 }
@@ -71,14 +74,14 @@ fn failed_check(checks: &Checks) -> Option<&'static str> {
 /// that fails. `completed_at_start` is the highest completed index when the request began.
 fn acknowledge(
     id: LogId,
-    answer: &CommandResult,
+    response: &CommandResult,
     sequence: u64,
     completed_at_start: u64,
 ) -> Option<&'static str> {
     let mut checks = checks_after_two_writes();
     checks.on_acknowledged(WriteResponse {
         id,
-        result: answer,
+        result: response,
         tag: Some(tag(sequence)),
         command: &Command::put("x", "2"),
         completed_at_start,
@@ -89,15 +92,21 @@ fn acknowledge(
 #[test]
 fn detects_false_write_acknowledgement() {
     let id = LogId::new(1, 3);
-    let answer = put(3, Some(item(1)));
+    let response = put(3, Some(item(1)));
     // The numbers are the request's sequence number and the index completed when it began.
-    assert_eq!(acknowledge(id, &answer, 2, 2), None);
+    assert_eq!(acknowledge(id, &response, 2, 2), None);
     let violation_name = Some(check_name(Check::Acknowledged));
-    assert_eq!(acknowledge(LogId::new(2, 3), &answer, 2, 2), violation_name);
-    assert_eq!(acknowledge(LogId::new(1, 4), &answer, 2, 2), violation_name);
+    assert_eq!(
+        acknowledge(LogId::new(2, 3), &response, 2, 2),
+        violation_name
+    );
+    assert_eq!(
+        acknowledge(LogId::new(1, 4), &response, 2, 2),
+        violation_name
+    );
     let violation_name = Some(check_name(Check::Linearizable));
     assert_eq!(
-        acknowledge(id, &answer, 3, 2),
+        acknowledge(id, &response, 3, 2),
         violation_name,
         "the write never happened"
     );
@@ -107,12 +116,12 @@ fn detects_false_write_acknowledgement() {
         "not the session's latest request"
     );
     assert_eq!(
-        acknowledge(id, &answer, 2, 3),
+        acknowledge(id, &response, 2, 3),
         violation_name,
         "executed before the request began"
     );
     assert_eq!(
-        acknowledge(LogId::new(1, 2), &answer, 2, 1),
+        acknowledge(LogId::new(1, 2), &response, 2, 1),
         violation_name,
         "executed after the acknowledged entry"
     );
@@ -124,6 +133,7 @@ fn detects_false_write_acknowledgement() {
     assert_eq!(acknowledge(id, &put(3, None), 2, 2), violation_name);
 }
 
+/// The client sent `put x=blue`, but its session executed `put x=2` under that sequence number.
 #[test]
 fn detects_substituted_command() {
     let mut checks = checks_after_two_writes();
@@ -140,14 +150,14 @@ fn detects_substituted_command() {
 #[test]
 fn detects_wrong_session_id() {
     // Session 1 was opened at index 1.
-    let acknowledge = |answer: &CommandResult, completed_at_start| {
+    let acknowledge = |response: &CommandResult, completed_at_start| {
         let mut checks = checks_after_two_writes();
         let id = LogId::new(1, 1);
         let tag = None;
         let command = &Command::OpenSession;
         checks.on_acknowledged(WriteResponse {
             id,
-            result: answer,
+            result: response,
             tag,
             command,
             completed_at_start,
@@ -171,11 +181,12 @@ fn detects_wrong_session_id() {
 #[test]
 fn detects_wrong_state_machine_response() {
     // Applies a request as index 4 with this result, and returns the check that fails.
-    let apply = |request: Request, answer: &CommandResult| {
+    let apply = |request: Request, response: &CommandResult| {
         let mut checks = checks_after_two_writes();
-        checks.on_apply(1, 4, 4, &request.encode(), answer);
+        checks.on_apply(1, 4, 4, &request.encode(), response);
         failed_check(&checks)
     };
+    // The third request must create revision 4 and return the second request's value.
     assert_eq!(apply(request(3), &put(4, Some(item(2)))), None);
     let violation_name = Some(check_name(Check::Linearizable));
     assert_eq!(apply(request(3), &put(4, Some(item(1)))), violation_name);
@@ -211,8 +222,8 @@ fn detects_execution_of_failed_request() {
     let mut checks = checks_after_two_writes();
     checks.on_failed(tag(3));
     assert_eq!(failed_check(&checks), None);
-    let answer = put(4, Some(item(2)));
-    checks.on_apply(1, 4, 4, &request(3).encode(), &answer);
+    let response = put(4, Some(item(2)));
+    checks.on_apply(1, 4, 4, &request(3).encode(), &response);
     assert_eq!(failed_check(&checks), Some(check_name(Check::Linearizable)));
 }
 

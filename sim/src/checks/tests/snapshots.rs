@@ -83,9 +83,9 @@ fn detects_missing_or_stale_session() {
     let mut stores = vec![Store::new()];
     for (at, request) in requests.iter().enumerate() {
         let mut next = stores[at].clone();
-        let answer = next.apply(at as u64 + 1, 0, &request.encode());
+        let response = next.apply(at as u64 + 1, 0, &request.encode());
         stores.push(next);
-        oracle.execute(at as u64 + 1, request.clone(), &answer);
+        oracle.execute(at as u64 + 1, request.clone(), &response);
     }
     for (index, store) in stores.iter().enumerate() {
         assert_eq!(oracle.differs_from(store, index as u64), None);

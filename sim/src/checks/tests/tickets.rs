@@ -14,6 +14,7 @@ fn put() -> Op {
     }
 }
 
+/// The core's report of the outcome of the request with this ID.
 fn settled_output(ticket: u64, outcome: Outcome) -> Output {
     let ticket = Ticket(ticket);
     Output::Settled { ticket, outcome }
@@ -42,6 +43,7 @@ fn failure(kind: TicketKind, outputs: &[Output]) -> Option<&'static str> {
     checks.violation().map(|violation| violation.check)
 }
 
+/// Each accepted request, identified by its ticket, gets exactly one outcome of the right kind.
 #[test]
 fn detects_duplicate_or_mismatched_resolution() {
     let violation_name = Some(check_name(Check::Tickets));
@@ -82,7 +84,8 @@ fn detects_duplicate_or_mismatched_resolution() {
     );
 }
 
-/// Pitfall R22: a ticket is bound to one entry.
+/// The outcome reported for a proposal's request ID (its ticket) must be about that proposal's
+/// entry, and agree with the committed log (pitfall R22).
 #[test]
 fn detects_wrong_proposal_outcome() {
     let violation_name = Some(check_name(Check::Tickets));
@@ -126,6 +129,7 @@ fn detects_commit_of_entry_reported_lost() {
     );
 }
 
+/// A request ID (ticket) leaks if it stays unresolved although the core is not working on it.
 #[test]
 fn detects_leaked_ticket() {
     let (world, leader) = stable_cluster();
@@ -150,6 +154,7 @@ fn detects_leaked_ticket() {
     assert!(failing_checks(&mut world.clone(), 200_000).is_empty());
 }
 
+/// A node must not issue a request ID (ticket) again while it is unresolved.
 #[test]
 fn detects_reuse_of_open_ticket() {
     let mut checks = Checks::default();

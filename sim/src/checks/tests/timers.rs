@@ -25,6 +25,7 @@ fn message(raft: &Raft, from: u64, body: Body) -> Message {
     }
 }
 
+/// An empty AppendEntries (a heartbeat) in the receiver's term. The timer checks ignore its fields.
 fn append(raft: &Raft, from: u64) -> Message {
     let body = Body::Append {
         lane: Lane::default(),
@@ -110,6 +111,8 @@ fn detects_wrong_election_timer_reset() {
     );
 }
 
+/// With leader leases, a node must neither vote nor campaign for one election timeout after it
+/// heard from its leader.
 #[test]
 fn detects_vote_or_campaign_in_quiet_period() {
     let mut setup = Setup::playground(3, 1);
@@ -154,6 +157,8 @@ fn detects_vote_or_campaign_in_quiet_period() {
     assert_eq!(failure(just_before_end, false, &after_commit), None);
 }
 
+/// Two writes were submitted 400 ms ago, which exceeds the election timeout. Leading on is a
+/// violation unless both have completed.
 #[test]
 fn detects_leader_staying_on_with_stalled_disk() {
     let (world, leader) = stable_cluster();
@@ -176,6 +181,8 @@ fn detects_leader_staying_on_with_stalled_disk() {
     );
 }
 
+/// TimeoutNow may go only to a follower with the whole log, and no proposal may be accepted during
+/// a transfer.
 #[test]
 fn detects_invalid_leadership_transfer() {
     let violation_name = Some(check_name(Check::LeadershipTransfer));

@@ -65,6 +65,7 @@ fn policy(rng: &mut Stream, nodes: u64) -> Policy {
     Policy {
         target,
         contact: Span(contact),
+        // The number of entries that a healthy node may lag behind.
         slack: rng.between(5, 100),
         stable_after: Span(contact + rng.between(0, 1_500_000)),
         dead_after: Span(dead_after),
