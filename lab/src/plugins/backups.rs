@@ -1,6 +1,6 @@
 //! Takes whole-cluster backups with the server's algorithm.
 //!
-//! A backup must contain each key once, and must equal the ledger at some instant between its start and end.
+//! A backup must contain each key once, and must equal the expected state at some instant between its start and end.
 
 use super::{BACKUP_CLIENT, ledger::all_items};
 use crate::runner::{CheckError, Context, Phase, Plugin, Source, Streams};
@@ -78,9 +78,10 @@ struct BackupInProgress {
     paused_until: u64,
     /// The reads of this round. A confirmation is a round that reads only `main`.
     reads: Vec<Read>,
+    /// The store of each group, as the last complete round read it.
     copies: Vec<(u32, Store)>,
-    /// Every state of the ledger during the backup, and the version of the latest.
-    ledger_states: Vec<BTreeMap<Payload, KeyValue>>,
+    /// Every state that the cluster's keys had during the backup, and the version of the latest.
+    expected_states: Vec<BTreeMap<Payload, KeyValue>>,
     version: Option<u64>,
 }
 
@@ -103,9 +104,9 @@ impl Plugin for Backups {
         else {
             return Ok(());
         };
-        // Remember each state of the ledger, because the backup must equal one of them.
+        // Remember each state of the cluster's keys, because the backup must equal one of them.
         if running.version.replace(cx.ledger.version) != Some(cx.ledger.version) {
-            running.ledger_states.push(cx.ledger.items());
+            running.expected_states.push(cx.ledger.items());
         }
         let succeeded = running.advance(&mut cx.cluster, BACKUP_CLIENT);
         // Simulate the write pause that a round may request by stopping the background load.
@@ -149,7 +150,7 @@ impl Backups {
             paused_until: 0,
             reads: Vec::new(),
             copies: Vec::new(),
-            ledger_states: Vec::new(),
+            expected_states: Vec::new(),
             version: None,
         };
         running.plan(now, RoundStep::FIRST);
@@ -159,6 +160,7 @@ impl Backups {
     /// Assembles and checks a finished backup, and keeps it for recoveries.
     fn complete(cx: &mut Context, running: BackupInProgress) -> Result<(), CheckError> {
         let map = running.map;
+        // During a migration, two groups may hold a key. Keep it only in its owner's store.
         let mut stores = running.copies;
         for (group, store) in &mut stores {
             keep_owned_keys(
@@ -167,7 +169,7 @@ impl Backups {
                 min_revision(&map, *group),
             );
         }
-        check(&stores, &running.ledger_states)?;
+        check(&stores, &running.expected_states)?;
         cx.count("backups.completed", 1);
         cx.count("backups.during_migration", map.migration.is_some().into());
         if cx.backups.len() == MAX_KEPT {
@@ -198,7 +200,7 @@ impl BackupInProgress {
         if now < self.next_round_at {
             return None;
         }
-        // A round with `hold` starts a write pause. Clear the flag, so that it starts only once.
+        // A round may start a write pause. Clear the flag, so that it starts only once.
         if let RoundStep::Round {
             pauses_writes: pauses_writes @ true,
             ..
@@ -272,7 +274,7 @@ impl Read {
         }
     }
 
-    /// The store of the replica that responded. It may have advanced since, but each intermediate
+    /// The store of the replica that responded to the read. It may have advanced since, but each intermediate
     /// state is also a valid result of a linearizable read.
     fn served_store(&self, cluster: &Cluster, client: u64) -> Option<Store> {
         let world = cluster.group(self.group);
@@ -287,10 +289,10 @@ impl Read {
     }
 }
 
-/// Checks that the stores together equal one of the ledger's states.
+/// Checks that the stores together equal one of the states that the keys had during the backup.
 fn check(
     stores: &[(u32, Store)],
-    ledger_states: &[BTreeMap<Payload, KeyValue>],
+    expected_states: &[BTreeMap<Payload, KeyValue>],
 ) -> Result<(), CheckError> {
     let mut saved = BTreeMap::new();
     for item in stores.iter().flat_map(|(_, store)| all_items(store)) {
@@ -298,24 +300,25 @@ fn check(
             return Err(format!("a backup has a key twice: {other:?}").into());
         }
     }
-    if ledger_states.contains(&saved) {
+    if expected_states.contains(&saved) {
         return Ok(());
     }
     // The backup is inconsistent. To explain why, find the key whose saved value appears latest,
     // and the key whose saved value is overwritten earliest.
+    // Each is a position in `expected_states` and the key's name.
     let mut later = (0, None);
-    let mut earlier = (ledger_states.len(), None);
-    for key in ledger_states
+    let mut earlier = (expected_states.len(), None);
+    for key in expected_states
         .iter()
         .chain([&saved])
         .flat_map(BTreeMap::keys)
     {
         let is_as_saved = |state: &BTreeMap<_, _>| state.get(key) == saved.get(key);
-        let first = ledger_states.iter().position(is_as_saved);
-        let Some((first, last)) = first.zip(ledger_states.iter().rposition(is_as_saved)) else {
+        let first = expected_states.iter().position(is_as_saved);
+        let Some((first, last)) = first.zip(expected_states.iter().rposition(is_as_saved)) else {
             return Err(CheckError::from(match saved.get(key) {
                 Some(item) => format!("a backup has a value of another time: {item:?}"),
-                None => format!("a backup lacks a key: {:?}", ledger_states[0].get(key)),
+                None => format!("a backup lacks a key: {:?}", expected_states[0].get(key)),
             }));
         };
         let name = Some(String::from_utf8_lossy(key));

@@ -81,7 +81,8 @@ impl Plugin for Bootstrap {
     }
 }
 
-/// Runs `work`, and then adds, stops and starts machines to match the hosts. A platform cannot do that itself.
+/// Runs `work` on the hosts, and then adds, stops and starts the simulator's machines to match.
+/// The hosts cannot do that themselves, because they run inside the simulator's callbacks.
 fn with_hosts(
     cx: &mut Context,
     work: impl FnOnce(&mut Hosts, &mut World),
@@ -109,11 +110,12 @@ fn with_hosts(
     violation.map_or(Ok(()), |message| Err(message.into()))
 }
 
-/// Identifies a host while its machine and node ID change.
+/// Identifies a host: a simulated computer whose node ID may be unknown or change. The simulator
+/// numbers its machines by node ID, so a host moves to another machine when it gets an ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct HostId(u64);
 
-/// All hosts and their connections. The world calls it as its [`Platform`].
+/// All hosts and their connections. The simulator calls it through the [`Platform`] hooks.
 struct Hosts {
     hosts: BTreeMap<HostId, Host>,
     /// The highest machine that a host has occupied. A higher one is a new host.
@@ -123,9 +125,11 @@ struct Hosts {
     has_operator: bool,
     /// The nodes that the operator has asked to promote.
     promoted: BTreeSet<u64>,
+    /// Whether a process may crash when it writes to its data directory.
     injects_crashes: bool,
     /// When each open connection was established, by (dialer, acceptor).
     connections: BTreeMap<(u64, u64), u64>,
+    /// The requests for a node ID that members are serving, by the requester's round.
     reservations: BTreeMap<u64, discovery::Reservation>,
     /// Crashes and starts for [`with_hosts`] to perform.
     events: Vec<Event>,
@@ -152,6 +156,7 @@ impl Hosts {
         }
     }
 
+    /// Adds a host on a machine. `level` is the feature level (protocol version) of its binary.
     fn add(&mut self, machine: u64, flags: Flags, level: u8) {
         self.last_machine = self.last_machine.max(machine);
         self.hosts
@@ -184,8 +189,8 @@ impl Hosts {
 
     /// Updates a host's data directory. Returns `None` if the process crashes just before or after that.
     fn persist(&mut self, machine: u64, write: impl FnOnce(&mut host::DataDir)) -> Option<()> {
-        let crashes =
-            self.injects_crashes && self.chance_percent(if self.has_operator { 16 } else { 4 });
+        let crash_percent = if self.has_operator { 16 } else { 4 };
+        let crashes = self.injects_crashes && self.chance_percent(crash_percent);
         // Half of the crashes happen after the write, and half before it.
         if !crashes || self.chance_percent(50) {
             write(&mut self.host_at(machine)?.data);
@@ -236,6 +241,7 @@ impl Hosts {
             && members.all().len() == count
     }
 
+    /// Sends a discovery message over the simulated network.
     fn send(&self, world: &mut World, from: HostId, to: HostId, message: discovery::Message) {
         // The machine of a host that has just got its ID may not exist yet.
         if let (Some(sender), Some(receiver)) = (self.hosts.get(&from), self.hosts.get(&to))
@@ -250,6 +256,8 @@ impl Hosts {
     }
 }
 
+/// Hooks that the simulator calls for each machine. Where a hook concerns the machine's process,
+/// false means that the process is not running.
 impl Platform for Hosts {
     fn start_process(&mut self, world: &mut World, machine: u64, options: &mut NodeConfig) -> bool {
         if machine > self.last_machine {
@@ -299,6 +307,7 @@ impl Platform for Hosts {
     }
 
     fn receive(&mut self, world: &mut World, from: u64, to: u64, message: &dyn Any) -> bool {
+        // A paused process handles no messages.
         if matches!(world.node_status(to), Some((.., Frozen))) {
             return true;
         }

@@ -44,7 +44,7 @@ pub struct Observation {
 pub struct Clients {
     /// The events of this tick. Those of one group are in order.
     pub observations: Vec<Observation>,
-    /// The last step that each lock waiter has requested in this tick.
+    /// The next step of each lock call, by handler ID, as its node requested it in this tick.
     pub lock_steps: BTreeMap<u64, LockStep>,
     /// The most advanced store of each group.
     pub stores: BTreeMap<u32, Store>,
@@ -102,12 +102,13 @@ impl Clients {
 }
 
 impl Context {
-    /// Whether workloads may start operations. Calls need replicas with the server's options.
+    /// Whether workloads may start operations. That needs replicas that are configured as in the server.
     pub(super) fn is_under_load(&self) -> bool {
         self.phase == Phase::Faults && self.cluster.group(MAIN).setup().as_server
     }
 
-    /// Prefixes for the workloads' keys. Without migrations, keys in `main` would block new ranges.
+    /// Prefixes for the workloads' keys. In a run without migrations, these are the starts of the
+    /// existing ranges, because a range cannot be created over keys that `main` already holds.
     pub(super) fn key_prefixes(&self) -> Vec<&str> {
         match self.cluster.workload_keys() {
             [] => self
@@ -198,10 +199,9 @@ impl Context {
         let group = call.group;
         let deadline = cluster.now() + timeout;
         // The server's API rejects requests until a recovered range has its keys.
-        !cluster
-            .map()
-            .group(group)
-            .is_some_and(|range| awaits_keys(cluster, range))
+        let range = cluster.map().group(group);
+        let is_recovering = range.is_some_and(|range| awaits_keys(cluster, range));
+        !is_recovering
             && cluster.with_group(group, |world| world.begin_call(replica, id, call, deadline))
     }
 
@@ -223,6 +223,7 @@ impl Context {
         for ((_, id), (replica, call)) in due {
             self.deliver(id, replica, call, TIMEOUT);
         }
+        // Collect what the replicas have reported, and then the calls that their nodes have failed.
         for group in self.cluster.groups() {
             for (replica, event, store) in self
                 .cluster

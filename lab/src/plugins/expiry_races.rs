@@ -8,10 +8,13 @@ use raftwerk_node::node::MAIN;
 use raftwerk_sim::Stream;
 use std::collections::VecDeque;
 
+/// In microseconds.
 const TTL: u64 = 1_000_000;
 /// Other workloads use positive IDs.
 const REGRANTED_LEASE: i64 = -1;
 const CONTESTED_LEASE: i64 = -2;
+/// A session ID that no run reaches.
+const UNKNOWN_SESSION: u64 = 1 << 40;
 /// After a stall, a leader may propose one batch of revocations before it checks its deadlines.
 const MAX_LATE_REVOCATIONS: u64 = 20;
 
@@ -121,7 +124,7 @@ impl Plugin for RejectedRevocations {
         if store.lease(CONTESTED_LEASE).is_some() {
             let mut request = revocation(CONTESTED_LEASE);
             request.session = Some(SessionTag {
-                session: 1 << 40,
+                session: UNKNOWN_SESSION,
                 sequence: now,
             });
             self.calls.extend(send(cx, request).map(|call| (call, now)));
@@ -153,6 +156,7 @@ fn leader_store(cx: &Context) -> Option<&Store> {
     main.store(main.newest_leader()?)
 }
 
+/// Sends a write to the leader of `main`, and returns its call ID.
 fn send(cx: &mut Context, request: raftwerk_kv::Request) -> Option<u64> {
     cx.send_direct(cx.leader(MAIN)?, write(request))
 }

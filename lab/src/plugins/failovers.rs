@@ -30,6 +30,7 @@ impl Plugin for Hints {
                     continue;
                 };
                 let is_leader_down = view.raft(leader).is_none();
+                // One hint in four is lost.
                 if (is_leader_down || sends_false_hints) && self.0.below(4) > 0 {
                     cx.cluster
                         .with_group(group, |world| world.hint_stopped(replica, leader));

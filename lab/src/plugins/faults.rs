@@ -37,6 +37,7 @@ fn repairs(pick: &mut Picker) -> Vec<Event> {
 /// Runs clocks at either end of the drift bound.
 pub fn clock_drift(streams: &mut Streams) -> Schedule {
     let drift: Choice = (30, |pick| {
+        // In parts per million of real time: either the slowest or the fastest allowed rate.
         let rate = 1_000_000 - DRIFT_PPM + 2 * DRIFT_PPM * pick.rng.below(2) as u32;
         vec![Event::Machine(SetClockRate {
             node: pick.node(),
@@ -94,6 +95,7 @@ impl Corruption {
     pub fn new(streams: &mut Streams) -> Corruption {
         let corrupt: Choice = (30, |pick| {
             let node = pick.node();
+            // How many records before the end of the log the fault strikes.
             let before = pick.rng.below(8);
             let mut actions = vec![Event::Machine(match pick.rng.below(4) {
                 0 => Action::CorruptRecord { node, before },
@@ -115,6 +117,7 @@ impl Plugin for Corruption {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         let main = cx.cluster.group(MAIN);
         let rafts = cx.cluster.nodes().filter_map(|(id, _)| main.raft(id));
+        // A suspect replica has found its log corrupt, and has not been repaired yet.
         let suspects = rafts.filter(|raft| raft.view().suspect().is_some()).count();
         cx.count("corruption.suspect_ticks", suspects as u64);
         Ok(())

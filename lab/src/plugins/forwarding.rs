@@ -20,6 +20,7 @@ pub struct ForwardedWrites {
 struct Write {
     call: u64,
     command: Command,
+    /// Whether the node may retry the write after an unknown outcome.
     effect: Effect,
     /// The result of each execution.
     results: Vec<CommandResult>,
@@ -107,6 +108,7 @@ impl Write {
             },
             _ => {}
         }
+        // The number of executions must fit the response and the retry policy.
         match self.results.len() {
             1.. if self.is_rejected => {
                 Err(format!("a rejected write is executed: {self:?}").into())

@@ -2,10 +2,10 @@
 //!
 //! The seed selects one of three variants:
 //!
-//! 0. A renewal first races with a leadership transfer.
-//! 1. A restarted leader first regains its leadership. Then each node restarts just before it becomes
-//!    leader, as in a rolling upgrade.
-//! 2. There is first no leader for a full TTL, which must not expire the leases.
+//! - A renewal first races with a leadership transfer.
+//! - A restarted leader first regains its leadership. Then each node restarts just before it becomes
+//!   leader, as in a rolling upgrade.
+//! - There is first no leader for a full TTL, which must not expire the leases.
 
 use super::clients::{Response, leader_read, write};
 use super::ledger::{Incarnation, LedgerChecker};
@@ -24,19 +24,32 @@ const PAUSE: u64 = 200_000;
 /// A leader that needs longer than this to apply its entries transfers without the remaining TTLs.
 const MAX_TRANSFER_DELAY: u64 = 1_000_000;
 
+/// What happens before the leadership transfers, as the module documentation describes.
+#[derive(Clone, Copy, PartialEq)]
+enum Variant {
+    RenewalDuringTransfer,
+    RollingRestart,
+    Outage,
+}
+
 pub struct LeaseFailovers;
 
 impl Plugin for LeaseFailovers {
     fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         LedgerChecker.tick(cx)?;
-        match cx.seed % 3 {
-            0 => check_renewal_during_transfer(cx)?,
-            1 => check_transfer_after_election(cx)?,
-            _ => {}
+        let variant = match cx.seed % 3 {
+            0 => Variant::RenewalDuringTransfer,
+            1 => Variant::RollingRestart,
+            _ => Variant::Outage,
+        };
+        match variant {
+            Variant::RenewalDuringTransfer => check_renewal_during_transfer(cx)?,
+            Variant::RollingRestart => check_transfer_after_election(cx)?,
+            Variant::Outage => {}
         }
         let leases = [grant(cx, TTL)?, grant(cx, TTL)?];
         renew(cx, leases[0])?;
-        if cx.seed % 3 == 2 {
+        if variant == Variant::Outage {
             check_outage(cx, leases.to_vec())?;
         }
         // Keep transferring leadership until both leases have expired.
@@ -48,7 +61,7 @@ impl Plugin for LeaseFailovers {
             if cx.cluster.now() > deadline {
                 return Err(format!("leader changes keep a lease alive: {lease}").into());
             }
-            transfer_leadership(cx, cx.seed % 3 == 1)?;
+            transfer_leadership(cx, variant == Variant::RollingRestart)?;
         }
         Ok(())
     }
@@ -107,6 +120,7 @@ fn check_transfer_after_election(cx: &mut Context) -> Result<(), CheckError> {
     // A node that started from a snapshot resets all TTLs, unless it has since applied a logged renewal.
     let other = grant(cx, TTL)?;
     renew(cx, other)?;
+    // Let five sixths of this lease's TTL pass, so that a reset would be obvious.
     let lease = grant(cx, 3 * TTL)?;
     sleep(cx, 5 * TTL / 2)?;
     let node = leader(cx);
@@ -216,7 +230,7 @@ fn sleep(cx: &mut Context, duration: u64) -> Result<(), CheckError> {
     run_until(cx, |cx| cx.cluster.now() >= end)
 }
 
-/// Runs the cluster and the ledger until the condition holds. A timeout is a liveness violation.
+/// Runs the cluster and its checks until the condition holds. A timeout is a liveness violation.
 fn run_until(
     cx: &mut Context,
     mut is_done: impl FnMut(&mut Context) -> bool,

@@ -1,4 +1,4 @@
-//! Clients that grant, renew, revoke and abandon leases. The ledger checks the TTLs.
+//! Clients that grant, renew, revoke and abandon leases. The `ledger` plug-in checks the TTLs.
 //!
 //! A lease's keys are spread over a range, so that a split leaves copies in several groups. A client renews
 //! and revokes its lease as the server's API does. A renewal of a shared lease is acknowledged once `main`
@@ -17,13 +17,16 @@ use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
+/// Enough keys that a range split is likely to separate some of them.
+const KEYS_PER_LEASE: u64 = 5;
+
 /// A client's usage pattern. Each one targets a different race.
 #[derive(Clone, Copy, PartialEq)]
 enum Behavior {
     /// Keeps its lease through many migrations.
     Steady,
     /// Revokes its lease soon after the first migration.
-    Revoking,
+    RevokesEarly,
     /// Pauses between a search and its write, so that a migration or an expiry can overtake the write.
     Stalling,
     /// Uses any node, sometimes renews at the deadline, and soon abandons its lease. Only the last renewal
@@ -31,26 +34,28 @@ enum Behavior {
     Erratic,
 }
 
-/// One request in a client's operation.
+/// One step of a client's operation.
 enum LeaseRequest {
     Grant {
         seconds: u64,
     },
     /// Attaches this key to the lease.
     Attach(String),
-    /// Renews the first copy, and searches for the others.
+    /// Renews the lease in its home group, and then searches other groups for copies of it.
     Renew,
-    /// Renews a shared lease in the lease log.
-    LogRenewal,
+    /// Renews a shared lease (one with copies in several Raft groups) by a write to `main`.
+    RenewInMain,
     /// Searches for the copies to revoke.
-    Find,
-    /// A step of a revocation, in this group.
+    FindCopies,
+    /// Sends one command of a revocation to the group with this ID.
     Revoke(Command, u32),
-    /// Checks a completed revocation of a lease that was guaranteed until this time.
-    Revoked(u64),
+    /// Sends nothing, and checks that the revocation has deleted the lease's keys.
+    VerifyRevoked {
+        guaranteed_until: u64,
+    },
 }
 
-/// Owns one lease at a time.
+/// A simulated client, which owns one lease at a time.
 struct Client {
     behavior: Behavior,
     lease: i64,
@@ -68,18 +73,19 @@ struct Client {
     /// The range map at the start of the operation.
     map: RangeMap,
     call: Option<u64>,
-    /// When the call was sent, by the ledger's clock.
+    /// When the call was sent, by the clock of the TTL checks.
     sent_at: u64,
     /// When the next step is due.
     next_step_at: u64,
     rng: Stream,
 }
 
+/// The lease workload.
 pub struct Leases(Vec<Client>);
 
 impl Leases {
     pub fn new(streams: &mut Streams) -> Leases {
-        use Behavior::{Erratic, Revoking, Stalling, Steady};
+        use Behavior::{Erratic, RevokesEarly, Stalling, Steady};
         let client = |(behavior, number)| Client {
             behavior,
             lease: 0,
@@ -96,7 +102,13 @@ impl Leases {
             rng: streams.claim_nth(Source::Leases, number),
         };
         let behaviors = [
-            Steady, Steady, Revoking, Stalling, Erratic, Erratic, Erratic,
+            Steady,
+            Steady,
+            RevokesEarly,
+            Stalling,
+            Erratic,
+            Erratic,
+            Erratic,
         ];
         Leases(behaviors.into_iter().zip(0..).map(client).collect())
     }
@@ -126,6 +138,7 @@ impl Plugin for Leases {
     }
 
     fn finish(&mut self, cx: &mut Context) -> Result<(), CheckError> {
+        // No client renews any more, so every group's leader must end up without leases.
         let have_expired = |cluster: &Cluster| {
             let groups = cluster
                 .map()
@@ -162,6 +175,7 @@ impl Client {
         {
             self.home_group = self.map.group_of(self.key.as_bytes());
         }
+        // The previous operation's search shows whether a migration has copied the lease.
         let spans_groups = self.search.found().len() > 1;
         self.search = CopySearch::new(self.home_group);
         let leader = cx
@@ -174,7 +188,7 @@ impl Client {
         // The lease is abandoned or revoked with a chance of one in these numbers.
         let (abandon_one_in, revoke_one_in, may_revoke) = match self.behavior {
             Behavior::Steady => (256, 64, spans_groups),
-            Behavior::Revoking => (32, 3, spans_groups),
+            Behavior::RevokesEarly => (32, 3, spans_groups),
             Behavior::Stalling => (32, 3, true),
             // A renewal is most likely to be lost with its leader.
             Behavior::Erratic => (if has_failed_over { 2 } else { 5 }, 12, true),
@@ -182,7 +196,7 @@ impl Client {
         if !self.has_lease || self.rng.below(abandon_one_in) == 0 {
             self.plan_grant(cx);
         } else if may_revoke && self.rng.below(revoke_one_in) == 0 {
-            self.plan.push(LeaseRequest::Find);
+            self.plan.push(LeaseRequest::FindCopies);
         } else {
             self.plan.push(LeaseRequest::Renew);
         }
@@ -192,7 +206,7 @@ impl Client {
     fn plan_grant(&mut self, cx: &mut Context) -> Option<()> {
         let (key_count, seconds) = match self.behavior {
             Behavior::Erratic => (self.rng.below(2), self.rng.within(1, 2)),
-            _ => (5, 1),
+            _ => (KEYS_PER_LEASE, 1),
         };
         self.lease = cx.clients.next_id().cast_signed();
         self.has_lease = false;
@@ -228,18 +242,19 @@ impl Client {
             LeaseRequest::Attach(key) => {
                 (home_group, write(attach(key, cx.clients.next_id(), lease)))
             }
+            // The first read renews the lease. Later reads ask other groups for their copies.
             LeaseRequest::Renew if self.search.found().is_empty() => {
                 (home_group, leader_read(cx, ReadSubject::Renewal(lease)))
             }
-            LeaseRequest::Renew | LeaseRequest::Find => (
+            LeaseRequest::Renew | LeaseRequest::FindCopies => (
                 self.search.next_group()?,
                 leader_read(cx, ReadSubject::Store),
             ),
-            LeaseRequest::LogRenewal => {
+            LeaseRequest::RenewInMain => {
                 (MAIN, write(shared(LeaseStep::Renew, self.search.lease())))
             }
             LeaseRequest::Revoke(command, group) => (*group, write(command.clone())),
-            LeaseRequest::Revoked(_) => return None,
+            LeaseRequest::VerifyRevoked { .. } => return None,
         };
         self.sent_at = cx.ledger.leases.now;
         let target = match self.behavior {
@@ -253,18 +268,19 @@ impl Client {
     fn on_response(&mut self, cx: &mut Context, response: Response) -> Result<(), CheckError> {
         self.call = None;
         match (self.plan.pop(), response) {
-            (Some(LeaseRequest::Revoked(_)), _) => self.check_revocation(cx)?,
+            (Some(LeaseRequest::VerifyRevoked { .. }), _) => self.check_revocation(cx)?,
             (Some(step), Response::Written(write, _)) => self.on_write(cx, step, &write.result)?,
-            (Some(step), Response::Read(store)) => self.on_search(cx, step, Some(&store))?,
+            (Some(step), Response::Read(store)) => self.on_copy_lookup(cx, step, Some(&store))?,
+            // A shared lease can still be renewed while a group with a copy is unavailable.
             (Some(LeaseRequest::Renew), _) if self.search.lease().is_some() => {
-                self.on_search(cx, LeaseRequest::Renew, None)?
+                self.on_copy_lookup(cx, LeaseRequest::Renew, None)?
             }
             _ => self.plan.clear(),
         }
         // Pause before the next step, in microseconds. An erratic client sometimes waits until
         // just after its TTL has run out.
         let pause = match (self.behavior, self.plan.last()) {
-            (Behavior::Stalling, Some(LeaseRequest::LogRenewal | LeaseRequest::Revoke(..))) => {
+            (Behavior::Stalling, Some(LeaseRequest::RenewInMain | LeaseRequest::Revoke(..))) => {
                 self.rng.below(1_500_000)
             }
             (Behavior::Erratic, None) if self.has_lease && self.rng.below(16) == 0 => {
@@ -277,7 +293,10 @@ impl Client {
         Ok(())
     }
 
-    /// Checks the result of a write step.
+    /// Checks the result of a write step, and updates the lease's expected lifetime.
+    ///
+    /// A migration copies a lease to each Raft group that gets one of its keys. The `main` group
+    /// records the renewals and the end of such a shared lease, and each group then deletes its copy.
     fn on_write(
         &mut self,
         cx: &mut Context,
@@ -297,13 +316,13 @@ impl Client {
                 self.check_not_found(cx)?
             }
             (
-                LeaseRequest::LogRenewal,
+                LeaseRequest::RenewInMain,
                 CommandResult::Compared {
                     succeeded: true, ..
                 },
             ) => self.check_renewal(cx)?,
-            // The lease log has rejected the renewal, because the lease has already ended.
-            (LeaseRequest::LogRenewal, CommandResult::Compared { .. }) => {
+            // The renewal is a compare-and-swap in `main`. It fails if the lease has already ended.
+            (LeaseRequest::RenewInMain, CommandResult::Compared { .. }) => {
                 self.has_lease = false;
                 cx.ledger.leases.ended(self.lease, self.incarnation(cx))?;
             }
@@ -311,16 +330,21 @@ impl Client {
                 LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { count: 1, .. },
             ) => {
+                // The lease had no copies when the client looked. If a key survives, a migration
+                // moved it to another group before the revocation was applied.
                 self.check_no_keys(cx, "a migrated key escapes a revocation")?;
             }
-            // The API reports "not found". If the lease has expired, other copies may still be releasing it.
+            // The group did not have the lease. Drop the remaining steps, but keep the final check
+            // if the TTL has not run out: after an expiry, other groups delete their keys later.
             (
                 LeaseRequest::Revoke(Command::RevokeLeases { .. }, _),
                 CommandResult::LeasesRevoked { .. },
             ) => {
-                self.plan.retain(
-                    |step| matches!(step, LeaseRequest::Revoked(until) if cx.ledger.leases.now < *until),
-                );
+                let now = cx.ledger.leases.now;
+                self.plan.retain(|step| match step {
+                    LeaseRequest::VerifyRevoked { guaranteed_until } => now < *guaranteed_until,
+                    _ => false,
+                });
             }
             (LeaseRequest::Attach(_), CommandResult::Transaction { .. })
             | (
@@ -333,8 +357,9 @@ impl Client {
         Ok(())
     }
 
-    /// Continues the search with a group's store, or without it if the group is unavailable.
-    fn on_search(
+    /// Continues the search for the groups that have a copy of the lease. `store` is the state of the
+    /// group that was just queried, or `None` if that group is unavailable.
+    fn on_copy_lookup(
         &mut self,
         cx: &mut Context,
         step: LeaseRequest,
@@ -355,14 +380,16 @@ impl Client {
         match step {
             _ if self.search.next_group().is_some() => self.plan.push(step),
             _ if self.search.found().is_empty() => self.check_not_found(cx)?,
-            LeaseRequest::Find if self.search.overlaps_migration(&self.map) => {}
-            LeaseRequest::Find => self.plan_revocation(cx),
-            _ if self.search.lease().is_some() => self.plan.push(LeaseRequest::LogRenewal),
+            // A migration may be creating a copy that the search missed, so do not revoke now.
+            LeaseRequest::FindCopies if self.search.overlaps_migration(&self.map) => {}
+            LeaseRequest::FindCopies => self.plan_revocation(cx),
+            _ if self.search.lease().is_some() => self.plan.push(LeaseRequest::RenewInMain),
             _ => self.check_renewal(cx)?,
         }
         Ok(())
     }
 
+    /// Distinguishes this lease from an older one with its ID that a recovery may have restored.
     fn incarnation(&self, cx: &Context) -> Incarnation {
         Incarnation::of(&cx.cluster, self.home_group, self.search.lease())
     }
@@ -398,6 +425,7 @@ impl Client {
         let lease = self.lease;
         let search = &self.search;
         let predates_recovery = cx.ledger.leases.predates_recovery(lease);
+        // A gap is a group that should have a copy of the lease, but does not.
         if !search.has_gap() {
             cx.count("leases.renewed", 1);
             cx.count("leases.renewed_after_recovery", predates_recovery.into());
@@ -406,6 +434,7 @@ impl Client {
                 .leases
                 .renewed(lease, self.sent_at, self.incarnation(cx));
         }
+        // A migration can explain the gap. So can a recovery or an expiry, but nothing else.
         self.has_lease = search.overlaps_migration(&self.map) || self.has_raced_with_migration(cx);
         if !self.has_lease && !predates_recovery && cx.ledger.leases.time_left(lease) > 0 {
             return Err(format!("lease {lease} has lost a copy: {search:?}").into());
@@ -418,8 +447,9 @@ impl Client {
     fn plan_revocation(&mut self, cx: &mut Context) {
         // The plan is a stack, so the steps are pushed in reverse order.
         if let time_left @ 1.. = cx.ledger.leases.time_left(self.lease) {
+            let guaranteed_until = cx.ledger.leases.now + time_left;
             self.plan
-                .push(LeaseRequest::Revoked(cx.ledger.leases.now + time_left));
+                .push(LeaseRequest::VerifyRevoked { guaranteed_until });
         }
         cx.ledger.leases.revoking(self.lease);
         self.has_lease = false;
@@ -441,7 +471,7 @@ impl Client {
 
     /// Checks that a completed revocation has deleted all of the lease's keys.
     fn check_revocation(&self, cx: &mut Context) -> Result<(), CheckError> {
-        // An overlapping migration deletes its sealed keys only when it ends.
+        // Keys that are being migrated are deleted only when the migration ends.
         if self.has_raced_with_migration(cx) {
             return Ok(());
         }
@@ -452,6 +482,7 @@ impl Client {
         self.check_no_keys(cx, "a key outlives the revocation of its lease")
     }
 
+    /// Fails with `violation` if the lease still has a key, unless a recovery may have restored it.
     fn check_no_keys(&self, cx: &Context, violation: &str) -> Result<(), CheckError> {
         match cx.ledger.key_of_lease(self.lease) {
             Some(item) if !cx.ledger.leases.predates_recovery(self.lease) => {
@@ -462,11 +493,13 @@ impl Client {
     }
 }
 
+/// A command for a lease that has copies in several groups.
 fn shared(step: LeaseStep, lease: Option<SharedLease>) -> Command {
     let leases = Vec::from_iter(lease);
     Command::SharedLeases { step, leases }
 }
 
+/// A put that attaches `key` to the lease. `number` makes the value unique.
 fn attach(key: &str, number: u64, lease: i64) -> Command {
     let put = Put {
         lease: Some(lease),

@@ -1,6 +1,6 @@
 //! Checks the history of each key across groups.
 //!
-//! A group's own checks trust the keys that a migration adds or removes. The ledger checks that a key
+//! A group's own checks trust the keys that a migration adds or removes. This plug-in checks that a key
 //! arrives unchanged, has one owner at a time and has increasing revisions, and that
 //! no write executes in two groups. A recovery may reset only the keys of its own range.
 
@@ -18,7 +18,7 @@ use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Keys with this prefix are put into a range by its name. No bounds contain them.
+/// The prefix of stray keys: keys that a client writes to a range by name, outside its bounds.
 pub(super) const STRAY: &str = "~";
 
 /// The latest state of a key.
@@ -45,11 +45,11 @@ pub struct Ledger {
     generation: u64,
     /// Incremented whenever a key changes.
     pub version: u64,
-    /// The groups of writes whose key had a new owner by the end of the same tick.
+    /// For coverage: the group of each write whose key migrated away within the same tick.
     writes_before_switch: Vec<u32>,
 }
 
-/// Polls the clients, and keeps the context's ledger up to date.
+/// Polls the clients, and keeps the context's expected state up to date.
 pub struct LedgerChecker;
 
 impl Plugin for LedgerChecker {
@@ -174,12 +174,15 @@ impl Ledger {
         let history = self.keys.entry(item.key.clone()).or_default();
         // A migration appears as a removal from the source, followed by an arrival in the target.
         let arrives = is_migrated && before.is_none();
+        let expected_item = if arrives { after } else { before };
+        // An arrival may have the revision of its removal. Any other change needs a higher one.
+        let min_revision = history.revision + u64::from(!arrives);
         // Find the first violated rule. An empty string means that there is none.
         let problem = if history.owner.is_some_and(|owner| owner != group) {
             "is in two groups"
-        } else if history.item.as_ref() != if arrives { after } else { before } {
+        } else if history.item.as_ref() != expected_item {
             "has lost its last write"
-        } else if revision < history.revision + u64::from(!arrives) {
+        } else if revision < min_revision {
             "has a revision that falls"
         } else if is_migrated {
             if !arrives && after.is_some() {
@@ -218,10 +221,11 @@ impl Ledger {
         Ok(())
     }
 
-    /// Whether a group could accept a write in this tick. A seal and a map switch may have followed the write.
+    /// Whether the range map routed `key` to this group when it applied the write at log `index`.
+    /// The key may have migrated away later in the same tick, in which case the group now rejects it.
     fn is_routed(&self, cluster: &Cluster, group: u32, key: &Payload, index: u64) -> bool {
         if group == MAIN {
-            return is_stray(key) || cluster.map_at(index).group_of(key) == 0;
+            return is_stray(key) || cluster.map_at(index).group_of(key) == MAIN;
         }
         let is_fenced = |store: &Store| store.check_keys(&Keys::One(key.clone())).is_err();
         is_stray(key)
@@ -254,10 +258,11 @@ impl Ledger {
 /// Whether a recovered range is still waiting for its keys to be imported.
 pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
     let store = cluster.store_at(range.group, LATEST);
+    // An empty store is at revision 1.
     range.recoveries > 0 && store.is_none_or(|store| store.revision() == 1)
 }
 
-/// Reads a group's reference store at a revision.
+/// The expected items in `keys` at a revision, from replaying the group's committed changes.
 pub(super) fn items_at(cluster: &Cluster, group: u32, keys: &Keys, revision: u64) -> Vec<KeyValue> {
     let view = cluster.group(group);
     let mut items = BTreeMap::new();

@@ -50,6 +50,7 @@ impl Plugin for Linearizability {
                 history.extend(recorder.group_history(group));
             }
         }
+        // A recovery may lose acknowledged writes, so check its keys only up to that time.
         for ((group, _), (time, map)) in &self.recoveries {
             history.retain_mut(|operation| {
                 map.group_of(&operation.key) != *group || truncate(operation, *time)

@@ -53,6 +53,7 @@ enum State {
 impl Plugin for Locks {
     fn tick(&mut self, cx: &mut Context) -> Result<(), CheckError> {
         if self.name.is_empty() {
+            // Name the lock as soon as there is a key prefix to put it under.
             let prefixes = cx.key_prefixes();
             let Some(prefix) = prefixes.get(prefixes.len() * 2 / 3) else {
                 return Ok(());
@@ -161,6 +162,7 @@ impl Locks {
         }
         let has_lease = state != State::NoLease && !cx.ledger.leases.has_ended(lease);
         if has_lease && state == State::Holding {
+            // Mutual exclusion: the holder's key must be the oldest under the lock's name.
             check_first(cx.ledger.with_prefix(&self.name), lease)?;
             let is_moving = cx.ledger.in_transit().any(|item| item.lease == lease);
             cx.count("locks.held_during_migration", is_moving.into());
@@ -228,6 +230,7 @@ impl Locks {
         self.handlers.push(handler);
     }
 
+    /// Abandons the calls of the client at `index`. Their handlers may keep running for a while.
     fn disconnect(&mut self, cx: &Context, index: usize) {
         for handler in self
             .handlers
@@ -254,6 +257,7 @@ impl Locks {
                 revision,
                 token,
             } => {
+                // At the revision of the grant, this client must have been first in the queue.
                 let queue = items_at(&cx.cluster, group, &queue_head(&self.name).keys, revision);
                 check_first(queue.iter(), client.lease)?;
                 let (last_token, _) = self.last_grant;

@@ -69,6 +69,7 @@ impl Picker<'_> {
             return (self.rng.below(3) == 0).then_some(RangeChange::Abort {});
         }
         let index = self.rng.below(map.ranges.len().max(1) as u64) as usize;
+        // Of eight draws, one removes the range, three merge it into a neighbor, and four split.
         match (self.rng.below(8), map.ranges.get(index)) {
             (0, Some(range)) => Some(RangeChange::Remove {
                 name: range.name.clone(),

@@ -27,18 +27,19 @@ use shared_leases::SharedLeases;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// A user without any permission.
 const BOB: &str = "bob";
 /// Bob also revokes this nonexistent lease, which distinguishes his entries from expiries.
 const MARKER_LEASE: i64 = -7;
 
-/// One of Ada's reads.
+/// A read by Ada, the user whose permissions keep changing.
 #[derive(Clone, Copy)]
 struct Read {
     node: u64,
     group: u32,
     path: ReadPath,
-    /// The permissions must be at least this new: the acknowledged epoch when the read or its value's write
-    /// was sent.
+    /// The permissions must be at least this new, counted in changes: the number acknowledged when
+    /// the read, or the write of its value, was sent.
     epoch: usize,
 }
 
@@ -60,7 +61,7 @@ pub struct Permissions {
     history: AccessHistory,
     pending: BTreeMap<u64, Pending>,
     /// The group and lease of each revocation that Bob has yet to send.
-    targets: Vec<(u32, i64)>,
+    planned_revocations: Vec<(u32, i64)>,
     /// The last epoch whose change has been acknowledged. Enabling also waits for the notices.
     acknowledged: usize,
     /// The ranges that have yet to apply the notice, a log entry that tells them that
@@ -125,7 +126,7 @@ impl Permissions {
         Permissions {
             history: AccessHistory::default(),
             pending: BTreeMap::new(),
-            targets: Vec::new(),
+            planned_revocations: Vec::new(),
             acknowledged: 0,
             unnotified: Vec::new(),
             notice: None,
@@ -136,7 +137,7 @@ impl Permissions {
         }
     }
 
-    /// Bob's identity, while authentication is enabled.
+    /// The identity of Bob, who has no permissions. `None` while authentication is disabled.
     fn bob(&self) -> Option<Caller> {
         let access = &self.history.settings().access;
         let user = access.users.get(BOB).filter(|_| access.enabled)?;
@@ -169,7 +170,7 @@ impl Permissions {
         cx.send(cx.any_replica(group, &mut self.rng)?, notice)
     }
 
-    /// Proposes the next permission change, which begins a new epoch. Disabling authentication is
+    /// Proposes the next permission change; grants and revocations alternate. Disabling authentication is
     /// one way to grant everything.
     fn change_access(&mut self, cx: &mut Context) -> Option<u64> {
         let extra_change = match self.history.epoch() {
@@ -190,11 +191,12 @@ impl Permissions {
         } else if self.rng.below(16) == 0 {
             self.change_access(cx);
         }
+        // The users exist only after the first permission change.
         if self.acknowledged == 0 {
             return None;
         }
-        if !self.targets.is_empty() && self.rng.below(2) == 0 {
-            let (group, lease) = self.targets.remove(0);
+        if !self.planned_revocations.is_empty() && self.rng.below(2) == 0 {
+            let (group, lease) = self.planned_revocations.remove(0);
             self.revoke(cx, group, lease);
         }
         let key = format!("{}/secret", pick(&mut self.rng, &cx.key_prefixes())?);
@@ -222,17 +224,17 @@ impl Permissions {
         Some(())
     }
 
-    /// Attaches a key to a lease. The value starts with the epoch in which it was sent.
+    /// Attaches a key to a lease. The value starts with the number of acknowledged permission changes.
     fn attach(&mut self, cx: &mut Context, lease: i64, key: &str) -> Option<()> {
         let group = cx.cluster.map().group_of(key.as_bytes());
         let put = leased_put(key, format!("{} {lease}", self.acknowledged), lease);
-        self.targets.push((group, lease));
+        self.planned_revocations.push((group, lease));
         let call = cx.send(cx.any_replica(group, &mut self.rng)?, write(put))?;
         self.pending.insert(call, Pending::Attach(group, lease));
         Some(())
     }
 
-    /// Bob tries to revoke a lease. This must fail if the lease has a key.
+    /// Bob, who has no permissions, tries to revoke a lease. This must fail if the lease has a key.
     fn revoke(&mut self, cx: &mut Context, group: u32, lease: i64) -> Option<u64> {
         let leases = vec![lease, MARKER_LEASE];
         self.send_as_bob(cx, group, lease, write(Command::RevokeLeases { leases }))
@@ -272,7 +274,7 @@ impl Permissions {
     }
 
     /// What a node knows about authentication: the settings in its replica of `main`, and the
-    /// authentication notices that its replica of the range has applied.
+    /// "authentication is enabled" log entries (notices) that its replica of the range has applied.
     fn known_settings(&self, main: &Store, group: u32, range: &Store) -> KnownSettings {
         let settings = Settings::of(main);
         let notices = self.notices.iter();
@@ -299,8 +301,8 @@ impl Permissions {
         key: &str,
         store: &Store,
     ) -> Result<(), CheckError> {
-        // The value starts with the epoch of its write. Permissions older than that must not
-        // expose it.
+        // The value starts with the epoch (the number of permission changes) at its write.
+        // Permissions older than that must not expose it.
         let value = store.get(key.as_bytes()).map(|item| item.value);
         let written =
             value.and_then(|bytes| str::from_utf8(&bytes).ok()?.split(' ').next()?.parse().ok());
@@ -310,7 +312,7 @@ impl Permissions {
             // Simulate a node whose `main` still has authentication disabled, because faults rarely
             // produce that lag.
             group if self.rng.below(8) == 0 => {
-                // A node routes no client to a new range before the switch is in its map.
+                // A node routes no client to a new range before that range is in its map.
                 let has_range = |old: &Store| {
                     let ranges = Settings::of(old).ranges.ranges;
                     ranges.iter().any(|range| range.group == group)
@@ -329,6 +331,7 @@ impl Permissions {
             is_confirmed_elsewhere: false,
         };
         let known = self.known_settings(&main, read.group, store);
+        // Either the node trusts its settings, or it must read them again by this path.
         let Some(path) = known.settings_read(served) else {
             return self.check_read(cx, read, &main);
         };
@@ -341,6 +344,7 @@ impl Permissions {
     }
 
     /// Fails if outdated permissions decided a read differently than the required epoch would have.
+    /// An epoch is the number of permission changes so far.
     fn check_read(&self, cx: &mut Context, read: Read, main: &Store) -> Result<(), CheckError> {
         let access = Settings::of(main).access;
         let is_allowed = is_allowed_by(&access, |permissions| {
@@ -382,6 +386,7 @@ impl Permissions {
                 self.last_disabled = Some(observation.store.clone());
                 continue;
             }
+            // Only the revocations of Bob, who may not delete any key, include the marker lease.
             if let [lease, MARKER_LEASE] = raftwerk_kv::Request::revoked_leases(entry)[..]
                 && let (CommandResult::LeasesRevoked { count, .. }, Some(before)) =
                     (result, &observation.previous)

@@ -33,8 +33,9 @@ impl QuorumLoss {
         let range = ranges.get(rng.below(ranges.len().max(1) as u64) as usize)?;
         let mut lost: Vec<u64> = range.replicas.iter().map(|replica| replica.node).collect();
         // The smallest loss that breaks the quorum, and sometimes one more node.
-        let loss_size = range.target_voters().len() - range.target_voters().len() / 2
-            + rng.below(4) as usize / 3;
+        let voter_count = range.target_voters().len();
+        let extra = usize::from(rng.below(4) == 3);
+        let loss_size = voter_count - voter_count / 2 + extra;
         while lost.len() > loss_size {
             lost.remove(rng.below(lost.len() as u64) as usize);
         }
@@ -48,6 +49,7 @@ impl QuorumLoss {
             1 => lost.into_iter().map(Event::Freeze).collect(),
             _ => vec![Event::CutOff(lost)],
         };
+        // One outage in four lasts for the rest of the fault phase.
         self.ends_at = match rng.below(4) {
             0 => u64::MAX,
             _ => cluster.now() + rng.within(500_000, 4_000_000),

@@ -68,6 +68,7 @@ impl Readers {
         Readers::new(streams, &[Lease, Leader, Follower, Quorum])
     }
 
+    /// In about half of the ticks, reads a random key through a random running node.
     fn maybe_start(&mut self, cluster: &mut Cluster) {
         let running_nodes = cluster
             .nodes()
@@ -102,6 +103,7 @@ impl Readers {
         let group = route.group;
         let replica = route.local_replica.unwrap_or(route.leader);
         let owner = cluster.map().range_of(key.as_bytes());
+        // The revision of the key's last acknowledged write.
         let written = cluster.receipt(&key).map_or(0, |receipt| receipt.revision);
         let read = Read {
             mode: self.modes[self.rng.below(self.modes.len() as u64) as usize],
@@ -262,6 +264,7 @@ impl Read {
     }
 }
 
+/// A reader's client ID. The readers' IDs follow those of the writers.
 fn client(reader: usize) -> u64 {
     WRITER_CLIENTS + 1 + reader as u64
 }

@@ -1,5 +1,5 @@
 //! An operator who runs `raftwerk range recover` for ranges that have lost their quorum, and reruns it after
-//! an interruption. The lost nodes may return at any time. The ledger checks that the restored keys arrive.
+//! an interruption. The lost nodes may return at any time. The `ledger` plug-in checks the restored keys.
 
 mod checks;
 mod driver;
@@ -37,7 +37,9 @@ struct RangeState {
     counter: &'static str,
     /// The keys that the lost group rejected because they had migrated away.
     fenced: Vec<&'static str>,
+    /// How often the range's Raft group has been replaced.
     recoveries: u64,
+    /// Whether the new group is still empty, because no import has finished.
     awaits_keys: bool,
 }
 
@@ -47,6 +49,7 @@ impl Plugin for Recoveries {
             state.follow(cx, *group)?;
         }
         cx.ledger.follow(&cx.cluster)?;
+        // Now and then look for lost ranges, if the operator's view of the range map is current.
         if self.rng.below(MEAN_INTERVAL) == 0
             && cx.cluster.view().map.generation == cx.cluster.map().generation
         {
@@ -87,6 +90,7 @@ impl Recoveries {
         if task.is_some() || !(state.awaits_keys || may_replace(cx, range)) {
             return;
         }
+        // A group that awaits its keys means that an earlier command was interrupted.
         let data = if state.awaits_keys {
             state
                 .file

@@ -4,6 +4,7 @@ use super::ledger::awaits_keys;
 use crate::plugins::LATEST;
 use crate::runner::{CheckError, Context, Plugin};
 use raftwerk_kv::Store;
+use raftwerk_node::node::MAIN;
 use std::collections::BTreeMap;
 
 /// No client writes near this key, so a range that starts here can be empty.
@@ -23,16 +24,15 @@ impl Plugin for Revisions {
             return Ok(());
         }
         if self.0.is_empty() {
-            self.0.extend(
-                cluster
-                    .workload_keys()
-                    .iter()
-                    .map(|key| (key.to_string(), (0, 1))),
-            );
-            self.0.insert(UNUSED_KEY.into(), (0, 1));
+            // Every key starts in `main`, whose empty store is at revision 1.
+            let initial = (MAIN, 1);
+            let keys = cluster.workload_keys().iter();
+            self.0.extend(keys.map(|key| (key.to_string(), initial)));
+            self.0.insert(UNUSED_KEY.into(), initial);
         }
         for (key, (owner, highest)) in &mut self.0 {
             let group = map.group_of(key.as_bytes());
+            // When a key migrates, its new group must not start below a revision already served.
             if std::mem::replace(owner, group) != group {
                 let start = cluster.store_at(group, LATEST).map_or(1, Store::revision);
                 if start < *highest {

@@ -46,6 +46,7 @@ impl Plugin for Schedule {
             self.ticks_left -= 1;
             return Vec::new();
         }
+        // Mostly short pauses, and sometimes a long one in which the cluster can recover.
         let max_ticks = [4, 20, 20, 120][self.timer.below(4) as usize];
         self.ticks_left = self.timer.below(max_ticks);
         let rng = &mut self.rng;

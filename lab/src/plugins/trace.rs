@@ -55,6 +55,7 @@ impl Validator {
             return;
         }
         let setup = world.setup();
+        // As in the paper, logs may start empty. Otherwise entry 1 holds the initial membership.
         let start = match setup.paper_log {
             true => Machine::with_empty_logs,
             false => Machine::new,

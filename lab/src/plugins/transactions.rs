@@ -89,6 +89,7 @@ impl Transactions {
     fn branch(&mut self, value: u64) -> Vec<Operation> {
         let first = self.0.below(KEYS);
         let keys = Keys::Between(key(0), key(first));
+        // Ask for the previous values, so that the responses cover them too.
         let previous = true;
         let mut operations = vec![Operation::Delete { keys, previous }];
         for key in (first..KEYS).map(key) {

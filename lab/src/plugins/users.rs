@@ -20,7 +20,8 @@ const ROLE: &str = "shop";
 /// Stays in `main`. Its value is an index into [`Users::writes`].
 const KEY: &str = "shared/guarded";
 
-/// The committed permission changes. An epoch is a number of such changes.
+/// The committed permission changes. An epoch is the number of changes so far: the user has
+/// permission in odd epochs, and lacks it in even ones.
 #[derive(Default)]
 pub struct AccessHistory {
     settings: Settings,
@@ -158,6 +159,7 @@ impl Users {
         if cx.cluster.group(MAIN).store(node).map(Store::applied) < Some(read.applied()) {
             return Ok(());
         }
+        // The epoch is the number of permission changes when the client sent this write.
         let epoch = self.writes[number];
         if let Some((put, _)) = authorize(cx, node, number) {
             cx.send((MAIN, node), write(put));
@@ -209,6 +211,7 @@ pub(super) fn is_granted(epoch: usize) -> bool {
 
 /// Enables authentication, and lets the user read and write all keys.
 fn grants() -> [Change; 7] {
+    // As in etcd, the range from a zero byte to a zero byte means all keys.
     let everything = Permission {
         key: vec![0],
         end: vec![0],

@@ -106,7 +106,7 @@ impl Plugin for RealWal {
     }
 }
 
-/// The disks of all machines. The world calls it as its [`Platform`].
+/// The disks of all machines. The simulator calls it through the [`Platform`] hooks.
 #[derive(Default)]
 struct Disks {
     /// Each disk derives its own stream from this seed.
@@ -131,6 +131,7 @@ impl Disks {
             .or_insert_with(|| Disk::new(world, machine, self.seed));
         match operation(disk, world, &mut self.counters) {
             Ok(()) => return true,
+            // An injected fault: the process exits, and its supervisor restarts it.
             Err(Failure::Io(_)) if disk.has_fault() => {
                 self.counters.add("wal.io_errors", 1);
                 self.restarts.push((world.now() + RESTART_DELAY, machine));

@@ -17,6 +17,7 @@ use watchers::Watchers;
 /// A leader steps down within two election timeouts. The rest is for slow hosts and clocks.
 const ELECTION_TIMEOUTS: u64 = 4;
 
+/// The watch workload, by group ID.
 #[derive(Default)]
 pub struct Watches(BTreeMap<u32, GroupWatches>);
 
@@ -58,6 +59,7 @@ impl Plugin for Watches {
                 state.check_isolated(world)?;
                 state.watchers.tick(world, &state.access)
             })?;
+            // Count two situations separately for `main`, so that tests can require them there.
             for (name, count) in std::mem::take(&mut state.watchers.counters).iter() {
                 match (group, name) {
                     (MAIN, "watches.events") => cx.count("watches.events_in_main", count),
@@ -93,6 +95,7 @@ impl GroupWatches {
         let timeout = ELECTION_TIMEOUTS * setup.timing.election_max.0 + 2 * setup.host.apply_max;
         self.isolated.clear();
         for (&replica, since) in &mut self.last_contact {
+            // A sole voter leads without hearing from anyone.
             let needs_peers = world.raft(replica).is_some_and(|raft| {
                 raft.view()
                     .membership()

@@ -76,7 +76,8 @@ impl Checker {
 
     /// Tracks committed membership changes, and checks that no removed node returns.
     pub fn follow_members(&mut self, world: &World, counters: &mut Counters) {
-        if std::mem::replace(&mut self.committed, world.committed()) == self.committed {
+        let previous_commit = std::mem::replace(&mut self.committed, world.committed());
+        if previous_commit == self.committed {
             return;
         }
         let before = std::mem::replace(&mut self.members, world.members());
@@ -85,6 +86,7 @@ impl Checker {
         }
         let mut used = self.used_ids_at(self.committed).clone();
         for NodeId(id) in self.members.all() {
+            // Used IDs are stored as inclusive intervals.
             used.add([[id, id]]);
             if self.removed.contains(&id) {
                 self.fail(
@@ -121,6 +123,7 @@ impl Hosts {
         let disk = self.host_at(id)?.data.identity.as_ref()?.disk;
         let view = world.raft(id)?.view();
         let checker = &mut self.checker;
+        // Entry 1 is the initial membership, so a higher commit index came from a leader.
         if view.commit().0 > 1 {
             checker.active.insert(id);
         }
@@ -133,6 +136,8 @@ impl Hosts {
                 ),
             );
         }
+        // Each proposal comes with the feature level (protocol version) needed to read it, and
+        // with the members at that time.
         for (level, members) in world.roster(id).proposals.drain(..) {
             let hosts = self
                 .hosts

@@ -26,9 +26,12 @@ const RESERVATION_TIMEOUT: u64 = 2_000_000;
 #[derive(Clone)]
 pub enum Message {
     GetStatus(u64),
+    /// The response to `GetStatus` from a cluster member.
     Member(u64, Box<Status>),
+    /// The response to `GetStatus` from a node that has no ID yet.
     Unassigned(u64, UnassignedNode),
     ReserveId(u64),
+    /// The response to `ReserveId`; `None` if the reservation failed.
     Reserved(u64, Option<Assignment>),
     /// Add the node with this ID as a learner.
     Add(u64),
@@ -39,7 +42,7 @@ pub struct Round {
     id: u64,
     deadline: u64,
     members: BTreeMap<HostId, Status>,
-    newcomers: BTreeMap<HostId, UnassignedNode>,
+    unassigned: BTreeMap<HostId, UnassignedNode>,
     /// The member that was asked for an ID.
     id_provider: Option<HostId>,
 }
@@ -50,7 +53,7 @@ impl Round {
             id,
             deadline: now + ROUND_TIMEOUT,
             members: BTreeMap::new(),
-            newcomers: BTreeMap::new(),
+            unassigned: BTreeMap::new(),
             id_provider: None,
         }
     }
@@ -89,7 +92,7 @@ impl Hosts {
         let next = Round::new(self.rng.bits(), world.now());
         let round = self.round(host_id)?;
         unresponsive.retain(|other| {
-            !round.members.contains_key(other) && !round.newcomers.contains_key(other)
+            !round.members.contains_key(other) && !round.unassigned.contains_key(other)
         });
         let id = round.id;
         let is_open = world.now() < round.deadline;
@@ -124,7 +127,7 @@ impl Hosts {
         }
         let responses = DiscoveryRound {
             members,
-            unassigned: round.newcomers.into_values().collect(),
+            unassigned: round.unassigned.into_values().collect(),
             unreachable: unresponsive
                 .iter()
                 .map(|host_id| format!("{host_id:?}"))
@@ -149,7 +152,7 @@ impl Hosts {
         }
     }
 
-    /// Records a host's ID, and moves the host to the machine with that number.
+    /// Records a host's node ID, and moves the host to the simulated machine with that number.
     fn assign(&mut self, host_id: HostId, assignment: Assignment) -> Option<()> {
         let from = self.hosts[&host_id].machine;
         let id = assignment.id;
@@ -159,6 +162,7 @@ impl Hosts {
         // The process restarts. It has its ID only if the write above survived any crash.
         let assignment = self.kill(from)?.data.record.as_ref()?.assignment.clone()?;
         if self.hosts[&host_id].flags == Flags::Expect && !self.checker.on_assignment(&assignment) {
+            // The checker has recorded a violation. Drop the host, whose ID may be in use.
             return self.hosts.remove(&host_id).map(drop);
         }
         // Swap machines with any host that was waiting on the target machine.
@@ -183,6 +187,7 @@ impl Hosts {
     ) -> Option<()> {
         let host = self.hosts.get_mut(&to)?;
         let machine = host.machine;
+        // `None` while the host is still discovering, and does not run a node.
         let incarnation = host.node().map(|node| node.incarnation);
         let response = match (message.clone(), incarnation) {
             (Message::GetStatus(round), Some(_)) => {
@@ -225,7 +230,7 @@ impl Hosts {
                 drop(round.members.insert(from, *status))
             }
             Message::Unassigned(id, node) if id == round.id => {
-                drop(round.newcomers.insert(from, node))
+                drop(round.unassigned.insert(from, node))
             }
             Message::Reserved(id, Some(assignment)) if id == round.id => {
                 self.assign(to, assignment)?
@@ -237,7 +242,7 @@ impl Hosts {
         Some(())
     }
 
-    /// The fields of `GET /v1/cluster` that admission reads.
+    /// A node's response to `GET /v1/cluster`, with only the fields that a joining node reads.
     fn status(&mut self, world: &mut World, id: u64) -> Option<Status> {
         let identity = self.host_at(id)?.data.identity.as_ref()?;
         let used_ids = world.roster(id).used_ids.0.clone();

@@ -11,6 +11,7 @@ use std::rc::Rc;
 pub struct Message {
     phase: Phase,
     hello: PeerHello,
+    /// The feature level (protocol version) of the sender's binary.
     level: u8,
     /// A connection does not outlive the process at either end.
     receiver_incarnation: u64,
@@ -44,6 +45,7 @@ impl Hosts {
         }
     }
 
+    /// The hello that `from` sends to `to`. `None` unless `from` is running a node.
     fn hello(&mut self, from: u64, to: u64) -> Option<PeerHello> {
         let host = self.host_at(from)?;
         let boot = host.node()?.incarnation;
@@ -61,6 +63,7 @@ impl Hosts {
         })
     }
 
+    /// Sends one handshake message, if both nodes are running.
     fn send_phase(&mut self, world: &mut World, from: u64, to: u64, phase: Phase) -> Option<()> {
         let receiver_incarnation = self.host_at(to)?.node()?.incarnation;
         let hello = self.hello(from, to)?;
@@ -139,6 +142,7 @@ impl Hosts {
         {
             Err(rejection) => return Some(Err(rejection)),
             Ok(None) => {}
+            // The peer's disk ID is new to this node, and must be stored first.
             Ok(Some(known_disks)) => {
                 self.persist(id, |data| data.known_disks.clone_from(&known_disks))?;
                 world.handshake(id, Handshake::DiskIdsStored(known_disks));
@@ -159,6 +163,7 @@ impl Hosts {
         to: u64,
         raft: Option<&raftwerk_core::Message>,
     ) -> Option<()> {
+        // Close the connection once the receiver's version is too old for the sender's log.
         if world
             .roster(from)
             .levels

@@ -30,7 +30,7 @@ pub enum Flags {
 pub struct Host {
     pub machine: u64,
     pub flags: Flags,
-    /// The feature level of its binary.
+    /// The feature level (protocol version) of its binary.
     pub level: u8,
     pub data: DataDir,
     pub process: Process,
@@ -41,6 +41,7 @@ pub struct Host {
 /// The files in the data directory, other than the WAL.
 #[derive(Default)]
 pub struct DataDir {
+    /// The progress of discovery, including the assigned node ID.
     pub record: Option<JoinState>,
     pub identity: Option<Identity>,
     /// The disk ID of each peer that this node has seen.
@@ -49,6 +50,7 @@ pub struct DataDir {
     log_level: u8,
     // The rest is written in the background, so a crash loses the latest changes.
     is_removed: bool,
+    /// The peers that know this node's ID with another disk, which shows that it lost its data.
     rejected_by: Vec<u64>,
     peer_levels: BTreeMap<u64, u8>,
 }
@@ -134,6 +136,7 @@ impl Hosts {
             .host_at(id)
             .filter(|host| matches!(host.process, Process::Down))?;
         host.restarts = false;
+        // A removed node without `--id` erases its data, and joins again under a new ID.
         if host.flags == Flags::Expect && host.data.is_removed {
             self.start_over(id);
             return None;
@@ -150,6 +153,7 @@ impl Hosts {
             ..
         } = self.host_at(id)?;
         let initial_members = &data.identity.as_ref()?.initial_members;
+        // Restore the admission state, which decides whether the node may take part in Raft.
         let start = StartState::of(id, initial_members, &world.synced(id));
         options.admission = Admission::new(
             data.known_disks.clone(),
@@ -161,6 +165,7 @@ impl Hosts {
             .start(world.local_time(id, Time(world.now())), &start);
         world.roster(id).levels =
             has_versions.then(|| Levels::new(id, *level, data.peer_levels.clone(), data.log_level));
+        // An initial member never asks to be added. Any other node decides that from its log.
         let is_joining = initial_members.contains(&id).then_some(false);
         *process = Process::Running(Node {
             incarnation,
@@ -195,7 +200,8 @@ impl Hosts {
                 return None;
             }
         };
-        let log = initial_log(!initial_members.contains(&id), &initial_members);
+        let is_joining = !initial_members.contains(&id);
+        let log = initial_log(is_joining, &initial_members);
         host.data.identity = Some(Identity {
             cluster,
             disk,
@@ -259,6 +265,7 @@ impl Hosts {
             self.counters
                 .add("bootstrap.restarts_after_lost_addition", 1);
         }
+        // Tell the node which IDs have been used up to its commit index.
         world
             .roster(id)
             .used_ids

@@ -106,6 +106,7 @@ impl Plugin for Operator {
     }
 }
 
+/// Sends a membership change to `leader`, and ignores the reply.
 pub(super) fn change_members(world: &mut World, leader: u64, change: MemberChange) {
     let request = Request::Admin(AdminRequest::Change(change));
     world.platform_call(leader, 0, Call::direct(MAIN, request));
@@ -115,6 +116,7 @@ impl Hosts {
     /// Performs an operator action on node `id`. Returns `None` if it is impossible, or if the
     /// cluster is not expected to survive it.
     pub(super) fn operate(&mut self, world: &mut World, id: u64, action: HostAction) -> Option<()> {
+        // Process and disk actions take effect here. The others become a membership change.
         let change = match action {
             HostAction::Kill => return self.kill(id).map(drop),
             HostAction::Upgrade if self.host_at(id)?.level < LEVEL => {
@@ -135,6 +137,7 @@ impl Hosts {
                 MemberChange::Promote { id }
             }
             HostAction::Remove if self.can_tolerate_loss(world, id) => MemberChange::Remove { id },
+            // The cluster must reject the ID of a removed member.
             HostAction::ReuseId => MemberChange::Add {
                 id: *self.checker.removed.last()?,
                 url: String::new(),
@@ -165,7 +168,7 @@ impl Hosts {
         Some(())
     }
 
-    /// The current feature level, or an older one with the given probability.
+    /// The current feature level (protocol version), or an older one with the given probability.
     fn random_level(&mut self, percent_older: u32) -> u8 {
         match self.injects_crashes && self.chance_percent(percent_older) {
             true => self.rng.between(FIRST_LEVEL.into(), LEVEL.into()) as u8,
@@ -253,15 +256,15 @@ impl Hosts {
         let has_ids = self.hosts.values().any(|host| host.flags != Flags::Expect);
         let machines = Vec::from_iter(self.hosts.values().map(|host| host.machine));
         let mut lost = if has_ids {
-            &self.initial_members
+            self.initial_members.clone()
         } else {
-            &machines
-        }
-        .clone();
+            machines.clone()
+        };
         // One random host keeps its disk.
         lost.remove(self.rng.below(lost.len() as u64) as usize);
         for machine in lost {
             if self.erase(machine).is_none() {
+                // This initial member was replaced earlier. Its original host returns.
                 self.add(machine, Flags::InitialMember, LEVEL);
             }
         }

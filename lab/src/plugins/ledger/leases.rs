@@ -48,10 +48,12 @@ struct Record {
     predates_recovery: bool,
 }
 
-/// A range's copy of a shared lease, whose end the range leader's node has already seen in `main`.
+/// A range's copy of a lease that has ended. The range's leader knows that from its node's replica
+/// of `main`, and must delete the copy.
 struct StaleCopy {
     term: u64,
     lease: i64,
+    /// How often the leader has committed new entries without deleting the copy.
     rounds: u64,
     /// The leader's last log index at the start of the round.
     index: u64,
@@ -141,6 +143,7 @@ impl LeaseLedger {
         clients: &Clients,
     ) -> Result<(), CheckError> {
         let main = cluster.group(MAIN);
+        // Advance by the most that any machine's clock has advanced since the last tick.
         let elapsed = (1..=main.setup().nodes).filter_map(|node| {
             let time = main.local_time(node, Time(cluster.now())).0;
             Some(time - self.clocks.insert(node, time)?)
@@ -202,7 +205,8 @@ impl LeaseLedger {
         }
     }
 
-    /// After a migration, every guaranteed lease must exist, with a copy at each of its anchors.
+    /// After a migration, every lease with time left must exist. Each copy lists anchor keys, and the
+    /// group that serves such a key must have a copy too.
     fn check_copies(&self, map: &RangeMap, clients: &Clients) -> Result<(), CheckError> {
         let is_guaranteed = |id: &i64| self.time_left(*id) > 0 && !self.predates_recovery(*id);
         for id in self.records.keys().copied().filter(is_guaranteed) {
@@ -262,6 +266,7 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
     if is_migrating || main.raft(node)?.view().leader().is_none() {
         return None;
     }
+    // `main` records which of the leases with copies in several groups have ended.
     let log = main.store(node)?.lease_log()?;
     let has_ended = |lease: &Lease| lease.shared().is_some_and(|shared| log.has_ended(shared));
     let copy = StaleCopy {

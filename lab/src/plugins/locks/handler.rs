@@ -109,6 +109,7 @@ impl Handler {
             self.is_done = true;
         }
         let outcome = outcome?;
+        // The call has ended. Report that, unless the client has disconnected.
         self.stops_at = self.stops_at.min(now);
         Some((self.client.take()?, outcome))
     }
@@ -119,6 +120,8 @@ impl Handler {
         if cx.cluster.group(group).raft(replica).is_none() {
             return Some(Outcome::Failed);
         }
+        // Without a requested step, an unlock reads its key, and a lock passes its waiter to the
+        // node, which then requests each step.
         let step = match (self.next_step.take(), &mut self.job) {
             (Some(step), _) => step,
             (None, Job::Unlock(update)) => LockStep::Read(update.range()),
@@ -194,6 +197,7 @@ impl Handler {
                     _ => None,
                 }
             }
+            // The write failed, or its outcome is unknown.
             (None, _) => {
                 self.notify_node(cx, LockInput::Wrote(None));
                 None
@@ -212,7 +216,7 @@ impl Handler {
     }
 }
 
-/// A waiter may write its key several times. Distinct values let the ledger detect a duplicated write.
+/// A waiter may write its key several times. Distinct values let the checker detect a duplicated write.
 fn with_value(mut command: Command, value: u64) -> Command {
     if let Command::Transaction(transaction) = &mut command
         && let [Operation::Put(put)] = &mut transaction.success[..]

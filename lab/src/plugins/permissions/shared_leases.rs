@@ -15,7 +15,7 @@ use raftwerk_sim::Stream;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// How many leases wait for a migration to share them.
+/// How many leases wait for a migration to share them, which copies them to a second group.
 const MAX_UNSHARED: usize = 32;
 /// Outlasts every run, so only Bob ends these leases.
 const TTL_SECONDS: u64 = 3_600;
@@ -49,7 +49,7 @@ struct Attempt {
     unchecked: VecDeque<u32>,
     /// The key to attach. `None` for a revocation.
     key: Option<String>,
-    /// The term of the reservation, once it has been sent.
+    /// The term of the leader that was asked to reserve the lease. The write needs the same term.
     term: Option<u64>,
     /// The number of migrations when the attempt began.
     migrations: u64,
@@ -105,7 +105,8 @@ impl SharedLeases {
         Some(())
     }
 
-    /// Picks a lease that has become shared, and starts an attachment and a revocation for it.
+    /// Picks a lease with copies in several groups, and starts a race for it: the administrator
+    /// attaches a key, while Bob, who may not delete that key, revokes the lease.
     fn start_race(
         &mut self,
         cx: &mut Context,
@@ -121,13 +122,14 @@ impl SharedLeases {
         let is_granting = |id: i64| self.grants.iter().any(|(_, lease)| *lease == id);
         let mut leases = self.unshared.iter().filter(|(id, _)| !is_granting(**id));
         let lease = leases.find_map(|(id, key)| copy_at(key, *id))?;
+        // The new key must go to a group that has a copy of the lease.
         let mut prefixes = cx.key_prefixes();
         prefixes.retain(|prefix| copy_at(prefix, lease.id).is_some());
         let key = format!("{}/late{}", pick(rng, &prefixes)?, lease.id);
         let first_key = &self.unshared[&lease.id];
         let store = cx.clients.stores.get(&map.group_of(first_key.as_bytes()))?;
         if store.get(first_key.as_bytes()).is_some() {
-            // Bob would always be denied.
+            // While the lease has this key, Bob is always denied. Delete it, and try again later.
             send_by_key(cx, rng, first_key, Command::delete(first_key.as_str()));
             return None;
         }
@@ -192,7 +194,7 @@ impl SharedLeases {
 }
 
 impl Attempt {
-    /// Returns `None` once the attempt has failed or sent its write.
+    /// Takes the next step. Returns `None` once the attempt has failed or sent its write.
     fn advance(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<()> {
         if let Some(call) = self.call {
             let Some(response) = cx.clients.response(call) else {

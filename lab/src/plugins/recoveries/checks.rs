@@ -2,7 +2,7 @@
 //!
 //! The restored data must include every committed write in a survivor's log. No key that is
 //! migrating into the range may be missing unless the operator is warned. The new group must keep
-//! the range's fence, and continue above every revision of its lost groups.
+//! rejecting migrated keys, and continue above every revision of its lost groups.
 
 use super::driver::{Content, replica_on};
 use crate::plugins::LATEST;

@@ -104,6 +104,8 @@ struct Recovery {
     rng: Stream,
 }
 
+/// The I/O of `raftwerk range recover`, which replaces a range's Raft group after it has lost its
+/// quorum. `self.sim` runs closures against the simulated cluster.
 impl Driver for Recovery {
     type File = Backup;
     type Backup = Backup;
@@ -118,7 +120,7 @@ impl Driver for Recovery {
         Ok(nodes.await)
     }
 
-    /// The operator is on the same side of a partition as `main`.
+    /// The operator is on the same side of a partition as `main`, and so reaches no lost node.
     async fn is_running(&mut self, _: u64) -> bool {
         false
     }
@@ -158,6 +160,7 @@ impl Driver for Recovery {
         Ok(())
     }
 
+    /// Downloads a node's replica of the range, or of the source of its incoming migration.
     async fn save(
         &mut self,
         node: u64,
@@ -213,6 +216,8 @@ impl Driver for Recovery {
         content
             .check_leases(&self.view, self.file.as_ref(), &copies.leases)
             .map_err(RecoveryAbort::Violation)?;
+        // Check the planned keys against the simulation. A backup file may be arbitrarily old, so
+        // nothing is required of it.
         let view = Rc::clone(&self.view);
         let data = Rc::clone(&self.data);
         let file = self.file.take();
@@ -227,7 +232,7 @@ impl Driver for Recovery {
                 // Until the survivor has received the keys, it cannot have deleted any of them.
                 content.check_arriving(cluster, &cx.ledger, store.filter(|_| !needs_source))?;
             }
-            // On the first attempt, remember which keys the lost group had fenced.
+            // On the first attempt, remember which keys the lost group rejected as migrated.
             if !state.awaits_keys {
                 let is_fenced =
                     |key: &&str| rejection(cluster, group, key) == Some(StoreError::Moved);
@@ -287,6 +292,7 @@ impl Driver for Recovery {
             .group(group)
             .filter(|_| matches_incoming_migration(&map, group, migration));
         let range = range.ok_or(RecoveryAbort::Interrupted)?;
+        // First make the new group reject the keys that have migrated away.
         if let Some(fence) = map.after_recovery(range) {
             self.execute(range, fence).await?;
         }
@@ -306,6 +312,7 @@ impl Driver for Recovery {
             let (leases, items) = chunk?;
             import(ImportStep::Add { leases, items }).await?;
         }
+        // The new revision derives from the time, so that it exceeds all that clients have seen.
         let now = START + Duration::from_micros(self.now().await);
         let clock = RevisionClock::covering(store.revision);
         let revision = clock.after_restore(&BackupHeader::default(), store.revision, now);

@@ -41,6 +41,7 @@ impl<E: Error> From<E> for Failure {
 pub struct Disk {
     machine: u64,
     sizes: Sizes,
+    /// The bytes that the WAL sets aside, so that it can keep working on a full disk.
     reserve: u64,
     wal_dir: MemFiles,
     data_dir: MemFiles,
@@ -151,6 +152,7 @@ impl Disk {
             let found = replicas.get(group).copied();
             let synced = state.replica;
             let newest = state.unsynced_replica.take().or(synced);
+            // A destroyed replica must not come back with log entries.
             let is_revived = found
                 .is_some_and(|replica| replica.destroyed && !wal.group(*group).entries.is_empty());
             if is_revived || (found != synced && found != newest) {
@@ -203,6 +205,7 @@ impl Disk {
             .check(&durable)
             .map_err(|detail| Failure::Violation(format!("starts {detail}")))?;
         let snapshot = durable.snapshot.as_ref().map(|meta| meta.last);
+        // For coverage: the replica can replay applied entries before it hears from a leader.
         counters.add(
             "wal.replays_without_leader",
             (state.applied > snapshot).into(),
@@ -223,7 +226,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Writes a new replica or a tombstone.
+    /// Writes the record for a new replica of a range, or the tombstone for a destroyed one.
     pub fn replica_step(
         &mut self,
         range: &KeyRange,
@@ -258,6 +261,7 @@ impl Disk {
         let (Some(first), Some(last)) = (batch.first(), batch.last()) else {
             return Ok(());
         };
+        // The batch is sorted by group, so its ends show whether several groups share it.
         counters.add("wal.shared_batches", (first.0 != last.0).into());
         counters.add(
             "wal.batches_on_reserve",
@@ -320,7 +324,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Updates the snapshot files, and tells the replicas whether the disk is full.
+    /// Updates the snapshot files, and tells the replicas whether the disk is full. Also checks that
+    /// a restarted replica knows the applied index that it had recorded.
     pub fn follow(&mut self, world: &mut World) -> Result<(), Failure> {
         let process = self.process.as_mut().expect("the process is running");
         let is_low = process.wal.is_low_on_space();
@@ -409,6 +414,7 @@ impl Disk {
         // Kinds 0 and 1 exit the process. The others are power cuts that lose, garble or tear
         // unsynced data.
         let kind = self.rng.below(5);
+        let is_power_cut = kind > 1;
         let block = self.sizes.block as usize;
         let snapshot_dirs = self
             .groups
@@ -424,7 +430,7 @@ impl Disk {
             });
         }
         self.will_fail = false;
-        if kind > 1 {
+        if is_power_cut {
             let is_migrating = world
                 .settings_of(self.machine)
                 .is_some_and(|settings| settings.ranges.migration.is_some());

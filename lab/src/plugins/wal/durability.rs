@@ -40,6 +40,8 @@ impl Expected {
             )
             .into());
         }
+        // Every synced entry must be there, unless the snapshot covers it or a pending write may
+        // have truncated it.
         let first_removed = self.first_removed(found).unwrap_or(Index(u64::MAX));
         let needed =
             |entry: &&Entry| snapshot_index < entry.id.index && entry.id.index < first_removed;
@@ -47,6 +49,7 @@ impl Expected {
         if let Some(lost) = kept.find(|entry| !contains(&found.entries, entry)) {
             return Err(format!("without the synced entry {}", lost.id).into());
         }
+        // Every entry that is there must have been synced or pending.
         let is_known = |entry: &Entry| {
             let mut appended = unsynced.iter().flat_map(|write| write.append.iter());
             contains(&synced.entries, entry) || appended.any(|other| other == entry)

@@ -12,7 +12,7 @@ const RECORD_BYTES: u64 = 96;
 const BATCHES_PER_GROUP: usize = 3;
 
 /// An upper bound for the space that a batch needs. It may start a segment, which repeats the state of
-/// every group, and it ends with a seal, padding and preallocated zeros.
+/// every group, and it ends with a closing record, padding and preallocated zeros.
 pub fn max_batch_bytes(batch: &[(u32, Write)], groups: usize, sizes: Sizes) -> u64 {
     let entries = batch.iter().flat_map(|(_, write)| write.append.iter());
     let records = batch.len() + 2 * (groups + 1);

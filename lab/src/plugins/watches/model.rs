@@ -103,9 +103,12 @@ impl Position {
         let events = &update.events;
         self.check_no_migration(model, revision)?;
         let mut expected: Vec<Event> = self.missing(model, revision).cloned().collect();
+        // Previous values are sent only on request, and only while they are not compacted.
         if !self.request.previous || revision <= store.oldest_revision() {
             expected.iter_mut().for_each(|event| event.previous = None);
         }
+        // The update must be a prefix of the revision's missing events, and be marked as a fragment
+        // exactly if more of them follow.
         let is_expected = events.first().map(|first| first.change.revision()) == Some(revision)
             && expected.starts_with(events)
             && update.fragment == (events.len() < expected.len());

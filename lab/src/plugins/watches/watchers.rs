@@ -21,6 +21,7 @@ const EVENTS_PER_STEP: u64 = 8;
 /// An open watch must survive this many compactions. The server's limit is higher.
 const TOLERATED_COMPACTIONS: u64 = 32;
 
+/// A node's server-side state, which holds its open watches.
 fn host_of(world: &mut World, node: u64) -> &mut HostState {
     world.host_state(node).expect("the node has started")
 }
@@ -53,8 +54,9 @@ struct Connection {
     watch: Watch,
     /// Whether the watch has caught up, and has not been woken since.
     is_idle: bool,
-    /// The watch must not be canceled before the node's compaction count reaches this.
-    safe_until: u64,
+    /// The node may cancel the watch as compacted once its compaction count has reached this.
+    /// Zero allows that at any time.
+    cancelable_after: u64,
 }
 
 impl Watchers {
@@ -105,7 +107,7 @@ impl Watchers {
                     .iter_mut()
                     .flat_map(|client| &mut client.connection);
                 open.filter(|connection| connection.node == node)
-                    .for_each(|connection| connection.safe_until = 0);
+                    .for_each(|connection| connection.cancelable_after = 0);
             }
             NodeEvent::Applied(
                 command,
@@ -117,12 +119,13 @@ impl Watchers {
         }
     }
 
-    /// Handles a migration step. `Seal` and `Keep` compact the store, which may cancel only the
+    /// Handles a migration step. `Seal` and `Activate` compact the store, which may cancel only the
     /// watches of the migrating keys.
     fn observe_migration_step(&mut self, node: u64, entry: &[u8]) -> Option<()> {
         let Command::Migration { id, step } = Request::decode(entry).ok()?.command else {
             return None;
         };
+        // Remember which keys migrate. A source that retires, as in a merge, gives up all of them.
         match &step {
             MigrationStep::Seal {
                 retires_source: true,
@@ -148,12 +151,13 @@ impl Watchers {
                 .iter()
                 .any(|part| part.overlap(&connection.watch.keys).is_some())
             {
-                connection.safe_until = 0;
+                connection.cancelable_after = 0;
             }
         }
         Some(())
     }
 
+    /// Runs the client steps that are due for the simulation events since the last call.
     pub fn tick(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), CheckError> {
         self.model.follow(world);
         while self.next_step <= world.events() {
@@ -163,7 +167,7 @@ impl Watchers {
         Ok(())
     }
 
-    /// Wakes the readers, and runs one client.
+    /// Marks the watches that the nodes have woken, and runs one random client.
     fn step(&mut self, world: &mut World, access: &AccessHistory) -> Result<(), CheckError> {
         for node in self.compactions.keys() {
             for reader in host_of(world, *node).woken.drain(..) {
@@ -198,6 +202,7 @@ impl Watchers {
             self.disconnect(index, world);
             return Ok(());
         };
+        // Occasionally switch to other keys. Otherwise read, unless the user has lost permission.
         if self.rng.below(128) == 0 {
             client.position = Position::new(request(&mut self.rng, revision));
             self.disconnect(index, world);
@@ -235,24 +240,32 @@ impl Watchers {
         client.position = Position::new(watch.clone());
         match host.watches.open(&watch, &store, index) {
             Ok(id) => {
-                // A store discards its earlier changes when it starts to keep versions.
-                let survives = TOLERATED_COMPACTIONS * u64::from(store.keeps_versions());
+                // An open watch must survive some compactions. A store without MVCC history is
+                // exempt, because it discards its earlier changes when it starts to keep history.
+                let tolerated = if store.keeps_versions() {
+                    TOLERATED_COMPACTIONS
+                } else {
+                    0
+                };
                 client.connection = Some(Connection {
                     node,
                     id,
                     watch,
                     is_idle: false,
-                    safe_until: self.compactions[&node] + survives,
+                    cancelable_after: self.compactions[&node] + tolerated,
                 });
+                // Give the node's watches the current store, and queue the clients that it wakes.
                 host.woken.extend(host.watches.publish(&store).wake);
             }
+            // The start revision is gone. Check that, and retry from the compaction revision.
             Err(OpenWatchError::Compacted(Compacted { revision })) => {
                 client.position.compacted(revision, &store)?;
                 client.position.request.skip_to(revision);
                 self.counters.add("watches.compacted", 1);
             }
+            // The few simulated clients reach the limit only if closed watches leak.
             Err(OpenWatchError::TooMany(limit)) => {
-                return Err(format!("finds {limit} others").into());
+                return Err(format!("is rejected at the limit of {limit} open watches").into());
             }
         }
         Ok(())
@@ -282,6 +295,7 @@ impl Watchers {
         let host = host_of(world, connection.node);
         let position = &mut client.position;
         connection.is_idle = false;
+        // Each read has a small random size limit, so that some revisions arrive in fragments.
         for _ in 0..rng.within(1, 8) {
             let store = host.watches.source(connection.id, &mut connection.watch);
             match connection.watch.read(&store, rng.below(400) as usize) {
@@ -299,6 +313,7 @@ impl Watchers {
                     self.counters
                         .add("watches.fragments", u64::from(update.fragment));
                 }
+                // No more events. `wait` returns true if the watch has caught up with the node.
                 Ok(None) if host.watches.wait(connection.id, &connection.watch) => {
                     connection.is_idle = true;
                     position.caught_up(&self.model, connection.watch.progress(), &newest)?;
@@ -306,7 +321,7 @@ impl Watchers {
                 }
                 Ok(None) => {}
                 // A read fails only if the watch was compacted, which must not happen too early.
-                Err(_) if self.compactions[&connection.node] < connection.safe_until => {
+                Err(_) if self.compactions[&connection.node] < connection.cancelable_after => {
                     return Err("is overtaken by a compaction".into());
                 }
                 Err(compacted) => {
